@@ -49,7 +49,7 @@ pub struct LookId(pub(super) u64);
 pub struct Look {
     pub id: LookId,
     pub probe: Arc<Probe>,
-    /// Set for a source of arrivals. The answer is then [`Seen::Found`] or [`Seen::Failed`].
+    /// Set if all matches are to be listed. The answer is then [`Seen::Found`] or [`Seen::Failed`].
     pub known: Option<Known>,
 }
 
@@ -59,9 +59,9 @@ pub enum Seen {
     Holds,
     /// The condition does not hold. The text is a sentence that says what is missing.
     NotYet(String),
-    /// All matches of a source of arrivals.
+    /// All matches, for a look that lists them.
     Found(Vec<Match>),
-    /// Nobody can tell, for example without permission.
+    /// The condition could not be evaluated, for example for lack of permission.
     Failed(String),
 }
 
@@ -81,7 +81,7 @@ impl Refused {
     }
 }
 
-/// A run, as far as it gives values to variables.
+/// What the variables in a condition are filled from.
 #[derive(Clone, Copy)]
 pub(super) struct Occasion<'a> {
     pub(super) schedule: &'a Schedule,

@@ -4,8 +4,11 @@
 //! Nothing here is replicated. A new leader rebuilds it from the runs that wait and the ledgers of arrivals.
 
 mod look;
+mod rate;
 mod turns;
+mod folders;
 mod watches;
+mod reasons;
 mod waiter;
 mod polling;
 #[cfg(test)]

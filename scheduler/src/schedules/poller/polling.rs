@@ -8,8 +8,13 @@ use std::{
 };
 
 use super::{
-    super::{Command, RunId, ScheduleRecord, Schedules, arrivals::Match, run::truncated},
+    super::{
+        Command, RunId, ScheduleRecord, Schedules,
+        arrivals::{Known, Match},
+        run::truncated,
+    },
     look::{Look, LookId, Seen},
+    reasons::Reasons,
     waiter::Waiter,
     watches::{Watches, Who},
 };
@@ -28,6 +33,7 @@ pub struct Poller {
     watches: Watches,
     /// The waiters whose proposal is under way, by `rests_until`.
     resting: BTreeSet<(Timestamp, Who)>,
+    reasons: Reasons,
     proposals: Vec<Command>,
     wall: Timestamp,
     /// Advances with `wall` but never goes back, so that a corrected clock does not stop the looks.
@@ -60,8 +66,9 @@ impl Poller {
 
     /// Returns when to call [`due`](Self::due) next, if nothing else happens first.
     pub fn deadline(&self) -> Option<Timestamp> {
-        let first = self.watches.deadline().into_iter().chain(self.resting.first().map(|(until, _)| *until));
-        Some(self.wall.after(Duration::from_millis(first.min()?.since_ms(self.steady))))
+        let all =
+            [self.watches.deadline(), self.reasons.deadline(), self.resting.first().map(|(until, _)| *until)];
+        Some(self.wall.after(Duration::from_millis(all.into_iter().flatten().min()?.since_ms(self.steady))))
     }
 
     /// Returns the looks to begin now. Each must be answered, however late: it takes up a place until then.
@@ -75,13 +82,18 @@ impl Poller {
             silent.into_iter().for_each(|id| self.tell_all(schedules, id, &why, true));
         }
         let mut looks = Vec::new();
-        while let Some((id, probe)) = self.watches.begin(self.steady) {
+        while let Some((id, watch)) = self.watches.begin(self.steady) {
+            let probe = watch.probe.clone();
             let known = probe.source_of.as_deref().and_then(|name| {
                 let ledger = &schedules.get(name)?.arrivals;
                 self.waiters.get_mut(&Who { schedule: name.into(), run: None })?.version = ledger.version();
                 Some(ledger.known().clone())
             });
-            looks.push(Look { id, probe, known });
+            looks.push(Look {
+                id,
+                probe,
+                known: known.or_else(|| watch.lists.as_ref().map(|_| Known::default())),
+            });
         }
         looks
     }
@@ -89,7 +101,7 @@ impl Poller {
     /// Takes the answer to a look.
     pub fn answer(&mut self, schedules: &Schedules, id: LookId, seen: Seen, now: Timestamp) {
         self.set_time(now);
-        let Some(took) = self.watches.end(id, matches!(seen, Seen::Failed(_)), self.steady) else { return };
+        let Some(took) = self.watches.end(id, &seen, self.steady) else { return };
         match seen {
             Seen::Holds => self.waiters_of(id).into_iter().for_each(|who| self.go_on(schedules, who)),
             Seen::NotYet(why) => self.tell_all(schedules, id, &why, false),
@@ -103,6 +115,7 @@ impl Poller {
 
     /// Returns the commands to propose.
     pub fn take_proposals(&mut self) -> Vec<Command> {
+        self.proposals.extend(std::iter::from_fn(|| self.reasons.take(self.steady)));
         std::mem::take(&mut self.proposals)
     }
 
@@ -134,6 +147,7 @@ impl Poller {
 
     fn remove(&mut self, who: &Who) {
         let Some(waiter) = self.waiters.remove(who) else { return };
+        self.reasons.withdraw(who);
         match (waiter.rests_until, waiter.probe()) {
             (Some(until), _) => _ = self.resting.remove(&(until, who.clone())),
             (None, Some(probe)) => self.watches.leave(probe, who),
@@ -156,6 +170,7 @@ impl Poller {
             self.watches.leave(probe, &who);
         }
         waiter.held();
+        self.reasons.withdraw(&who);
         self.watch_or_release(who);
     }
 
@@ -179,7 +194,7 @@ impl Poller {
         self.resting.insert((*waiter.rests_until.insert(self.steady.after(PROPOSAL_TIMEOUT)), who));
     }
 
-    /// Has all who wait for a probe show why it does not hold.
+    /// Makes `why` the reason of every waiter of a watch.
     fn tell_all(&mut self, schedules: &Schedules, id: LookId, why: &str, is_failure: bool) {
         let why = truncated(why);
         let Some(watch) = self.watches.get_mut(id).filter(|watch| watch.told.as_ref() != Some(&why)) else {
@@ -191,9 +206,13 @@ impl Poller {
                 continue;
             };
             waiter.start_over();
-            if let Some(command) = telling(record, who, &why, self.wall) {
-                all_show_it = false;
-                self.proposals.extend(waiter.may_tell(is_failure, self.steady).then_some(command));
+            let command = telling(record, who, &why, self.wall);
+            all_show_it &= command.is_none();
+            match command {
+                None => self.reasons.withdraw(who),
+                Some(_) if !waiter.may_tell(is_failure, self.steady) => {}
+                Some(command @ Command::Explain { .. }) => self.reasons.queue(who, command),
+                Some(command) => self.proposals.push(command),
             }
         }
         watch.told = all_show_it.then_some(why);
@@ -207,7 +226,7 @@ impl Poller {
         let Some((waiter, record)) = self.waiters.get_mut(&who).zip(schedules.get(&who.schedule)) else {
             return;
         };
-        // The sensor has taken the known matches on trust, so its listing fits only that ledger.
+        // The sensor has not confirmed the matches that the ledger knew, so its listing fits only that version.
         let is_current = waiter.version == record.arrivals.version() && waiter.schedule == record.schedule;
         let Some(source) = waiter.source.as_ref().filter(|_| is_current) else {
             return;

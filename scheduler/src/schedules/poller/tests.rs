@@ -28,6 +28,9 @@ struct World {
     failure: Option<String>,
     under_way: Vec<Look>,
     looks: usize,
+    /// Number of looks that were to list all matches.
+    listings: usize,
+    refuses_listings: bool,
     /// While set, the poller's proposals collect here and are not applied.
     held_back: Option<Vec<Command>>,
     proposals: usize,
@@ -76,6 +79,7 @@ impl World {
         };
         Some(match &self.failure {
             Some(why) => Seen::Failed(why.clone()),
+            None if look.known.is_some() && self.refuses_listings => Seen::Failed("no permission".to_owned()),
             None if look.known.is_some() => Seen::Found(self.files.iter().map(found).collect()),
             None if self.files.contains_key(path) => Seen::Holds,
             None => Seen::NotYet(format!("no {path}")),
@@ -92,10 +96,12 @@ impl World {
                 }
             }
             let looks = self.poller.due(&self.state, self.now);
+            let proposals = self.poller.take_proposals();
             assert!(self.poller.deadline().is_none_or(|at| at > self.now), "the leader would spin");
             self.looks += looks.len();
+            self.listings += looks.iter().filter(|look| look.known.is_some()).count();
             self.under_way.extend(looks);
-            for command in self.poller.take_proposals() {
+            for command in proposals {
                 self.proposals += 1;
                 match &mut self.held_back {
                     Some(held) => held.push(command),
@@ -157,26 +163,61 @@ fn ten_thousand_conditions_keep_to_the_rate_and_delay_no_run_whose_data_is_there
     for number in 0..9_999 {
         world.add_waiting(
             &format!("s{number}"),
-            &[exists(&format!("hdfs://n{}/${{schedule.name}}", number % 5))],
+            &[exists(&format!("hdfs://n{}/${{schedule.name}}/a", number % 5))],
         );
     }
     world.pass(12_000);
     assert!((11_000..=12_050).contains(&world.looks), "{}", world.looks);
-    assert_eq!(world.proposals, 9_999, "one reason each");
+    assert!((2_900..=3_000).contains(&world.proposals), "{} reasons", world.proposals);
     world.write("hdfs://n0/there");
     world.add_waiting("etl", &[exists("hdfs://n0/there")]);
     world.pass(100);
     assert_eq!(world.started.keys().collect::<Vec<_>>(), ["etl"]);
 }
 
+/// Returns a world in which 200 runs have waited for 20 s, each for a file of its own in `/in`.
+fn crowded(mut world: World) -> World {
+    (0..200).for_each(|number| world.add_waiting(&format!("s{number}"), &[exists("/in/${schedule.name}")]));
+    world.pass(20_000);
+    (world.looks, world.listings) = (0, 0);
+    world
+}
+
+#[test]
+fn one_listing_stands_in_for_the_looks_at_a_folder_while_many_wait() {
+    let mut world = crowded(World::new());
+    world.pass(10_000);
+    assert!(world.looks <= 10 && world.proposals == 200, "{} looks", world.looks);
+    for (from, to) in [(0, 1), (1, 190), (190, 200)] {
+        (from..to).for_each(|number| world.write(&format!("/in/s{number}")));
+        world.pass(1_600);
+        assert_eq!(world.started.len(), to);
+    }
+    assert_eq!(world.poller.deadline(), None);
+}
+
+#[test]
+fn paths_are_looked_at_one_by_one_if_their_folder_is_huge_or_cannot_be_listed() {
+    let mut huge = World::new();
+    (0..4_000).for_each(|number| huge.write(&format!("/in/old{number}")));
+    let mut closed = crowded(World::new());
+    closed.refuses_listings = true;
+    for mut world in [crowded(huge), closed] {
+        world.pass(10_000);
+        world.write("/in/s7");
+        world.pass(1_300);
+        assert!(world.started.len() == 1 && world.listings <= 3, "{} listings", world.listings);
+    }
+}
+
 #[test]
 fn a_store_that_hangs_stalls_no_other_and_is_named() {
     let mut world = World::new();
     (0..500).for_each(|number| {
-        world.add_waiting(&format!("s{number}"), &[exists("hdfs://hung/${schedule.name}")])
+        world.add_waiting(&format!("s{number}"), &[exists("hdfs://hung/${schedule.name}/a")])
     });
     world.add_waiting("etl", &[exists("/in/a")]);
-    world.pass(11_000);
+    world.pass(12_500);
     assert_eq!(world.under_way.iter().filter(|look| world.see(look).is_none()).count(), STORE_LOOKS_MAX);
     for name in ["s0", "s499"] {
         assert_eq!(world.reason(name), Some("`hdfs://hung/` has not answered for 10 s or more"));

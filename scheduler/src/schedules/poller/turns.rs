@@ -7,26 +7,30 @@ use std::{
     time::Duration,
 };
 
-use super::look::LookId;
+use super::{look::LookId, rate::Rate};
 use crate::clock::Timestamp;
 
-/// At most [`WINDOW_LOOKS_MAX`] looks begin in a window, which makes 1,000 a second.
-const WINDOW: Duration = Duration::from_millis(50);
-const WINDOW_LOOKS_MAX: usize = 50;
 /// Maximum number of looks under way at one store.
 pub(super) const STORE_LOOKS_MAX: usize = 8;
 /// Maximum number of looks under way. One at a local disk holds one of tokio's 512 blocking threads.
 const LOOKS_MAX: usize = 256;
 
 /// The queue of looks.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Turns {
     stores: BTreeMap<Arc<str>, Store>,
     /// When the first look of each store is due, for the stores that can take one more.
     heads: BTreeSet<(Timestamp, Arc<str>)>,
     under_way: BTreeMap<LookId, Arc<str>>,
-    window_end: Timestamp,
-    window_looks: usize,
+    rate: Rate,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        // 1,000 looks a second.
+        let rate = Rate::new(50, Duration::from_millis(50));
+        Self { stores: BTreeMap::new(), heads: BTreeSet::new(), under_way: BTreeMap::new(), rate }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -53,7 +57,7 @@ impl Turns {
     /// Returns when [`begin`](Self::begin) has a look next, unless that takes an answer first.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         let (due, _) = self.heads.first().filter(|_| self.under_way.len() < LOOKS_MAX)?;
-        Some(if self.window_looks < WINDOW_LOOKS_MAX { *due } else { self.window_end.max(*due) })
+        Some(self.rate.free_from().max(*due))
     }
 
     /// Takes a look that may begin at `now`.
@@ -62,10 +66,7 @@ impl Turns {
         let store = self.heads.first()?.1.clone();
         let (_, id) =
             self.change(&store, |store| store.queue.pop_first().inspect(|_| store.under_way += 1))?;
-        if now >= self.window_end {
-            (self.window_end, self.window_looks) = (now.after(WINDOW), 0);
-        }
-        self.window_looks += 1;
+        self.rate.count(now);
         self.under_way.insert(id, store);
         Some(id)
     }

@@ -16,7 +16,7 @@ use crate::clock::Timestamp;
 /// second, because some reasons change with every look.
 const TELLING_GAP: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(300));
 
-/// It waits for one probe at a time, so a run costs one look however many conditions it has.
+/// The state of one wait. It looks at one probe at a time, so a run costs one look however many conditions it has.
 #[derive(Debug)]
 pub(super) struct Waiter {
     /// The definition that the probes were made from.
@@ -25,7 +25,7 @@ pub(super) struct Waiter {
     pub(super) source: Option<Source>,
     /// The version of the ledger of arrivals when the last listing began.
     pub(super) version: (Timestamp, u64),
-    /// Set while its proposal is under way: when to take that for lost.
+    /// While its proposal is under way, the time at which that counts as lost.
     pub(super) rests_until: Option<Timestamp>,
     probes: Vec<Arc<Probe>>,
     current: usize,
@@ -73,8 +73,8 @@ impl Waiter {
         self.probes.get(self.current).filter(|_| self.held < self.probes.len())
     }
 
-    /// Goes on to the next probe. After a wait that comes round to the earlier ones, which may have ceased to
-    /// hold meanwhile.
+    /// Goes on to the next probe. After the last come the earlier ones again, unless they have held in the
+    /// same round.
     pub(super) fn held(&mut self) {
         self.held += 1;
         self.current = (self.current + 1) % self.probes.len();
@@ -86,7 +86,7 @@ impl Waiter {
         self.held = 0;
     }
 
-    /// Returns whether a changed reason may be replicated now, and takes it that it will be.
+    /// Returns whether a changed reason may be replicated now. If so, the next gap begins.
     pub(super) fn may_tell(&mut self, is_failure: bool, now: Timestamp) -> bool {
         if now < self.tells_from && is_failure == self.was_failure {
             return false;

@@ -1,4 +1,7 @@
-//! The probes that somebody waits for, each once, and the pauses between their looks.
+//! Holds one *watch* for each distinct probe that is awaited, and sets the pauses between its looks.
+//!
+//! A folder with many awaited paths gets a watch of its own, which lists it. The watches of those paths are
+//! then *parked* until the listing has their name.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,7 +10,8 @@ use std::{
 };
 
 use super::{
-    look::{LookId, Probe},
+    folders::{self, AWAITED_MIN, Folder},
+    look::{LookId, Probe, Seen},
     turns::Turns,
 };
 use crate::clock::Timestamp;
@@ -16,6 +20,11 @@ use crate::clock::Timestamp;
 const PAUSE_MIN: Duration = Duration::from_millis(125);
 /// The longest pause, which follows failures and very slow looks.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The pause of a parked watch. Its looks find what a listing spells differently, as a mount that ignores
+/// case does.
+const PAUSE_PARKED: Duration = Duration::from_secs(60);
+/// The longest pause of a listing that has failed or was too large.
+const PAUSE_USELESS: Duration = Duration::from_secs(600);
 /// After this long without an answer, the runs say that their store is silent.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
@@ -33,6 +42,8 @@ pub(super) struct Watch {
     pub(super) waiters: BTreeSet<Who>,
     /// The reason that all waiters are known to show.
     pub(super) told: Option<String>,
+    /// The folder that it lists. Such a watch has no waiters.
+    pub(super) lists: Option<String>,
     store: Arc<str>,
     state: State,
     pause: Duration,
@@ -40,7 +51,7 @@ pub(super) struct Watch {
 
 #[derive(Debug, Clone, Copy)]
 enum State {
-    Queued { due: Timestamp },
+    Queued { due: Timestamp, is_parked: bool },
     Looking { since: Timestamp },
 }
 
@@ -50,6 +61,7 @@ pub(super) struct Watches {
     /// A watch has one look at a time, so the two share an id.
     by_id: BTreeMap<LookId, Watch>,
     by_probe: BTreeMap<Arc<Probe>, LookId>,
+    folders: BTreeMap<String, Folder>,
     newest: u64,
     turns: Turns,
     /// The looks under way that have not been reported as silent, by their beginning.
@@ -63,7 +75,7 @@ impl Watches {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.by_id.len()
+        self.by_probe.len()
     }
 
     pub(super) fn get_mut(&mut self, id: LookId) -> Option<&mut Watch> {
@@ -73,26 +85,11 @@ impl Watches {
     /// Adds a waiter. Its first look goes before all repeated ones, since data that is there already should
     /// not delay a run however many others wait.
     pub(super) fn join(&mut self, probe: &Arc<Probe>, who: Who) {
-        let id = *self.by_probe.entry(probe.clone()).or_insert_with(|| {
-            self.newest += 1;
-            LookId(self.newest)
-        });
-        let first = State::Queued { due: Timestamp(0) };
-        let watch = self.by_id.entry(id).or_insert_with(|| Watch {
-            probe: probe.clone(),
-            waiters: BTreeSet::new(),
-            told: None,
-            store: probe.store().into(),
-            state: first,
-            pause: Duration::ZERO,
-        });
+        let id = self.by_probe.get(probe).copied().unwrap_or_else(|| self.watch(probe));
+        let Some(watch) = self.by_id.get_mut(&id) else { return };
         watch.waiters.insert(who);
         watch.told = None;
-        if let State::Queued { due } = watch.state {
-            self.turns.withdraw(&watch.store, id, due);
-            self.turns.queue(&watch.store, id, Timestamp(0));
-            watch.state = first;
-        }
+        self.bring_forward(id, Timestamp(0));
     }
 
     /// Removes a waiter, and the watch with its last one.
@@ -103,13 +100,61 @@ impl Watches {
         if !watch.waiters.is_empty() {
             return;
         }
+        self.by_probe.remove(probe);
+        self.remove(id);
+        let Some((path, name)) = folders::place_of(probe) else { return };
+        let Some(folder) = self.folders.get_mut(path) else { return };
+        folder.awaited.remove(&(name.to_owned(), id));
+        if folder.awaited.is_empty()
+            && let Some(listing) = self.folders.remove(path).and_then(|folder| folder.listing)
+        {
+            self.remove(listing);
+        }
+    }
+
+    /// Adds the watch for a new probe, and one for its folder if enough paths in that are now awaited.
+    fn watch(&mut self, probe: &Arc<Probe>) -> LookId {
+        let id = self.insert(probe.clone(), None);
+        self.by_probe.insert(probe.clone(), id);
+        let Some((path, name)) = folders::place_of(probe) else { return id };
+        let mut folder = self.folders.remove(path).unwrap_or_default();
+        folder.awaited.insert((name.to_owned(), id));
+        if folder.listing.is_none() && folder.awaited.len() >= AWAITED_MIN {
+            folder.listing = Some(self.insert(Arc::new(folders::listing_of(path)), Some(path.to_owned())));
+        }
+        self.folders.insert(path.to_owned(), folder);
+        id
+    }
+
+    fn insert(&mut self, probe: Arc<Probe>, lists: Option<String>) -> LookId {
+        self.newest += 1;
+        let (id, store, due) = (LookId(self.newest), probe.store().into(), Timestamp(0));
+        self.turns.queue(&store, id, due);
+        let (state, pause) = (State::Queued { due, is_parked: false }, Duration::ZERO);
+        self.by_id
+            .insert(id, Watch { probe, waiters: BTreeSet::new(), told: None, lists, store, state, pause });
+        id
+    }
+
+    fn remove(&mut self, id: LookId) {
+        let Some(watch) = self.by_id.remove(&id) else { return };
         match watch.state {
-            State::Queued { due } => self.turns.withdraw(&watch.store, id, due),
+            State::Queued { due, .. } => self.turns.withdraw(&watch.store, id, due),
             // The look keeps its place at the store until it is answered.
             State::Looking { since } => _ = self.awaited.remove(&(since, id)),
         }
-        self.by_probe.remove(probe);
-        self.by_id.remove(&id);
+    }
+
+    /// Makes a watch's next look due by `by`, unless one is under way.
+    fn bring_forward(&mut self, id: LookId, by: Timestamp) {
+        let Some(watch) = self.by_id.get_mut(&id) else { return };
+        if let State::Queued { due, .. } = watch.state
+            && by < due
+        {
+            self.turns.withdraw(&watch.store, id, due);
+            self.turns.queue(&watch.store, id, by);
+            watch.state = State::Queued { due: by, is_parked: false };
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Timestamp> {
@@ -118,28 +163,60 @@ impl Watches {
     }
 
     /// Takes a look that may begin at `now`.
-    pub(super) fn begin(&mut self, now: Timestamp) -> Option<(LookId, Arc<Probe>)> {
+    pub(super) fn begin(&mut self, now: Timestamp) -> Option<(LookId, &Watch)> {
         let id = self.turns.begin(now)?;
         let watch = self.by_id.get_mut(&id).expect("a watch leaves the queue when it is removed");
         watch.state = State::Looking { since: now };
         self.awaited.insert((now, id));
-        Some((id, watch.probe.clone()))
+        Some((id, watch))
     }
 
     /// Ends a look and queues the next. Returns how long it took, or `None` if nobody waits for it any more.
-    pub(super) fn end(&mut self, id: LookId, has_failed: bool, now: Timestamp) -> Option<Duration> {
+    pub(super) fn end(&mut self, id: LookId, seen: &Seen, now: Timestamp) -> Option<Duration> {
         self.turns.end(id);
         let watch = self.by_id.get_mut(&id)?;
         let State::Looking { since } = watch.state else { return None };
         self.awaited.remove(&(since, id));
         let took = Duration::from_millis(now.since_ms(since));
-        let limit = if has_failed { PAUSE_MAX } else { watch.probe.pause_max() };
-        watch.pause = (watch.pause * 2).clamp(PAUSE_MIN, limit);
+        let folder = watch.lists.as_deref().or_else(|| Some(folders::place_of(&watch.probe)?.0));
+        let folder = folder.and_then(|path| self.folders.get(path));
+        let is_parked = matches!(seen, Seen::NotYet(_)) && folder.is_some_and(|folder| folder.is_covered);
+        let (least, most) = match (seen, folder.filter(|_| watch.lists.is_some())) {
+            (Seen::Found(all), Some(folder)) if !folder.is_worth_listing(all.len()) => {
+                (PAUSE_USELESS, PAUSE_USELESS)
+            }
+            (Seen::Failed(_), Some(_)) => (PAUSE_MIN, PAUSE_USELESS),
+            (Seen::Failed(_), None) => (PAUSE_MIN, PAUSE_MAX),
+            _ => (PAUSE_MIN, watch.probe.pause_max()),
+        };
+        watch.pause = (watch.pause * 2).clamp(least, most);
         // A large listing keeps its store busy for at most a third of the time.
-        let due = now.after(watch.pause.max(took.saturating_mul(2)).min(PAUSE_MAX));
-        watch.state = State::Queued { due };
+        let pause = watch.pause.max(took.saturating_mul(2).min(PAUSE_MAX));
+        let due = now.after(if is_parked { PAUSE_PARKED } else { pause });
+        watch.state = State::Queued { due, is_parked };
         self.turns.queue(&watch.store, id, due);
-        Some(took)
+        let Some(path) = watch.lists.clone() else { return Some(took) };
+        self.listed(&path, seen, now);
+        None
+    }
+
+    /// Wakes the parked watches whose names are in a folder's listing, or all if the listing is of no use.
+    fn listed(&mut self, path: &str, seen: &Seen, now: Timestamp) {
+        let Some(folder) = self.folders.get_mut(path) else { return };
+        let woken;
+        (folder.is_covered, woken) = match seen {
+            Seen::Found(all) if folder.is_worth_listing(all.len()) => (true, folder.watches_in(all)),
+            _ => (false, folder.watches()),
+        };
+        if let Some(listing) = folder.listing.take_if(|_| folder.awaited.len() < AWAITED_MIN) {
+            self.remove(listing);
+        }
+        for id in woken {
+            if matches!(self.by_id.get(&id), Some(Watch { state: State::Queued { is_parked: true, .. }, .. }))
+            {
+                self.bring_forward(id, now);
+            }
+        }
     }
 
     /// Takes a look that has been under way for too long. Returns it and those that queue behind it, and the

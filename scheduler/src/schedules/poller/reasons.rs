@@ -1,0 +1,54 @@
+//! The queue of reasons that waiting runs are to show. Each is an entry in the quorum's log and starts no
+//! work, so they are proposed at a rate that leaves the log to the commands that do.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use super::{super::Command, rate::Rate, watches::Who};
+use crate::clock::Timestamp;
+
+/// Holds the latest reason of each run, in the order in which the runs first had one.
+#[derive(Debug)]
+pub(super) struct Reasons {
+    commands: BTreeMap<Who, Command>,
+    /// May also hold runs whose reason was withdrawn.
+    order: VecDeque<Who>,
+    rate: Rate,
+}
+
+impl Default for Reasons {
+    fn default() -> Self {
+        // 250 a second.
+        let rate = Rate::new(25, Duration::from_millis(100));
+        Self { commands: BTreeMap::new(), order: VecDeque::new(), rate }
+    }
+}
+
+impl Reasons {
+    pub(super) fn queue(&mut self, who: &Who, command: Command) {
+        if self.commands.insert(who.clone(), command).is_none() {
+            self.order.push_back(who.clone());
+        }
+    }
+
+    pub(super) fn withdraw(&mut self, who: &Who) {
+        self.commands.remove(who);
+        if self.commands.is_empty() {
+            self.order.clear();
+        }
+    }
+
+    /// Returns when [`take`](Self::take) has a command next.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        (!self.commands.is_empty()).then(|| self.rate.free_from())
+    }
+
+    /// Takes a command that may be proposed at `now`.
+    pub(super) fn take(&mut self, now: Timestamp) -> Option<Command> {
+        self.deadline().filter(|at| *at <= now)?;
+        self.rate.count(now);
+        std::iter::from_fn(|| self.order.pop_front()).find_map(|who| self.commands.remove(&who))
+    }
+}
