@@ -5,7 +5,8 @@
 //! The queue is not replicated: a new leader rebuilds it from the replicated state.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
     time::Duration,
 };
 
@@ -27,11 +28,9 @@ const AT_ONCE: Timestamp = Timestamp(0);
 /// Tells the leader which schedules need action, and when.
 #[derive(Debug, Default)]
 pub struct Agenda {
-    entries: BTreeMap<String, Entry>,
+    entries: HashMap<Arc<str>, Entry>,
     /// The next checks of `entries`, ordered by time.
-    order: BTreeSet<(Timestamp, String)>,
-    /// For each upstream, the schedules to check when it changes. They enter again if they still wait.
-    waiters: BTreeMap<String, BTreeSet<String>>,
+    order: BTreeSet<(Timestamp, Arc<str>)>,
     /// The latest time that the clock has shown since it was last set back.
     clock: Timestamp,
 }
@@ -44,13 +43,16 @@ struct Entry {
     /// being parsed, which may have to queue. Once the jobs are proposed, it is the time at which to retry.
     starting: BTreeMap<(u64, u32), Option<Timestamp>>,
     last_look: Option<Timestamp>,
+    /// The schedules to check when this one changes. They enter again if they still wait.
+    waiters: BTreeSet<Arc<str>>,
 }
 
 impl Agenda {
     /// Queues a schedule that has changed, and those that wait for it, to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
-        self.check_by(schedule, AT_ONCE);
-        for waiter in self.waiters.remove(schedule).unwrap_or_default() {
+        let (schedule, entry) = self.entry(schedule);
+        let waiters = std::mem::take(&mut entry.waiters);
+        for waiter in std::iter::once(schedule).chain(waiters) {
             self.check_by(&waiter, AT_ONCE);
         }
     }
@@ -77,15 +79,17 @@ impl Agenda {
 
     /// Defers an attempt that cannot be started yet. Its schedule is checked again by `until`.
     pub fn postpone(&mut self, start: &Start, until: Timestamp) {
-        self.entry(&start.run.schedule).starting.remove(&start.key());
-        self.check_by(&start.run.schedule, until);
+        let (name, entry) = self.entry(&start.run.schedule);
+        entry.starting.remove(&start.key());
+        self.check_by(&name, until);
     }
 
     /// Records that an attempt's jobs were proposed to the quorum, and starts the retry timeout.
     pub fn proposed(&mut self, start: &Start, now: Timestamp) {
         let retry = now.after(PROPOSAL_TIMEOUT);
-        self.entry(&start.run.schedule).starting.insert(start.key(), Some(retry));
-        self.check_by(&start.run.schedule, retry);
+        let (name, entry) = self.entry(&start.run.schedule);
+        entry.starting.insert(start.key(), Some(retry));
+        self.check_by(&name, retry);
     }
 
     /// Returns the actions that are due at `now`. The work per call is bounded. If some is left,
@@ -103,28 +107,22 @@ impl Agenda {
         all
     }
 
-    fn check(&mut self, name: &str, schedules: &Schedules, now: Timestamp, all: &mut Vec<Todo>) {
+    fn check(&mut self, name: &Arc<str>, schedules: &Schedules, now: Timestamp, all: &mut Vec<Todo>) {
         let Some(record) = schedules.get(name) else { return drop(self.entries.remove(name)) };
-        let before = std::mem::take(self.entry(name));
-        let due = due(record, schedules, now, before.last_look).unwrap_or_else(|error| {
+        let entry = self.entries.entry(name.clone()).or_default();
+        let due = due(record, schedules, now, entry.last_look).unwrap_or_else(|error| {
             // The schedule was valid at creation, so a different build must have accepted it.
-            tracing::error!(schedule = name, %error, "this build cannot parse a stored schedule; replace it");
+            tracing::error!(schedule = &**name, %error, "this build cannot parse a stored schedule; replace it");
             Due::default()
         });
-        for upstream in record.schedule.upstreams().filter(|_| due.awaits_upstream) {
-            self.waiters.entry(upstream.to_owned()).or_default().insert(name.to_owned());
-        }
         // An applied proposal triggers a new check at once. This timer covers proposals that get lost.
         let again = (!due.todo.is_empty()).then(|| now.after(PROPOSAL_TIMEOUT));
-        if let Some(at) = due.next.into_iter().chain(again).min() {
-            self.check_by(name, at);
-        }
-        let entry = self.entry(name);
-        entry.last_look = due.last_look;
+        (entry.next_check, entry.last_look) = (due.next.into_iter().chain(again).min(), due.last_look);
+        self.order.extend(entry.next_check.map(|at| (at, name.clone())));
+        let starting = std::mem::take(&mut entry.starting);
         for todo in due.todo {
             if let Todo::Start(start) = &todo {
-                let underway =
-                    before.starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
+                let underway = starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
                 entry.starting.insert(start.key(), underway.copied().flatten());
                 if underway.is_some() {
                     continue;
@@ -132,21 +130,27 @@ impl Agenda {
             }
             all.push(todo);
         }
+        for upstream in record.schedule.upstreams().filter(|_| due.awaits_upstream) {
+            self.entry(upstream).1.waiters.insert(name.clone());
+        }
     }
 
-    fn entry(&mut self, schedule: &str) -> &mut Entry {
-        self.entries.entry(schedule.to_owned()).or_default()
+    /// Returns a schedule's entry, with the shared copy of its name.
+    fn entry(&mut self, schedule: &str) -> (Arc<str>, &mut Entry) {
+        let name =
+            self.entries.get_key_value(schedule).map_or_else(|| schedule.into(), |(name, _)| name.clone());
+        (name.clone(), self.entries.entry(name).or_default())
     }
 
     /// Makes sure that the schedule is checked at `at` or earlier.
-    fn check_by(&mut self, schedule: &str, at: Timestamp) {
-        let next_check = &mut self.entry(schedule).next_check;
+    fn check_by(&mut self, schedule: &Arc<str>, at: Timestamp) {
+        let next_check = &mut self.entries.entry(schedule.clone()).or_default().next_check;
         if next_check.is_some_and(|planned| planned <= at) {
             return;
         }
         if let Some(planned) = next_check.replace(at) {
-            self.order.remove(&(planned, schedule.to_owned()));
+            self.order.remove(&(planned, schedule.clone()));
         }
-        self.order.insert((at, schedule.to_owned()));
+        self.order.insert((at, schedule.clone()));
     }
 }

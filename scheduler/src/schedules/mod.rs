@@ -22,6 +22,7 @@ mod moment;
 mod offset;
 mod after;
 mod schedule;
+mod cron;
 mod timing;
 mod arrivals;
 mod variables;

@@ -190,7 +190,7 @@ impl ScheduleRecord {
 
     /// Parses the schedule's timing, or that of the upstream which it follows.
     pub fn timing(&self) -> Result<Timing, Error> {
-        Timing::of_chain(&self.times())
+        Timing::of_chain(self.inherited.iter().chain(&self.schedule.times()))
     }
 
     /// Returns the inherited times, followed by what the schedule itself adds to them.

@@ -18,6 +18,8 @@ const BYTES_MAX: usize = 256 << 10;
 /// Upper limit for `catchUpMax`.
 pub(super) const CATCH_UP_MAX: u32 = 1_000;
 const RETRIES_MAX: u32 = 100;
+/// The default time zone.
+const UTC: &str = "UTC";
 /// Upper limits for the lengths of `after` and `when`. The leader goes through them for each waiting run.
 const AFTER_MAX: usize = 1_000;
 const WHEN_MAX: usize = 100;
@@ -117,7 +119,7 @@ pub enum OnTimeout {
 }
 
 fn utc() -> String {
-    "UTC".to_owned()
+    UTC.to_owned()
 }
 
 fn catch_up_max() -> u32 {
@@ -264,7 +266,7 @@ impl Schedule {
 
     /// Returns the fields that determine when it runs, unless none is set.
     pub(super) fn times(&self) -> Option<Times> {
-        let zone = Some(self.time_zone.clone()).filter(|zone| *zone != utc());
+        let zone = (self.time_zone != UTC).then(|| self.time_zone.clone());
         let (start, end) = (self.start.clone(), self.end.clone());
         let source = self.when.first().filter(|_| self.runs_on_arrival()).cloned();
         let is_set =

@@ -1,22 +1,18 @@
-//! Computes the times of a schedule, using [croner](https://docs.rs/croner) for cron expressions and
-//! [chrono-tz](https://docs.rs/chrono-tz) for time zones.
+//! Computes the times of a schedule, using [chrono-tz](https://docs.rs/chrono-tz) for time zones.
 //!
 //! At a daylight saving change, a fixed time of day (`30 2 * * *`) fires once: at the end of the gap if the
 //! time is skipped, and at its first occurrence if it repeats. An expression with `*` or a step in the minute
 //! or hour (`*/15 * * * *`) follows elapsed time, so it fires in both passes of a repeated hour.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use chrono::{DateTime, Offset as _, Utc};
+use chrono::{DateTime, Offset as _};
 use chrono_tz::Tz;
-use croner::{
-    Cron, CronError,
-    parser::{CronParser, FixedTimeRule, Seconds, Year},
-};
 use thalweg_graph::{options::Value as _, table::nearest};
 
 use super::{
     condition::Condition,
+    cron::Cron,
     error::Error,
     moment::Moment,
     schedule::{Schedule, Times},
@@ -50,11 +46,9 @@ enum Rule {
     /// Each new match of the condition starts a run.
     Arrivals(Condition),
     Cron {
-        cron: Box<Cron>,
+        cron: Arc<Cron>,
         /// A follower may show the times in another zone than the one that the expression is read in.
         zone: Tz,
-        /// Whether it fires in every hour, so that no change of the zone's offset moves its times.
-        is_hourly: bool,
     },
     /// Fires at `first`, `first + ms`, `first + 2 * ms` and so on.
     Every { ms: u64, first: Timestamp },
@@ -64,14 +58,14 @@ impl Timing {
     /// Parses the schedule's own timing fields. For one that may follow another, use
     /// [`ScheduleRecord::timing`](super::ScheduleRecord::timing).
     pub fn of(schedule: &Schedule) -> Result<Self, Error> {
-        Self::of_chain(schedule.times().as_slice())
+        Self::of_chain(&schedule.times())
     }
 
     /// Parses the times of a schedule and then of its followers. Each may change the zone, and narrow the
     /// span.
-    pub(super) fn of_chain(chain: &[Times]) -> Result<Self, Error> {
+    pub(super) fn of_chain<'a>(chain: impl IntoIterator<Item = &'a Times>) -> Result<Self, Error> {
         chain
-            .iter()
+            .into_iter()
             .try_fold(Self { rule: Rule::None, zone: Tz::UTC, start: None, end: None }, Self::followed_by)
     }
 
@@ -80,9 +74,7 @@ impl Timing {
         let start = times.start.as_ref().map(|start| start.first("start", zone)).transpose()?;
         let end = times.end.as_ref().map(|end| end.last("end", zone)).transpose()?;
         let rule = match (&times.cron, &times.every) {
-            (Some(line), None) => {
-                Rule::Cron { cron: Box::new(cron(line)?), zone, is_hourly: is_hourly(line) }
-            }
+            (Some(line), None) => Rule::Cron { cron: Cron::parse(line)?, zone },
             (None, Some(every)) => Rule::Every { ms: interval(every)?, first: start.unwrap_or_default() },
             (None, None) => times.source.clone().map_or(self.rule, Rule::Arrivals),
             (Some(_), Some(_)) => return Err(Error::When),
@@ -107,7 +99,8 @@ impl Timing {
 
     /// Returns the zone's distance from UTC at `time`, if the rule's times move when that distance does.
     pub(super) fn utc_offset_s(&self, time: Timestamp) -> Option<i32> {
-        let Rule::Cron { zone, is_hourly: false, .. } = &self.rule else { return None };
+        let Rule::Cron { cron, zone } = &self.rule else { return None };
+        let time = Some(time).filter(|_| !cron.is_hourly)?;
         Some(self.local(time)?.with_timezone(zone).offset().fix().local_minus_utc())
     }
 
@@ -137,18 +130,13 @@ impl Timing {
                 let passed = after.since_ms(*first) / ms;
                 Some(Timestamp(first.0.checked_add((passed + 1).checked_mul(*ms)?)?))
             }
-            Rule::Cron { cron, zone, .. } => {
-                // Cron times are whole seconds, so truncating the milliseconds skips none.
-                let after = DateTime::<Utc>::from_timestamp((after.0 / 1_000).try_into().ok()?, 0)?;
-                let next = cron.find_next_occurrence(&after.with_timezone(zone), false).ok()?;
-                next.timestamp_millis().try_into().ok().map(Timestamp)
-            }
+            Rule::Cron { cron, zone } => cron.next(after, *zone),
         }
     }
 
     /// Returns the rule's last time earlier than `before`, without applying the start and end bounds.
     ///
-    /// For cron it uses only forward searches, so that both directions agree on the times. It doubles a
+    /// For cron it uses only forward searches, so that both directions agree on the times. It widens a
     /// window until the window contains a time, then bisects it.
     pub fn previous_ever(&self, before: Timestamp) -> Option<Timestamp> {
         if let Rule::Every { ms, first } = &self.rule {
@@ -162,7 +150,7 @@ impl Timing {
             match next_in_time(from) {
                 Some(time) => break time,
                 None if back > LOOKBACK_MS_MAX || from.0 == 0 => return None,
-                None => back *= 2,
+                None => back *= 16,
             }
         };
         // There may be later times between `last` and `before`. Bisect to find the latest.
@@ -247,38 +235,6 @@ fn zone(name: &str) -> Result<Tz, Error> {
         let names = chrono_tz::TZ_VARIANTS.iter().map(|zone| zone.name());
         Error::Zone { zone: name.to_owned(), nearest: nearest(name, names).map(str::to_owned) }
     })
-}
-
-fn cron(line: &str) -> Result<Cron, Error> {
-    // As in Vixie cron, both day fields must match if one starts with a star, even with a step such as `*/2`.
-    let starts_with_star =
-        |field| line.split_whitespace().nth(field).is_some_and(|text| text.starts_with('*'));
-    let parser = CronParser::builder()
-        .dom_and_dow(starts_with_star(2) || starts_with_star(4))
-        .seconds(Seconds::Disallowed)
-        .year(Year::Disallowed)
-        .fixed_time_rule(FixedTimeRule::NoWildcard)
-        .build();
-    let fields = line.split_whitespace().count();
-    if fields != 5 && !line.trim_start().starts_with('@') {
-        return Err(Error::Cron { line: line.to_owned(), why: format!("it has {fields} fields") });
-    }
-    let cron = parser.parse(line).map_err(|error| {
-        let why = match error {
-            CronError::InvalidPattern(_) => "there is no such name".to_owned(),
-            CronError::IllegalCharacters(why) | CronError::ComponentError(why) => why,
-            other => other.to_string(),
-        };
-        Error::Cron { line: line.to_owned(), why: why.trim_end_matches('.').to_owned() }
-    })?;
-    match cron.find_next_occurrence(&DateTime::<Utc>::UNIX_EPOCH, true) {
-        Ok(_) => Ok(cron),
-        Err(_) => Err(Error::Never(line.to_owned())),
-    }
-}
-
-fn is_hourly(line: &str) -> bool {
-    line.trim().eq_ignore_ascii_case("@hourly") || line.split_whitespace().nth(1) == Some("*")
 }
 
 fn interval(text: &str) -> Result<u64, Error> {
