@@ -9,10 +9,16 @@
 
 pub mod syntax;
 pub mod argument;
+mod prepared;
+mod characters;
+mod numerals;
+mod exact;
+mod shortest;
 pub mod builtin;
 pub mod reuse;
 pub mod zone;
 pub mod moment;
+mod ticks;
 pub mod conversion;
 pub mod declared;
 pub mod string;

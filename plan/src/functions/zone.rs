@@ -62,6 +62,11 @@ impl Zone {
         parse_offset(offset).map(Zone::Fixed)
     }
 
+    /// Like [`named`](Self::named), but takes an unknown zone for UTC, as Java's `TimeZone` does.
+    pub(crate) fn named_or_utc(name: &str) -> Zone {
+        Zone::named(name).unwrap_or(Zone::UTC)
+    }
+
     /// Returns the session time zone (`table.local-time-zone`), or UTC if none is set.
     pub fn of_session(config: &ConfigOptions) -> Zone {
         config.execution.time_zone.as_deref().and_then(Zone::named).unwrap_or(Zone::UTC)
@@ -69,7 +74,10 @@ impl Zone {
 
     /// Converts a UTC time to local time.
     pub fn local(self, instant: NaiveDateTime) -> NaiveDateTime {
-        instant + TimeDelta::seconds(self.offset_at(instant).into())
+        match self.offset_at(instant) {
+            0 => instant,
+            seconds => instant + TimeDelta::seconds(seconds.into()),
+        }
     }
 
     /// Converts a UTC time to local time, both in milliseconds since the Unix epoch.
@@ -83,6 +91,9 @@ impl Zone {
     /// An ambiguous time maps to the earlier instant. A time in a daylight saving gap uses the offset before
     /// the gap.
     pub fn instant(self, local: NaiveDateTime) -> NaiveDateTime {
+        if self == Zone::UTC {
+            return local;
+        }
         let Zone::Region(region) = self else {
             return local - TimeDelta::seconds(self.offset_at(local).into());
         };

@@ -1,6 +1,6 @@
 //! Builds and merges maps. The last value of a duplicate key wins.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, MapArray, StructArray, UInt32Array},
@@ -8,7 +8,7 @@ use arrow::{
     compute::{concat, take},
     datatypes::DataType,
 };
-use datafusion::common::{Result, exec_err, internal_err};
+use datafusion::common::{HashMap, Result, exec_err, internal_err};
 
 use super::{
     lists::{Comparable, range},

@@ -12,19 +12,27 @@ pub fn sort(call: &Call) -> Result<ArrayRef> {
     let rows = lists.comparable()?;
     let ascending = if call.has(1) { call.booleans(1)? } else { Booleans::Constant(Some(true)) };
     let nulls_first = call.has(2).then(|| call.booleans(2)).transpose()?;
+    let nulls = lists.values.nulls();
+    let is_null = |index| nulls.is_some_and(|nulls| nulls.is_null(index));
     build(call, &lists.values, |row, picked| {
         let (Some(items), Some(ascending)) = (lists.items(0, row), ascending.get(row)) else {
             return Ok(None);
         };
         let nulls_first = nulls_first.as_ref().map_or(Some(ascending), |nulls_first| nulls_first.get(row));
         let Some(nulls_first) = nulls_first else { return Ok(None) };
-        let (nulls, mut present): (Vec<_>, Vec<_>) = items.partition(|index| lists.values.is_null(*index));
-        present.sort_by(|a, b| rows.row(*a).cmp(&rows.row(*b)));
+        let (start, row_of) = (picked.len(), |index: &u32| rows.row(*index as usize));
+        picked.extend(items.map(|index| index as u32));
+        // NULLs sort first.
+        let sorted = &mut picked[start..];
+        sorted.sort_by_key(row_of);
+        let (nulls, present) = sorted.split_at_mut(sorted.partition_point(|index| is_null(*index as usize)));
+        let count = nulls.len();
         if !ascending {
             present.reverse();
         }
-        let sorted = if nulls_first { [nulls, present] } else { [present, nulls] };
-        picked.extend(sorted.into_iter().flatten().map(|index| index as u32));
+        if !nulls_first {
+            sorted.rotate_left(count);
+        }
         Ok(Some(()))
     })
 }

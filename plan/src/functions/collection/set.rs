@@ -35,16 +35,15 @@ pub fn intersect(call: &Call) -> Result<ArrayRef> {
 fn distinct_matching(
     call: &Call,
     sources: usize,
-    wanted: fn(usize, &std::ops::Range<usize>, &Rows) -> bool,
+    wanted: impl Fn(usize, &std::ops::Range<usize>, &Rows) -> bool,
 ) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..call.count())?;
     let rows = lists.comparable()?;
     build(call, &lists.values, |row, picked| {
-        let arrays: Option<Vec<_>> = (0..call.count()).map(|argument| lists.items(argument, row)).collect();
-        let Some(arrays) = arrays else { return Ok(None) };
+        let second = if call.has(1) { lists.items(1, row) } else { Some(0..0) };
+        let (Some(first), Some(second)) = (lists.items(0, row), second) else { return Ok(None) };
         let start = picked.len();
-        let second = arrays.get(1).cloned().unwrap_or(0..0);
-        for index in arrays.into_iter().take(sources).flatten() {
+        for index in [first, second.clone()].into_iter().take(sources).flatten() {
             if wanted(index, &second, &rows) && !is_picked(rows.row(index), &picked[start..], &rows) {
                 picked.push(index as u32);
             }

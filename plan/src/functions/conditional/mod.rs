@@ -7,7 +7,7 @@ use std::sync::Arc;
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray, Datum},
     compute::{
-        is_null,
+        interleave, is_null,
         kernels::{
             cmp::{gt_eq, lt_eq},
             zip::zip,
@@ -190,7 +190,9 @@ type Compare = fn(&dyn Datum, &dyn Datum) -> std::result::Result<BooleanArray, A
 /// NULL.
 fn pick(best: &ArrayRef, next: &ArrayRef, compare: Compare) -> Result<ArrayRef> {
     let keep = compare(best, next)?;
-    let chosen = zip(&null_as_false(&keep), best, next)?;
+    // `zip` copies run by run, and these runs are short.
+    let sources: Vec<_> = keep.values().iter().zip(0..).map(|(keep, row)| (usize::from(keep), row)).collect();
+    let chosen = interleave(&[next, best], &sources)?;
     Ok(nullif(&chosen, &is_null(&keep)?)?)
 }
 

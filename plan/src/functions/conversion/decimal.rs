@@ -1,13 +1,34 @@
-//! Parses decimals from strings and checks their precision.
+//! Parses decimals from strings.
 
-/// Returns whether the unscaled `value` has at most `precision` digits.
-pub fn fits(value: i128, precision: u8) -> bool {
-    value.unsigned_abs() < 10_u128.pow(u32::from(precision.min(38)))
-}
+use crate::functions::exact::{POWERS_OF_TEN, fits, multiply};
 
 /// Parses a decimal like Java's `BigDecimal`, rounds it half up to `scale`, and returns the unscaled value.
 /// Returns `None` if the string is malformed or the value exceeds `precision`.
 pub fn parse_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
+    match parse_short(text, scale) {
+        Some(value) => fits(value, precision).then_some(value),
+        None => parse_any(text, precision, scale),
+    }
+}
+
+/// Parses the usual form, such as `-12.5`, if it fits 64 bits and needs no rounding.
+#[inline]
+fn parse_short(text: &str, scale: i8) -> Option<i128> {
+    let digits = Some(text.strip_prefix('-').unwrap_or(text)).filter(|digits| digits.len() <= 18)?;
+    let (mut value, mut decimals) = (0, None);
+    for (at, byte) in digits.bytes().enumerate() {
+        match byte {
+            b'0'..=b'9' => value = value * 10 + i64::from(byte - b'0'),
+            b'.' if at > 0 && decimals.is_none() => decimals = Some(digits.len() - at - 1),
+            _ => return None,
+        }
+    }
+    let missing = usize::try_from(scale).ok()?.checked_sub(decimals.unwrap_or(0))?;
+    let value = if digits.len() < text.len() { -value } else { value };
+    multiply(value.into(), *POWERS_OF_TEN.get(missing)?).filter(|_| !digits.is_empty())
+}
+
+fn parse_any(text: &str, precision: u8, scale: i8) -> Option<i128> {
     let text = text.trim();
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
@@ -45,7 +66,16 @@ pub fn parse_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn the_short_way_agrees(text in "-?[0-9]{0,12}\\.?[0-9.]{0,7}", precision in 1_u8..=38, scale in 0_i8..30) {
+            prop_assert_eq!(parse_decimal(&text, precision, scale), parse_any(&text, precision, scale));
+        }
+    }
 
     #[test]
     fn rounds_half_up_and_refuses_what_does_not_fit() {

@@ -13,6 +13,7 @@ use super::nested::map_children;
 use crate::{
     functions::{
         argument::{Bytes, Text, binaries, slices, texts},
+        characters::{self, split_after},
         moment::per_second,
     },
     sql_type::SqlType,
@@ -42,21 +43,17 @@ fn cut_text(column: &ArrayRef, length: usize) -> Result<ArrayRef> {
         return Ok(Arc::clone(column));
     }
     let text = Text::of(column)?;
-    slices(column.len(), |row| Ok(text.get(row).map(|text| prefix(text, length))))
+    slices(column.len(), |row| Ok(text.get(row).map(|text| split_after(text, length).0)))
 }
 
 fn pad_text(column: &ArrayRef, length: usize) -> Result<ArrayRef> {
     let text = Text::of(column)?;
     texts(column.len(), |row, out| {
-        let Some(text) = text.get(row).map(|text| prefix(text, length)) else { return Ok(None) };
+        let Some(text) = text.get(row).map(|text| split_after(text, length).0) else { return Ok(None) };
         out.push_str(text);
-        out.extend(std::iter::repeat_n(' ', length - text.chars().count()));
+        out.extend(std::iter::repeat_n(' ', length - characters::length(text)));
         Ok(Some(()))
     })
-}
-
-fn prefix(text: &str, characters: usize) -> &str {
-    text.char_indices().nth(characters).map_or(text, |(end, _)| &text[..end])
 }
 
 fn resize_bytes(column: &ArrayRef, length: impl Fn(usize) -> usize) -> Result<ArrayRef> {
@@ -79,6 +76,9 @@ pub fn cut_fraction(column: &ArrayRef, steps_per_second: i64) -> Result<ArrayRef
         return exec_err!("{} has no fraction of a second", column.data_type());
     };
     let step = (per_second(*unit) / steps_per_second).max(1);
+    if step == 1 {
+        return Ok(Arc::clone(column));
+    }
     if let Some(times) = column.as_primitive_opt::<Time32MillisecondType>() {
         return Ok(Arc::new(times.unary::<_, Time32MillisecondType>(|time| time - time % step as i32)));
     }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, Decimal128Array},
+    array::{ArrayRef, AsArray},
     datatypes::{
-        DataType, Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
-        Time64NanosecondType,
+        DataType, Date32Type, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type,
+        Int64Type, Time64NanosecondType,
     },
 };
 use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
@@ -53,11 +53,8 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
             session.check_converted(parse_timestamp(text), text, target)
         }),
         DataType::Decimal128(precision, scale) => {
-            let values = (0..rows).map(|row| {
-                let Some(text) = text.get(row) else { return Ok(None) };
-                session.check_converted(parse_decimal(text, *precision, *scale), text, target)
-            });
-            let values: Decimal128Array = values.collect::<Result<_>>()?;
+            let values = read!(numbers::<Decimal128Type>, |text| parse_decimal(text, *precision, *scale))?;
+            let values = values.as_primitive::<Decimal128Type>().clone();
             Ok(Arc::new(values.with_precision_and_scale(*precision, *scale)?))
         }
         _ => plan_err!("there is no cast from STRING to {}", type_name(target)),
@@ -65,15 +62,18 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
 }
 
 fn parse_boolean(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "t" | "true" | "y" | "yes" | "1" => Some(true),
-        "f" | "false" | "n" | "no" | "0" => Some(false),
-        _ => None,
+    let is_among = |words: [&str; 5]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
+    match is_among(["true", "t", "y", "yes", "1"]) {
+        true => Some(true),
+        false => is_among(["false", "f", "n", "no", "0"]).then_some(false),
     }
 }
 
 /// Parses an integer. A fractional part is accepted and truncated.
 fn parse_integer<T: TryFrom<i64>>(text: &str) -> Option<T> {
+    if let Ok(value) = text.parse::<i64>() {
+        return T::try_from(value).ok();
+    }
     let text = text.trim();
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits_only = fraction.bytes().all(|byte| byte.is_ascii_digit());
@@ -104,6 +104,10 @@ fn parse_double(text: &str) -> Option<f64> {
 /// Parses a date such as `2020-01-05`, `2020-1-5`, `2020-01` or `2020`. Anything after a space or `T` is
 /// ignored.
 pub fn parse_date(text: &str) -> Option<NaiveDateTime> {
+    full_date(text).map(NaiveDateTime::from).or_else(|| parse_any_date(text))
+}
+
+fn parse_any_date(text: &str) -> Option<NaiveDateTime> {
     let text = text.trim();
     let date = text.split([' ', 'T']).next()?;
     let mut parts = date.splitn(3, '-').map(|part| digits(part, 4));
@@ -124,6 +128,10 @@ fn parse_time(text: &str) -> Option<NaiveTime> {
 /// Parses a date with an optional time that includes seconds, such as `2020-01-05 10:11:12.5`. A day from 29
 /// to 31 is clamped to the last day of the month.
 pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {
+    full_timestamp(text).or_else(|| parse_any_timestamp(text))
+}
+
+fn parse_any_timestamp(text: &str) -> Option<NaiveDateTime> {
     let text = text.trim();
     let (date, time) = text.split_once(' ').unwrap_or((text, "0:0:0"));
     let mut parts = date.splitn(3, '-').map(|part| digits(part, 4));
@@ -142,6 +150,28 @@ pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {
     (time.matches(':').count() == 2).then(|| parse_time(time)).flatten().map(|time| date.and_time(time))
 }
 
+/// Parses exactly `yyyy-MM-dd`, which needs no search for separators.
+#[inline]
+fn full_date(text: &str) -> Option<NaiveDate> {
+    let [y1, y2, y3, y4, b'-', m1, m2, b'-', d1, d2] = *text.as_bytes() else { return None };
+    NaiveDate::from_ymd_opt((pair(y1, y2)? * 100 + pair(y3, y4)?) as i32, pair(m1, m2)?, pair(d1, d2)?)
+}
+
+/// Parses exactly `yyyy-MM-dd HH:mm:ss`, with an optional fraction.
+#[inline]
+fn full_timestamp(text: &str) -> Option<NaiveDateTime> {
+    let (date, rest) = text.split_at_checked(10)?;
+    let (clock, fraction) = rest.split_at_checked(9)?;
+    let [b' ', h1, h2, b':', m1, m2, b':', s1, s2] = *clock.as_bytes() else { return None };
+    let nanos = if fraction.is_empty() { 0 } else { parse_fraction(fraction.strip_prefix('.')?)? };
+    full_date(date)?.and_hms_nano_opt(pair(h1, h2)?, pair(m1, m2)?, pair(s1, s2)?, nanos)
+}
+
+#[inline]
+fn pair(tens: u8, ones: u8) -> Option<u32> {
+    (tens.is_ascii_digit() && ones.is_ascii_digit()).then(|| u32::from((tens - b'0') * 10 + (ones - b'0')))
+}
+
 fn digits(text: &str, max_digits: usize) -> Option<u32> {
     let valid = (1..=max_digits).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     valid.then(|| text.parse().ok()).flatten()
@@ -156,5 +186,24 @@ fn parse_fraction(text: &str) -> Option<u32> {
     match kept {
         "" => Some(0),
         _ => Some(kept.parse::<u32>().ok()? * 10_u32.pow(9 - kept.len() as u32)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn the_full_forms_agree_with_the_general_ones(
+            date in "[0-9]{4}-(0[0-9]|1[0-3a])-[0-3][0-9]",
+            time in "( [0-2][0-9]:[0-6][0-9]:[0-6][0-9](\\.[0-9]{0,11})?[ é]?)?",
+        ) {
+            let text = date + &time;
+            prop_assert_eq!(parse_date(&text), parse_any_date(&text));
+            prop_assert_eq!(parse_timestamp(&text), parse_any_timestamp(&text));
+        }
     }
 }

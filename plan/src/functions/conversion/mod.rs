@@ -25,13 +25,15 @@ use datafusion::common::{Result, exec_err, plan_err};
 use super::{
     argument::{Call, Kind, slices},
     builtin::Builtin,
-    moment::{Moments, per_second, timestamps},
+    moment::{Moments, per_second, timestamps, with_type},
+    ticks::Ticks,
     zone::Zone,
 };
 use crate::sql_type::SqlType;
 
+pub use super::exact::fits;
 pub(crate) use common_decimals::{CommonDecimals, guarded_cast};
-pub use decimal::{fits, parse_decimal};
+pub use decimal::parse_decimal;
 pub(crate) use fit::fit;
 pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;
@@ -159,6 +161,11 @@ fn from_nested(column: &ArrayRef, target: &DataType, session: &Session) -> Resul
 }
 
 fn from_moment(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
+    if *target == DataType::Date32
+        && let Some(ticks) = Ticks::of(column, session.zone)
+    {
+        return with_type(&ticks.map_days(i64::from), target);
+    }
     let moments = Moments::of(column, session.zone)?;
     if matches!(target, DataType::Timestamp(..)) {
         return timestamps(target, session.zone, column.len(), |row| moments.get(row));

@@ -9,19 +9,23 @@ use arrow::{
 };
 use datafusion::common::{Result, plan_err};
 
-use super::decimal::fits;
-use crate::functions::argument::type_name;
+use crate::functions::{
+    argument::type_name,
+    exact::{POWERS_OF_TEN, Rounding, fits, multiply, to_double},
+    shortest::{Shortest, round_small},
+};
 
 /// Casts a numeric or boolean column to another such type.
 pub fn cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     let source = column.data_type();
     match target {
-        DataType::Boolean => {
-            let zero = |value: i128| value != 0;
-            Ok(Arc::new(decimals(column)?.iter().map(|value| value.map(zero)).collect::<BooleanArray>()))
-        }
+        DataType::Boolean => Ok(Arc::new(BooleanArray::from_unary(&decimals(column)?, |value| value != 0))),
         DataType::Decimal128(precision, scale) => to_decimal(column, *precision, *scale),
-        DataType::Float64 => Ok(to_double(&decimals(column)?)),
+        DataType::Float64 => {
+            let decimals = decimals(column)?;
+            let scale = decimals.scale().into();
+            Ok(Arc::new(decimals.unary::<_, Float64Type>(|value| to_double(value, scale))))
+        }
         _ if !target.is_integer() => {
             plan_err!("there is no cast from {} to {}", type_name(source), type_name(target))
         }
@@ -32,33 +36,23 @@ pub fn cast(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
 
 fn decimals(column: &ArrayRef) -> Result<Decimal128Array> {
     let scale = match column.data_type() {
-        DataType::Decimal32(_, scale) | DataType::Decimal64(_, scale) | DataType::Decimal128(_, scale) => {
-            *scale
+        DataType::Decimal128(..) => return Ok(column.as_primitive().clone()),
+        DataType::Int64 => {
+            let wide: Decimal128Array = column.as_primitive::<Int64Type>().unary(i128::from);
+            return Ok(wide.with_precision_and_scale(38, 0)?);
         }
+        DataType::Decimal32(_, scale) | DataType::Decimal64(_, scale) => *scale,
         _ => 0,
     };
     let wide = arrow::compute::cast(column, &DataType::Decimal128(38, scale))?;
     Ok(wide.as_primitive::<Decimal128Type>().clone())
 }
 
-/// Returns the nearest DOUBLE of each decimal. A division gives it if both operands are exact.
-fn to_double(decimals: &Decimal128Array) -> ArrayRef {
-    const EXACT_POWER_MAX: i32 = 22;
-    let scale = i32::from(decimals.scale());
-    let unit = 10_f64.powi(scale);
-    Arc::new(decimals.unary::<_, Float64Type>(|value| {
-        match scale <= EXACT_POWER_MAX && value.unsigned_abs() >> f64::MANTISSA_DIGITS == 0 {
-            true => value as i64 as f64 / unit,
-            false => format!("{value}e-{scale}").parse().unwrap_or(value as f64 / unit),
-        }
-    }))
-}
-
 fn to_bigint(column: &ArrayRef) -> Result<Int64Array> {
     if column.data_type().is_decimal() {
         let decimals = decimals(column)?;
         let unit = 10_i128.pow(u32::from(decimals.scale().unsigned_abs()));
-        return Ok(decimals.unary(|value| (value / unit) as i64));
+        return Ok(decimals.unary(|value| Rounding::Down.divide(value, unit) as i64));
     }
     Ok(arrow::compute::cast(column, &DataType::Int64)?.as_primitive::<Int64Type>().clone())
 }
@@ -87,13 +81,8 @@ fn float_to_integer(column: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
 fn to_decimal(column: &ArrayRef, precision: u8, scale: i8) -> Result<ArrayRef> {
     let fitting = |value: i128| Some(value).filter(|value| fits(*value, precision));
     let result: Decimal128Array = if column.data_type().is_floating() {
-        // Convert through the shortest decimal representation, like Java's `BigDecimal.valueOf`.
         let doubles = arrow::compute::cast(column, &DataType::Float64)?;
-        let doubles = doubles.as_primitive::<Float64Type>();
-        doubles
-            .iter()
-            .map(|value| value.and_then(|value| super::parse_decimal(&value.to_string(), precision, scale)))
-            .collect()
+        doubles.as_primitive::<Float64Type>().unary_opt(|value| from_double(value, scale).and_then(fitting))
     } else {
         let column = match column.data_type() {
             DataType::Boolean => &arrow::compute::cast(column, &DataType::Int8)?,
@@ -101,19 +90,20 @@ fn to_decimal(column: &ArrayRef, precision: u8, scale: i8) -> Result<ArrayRef> {
         };
         let decimals = decimals(column)?;
         let up = i32::from(scale) - i32::from(decimals.scale());
-        let unit = 10_i128.pow(up.unsigned_abs());
-        let rescale =
-            |value: i128| if up >= 0 { value.checked_mul(unit) } else { Some(divide_half_up(value, unit)) };
-        decimals.iter().map(|value| value.and_then(rescale).and_then(fitting)).collect()
+        let unit = POWERS_OF_TEN[up.unsigned_abs() as usize];
+        match up {
+            0.. => decimals.unary_opt(|value| multiply(value, unit).and_then(fitting)),
+            _ => decimals.unary_opt(|value| fitting(Rounding::HalfUp.divide(value, unit))),
+        }
     };
     Ok(Arc::new(result.with_precision_and_scale(precision, scale)?))
 }
 
-/// Divides, rounding half away from zero.
-pub fn divide_half_up(value: i128, divisor: i128) -> i128 {
-    let (quotient, remainder) = (value / divisor, value % divisor);
-    match remainder.unsigned_abs() >= divisor.unsigned_abs().div_ceil(2) {
-        true => quotient + value.signum() * divisor.signum(),
-        false => quotient,
+/// Converts through the shortest decimal representation, like Java's `BigDecimal.valueOf`.
+#[inline]
+fn from_double(value: f64, scale: i8) -> Option<i128> {
+    match round_small(value, scale.into(), Rounding::HalfUp) {
+        Some(small) => Some(small.into()),
+        None => value.is_finite().then(|| Shortest::of(value))?.unscaled(scale.into(), Rounding::HalfUp),
     }
 }

@@ -3,19 +3,27 @@
 use std::fmt::Write;
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Decimal128Array, Float32Array, Float64Array, MapArray, StructArray},
-    datatypes::{
-        DataType, Decimal128Type, Float32Type, Float64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
-        IntervalUnit, IntervalYearMonthType, TimeUnit,
+    array::{
+        Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float32Array, Float64Array, Int64Array,
+        MapArray, StructArray,
     },
-    util::display::{ArrayFormatter, FormatOptions},
+    buffer::NullBuffer,
+    compute::cast,
+    datatypes::{
+        DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit, IntervalYearMonthType,
+        TimeUnit,
+    },
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
 use crate::{
     functions::{
         argument::{Bytes, Text, texts, type_name},
+        characters::push_lossy,
+        exact::fits,
         moment::{Moments, write_date, write_time, write_timestamp},
+        numerals::{push_decimal, push_integer},
+        shortest::push_real,
         zone::Zone,
     },
     sql_type::SqlType,
@@ -25,16 +33,18 @@ use crate::{
 #[derive(Debug)]
 pub struct Writer {
     column: ArrayRef,
+    nulls: Option<NullBuffer>,
     shape: Shape,
 }
 
 #[derive(Debug)]
 enum Shape {
-    Boolean,
-    Integer,
-    Float,
-    Double,
-    Decimal,
+    Boolean(BooleanArray),
+    Integer(Int64Array),
+    Float(Float32Array),
+    Double(Float64Array),
+    Decimal(Decimal128Array),
+    Null,
     Text,
     Bytes,
     Date(Moments),
@@ -52,10 +62,13 @@ impl Writer {
     pub fn of(column: &ArrayRef, zone: Zone) -> Result<Writer> {
         let moments = || Moments::of(column, zone);
         let shape = match column.data_type() {
-            DataType::Boolean => Shape::Boolean,
-            DataType::Float32 => Shape::Float,
-            DataType::Float64 => Shape::Double,
-            DataType::Decimal128(..) => Shape::Decimal,
+            DataType::Boolean => Shape::Boolean(column.as_boolean().clone()),
+            DataType::Float32 => Shape::Float(column.as_primitive().clone()),
+            DataType::Float64 => Shape::Double(column.as_primitive().clone()),
+            DataType::Decimal128(..) => Shape::Decimal(column.as_primitive().clone()),
+            DataType::UInt64 => {
+                Shape::Decimal(cast(column, &DataType::Decimal128(20, 0))?.as_primitive().clone())
+            }
             DataType::Date32 => Shape::Date(moments()?),
             DataType::Time32(unit) | DataType::Time64(unit) => Shape::Time(moments()?, digits(*unit)),
             DataType::Timestamp(unit, _) => Shape::Timestamp(moments()?, digits(*unit)),
@@ -70,13 +83,15 @@ impl Writer {
                 let row: &StructArray = column.as_struct();
                 Shape::Row(row.columns().iter().map(|field| Writer::of(field, zone)).collect::<Result<_>>()?)
             }
-            other if other.is_integer() => Shape::Integer,
+            other if other.is_integer() => {
+                Shape::Integer(cast(column, &DataType::Int64)?.as_primitive().clone())
+            }
             other if other.is_string() => Shape::Text,
             DataType::Binary | DataType::LargeBinary | DataType::BinaryView => Shape::Bytes,
-            DataType::Null => Shape::Integer,
+            DataType::Null => Shape::Null,
             other => return plan_err!("there is no cast from {} to STRING", type_name(other)),
         };
-        Ok(Writer { column: ArrayRef::clone(column), shape })
+        Ok(Writer { column: ArrayRef::clone(column), nulls: column.logical_nulls(), shape })
     }
 
     /// Shows only as many digits of a second as `declared` has.
@@ -102,36 +117,27 @@ impl Writer {
     }
 
     /// Returns whether the value at `row` is NULL.
+    #[inline]
     pub fn is_null(&self, row: usize) -> bool {
-        self.column.is_null(row) || self.column.data_type().is_null()
+        self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 
     /// Appends the value at `row`, which must not be NULL.
     pub fn write(&self, row: usize, out: &mut String) -> Result<()> {
         match &self.shape {
-            Shape::Boolean => {
-                out.push_str(if self.column.as_boolean().value(row) { "TRUE" } else { "FALSE" })
-            }
-            Shape::Integer => {
-                let formatter = ArrayFormatter::try_new(&self.column, &FormatOptions::new())?;
-                let _ = write!(out, "{}", formatter.value(row));
-            }
-            Shape::Float => {
-                let column: &Float32Array = self.column.as_primitive::<Float32Type>();
-                write_float(column.value(row), out);
-            }
-            Shape::Double => {
-                let column: &Float64Array = self.column.as_primitive::<Float64Type>();
-                write_double(column.value(row), out);
-            }
-            Shape::Decimal => {
-                let column: &Decimal128Array = self.column.as_primitive::<Decimal128Type>();
-                out.push_str(&column.value_as_string(row));
-            }
+            Shape::Boolean(values) => out.push_str(if values.value(row) { "TRUE" } else { "FALSE" }),
+            Shape::Integer(values) => push_integer(values.value(row), out),
+            Shape::Float(values) => push_real(values.value(row), out),
+            Shape::Double(values) => push_real(values.value(row), out),
+            Shape::Decimal(values) => match (values.value(row), usize::try_from(values.scale())) {
+                (value, Ok(scale)) if fits(value, values.precision()) => push_decimal(value, scale, out),
+                _ => out.push_str(&values.value_as_string(row)),
+            },
+            Shape::Null => {}
             Shape::Text => out.push_str(Text::of(&self.column)?.get(row).unwrap_or_default()),
             Shape::Bytes => {
                 let bytes = Bytes::of(&self.column)?.get(row).unwrap_or_default();
-                out.push_str(&String::from_utf8_lossy(bytes));
+                push_lossy(bytes, out);
             }
             Shape::Date(moments) => moments.get(row)?.into_iter().for_each(|moment| write_date(moment, out)),
             Shape::Time(moments, digits) => {
@@ -219,42 +225,7 @@ fn digits(unit: TimeUnit) -> usize {
 
 /// Writes a number as Java's `Double.toString` does: `1.0`, `1.0E20`.
 pub fn write_double(value: f64, out: &mut String) {
-    write_real(
-        value,
-        value.abs() == 0.0 || (1e-3..1e7).contains(&value.abs()),
-        &format!("{value}"),
-        &format!("{value:e}"),
-        out,
-    );
-}
-
-/// Writes a number as Java's `Float.toString` does.
-pub fn write_float(value: f32, out: &mut String) {
-    write_real(
-        value.into(),
-        value == 0.0 || (1e-3..1e7).contains(&value.abs()),
-        &format!("{value}"),
-        &format!("{value:e}"),
-        out,
-    );
-}
-
-fn write_real(value: f64, plainly: bool, plain: &str, scientific: &str, out: &mut String) {
-    if value.is_nan() {
-        out.push_str("NaN");
-    } else if value.is_infinite() {
-        out.push_str(if value > 0.0 { "Infinity" } else { "-Infinity" });
-    } else if plainly {
-        out.push_str(plain);
-        if !plain.contains('.') {
-            out.push_str(".0");
-        }
-    } else {
-        let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific, "0"));
-        out.push_str(mantissa);
-        out.push_str(if mantissa.contains('.') { "E" } else { ".0E" });
-        out.push_str(exponent);
-    }
+    push_real(value, out);
 }
 
 fn write_months(months: i32, out: &mut String) {

@@ -1,7 +1,5 @@
 //! The MD5 and SHA functions, which return digests in lower-case hexadecimal.
 
-use std::fmt::Write;
-
 use arrow::array::ArrayRef;
 use datafusion::common::{Result, exec_err};
 use md5::{Digest, Md5};
@@ -15,6 +13,7 @@ use super::{
         texts,
     },
     builtin::Builtin,
+    numerals::{LOWER_HEX, push_hex},
 };
 
 /// Returns the definitions of the hash functions.
@@ -57,7 +56,5 @@ fn sha2(call: &Call) -> Result<ArrayRef> {
 }
 
 fn write_hex(bytes: &[u8], out: &mut String) {
-    for byte in bytes {
-        let _ = write!(out, "{byte:02x}");
-    }
+    push_hex(bytes, LOWER_HEX, out);
 }

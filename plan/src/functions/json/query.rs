@@ -16,6 +16,7 @@ use super::{
 use crate::functions::{
     argument::{Call, Text, booleans, texts},
     conversion::{self, Session},
+    prepared::Prepared,
     zone::Zone,
 };
 
@@ -36,7 +37,7 @@ pub fn is_json(call: &Call) -> Result<ArrayRef> {
 /// Implements `JSON_EXISTS`, which the parser rewrites to `json_exists(json, path, on_error)`.
 pub fn exists(call: &Call) -> Result<ArrayRef> {
     let (text, on_error) = (call.text(0)?, call.text(2)?);
-    let mut paths = PathCache::new(call.text(1)?);
+    let mut paths = Paths::new(call.text(1)?);
     booleans(call.rows, |row| {
         let Some(text) = text.get(row) else { return Ok(None) };
         match evaluate(text, paths.get(row)) {
@@ -56,7 +57,7 @@ pub fn exists(call: &Call) -> Result<ArrayRef> {
 /// `json_value(json, path, type, on_empty, empty_default, on_error, error_default)`.
 pub fn value(call: &Call) -> Result<ArrayRef> {
     let (text, on_empty, on_error) = (call.text(0)?, call.text(3)?, call.text(5)?);
-    let mut paths = PathCache::new(call.text(1)?);
+    let mut paths = Paths::new(call.text(1)?);
     let mut outcomes = Vec::with_capacity(call.rows);
     let found = texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else {
@@ -85,6 +86,9 @@ pub fn value(call: &Call) -> Result<ArrayRef> {
     })?;
     let session = Session { zone: Zone::of_session(call.config), lenient: true };
     let found = conversion::cast(&found, call.return_type, &session)?;
+    if found.null_count() == 0 {
+        return Ok(found);
+    }
     let defaults = [call.column(4)?, call.column(6)?];
     // Each entry is `(source, row)`: 0 is the value found, 1 the ON EMPTY default, 2 the ON ERROR default.
     let mut chosen = Vec::with_capacity(call.rows);
@@ -127,7 +131,7 @@ fn is_convertible(value: &Json, target: &DataType) -> bool {
 /// `json_query(json, path, type, wrapper, on_empty, on_error)`.
 pub fn query(call: &Call) -> Result<ArrayRef> {
     let (text, wrapper, on_empty, on_error) = (call.text(0)?, call.text(3)?, call.text(4)?, call.text(5)?);
-    let mut paths = PathCache::new(call.text(1)?);
+    let mut paths = Paths::new(call.text(1)?);
     let found = texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else { return Ok(None) };
         let strict = paths.is_strict(row);
@@ -214,23 +218,17 @@ fn evaluate<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
     }
 }
 
-/// Parses the path argument and caches the last result, because the path is almost always a constant.
-struct PathCache<'a> {
-    sources: Text<'a>,
-    cached: Option<(&'a str, Option<Path>)>,
-}
+/// The path argument.
+struct Paths<'a>(Prepared<'a, Option<Path>>);
 
-impl<'a> PathCache<'a> {
+impl<'a> Paths<'a> {
     fn new(sources: Text<'a>) -> Self {
-        Self { sources, cached: None }
+        Self(Prepared::new(sources))
     }
 
+    /// Returns `None` if the path is NULL or malformed.
     fn get(&mut self, row: usize) -> Option<&Path> {
-        let source = self.sources.get(row)?;
-        if self.cached.as_ref().is_none_or(|(cached, _)| *cached != source) {
-            self.cached = Some((source, Path::parse(source)));
-        }
-        self.cached.as_ref().and_then(|(_, path)| path.as_ref())
+        self.0.get(row, Path::parse)?.as_ref()
     }
 
     fn is_strict(&mut self, row: usize) -> bool {

@@ -14,6 +14,10 @@ pub fn quote(call: &Call) -> Result<ArrayRef> {
     let mut quoted = String::new();
     texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else { return Ok(None) };
+        if text.is_ascii() {
+            write_string(text, out);
+            return Ok(Some(()));
+        }
         quoted.clear();
         write_string(text, &mut quoted);
         for character in quoted.chars() {
@@ -32,8 +36,8 @@ pub fn quote(call: &Call) -> Result<ArrayRef> {
 pub fn unquote(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     texts(call.rows, |row, out| {
-        Ok(text.get(row).map(|text| match Json::parse(text) {
-            Some(Json::String(value)) if text.starts_with('"') => out.push_str(&value),
+        Ok(text.get(row).map(|text| match text.starts_with('"').then(|| Json::parse(text)).flatten() {
+            Some(Json::String(value)) => out.push_str(&value),
             _ => out.push_str(text),
         }))
     })

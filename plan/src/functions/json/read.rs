@@ -132,7 +132,7 @@ impl<'a> Reader<'a> {
     fn string(&mut self) -> Option<Cow<'a, str>> {
         self.take(b'"')?;
         let start = self.at;
-        let end = start + self.text[start..].find(['"', '\\'])?;
+        let end = start + find_quote_or_escape(&self.text[start..])?;
         if self.text.as_bytes()[end] == b'"' {
             self.at = end + 1;
             return Some(Cow::Borrowed(&self.text[start..end]));
@@ -141,7 +141,7 @@ impl<'a> Reader<'a> {
         let mut value = self.text[start..end].to_owned();
         loop {
             let rest = &self.text[self.at..];
-            let plain = rest.find(['"', '\\'])?;
+            let plain = find_quote_or_escape(rest)?;
             value.push_str(&rest[..plain]);
             self.at += plain + 1;
             if rest.as_bytes()[plain] == b'"' {
@@ -180,6 +180,11 @@ impl<'a> Reader<'a> {
         self.at += 4;
         u32::from_str_radix(digits, 16).ok()
     }
+}
+
+#[inline]
+fn find_quote_or_escape(text: &str) -> Option<usize> {
+    memchr::memchr2(b'"', b'\\', text.as_bytes())
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use crate::functions::numerals::{UPPER_HEX, push_hex};
+
 /// A parsed JSON value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json<'a> {
@@ -114,18 +116,30 @@ fn write_number(digits: &str, out: &mut String) {
 /// Appends `text` as a quoted and escaped JSON string.
 pub fn write_string(text: &str, out: &mut String) {
     out.push('"');
-    for character in text.chars() {
-        match character {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            control if control < ' ' => out.push_str(&format!("\\u{:04X}", control as u32)),
-            other => out.push(other),
+    let mut rest = text;
+    while let Some(at) = find_special(rest) {
+        out.push_str(&rest[..at]);
+        match rest.as_bytes()[at] {
+            b'"' => out.push_str("\\\""),
+            b'\\' => out.push_str("\\\\"),
+            b'\n' => out.push_str("\\n"),
+            b'\r' => out.push_str("\\r"),
+            b'\t' => out.push_str("\\t"),
+            0x8 => out.push_str("\\b"),
+            0xC => out.push_str("\\f"),
+            control => {
+                out.push_str("\\u00");
+                push_hex(&[control], UPPER_HEX, out);
+            }
         }
+        rest = &rest[at + 1..];
     }
+    out.push_str(rest);
     out.push('"');
+}
+
+/// Finds the first byte that a JSON string must escape.
+#[inline]
+fn find_special(text: &str) -> Option<usize> {
+    text.bytes().position(|byte| byte < b' ' || byte == b'"' || byte == b'\\')
 }

@@ -1,7 +1,10 @@
 //! Serializes SQL values of any type as JSON.
 
+use std::{cell::OnceCell, slice::from_ref};
+
 use arrow::{
     array::{Array, ArrayRef, AsArray},
+    buffer::NullBuffer,
     datatypes::DataType,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -15,21 +18,54 @@ use crate::functions::{
 };
 
 /// Writes the rows of a column as JSON.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct JsonWriter {
     column: ArrayRef,
+    nulls: Option<NullBuffer>,
+    /// The writers of the elements, the values of a map, or the fields of a row.
+    children: Vec<JsonWriter>,
+    /// Formats the values, or the keys of a map.
+    texts: Texts,
+}
+
+/// A [`Writer`] that is made on first use, so that a type without a text fails only if it has a value.
+#[derive(Debug)]
+struct Texts {
+    column: ArrayRef,
     zone: Zone,
+    writer: OnceCell<Writer>,
+}
+
+impl Texts {
+    fn write(&self, row: usize, out: &mut String) -> Result<()> {
+        if let Some(writer) = self.writer.get() {
+            return writer.write(row, out);
+        }
+        let writer = Writer::of(&self.column, self.zone)?;
+        self.writer.get_or_init(|| writer).write(row, out)
+    }
 }
 
 impl JsonWriter {
     /// Creates a writer for `column`. A TIMESTAMP_LTZ is written in UTC, but as a map key in `zone`.
     pub fn new(column: ArrayRef, zone: Zone) -> Self {
-        Self { column, zone }
+        let (children, texts, text_zone) = match column.data_type() {
+            DataType::List(_) => (from_ref(column.as_list::<i32>().values()), &column, zone),
+            DataType::Map(..) => (from_ref(column.as_map().values()), column.as_map().keys(), zone),
+            DataType::Struct(_) => (column.as_struct().columns(), &column, zone),
+            _ => (&[][..], &column, Zone::UTC),
+        };
+        Self {
+            nulls: column.logical_nulls(),
+            children: children.iter().map(|child| Self::new(ArrayRef::clone(child), zone)).collect(),
+            texts: Texts { column: ArrayRef::clone(texts), zone: text_zone, writer: OnceCell::new() },
+            column,
+        }
     }
 
     /// Returns whether the value at `row` is NULL.
     pub fn is_null(&self, row: usize) -> bool {
-        self.column.is_null(row) || self.column.data_type().is_null()
+        self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 
     /// Appends the value at `row` as JSON. A NULL is written as `null`.
@@ -46,73 +82,76 @@ impl JsonWriter {
                 write_string(Text::of(&self.column)?.get(row).unwrap_or_default(), out)
             }
             DataType::Binary | DataType::LargeBinary | DataType::BinaryView => {
-                let bytes = Bytes::of(&self.column)?.get(row).unwrap_or_default();
-                write_string(&STANDARD.encode(bytes), out);
+                out.push('"');
+                STANDARD.encode_string(Bytes::of(&self.column)?.get(row).unwrap_or_default(), out);
+                out.push('"');
             }
             DataType::List(_) => self.write_list(row, out)?,
             DataType::Map(..) => self.write_map(row, out)?,
             DataType::Struct(_) => self.write_row(row, out)?,
-            data_type if data_type.is_numeric() => {
-                Writer::of(&self.column.slice(row, 1), self.zone)?.write(0, out)?
-            }
-            data_type => {
-                let mut text = String::new();
-                Writer::of(&self.column.slice(row, 1), Zone::UTC)?.write(0, &mut text)?;
-                if let DataType::Timestamp(_, zone) = data_type {
-                    text = text.trim_end_matches('0').trim_end_matches('.').replacen(' ', "T", 1);
-                    text.extend(zone.is_some().then_some('Z'));
-                }
-                write_string(&text, out);
-            }
+            data_type if data_type.is_numeric() => self.texts.write(row, out)?,
+            _ => self.write_time(row, out)?,
         }
         Ok(())
     }
 
+    /// Dates, times and intervals have no character that needs an escape.
+    fn write_time(&self, row: usize, out: &mut String) -> Result<()> {
+        out.push('"');
+        let start = out.len();
+        self.texts.write(row, out)?;
+        if let DataType::Timestamp(_, zone) = self.column.data_type() {
+            out.truncate(out.trim_end_matches('0').trim_end_matches('.').len());
+            if let Some(space) = out[start..].find(' ') {
+                out.replace_range(start + space..=start + space, "T");
+            }
+            out.extend(zone.is_some().then_some('Z'));
+        }
+        out.push('"');
+        Ok(())
+    }
+
     fn write_list(&self, row: usize, out: &mut String) -> Result<()> {
-        let list = self.column.as_list::<i32>();
-        let items = JsonWriter::new(ArrayRef::clone(list.values()), self.zone);
-        let offsets = list.value_offsets();
+        let offsets = self.column.as_list::<i32>().value_offsets();
         out.push('[');
         for item in offsets[row]..offsets[row + 1] {
             if item > offsets[row] {
                 out.push(',');
             }
-            items.write(item as usize, out)?;
+            self.children[0].write(item as usize, out)?;
         }
         out.push(']');
         Ok(())
     }
 
     fn write_map(&self, row: usize, out: &mut String) -> Result<()> {
-        let map = self.column.as_map();
-        let keys = Writer::of(map.keys(), self.zone)?;
-        let values = JsonWriter::new(ArrayRef::clone(map.values()), self.zone);
-        let offsets = map.value_offsets();
+        let (offsets, mut key) = (self.column.as_map().value_offsets(), String::new());
         out.push('{');
         for item in offsets[row]..offsets[row + 1] {
             if item > offsets[row] {
                 out.push(',');
             }
-            let mut key = String::new();
-            keys.write(item as usize, &mut key)?;
+            key.clear();
+            self.texts.write(item as usize, &mut key)?;
             write_string(&key, out);
             out.push(':');
-            values.write(item as usize, out)?;
+            self.children[0].write(item as usize, out)?;
         }
         out.push('}');
         Ok(())
     }
 
     fn write_row(&self, row: usize, out: &mut String) -> Result<()> {
-        let fields = self.column.as_struct();
         out.push('{');
-        for (index, (name, column)) in fields.column_names().iter().zip(fields.columns()).enumerate() {
+        for (index, (field, writer)) in
+            self.column.as_struct().fields().iter().zip(&self.children).enumerate()
+        {
             if index > 0 {
                 out.push(',');
             }
-            write_string(name, out);
+            write_string(field.name(), out);
             out.push(':');
-            JsonWriter::new(ArrayRef::clone(column), self.zone).write(row, out)?;
+            writer.write(row, out)?;
         }
         out.push('}');
         Ok(())

@@ -3,6 +3,7 @@
 use arrow::{array::ArrayRef, datatypes::Float64Type};
 use datafusion::common::Result;
 
+use super::simple::map_doubles;
 use crate::functions::argument::{Call, numbers};
 
 /// Implements the SQL function `LN(number)`.
@@ -33,9 +34,4 @@ pub fn log(call: &Call) -> Result<ArrayRef> {
             _ => value.ln() / base.ln(),
         }))
     })
-}
-
-fn map_doubles(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
-    let values = call.doubles(0)?;
-    numbers::<Float64Type>(call.rows, |row| Ok(values.get(row).map(function)))
 }

@@ -1,9 +1,9 @@
 //! The definitions of the math functions. The submodules hold the kernels.
 
+mod simple;
 mod logarithm;
 mod random;
 mod rounding;
-mod simple;
 
 use arrow::datatypes::DataType;
 use datafusion::{common::Result, functions::math as df};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray},
+    array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, Decimal128Array, PrimitiveArray},
     datatypes::{DataType, Decimal128Type, Float32Type, Float64Type, Int64Type},
 };
 use datafusion::{
@@ -13,8 +13,10 @@ use datafusion::{
 };
 
 use crate::functions::{
-    argument::{Call, numbers, type_name},
-    conversion::{self, fits},
+    argument::{Call, Numbers, numbers, type_name},
+    conversion,
+    exact::{POWERS_OF_TEN, Rounding, fits, multiply, to_double},
+    shortest::{Real, Shortest, round_small},
     zone::Zone,
 };
 
@@ -62,100 +64,39 @@ pub fn integral_type(types: &[DataType]) -> Result<DataType> {
 
 /// Implements the SQL function `ROUND(number [, digits])`.
 pub fn round(call: &Call) -> Result<ArrayRef> {
-    round_to_digits(call, Mode::HalfUp)
+    round_to_digits(call, Rounding::HalfUp)
 }
 
 /// Implements the SQL function `TRUNCATE(number [, digits])`.
 pub fn truncate(call: &Call) -> Result<ArrayRef> {
-    round_to_digits(call, Mode::Down)
+    round_to_digits(call, Rounding::Down)
 }
 
 /// Implements the SQL function `FLOOR(number)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
-    round_to_integer(call, Mode::Floor, f64::floor)
+    round_to_integer(call, Rounding::Floor, f64::floor)
 }
 
 /// Implements the SQL function `CEIL(number)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
-    round_to_integer(call, Mode::Ceiling, f64::ceil)
+    round_to_integer(call, Rounding::Ceiling, f64::ceil)
 }
 
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Mode {
-    HalfUp,
-    Down,
-    Floor,
-    Ceiling,
-}
-
-impl Mode {
-    /// Divides by `unit`, a power of ten, and rounds in this mode.
-    fn divide(self, value: i128, unit: i128) -> i128 {
-        let (quotient, remainder) = (value / unit, value % unit);
-        quotient
-            + match self {
-                Mode::HalfUp if remainder.unsigned_abs() * 2 >= unit.unsigned_abs() => value.signum(),
-                Mode::Floor if remainder < 0 => -1,
-                Mode::Ceiling if remainder > 0 => 1,
-                _ => 0,
-            }
-    }
-
-    /// Rounds an unscaled value to `digits` fractional digits without changing its scale. For example, 1.256
-    /// rounded half up to one digit is 1.300. Returns `None` on overflow.
-    fn round_unscaled(self, value: i128, scale: i32, digits: i64) -> Option<i128> {
-        let dropped = i64::from(scale) - digits;
-        match u32::try_from(dropped) {
-            Err(_) | Ok(0) => Some(value),
-            Ok(39..) => Some(0),
-            Ok(dropped) => {
-                let unit = 10_i128.pow(dropped.min(38));
-                self.divide(value, unit).checked_mul(unit)
-            }
-        }
-    }
-}
-
-fn round_to_digits(call: &Call, mode: Mode) -> Result<ArrayRef> {
+fn round_to_digits(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
     let column = call.column(0)?;
-    let digits = call.has(1).then(|| call.integers(1)).transpose()?;
-    let digits_at = |row: usize| digits.as_ref().map_or(Some(0), |digits| digits.get(row));
+    let digits = if call.has(1) { call.integers(1)? } else { Numbers::Constant(Some(0)) };
     match column.data_type() {
-        DataType::Decimal128(_, scale) => {
-            let values = column.as_primitive::<Decimal128Type>();
-            let scale = i32::from(*scale);
-            decimals(
-                call,
-                |row| {
-                    let both = arrow::array::Array::is_valid(values, row)
-                        .then(|| values.value(row))
-                        .zip(digits_at(row));
-                    both.and_then(|(value, digits)| mode.round_unscaled(value, scale, digits))
-                },
-                scale,
-            )
-        }
-        DataType::Float32 | DataType::Float64 => {
-            let doubles = arrow::compute::cast(&column, &DataType::Float64)?;
-            let (doubles, single) =
-                (doubles.as_primitive::<Float64Type>(), column.data_type() == &DataType::Float32);
-            let rounded = numbers::<Float64Type>(call.rows, |row| {
-                let both = arrow::array::Array::is_valid(doubles, row)
-                    .then(|| doubles.value(row))
-                    .zip(digits_at(row));
-                Ok(both.map(|(value, digits)| round_floating(value, single, digits, mode)))
-            })?;
-            Ok(arrow::compute::cast(&rounded, call.return_type)?)
-        }
+        DataType::Decimal128(..) => round_decimals(call, column.as_primitive(), digits, rounding),
+        DataType::Float32 => map_rows::<Float32Type>(column.as_primitive(), digits, |value, digits| {
+            Some(round_real(value, digits, rounding) as f32)
+        }),
+        DataType::Float64 => map_rows::<Float64Type>(column.as_primitive(), digits, |value, digits| {
+            Some(round_double(value, digits, rounding))
+        }),
         other if other.is_integer() => {
             let wide = arrow::compute::cast(&column, &DataType::Int64)?;
-            let wide = wide.as_primitive::<Int64Type>();
-            let rounded = numbers::<Int64Type>(call.rows, |row| {
-                let both =
-                    arrow::array::Array::is_valid(wide, row).then(|| wide.value(row)).zip(digits_at(row));
-                Ok(both
-                    .and_then(|(value, digits)| mode.round_unscaled(value.into(), 0, digits))
-                    .map(|value| value as i64))
+            let rounded = map_rows::<Int64Type>(wide.as_primitive(), digits, |value, digits| {
+                round_unscaled(value.into(), 0, digits, 0, rounding).map(|value| value as i64)
             })?;
             conversion::cast(
                 &rounded,
@@ -167,35 +108,11 @@ fn round_to_digits(call: &Call, mode: Mode) -> Result<ArrayRef> {
     }
 }
 
-/// Rounds the shortest decimal representation of `value`. `single` is set if the value is a FLOAT.
-fn round_floating(value: f64, single: bool, digits: i64, mode: Mode) -> f64 {
-    if !value.is_finite() || value.abs() >= 1e15 {
-        return value;
-    }
-    let text = if single { (value as f32).to_string() } else { value.to_string() };
-    let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len() as i32);
-    let rounded = conversion::parse_decimal(&text, 38, scale.min(38) as i8)
-        .and_then(|number| mode.round_unscaled(number, scale, digits));
-    match rounded {
-        Some(number) if scale <= 38 => format!("{number}e-{scale}").parse().unwrap_or(value),
-        _ => value,
-    }
-}
-
-fn round_to_integer(call: &Call, mode: Mode, floating: fn(f64) -> f64) -> Result<ArrayRef> {
+fn round_to_integer(call: &Call, rounding: Rounding, floating: impl Fn(f64) -> f64) -> Result<ArrayRef> {
     let column = call.column(0)?;
     Ok(match column.data_type() {
-        DataType::Decimal128(_, scale) => {
-            let values = column.as_primitive::<Decimal128Type>();
-            let scale = i32::from(*scale);
-            return decimals(
-                call,
-                |row| {
-                    let value = arrow::array::Array::is_valid(values, row).then(|| values.value(row));
-                    value.and_then(|value| mode.round_unscaled(value, scale, 0))
-                },
-                scale,
-            );
+        DataType::Decimal128(..) => {
+            round_decimals(call, column.as_primitive(), Numbers::Constant(Some(0)), rounding)?
         }
         DataType::Float64 => Arc::new(column.as_primitive::<Float64Type>().unary::<_, Float64Type>(floating)),
         DataType::Float32 => {
@@ -206,14 +123,105 @@ fn round_to_integer(call: &Call, mode: Mode, floating: fn(f64) -> f64) -> Result
     })
 }
 
-/// Builds a decimal column of the call's type from values with `scale` digits after the point.
-fn decimals(call: &Call, value: impl Fn(usize) -> Option<i128>, scale: i32) -> Result<ArrayRef> {
-    let DataType::Decimal128(precision, kept) = call.return_type else {
+fn round_decimals(
+    call: &Call,
+    values: &Decimal128Array,
+    digits: Numbers<Int64Type>,
+    rounding: Rounding,
+) -> Result<ArrayRef> {
+    let DataType::Decimal128(precision, kept) = *call.return_type else {
         return plan_err!("expected a decimal as the return type");
     };
-    let unit = 10_i128.pow((scale - i32::from(*kept)).max(0) as u32);
-    let values = numbers::<Decimal128Type>(call.rows, |row| {
-        Ok(value(row).map(|value| value / unit).filter(|value| fits(*value, *precision)))
+    let scale = values.scale();
+    let rounded = map_rows(values, digits, |value, digits| {
+        round_unscaled(value, scale, digits, kept, rounding).filter(|value| fits(*value, precision))
     })?;
-    Ok(Arc::new(values.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(*precision, *kept)?))
+    Ok(Arc::new(rounded.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(precision, kept)?))
+}
+
+fn map_rows<T: ArrowPrimitiveType>(
+    values: &PrimitiveArray<T>,
+    digits: Numbers<Int64Type>,
+    round: impl Fn(T::Native, i64) -> Option<T::Native>,
+) -> Result<ArrayRef> {
+    if let Numbers::Constant(Some(digits)) = digits {
+        return Ok(Arc::new(values.unary_opt::<_, T>(|value| round(value, digits))));
+    }
+    numbers::<T>(values.len(), |row| {
+        Ok(digits
+            .get(row)
+            .filter(|_| values.is_valid(row))
+            .and_then(|digits| round(values.value(row), digits)))
+    })
+}
+
+/// Rounds an unscaled value to `digits` fractional digits, and changes its scale from `scale` to `kept`. For
+/// example, 1.256 rounded half up to one digit is 1.30 with a scale of 2. Returns `None` on overflow.
+#[inline]
+fn round_unscaled(value: i128, scale: i8, digits: i64, kept: i8, rounding: Rounding) -> Option<i128> {
+    let dropped = u32::try_from(i64::from(scale).wrapping_sub(digits)).unwrap_or(0) as usize;
+    let Some(unit) = POWERS_OF_TEN.get(dropped) else { return Some(0) };
+    let (rounded, shed) = (rounding.divide(value, *unit), (scale - kept).max(0) as usize);
+    match dropped.checked_sub(shed) {
+        Some(zeros) => multiply(rounded, POWERS_OF_TEN[zeros]),
+        None => Some(rounded / POWERS_OF_TEN[shed - dropped]),
+    }
+}
+
+#[inline]
+fn round_double(value: f64, digits: i64, rounding: Rounding) -> f64 {
+    // A smaller number may have more fractional digits than `round_real` rounds.
+    match round_small(value, digits, rounding).filter(|_| value.abs() >= 1e-20 || value == 0.0) {
+        Some(rounded) => to_double(rounded.into(), digits as i32),
+        None => round_real(value, digits, rounding),
+    }
+}
+
+/// Rounds the shortest decimal form of a number, unless that has over 15 whole or 38 fractional digits.
+fn round_real(value: impl Real, digits: i64, rounding: Rounding) -> f64 {
+    let double: f64 = value.into();
+    if !double.is_finite() || double.abs() >= 1e15 {
+        return double;
+    }
+    let shortest = Shortest::of(value);
+    let Ok(scale @ ..=38) = i8::try_from((-shortest.exponent).max(0)) else { return double };
+    let kept = digits.clamp(0, scale.into()) as i8;
+    let unscaled = shortest.unscaled(scale.into(), rounding);
+    let rounded = unscaled.and_then(|unscaled| round_unscaled(unscaled, scale, digits, kept, rounding));
+    rounded.map_or(double, |rounded| to_double(rounded, kept.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_double_is_rounded_as_it_is_written() {
+        let cases = [
+            (1.005, 2, 1.01, 1.0),
+            (-2.5, 0, -3.0, -2.0),
+            (1250.0, -2, 1300.0, 1200.0),
+            (0.1 + 0.2, 16, 0.3, 0.3),
+            (0.1 + 0.2, 30, 0.1 + 0.2, 0.1 + 0.2),
+            (7.0, -40, 0.0, 0.0),
+        ];
+        for (value, digits, rounded, truncated) in cases {
+            assert_eq!(round_double(value, digits, Rounding::HalfUp), rounded, "{value}");
+            assert_eq!(round_double(value, digits, Rounding::Down), truncated, "{value}");
+        }
+        assert!(round_double(-0.3, 0, Rounding::HalfUp).is_sign_positive());
+        assert_eq!(round_real(1.005_f32, 2, Rounding::HalfUp), 1.01);
+    }
+
+    proptest! {
+        #[test]
+        fn the_short_way_agrees(value in -1e3..1e3, exponent in -25..15, digits in 0_i64..25) {
+            let value = value * 10_f64.powi(exponent);
+            for rounding in [Rounding::HalfUp, Rounding::Down] {
+                prop_assert_eq!(round_double(value, digits, rounding), round_real(value, digits, rounding));
+            }
+        }
+    }
 }

@@ -8,7 +8,10 @@ use arrow::{
         DataType, Decimal128Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type,
     },
 };
-use datafusion::common::{Result, plan_err};
+use datafusion::{
+    common::{Result, ScalarValue, plan_err},
+    logical_expr::ColumnarValue,
+};
 
 use crate::functions::{
     argument::{Call, numbers, type_name},
@@ -36,9 +39,9 @@ pub fn cot(call: &Call) -> Result<ArrayRef> {
     map_doubles(call, |value| 1.0 / value.tan())
 }
 
-fn map_doubles(call: &Call, function: fn(f64) -> f64) -> Result<ArrayRef> {
-    let values = call.doubles(0)?;
-    numbers::<Float64Type>(call.rows, |row| Ok(values.get(row).map(function)))
+/// Applies `function` to the only argument, a DOUBLE.
+pub fn map_doubles(call: &Call, function: impl Fn(f64) -> f64) -> Result<ArrayRef> {
+    Ok(Arc::new(call.column(0)?.as_primitive::<Float64Type>().unary::<_, Float64Type>(function)))
 }
 
 /// Implements the SQL function `POWER(base, exponent)`.
@@ -126,6 +129,10 @@ pub fn modulo_type(types: &[DataType]) -> Result<DataType> {
 
 /// Implements the SQL function `MOD(number, divisor)`.
 pub fn modulo(call: &Call) -> Result<ArrayRef> {
+    let session = conversion::Session { zone: Zone::UTC, lenient: false };
+    if let Some(remainder) = remainder_by_constant(call) {
+        return conversion::cast(&remainder, call.return_type, &session);
+    }
     let (number, divisor) = (call.column(0)?, call.column(1)?);
     let common = match (number.data_type(), divisor.data_type()) {
         (number, divisor) if number.is_integer() && divisor.is_integer() => Some(DataType::Int64),
@@ -137,7 +144,18 @@ pub fn modulo(call: &Call) -> Result<ArrayRef> {
         None => (as_decimal(&number)?, as_decimal(&divisor)?),
     };
     let remainder = arrow::compute::kernels::numeric::rem(&number, &divisor)?;
-    conversion::cast(&remainder, call.return_type, &conversion::Session { zone: Zone::UTC, lenient: false })
+    conversion::cast(&remainder, call.return_type, &session)
+}
+
+/// Divides integers by a positive constant, which cannot fail.
+fn remainder_by_constant(call: &Call) -> Option<ArrayRef> {
+    let [ColumnarValue::Array(numbers), ColumnarValue::Scalar(divisor)] = call.arguments else { return None };
+    if !numbers.data_type().is_integer() || !divisor.data_type().is_integer() {
+        return None;
+    }
+    let Ok(ScalarValue::Int64(Some(divisor @ 1..))) = divisor.cast_to(&DataType::Int64) else { return None };
+    let numbers = arrow::compute::cast(numbers, &DataType::Int64).ok()?;
+    Some(Arc::new(numbers.as_primitive::<Int64Type>().unary::<_, Int64Type>(|number| number % divisor)))
 }
 
 fn as_decimal(column: &ArrayRef) -> Result<ArrayRef> {

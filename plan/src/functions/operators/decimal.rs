@@ -1,15 +1,11 @@
 //! Decimal arithmetic with Flink's typing rules. Results are rounded half up, and a quotient has a scale of
 //! at least 6. If a result type needs more than 38 digits, its scale is reduced, but not below 6.
 
-use std::sync::Arc;
+use arrow::{array::ArrayRef, datatypes::DataType};
+use datafusion::common::{Result, plan_err};
 
-use arrow::{
-    array::{Array, ArrayRef, AsArray, Decimal128Array},
-    datatypes::{DataType, Decimal128Type, i256},
-};
-use datafusion::common::{Result, exec_err, plan_err};
-
-use crate::functions::{argument::Call, conversion::fits};
+use super::unscaled::{self, Operator};
+use crate::functions::argument::Call;
 
 const MAX_PRECISION: i32 = 38;
 const MIN_SCALE: i32 = 6;
@@ -74,108 +70,22 @@ fn sum_precision_and_scale((p1, s1): (i32, i32), (p2, s2): (i32, i32)) -> (i32, 
 
 /// Computes `left + right`. Returns NULL on overflow.
 pub fn plus(call: &Call) -> Result<ArrayRef> {
-    add(call, i256::checked_add)
+    unscaled::apply(call, Operator::Plus)
 }
 
 /// Computes `left - right`. Returns NULL on overflow.
 pub fn minus(call: &Call) -> Result<ArrayRef> {
-    add(call, i256::checked_sub)
-}
-
-fn add(call: &Call, operation: fn(i256, i256) -> Option<i256>) -> Result<ArrayRef> {
-    let scale =
-        |index: usize| precision_and_scale(&call.arguments[index].data_type()).map_or(0, |(_, scale)| scale);
-    let (s1, s2) = (scale(0), scale(1));
-    let units = power_of_ten((s2 - s1).max(0)).zip(power_of_ten((s1 - s2).max(0)));
-    map_operands(
-        call,
-        |left, right, down| {
-            let Some((left_unit, right_unit)) = units else { return Ok(None) };
-            let aligned = left.checked_mul(left_unit).zip(right.checked_mul(right_unit));
-            let sum = aligned.and_then(|(left, right)| operation(left, right));
-            Ok(sum.zip(power_of_ten(down)).and_then(|(sum, unit)| divide_half_up(sum, unit)))
-        },
-        |s1, s2, scale| (s1.max(s2) - scale).max(0),
-    )
+    unscaled::apply(call, Operator::Minus)
 }
 
 /// Computes `left / right`. Returns NULL on overflow, and fails on division by zero.
 pub fn divide(call: &Call) -> Result<ArrayRef> {
-    map_operands(
-        call,
-        |left, right, up| {
-            if right == i256::ZERO {
-                return exec_err!("division by zero");
-            }
-            // Scale the dividend by 10^up so that the quotient has the result's scale. If `up` is negative,
-            // scale the divisor instead.
-            Ok(match up {
-                0.. => power_of_ten(up)
-                    .and_then(|unit| left.checked_mul(unit))
-                    .and_then(|left| divide_half_up(left, right)),
-                _ => power_of_ten(-up)
-                    .and_then(|unit| right.checked_mul(unit))
-                    .and_then(|right| divide_half_up(left, right)),
-            })
-        },
-        |s1, s2, scale| scale - s1 + s2,
-    )
+    unscaled::apply(call, Operator::Divide)
 }
 
 /// Computes `left * right`. Returns NULL on overflow.
 pub fn multiply(call: &Call) -> Result<ArrayRef> {
-    map_operands(
-        call,
-        |left, right, down| {
-            let product = left.checked_mul(right);
-            Ok(product.zip(power_of_ten(down)).and_then(|(product, unit)| divide_half_up(product, unit)))
-        },
-        |s1, s2, scale| (s1 + s2 - scale).max(0),
-    )
-}
-
-/// Applies `operation` to the unscaled operands of each row. Its third argument is the power of ten for
-/// rescaling, which `shift` computes from the left, right and result scales.
-fn map_operands(
-    call: &Call,
-    operation: impl Fn(i256, i256, i32) -> Result<Option<i256>>,
-    shift: fn(i32, i32, i32) -> i32,
-) -> Result<ArrayRef> {
-    let DataType::Decimal128(precision, scale) = call.return_type else {
-        return plan_err!("expected a decimal as the return type");
-    };
-    let (left, right) = (decimals(&call.column(0)?)?, decimals(&call.column(1)?)?);
-    let shift = shift(left.scale().into(), right.scale().into(), (*scale).into());
-    let values = (0..call.rows).map(|row| {
-        if left.is_null(row) || right.is_null(row) {
-            return Ok(None);
-        }
-        let value = operation(i256::from_i128(left.value(row)), i256::from_i128(right.value(row)), shift)?;
-        Ok(value.and_then(i256::to_i128).filter(|value| fits(*value, *precision)))
-    });
-    let values: Decimal128Array = values.collect::<Result<_>>()?;
-    Ok(Arc::new(values.with_precision_and_scale(*precision, *scale)?))
-}
-
-fn decimals(column: &ArrayRef) -> Result<Decimal128Array> {
-    let (precision, scale) = precision_and_scale(column.data_type()).unwrap_or((MAX_PRECISION, 0));
-    let column = arrow::compute::cast(column, &decimal((precision, scale)))?;
-    Ok(column.as_primitive::<Decimal128Type>().clone())
-}
-
-/// Divides, rounding half away from zero.
-fn divide_half_up(value: i256, divisor: i256) -> Option<i256> {
-    let (quotient, remainder) = (value.checked_div(divisor)?, value.checked_rem(divisor)?);
-    let twice = remainder.wrapping_abs().checked_mul(i256::from_i128(2))?;
-    if twice < divisor.wrapping_abs() {
-        return Some(quotient);
-    }
-    let one = if value.is_negative() == divisor.is_negative() { i256::ONE } else { i256::MINUS_ONE };
-    quotient.checked_add(one)
-}
-
-fn power_of_ten(digits: i32) -> Option<i256> {
-    i256::from_i128(10).checked_pow(u32::try_from(digits).ok()?)
+    unscaled::apply(call, Operator::Multiply)
 }
 
 /// Returns the precision and scale of a decimal or integer type.

@@ -3,6 +3,7 @@
 //!
 //! Integers need no changes. In both engines, overflow wraps around and division by zero fails.
 
+mod unscaled;
 mod decimal;
 mod floats;
 mod float_plans;

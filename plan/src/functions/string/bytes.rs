@@ -1,7 +1,5 @@
 //! Encoding functions: Base64, character sets, character codes, and binary and hexadecimal notation.
 
-use std::fmt::Write;
-
 use arrow::{
     array::ArrayRef,
     datatypes::{DataType, Int32Type},
@@ -12,7 +10,12 @@ use base64::{
 };
 use datafusion::common::{Result, exec_datafusion_err, exec_err, plan_err};
 
-use crate::functions::argument::{Call, Kind, binaries, numbers, texts};
+use crate::functions::{
+    argument::{Call, Kind, binaries, numbers, texts},
+    characters::push_lossy,
+    numerals::{UPPER_HEX, push_bits, push_hex},
+    prepared::Prepared,
+};
 
 /// Accepts missing padding, like Java's basic Base64 decoder.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
@@ -23,18 +26,25 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 /// Implements the SQL function `TO_BASE64(string)`.
 pub fn to_base64(call: &Call) -> Result<ArrayRef> {
     let bytes = call.bytes(0)?;
-    texts(call.rows, |row, out| Ok(bytes.get(row).map(|bytes| STANDARD.encode_string(bytes, out))))
+    let mut digits = Vec::new();
+    texts(call.rows, |row, out| {
+        let Some(bytes) = bytes.get(row) else { return Ok(None) };
+        digits.resize(bytes.len().div_ceil(3) * 4, 0);
+        STANDARD.encode_slice(bytes, &mut digits).expect("three bytes take four digits");
+        push_lossy(&digits, out);
+        Ok(Some(()))
+    })
 }
 
 /// Implements the SQL function `FROM_BASE64(string)`.
 pub fn from_base64(call: &Call) -> Result<ArrayRef> {
-    let text = call.text(0)?;
+    let (text, mut bytes) = (call.text(0)?, Vec::new());
     texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else { return Ok(None) };
-        let bytes = LENIENT.decode(text);
-        let bytes =
-            bytes.map_err(|error| exec_datafusion_err!("FROM_BASE64 cannot decode '{text}': {error}"))?;
-        out.push_str(&String::from_utf8_lossy(&bytes));
+        bytes.clear();
+        let decoded = LENIENT.decode_vec(text, &mut bytes);
+        decoded.map_err(|error| exec_datafusion_err!("FROM_BASE64 cannot decode '{text}': {error}"))?;
+        push_lossy(&bytes, out);
         Ok(Some(()))
     })
 }
@@ -61,13 +71,14 @@ pub fn chr(call: &Call) -> Result<ArrayRef> {
 
 /// Implements the SQL function `ENCODE(string, charset)`.
 pub fn encode(call: &Call) -> Result<ArrayRef> {
-    let (text, charset) = (call.text(0)?, call.text(1)?);
+    let (text, mut charsets) = (call.text(0)?, Prepared::new(call.text(1)?));
     binaries(call.rows, |row, out| {
-        let (Some(text), Some(charset)) = (text.get(row), charset.get(row)) else { return Ok(None) };
-        match Charset::named(charset)? {
+        let Some(text) = text.get(row) else { return Ok(None) };
+        let Some(charset) = charsets.try_get(row, Charset::named)? else { return Ok(None) };
+        match charset {
             Charset::Ascii => out.extend(text.chars().map(|c| if c.is_ascii() { c as u8 } else { b'?' })),
             Charset::Latin1 => out.extend(text.chars().map(|c| u8::try_from(c).unwrap_or(b'?'))),
-            Charset::Utf8 => out.extend(text.bytes()),
+            Charset::Utf8 => out.extend_from_slice(text.as_bytes()),
             Charset::Utf16Le => out.extend(text.encode_utf16().flat_map(u16::to_le_bytes)),
             Charset::Utf16Be => out.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
             Charset::Utf16 => {
@@ -81,15 +92,16 @@ pub fn encode(call: &Call) -> Result<ArrayRef> {
 
 /// Implements `DECODE(binary, charset)`. Malformed input becomes U+FFFD.
 pub fn decode(call: &Call) -> Result<ArrayRef> {
-    let (bytes, charset) = (call.bytes(0)?, call.text(1)?);
+    let (bytes, mut charsets) = (call.bytes(0)?, Prepared::new(call.text(1)?));
     texts(call.rows, |row, out| {
-        let (Some(bytes), Some(charset)) = (bytes.get(row), charset.get(row)) else { return Ok(None) };
-        match Charset::named(charset)? {
+        let Some(bytes) = bytes.get(row) else { return Ok(None) };
+        let Some(charset) = charsets.try_get(row, Charset::named)? else { return Ok(None) };
+        match charset {
             Charset::Ascii => {
                 out.extend(bytes.iter().map(|b| if b.is_ascii() { char::from(*b) } else { '\u{FFFD}' }))
             }
             Charset::Latin1 => out.extend(bytes.iter().map(|b| char::from(*b))),
-            Charset::Utf8 => out.push_str(&String::from_utf8_lossy(bytes)),
+            Charset::Utf8 => push_lossy(bytes, out),
             Charset::Utf16Le => utf16(bytes, u16::from_le_bytes, out),
             Charset::Utf16Be => utf16(bytes, u16::from_be_bytes, out),
             Charset::Utf16 => match bytes {
@@ -141,7 +153,9 @@ impl Charset {
 /// Implements the SQL function `BIN(integer)`.
 pub fn bin(call: &Call) -> Result<ArrayRef> {
     let values = call.integers(0)?;
-    texts(call.rows, |row, out| Ok(values.get(row).and_then(|value| write!(out, "{value:b}").ok())))
+    texts(call.rows, |row, out| {
+        Ok(values.get(row).map(|value| push_bits::<1>(value.cast_unsigned(), UPPER_HEX, out)))
+    })
 }
 
 /// Coerces the argument of [`hex`], which is a string, a binary value or an integer.
@@ -159,25 +173,30 @@ pub fn hex(call: &Call) -> Result<ArrayRef> {
     if call.arguments[0].data_type().is_integer() {
         let values = call.integers(0)?;
         return texts(call.rows, |row, out| {
-            Ok(values.get(row).and_then(|value| write!(out, "{value:X}").ok()))
+            Ok(values.get(row).map(|value| push_bits::<4>(value.cast_unsigned(), UPPER_HEX, out)))
         });
     }
     let bytes = call.bytes(0)?;
-    texts(call.rows, |row, out| {
-        Ok(bytes.get(row).and_then(|bytes| bytes.iter().try_for_each(|byte| write!(out, "{byte:02X}").ok())))
-    })
+    texts(call.rows, |row, out| Ok(bytes.get(row).map(|bytes| push_hex(bytes, UPPER_HEX, out))))
 }
 
 /// Implements `UNHEX(string)`. If the number of digits is odd, the first digit forms a byte by itself.
 pub fn unhex(call: &Call) -> Result<ArrayRef> {
+    const MALFORMED: u8 = 16;
     let text = call.text(0)?;
+    let values: [u8; 256] = std::array::from_fn(|byte| {
+        char::from(byte as u8).to_digit(16).map_or(MALFORMED, |value| value as u8)
+    });
     binaries(call.rows, |row, out| {
         let Some(text) = text.get(row) else { return Ok(None) };
-        let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
-        let Some(digits) = digits else { return Ok(None) };
-        let (first, pairs) = digits.split_at(digits.len() % 2);
-        out.extend(first);
-        out.extend(pairs.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]));
-        Ok(Some(()))
+        let mut all = 0;
+        let mut value = |digit: &u8| {
+            all |= values[usize::from(*digit)];
+            values[usize::from(*digit)]
+        };
+        let (first, pairs) = text.as_bytes().as_rchunks();
+        out.extend(first.iter().map(&mut value));
+        out.extend(pairs.iter().map(|[high, low]| value(high) << 4 | value(low)));
+        Ok((all < MALFORMED).then_some(()))
     })
 }

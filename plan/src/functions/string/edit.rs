@@ -3,7 +3,11 @@
 use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
-use crate::functions::argument::{Call, texts};
+use crate::functions::{
+    argument::{Call, Text, texts},
+    characters::Needle,
+    prepared::Prepared,
+};
 
 /// Implements the SQL function `CONCAT(string, ...)`.
 pub fn concat(call: &Call) -> Result<ArrayRef> {
@@ -30,20 +34,25 @@ pub fn concat_ws(call: &Call) -> Result<ArrayRef> {
 
 /// Implements `REPLACE(string, search, replacement)`. An empty `search` matches at every character boundary.
 pub fn replace(call: &Call) -> Result<ArrayRef> {
-    let (text, search, replacement) = (call.text(0)?, call.text(1)?, call.text(2)?);
+    let (text, mut search, replacement) = (call.text(0)?, Prepared::new(call.text(1)?), call.text(2)?);
     texts(call.rows, |row, out| {
         let (Some(text), Some(search), Some(replacement)) =
-            (text.get(row), search.get(row), replacement.get(row))
+            (text.get(row), search.get(row, Needle::new), replacement.get(row))
         else {
             return Ok(None);
         };
-        let mut copied = 0;
-        for (found, matched) in text.match_indices(search) {
-            out.push_str(&text[copied..found]);
+        if search.is_empty() {
             out.push_str(replacement);
-            copied = found + matched.len();
+            text.split_inclusive(|_| true).for_each(|character| out.extend([character, replacement]));
+            return Ok(Some(()));
         }
-        out.push_str(&text[copied..]);
+        let mut rest = text;
+        while let Some((before, after)) = search.split_once(rest) {
+            out.push_str(before);
+            out.push_str(replacement);
+            rest = after;
+        }
+        out.push_str(rest);
         Ok(Some(()))
     })
 }
@@ -51,15 +60,24 @@ pub fn replace(call: &Call) -> Result<ArrayRef> {
 /// Implements the SQL function `TRANSLATE(string, from, to)`.
 pub fn translate(call: &Call) -> Result<ArrayRef> {
     let (text, from, to) = (call.text(0)?, call.text(1)?, call.text(2)?);
+    let table = match (from, to) {
+        (Text::Constant(Some(from)), Text::Constant(Some(to))) => {
+            (0..128).map(|ascii| translated(char::from(ascii), from, to)).collect()
+        }
+        _ => Vec::new(),
+    };
     texts(call.rows, |row, out| {
         let (Some(text), Some(from)) = (text.get(row), from.get(row)) else { return Ok(None) };
         let to = to.get(row).unwrap_or_default();
-        out.extend(text.chars().filter_map(|character| match from.chars().position(|c| c == character) {
-            Some(index) => to.chars().nth(index),
-            None => Some(character),
+        out.extend(text.chars().filter_map(|character| {
+            table.get(character as usize).copied().unwrap_or_else(|| translated(character, from, to))
         }));
         Ok(Some(()))
     })
+}
+
+fn translated(character: char, from: &str, to: &str) -> Option<char> {
+    from.chars().position(|known| known == character).map_or(Some(character), |index| to.chars().nth(index))
 }
 
 /// Implements the SQL function `INITCAP(string)`.

@@ -3,7 +3,10 @@
 use arrow::{array::ArrayRef, datatypes::Int64Type};
 use datafusion::common::Result;
 
-use crate::functions::argument::{Call, numbers, texts};
+use crate::functions::{
+    argument::{Call, numbers, texts},
+    numerals::push_integer,
+};
 
 /// Implements `INET_ATON(address)`. Returns NULL for an invalid address. In a short address, the last part is
 /// the last byte: `127.1` means `127.0.0.1`.
@@ -13,11 +16,11 @@ pub fn to_number(call: &Call) -> Result<ArrayRef> {
 }
 
 fn number(address: &str) -> Option<i64> {
-    let parts: Vec<u8> = address.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
-    let (last, first) = parts.split_last()?;
-    let mut bytes = [0; 4];
-    bytes.get_mut(..first.len()).filter(|_| first.len() < 4)?.copy_from_slice(first);
-    bytes[3] = *last;
+    let (mut bytes, mut parts) = ([0; 4], address.split('.'));
+    bytes[3] = parts.next_back()?.parse().ok()?;
+    for (index, part) in parts.enumerate() {
+        *bytes[..3].get_mut(index)? = part.parse().ok()?;
+    }
     Some(i64::from(u32::from_be_bytes(bytes)))
 }
 
@@ -28,7 +31,11 @@ pub fn to_address(call: &Call) -> Result<ArrayRef> {
         let Some(number) = numbers.get(row).and_then(|number| u32::try_from(number).ok()) else {
             return Ok(None);
         };
-        out.push_str(&std::net::Ipv4Addr::from(number).to_string());
+        for byte in number.to_be_bytes() {
+            push_integer(byte, out);
+            out.push('.');
+        }
+        out.pop();
         Ok(Some(()))
     })
 }

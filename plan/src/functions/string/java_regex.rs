@@ -62,9 +62,14 @@ pub fn resume_at(text: &str, found: &Range<usize>) -> Option<usize> {
     }
 }
 
-/// Splits `text` into at most `parts_max` parts. An empty match at the start does not split.
-pub fn split<'t>(regex: &Regex, text: &'t str, parts_max: usize) -> fancy_regex::Result<Vec<&'t str>> {
-    let (mut parts, mut start) = (Vec::new(), 0);
+/// Appends at most `parts_max` parts of `text`. An empty match at the start does not split.
+pub fn split<'t>(
+    regex: &Regex,
+    text: &'t str,
+    parts_max: usize,
+    parts: &mut Vec<&'t str>,
+) -> fancy_regex::Result<()> {
+    let mut start = 0;
     let separators = find_all(regex, text).filter(|found| !matches!(found, Ok(found) if found.end == 0));
     for separator in separators.take(parts_max - 1) {
         let separator = separator?;
@@ -72,7 +77,7 @@ pub fn split<'t>(regex: &Regex, text: &'t str, parts_max: usize) -> fancy_regex:
         start = separator.end;
     }
     parts.push(&text[start..]);
-    Ok(parts)
+    Ok(())
 }
 
 /// Appends a regex that matches only `character`, inside or outside a class.

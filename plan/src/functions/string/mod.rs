@@ -6,6 +6,7 @@ mod edit;
 mod inet;
 pub(super) mod java_regex;
 mod sql_pattern;
+mod patterns;
 mod pad;
 mod position;
 mod predicate;
@@ -14,6 +15,8 @@ pub mod regexp;
 mod split;
 mod substring;
 mod url;
+#[cfg(test)]
+mod tests;
 
 use arrow::datatypes::DataType;
 use datafusion::functions::{string as df, unicode};

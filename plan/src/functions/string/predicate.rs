@@ -20,7 +20,7 @@ pub fn is_decimal(call: &Call) -> Result<ArrayRef> {
     check(call, |text| is_number(text.trim()), true)
 }
 
-fn check(call: &Call, test: fn(&str) -> bool, result_for_numbers: bool) -> Result<ArrayRef> {
+fn check(call: &Call, test: impl Fn(&str) -> bool, result_for_numbers: bool) -> Result<ArrayRef> {
     let given = call.arguments[0].data_type();
     if given.is_numeric() {
         let column = call.column(0)?;
@@ -36,7 +36,7 @@ fn check(call: &Call, test: fn(&str) -> bool, result_for_numbers: bool) -> Resul
         return booleans(call.rows, |_| Ok(Some(false)));
     }
     let text = call.text(0)?;
-    booleans(call.rows, |row| Ok(Some(text.get(row).is_some_and(test))))
+    booleans(call.rows, |row| Ok(Some(text.get(row).is_some_and(&test))))
 }
 
 /// Returns whether `text` is a decimal number in the syntax of Java's `Double.parseDouble`. Hexadecimal is

@@ -1,7 +1,7 @@
 //! `PRINTF`. It supports the conversions of Java's `Formatter` that apply to SQL values
 //! (`%s %d %x %o %f %e %g %c %b %n %%`), with argument indexes, flags, width and precision.
 
-use std::iter::repeat_n;
+use std::{borrow::Cow, iter::repeat_n};
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, StringViewArray},
@@ -12,7 +12,9 @@ use datafusion::common::Result;
 use super::digits::Digits;
 use crate::functions::{
     argument::{Call, texts},
+    characters::{length, split_after},
     conversion::Writer,
+    prepared::Prepared,
     zone::Zone,
 };
 
@@ -21,11 +23,11 @@ const RESULT_BYTES_MAX: usize = 1 << 20;
 
 /// Implements `PRINTF(format, value, ...)`. Returns NULL if the format does not match the values.
 pub fn printf(call: &Call) -> Result<ArrayRef> {
-    let format = call.text(0)?;
+    let mut formats = Prepared::new(call.text(0)?);
     let values =
         (1..call.count()).map(|index| Values::of(&call.column(index)?)).collect::<Result<Vec<_>>>()?;
     texts(call.rows, |row, out| {
-        Ok(format.get(row).and_then(|format| write_format(format, &values, row, out)))
+        Ok(formats.get(row, Format::parse).and_then(|format| format.as_ref()?.write(&values, row, out)))
     })
 }
 
@@ -37,7 +39,7 @@ struct Values {
 
 impl Values {
     fn of(column: &ArrayRef) -> Result<Self> {
-        let text = match column.data_type().is_floating() {
+        let text = match column.data_type().is_floating() || column.data_type().is_integer() {
             true => Writer::of(column, Zone::UTC)?.write_all()?,
             false => arrow::compute::cast(column, &DataType::Utf8View)?,
         };
@@ -45,33 +47,51 @@ impl Values {
     }
 }
 
-fn write_format(mut format: &str, values: &[Values], row: usize, out: &mut String) -> Option<()> {
-    let (mut unused, mut previous) = (values.iter(), None);
-    while let Some((literal, rest)) = format.split_once('%') {
-        out.push_str(literal);
-        let (directive, rest) = Directive::parse(rest)?;
-        format = rest;
-        let text = match directive.conversion {
-            '%' => "%".to_owned(),
-            'n' => "\n".to_owned(),
-            _ => {
-                let column: &Values = match directive.index {
-                    _ if directive.has('<') => previous?,
-                    Some(index) => values.get(index.checked_sub(1)?)?,
-                    None => unused.next()?,
-                };
-                previous = Some(column);
-                directive
-                    .format(column.text.is_valid(row).then(|| column.text.value(row)), &column.data_type)?
-            }
-        };
-        directive.pad(&text, out);
-        if out.len() > RESULT_BYTES_MAX {
-            return None;
+/// A parsed format: each directive with the literal before it, and the literal at the end.
+struct Format<'a> {
+    parts: Vec<(&'a str, Directive<'a>)>,
+    end: &'a str,
+}
+
+impl<'a> Format<'a> {
+    fn parse(mut text: &'a str) -> Option<Self> {
+        let mut parts = Vec::new();
+        while let Some((literal, rest)) = text.split_once('%') {
+            let (directive, rest) = Directive::parse(rest)?;
+            parts.push((literal, directive));
+            text = rest;
         }
+        Some(Self { parts, end: text })
     }
-    out.push_str(format);
-    Some(())
+
+    fn write(&self, values: &[Values], row: usize, out: &mut String) -> Option<()> {
+        let (mut unused, mut previous) = (values.iter(), None);
+        for (literal, directive) in &self.parts {
+            out.push_str(literal);
+            let text = match directive.conversion {
+                '%' => "%".into(),
+                'n' => "\n".into(),
+                _ => {
+                    let column: &Values = match directive.index {
+                        _ if directive.has('<') => previous?,
+                        Some(index) => values.get(index.checked_sub(1)?)?,
+                        None => unused.next()?,
+                    };
+                    previous = Some(column);
+                    directive.format(
+                        column.text.is_valid(row).then(|| column.text.value(row)),
+                        &column.data_type,
+                    )?
+                }
+            };
+            directive.pad(&text, out);
+            if out.len() > RESULT_BYTES_MAX {
+                return None;
+            }
+        }
+        out.push_str(self.end);
+        Some(())
+    }
 }
 
 /// One format specifier, `%[index$][flags][width][.precision]conversion`.
@@ -103,23 +123,24 @@ impl<'a> Directive<'a> {
     }
 
     fn has(&self, flag: char) -> bool {
-        self.flags.contains(flag)
+        self.flags.chars().any(|known| known == flag)
     }
 
-    fn format(&self, value: Option<&str>, data_type: &DataType) -> Option<String> {
-        let cut = |text: &str| text.chars().take(self.precision.unwrap_or(usize::MAX)).collect::<String>();
+    fn format<'v>(&self, value: Option<&'v str>, data_type: &DataType) -> Option<Cow<'v, str>> {
+        let cut = |text: &'v str| Cow::from(split_after(text, self.precision.unwrap_or(usize::MAX)).0);
         let text = match (self.conversion, value) {
             ('b' | 'B', None) => cut("false"),
             ('b' | 'B', Some(_)) if *data_type != DataType::Boolean => cut("true"),
             (_, None) => cut("null"),
             ('s' | 'S' | 'b' | 'B', Some(value)) => cut(value),
+            ('d', Some(value)) if data_type.is_signed_integer() && self.flags.is_empty() => value.into(),
             (_, Some(value)) if data_type.is_integer() => {
-                self.integer(value, data_type.primitive_width()?)?
+                self.integer(value, data_type.primitive_width()?)?.into()
             }
-            (_, Some(value)) if data_type.is_numeric() => self.real(value, data_type)?,
+            (_, Some(value)) if data_type.is_numeric() => self.real(value, data_type)?.into(),
             _ => return None,
         };
-        Some(if self.conversion.is_ascii_uppercase() { text.to_uppercase() } else { text })
+        Some(if self.conversion.is_ascii_uppercase() { text.to_uppercase().into() } else { text })
     }
 
     fn integer(&self, value: &str, bytes: usize) -> Option<String> {
@@ -173,10 +194,13 @@ impl<'a> Directive<'a> {
     }
 
     fn pad(&self, text: &str, out: &mut String) {
-        let spaces = repeat_n(' ', self.width.saturating_sub(text.chars().count()));
-        match self.has('-') {
-            true => out.extend(text.chars().chain(spaces)),
-            false => out.extend(spaces.chain(text.chars())),
+        let spaces = repeat_n(' ', if self.width > 0 { self.width.saturating_sub(length(text)) } else { 0 });
+        if self.has('-') {
+            out.push_str(text);
+            out.extend(spaces);
+        } else {
+            out.extend(spaces);
+            out.push_str(text);
         }
     }
 }

@@ -7,14 +7,18 @@ use arrow::{
     datatypes::Int32Type,
 };
 use datafusion::common::{DataFusionError, Result, exec_datafusion_err};
-use fancy_regex::Regex;
 
 use super::{
-    java_regex::{self, LINE_ENDS, Lines, find_all, resume_at},
+    java_regex::{Lines, find_all, resume_at},
+    patterns::{Patterns, compiled},
     split::text_item,
     sql_pattern::{escape_character, similar_regex},
 };
-use crate::functions::argument::{Call, Text, booleans, numbers, slices, texts};
+use crate::functions::{
+    argument::{Call, booleans, numbers, slices, texts},
+    characters::length,
+    prepared::Prepared,
+};
 
 /// Implements `REGEXP_REPLACE(string, regex, replacement)`. Returns NULL if the regex is malformed.
 pub fn replace(call: &Call) -> Result<ArrayRef> {
@@ -46,6 +50,9 @@ pub fn extract(call: &Call) -> Result<ArrayRef> {
         let (Some(regex), Ok(group)) = (patterns.for_text(row, text), usize::try_from(group)) else {
             return Ok(None);
         };
+        if group == 0 {
+            return Ok(regex.find(text).map_err(failed)?.map(|found| found.as_str()));
+        }
         let captures = regex.captures(text).map_err(failed)?;
         Ok(captures.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
     })
@@ -113,7 +120,7 @@ pub fn instr(call: &Call) -> Result<ArrayRef> {
         let Some(text) = text.get(row) else { return Ok(None) };
         let Some(regex) = patterns.for_text(row, text) else { return Ok(None) };
         let found = regex.find(text).map_err(failed)?;
-        Ok(Some(found.map_or(0, |found| text[..found.start()].chars().count() as i32 + 1)))
+        Ok(Some(found.map_or(0, |found| length(&text[..found.start()]) as i32 + 1)))
     })
 }
 
@@ -130,53 +137,16 @@ pub fn substr(call: &Call) -> Result<ArrayRef> {
 
 /// Implements `string SIMILAR TO pattern [ESCAPE escape]`. The pattern must match the whole string.
 pub fn similar_to(call: &Call) -> Result<ArrayRef> {
-    let (text, pattern) = (call.text(0)?, call.text(1)?);
+    let (text, mut patterns) = (call.text(0)?, Prepared::new(call.text(1)?));
     let escape = escape_character(call, 2)?;
-    let mut compiled: Option<(&str, Regex)> = None;
+    let compile = |source| {
+        compiled(&similar_regex(source, escape)?, Lines::One)
+            .map_err(|error| exec_datafusion_err!("malformed SIMILAR TO pattern '{source}': {error}"))
+    };
     booleans(call.rows, |row| {
-        let (Some(text), Some(source)) = (text.get(row), pattern.get(row)) else { return Ok(None) };
-        if compiled.as_ref().is_none_or(|(known, _)| *known != source) {
-            let regex = java_regex::compile(&similar_regex(source, escape)?, Lines::One);
-            let regex = regex
-                .map_err(|error| exec_datafusion_err!("malformed SIMILAR TO pattern '{source}': {error}"))?;
-            compiled = Some((source, regex));
-        }
-        let Some((_, regex)) = &compiled else { return Ok(None) };
-        regex.is_match(text).map(Some).map_err(failed)
+        let Some(text) = text.get(row) else { return Ok(None) };
+        patterns.try_get(row, compile)?.map(|regex| regex.is_match(text).map_err(failed)).transpose()
     })
-}
-
-/// Compiles a regex argument and caches the last result, because the argument is almost always a constant.
-pub struct Patterns<'a> {
-    sources: Text<'a>,
-    /// One entry for each kind of [`Lines`].
-    compiled: [Option<(&'a str, Option<Regex>)>; 2],
-}
-
-impl<'a> Patterns<'a> {
-    /// Creates an empty cache for the patterns in `sources`.
-    pub fn new(sources: Text<'a>) -> Self {
-        Self { sources, compiled: [None, None] }
-    }
-
-    /// Returns the compiled regex for `row`, or `None` if it is NULL or malformed.
-    pub fn get(&mut self, row: usize) -> Option<&Regex> {
-        self.compile(row, Lines::Many)
-    }
-
-    /// Like [`get`](Self::get), but returns a faster regex if that gives the same matches in `text`.
-    fn for_text(&mut self, row: usize, text: &str) -> Option<&Regex> {
-        let sees_line_ends = self.sources.get(row)?.contains('$') && text.contains(LINE_ENDS);
-        self.compile(row, if sees_line_ends { Lines::Many } else { Lines::One })
-    }
-
-    fn compile(&mut self, row: usize, lines: Lines) -> Option<&Regex> {
-        let (source, compiled) = (self.sources.get(row)?, &mut self.compiled[lines as usize]);
-        if compiled.as_ref().is_none_or(|(known, _)| *known != source) {
-            *compiled = Some((source, java_regex::compile(source, lines).ok()));
-        }
-        compiled.as_ref().and_then(|(_, regex)| regex.as_ref())
-    }
 }
 
 /// Converts a matching failure, such as exceeding the backtracking limit, into an execution error.

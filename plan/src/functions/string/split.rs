@@ -1,18 +1,24 @@
 //! The functions that split strings (`SPLIT`, `SPLIT_INDEX`, `STR_TO_MAP`), and `ELT`.
 
-use std::sync::Arc;
+use std::{rc::Rc, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, ListBuilder, MapBuilder, MapFieldNames, StringViewBuilder},
+    array::{Array, ArrayRef, ListBuilder, MapBuilder, MapFieldNames, StringViewBuilder},
     datatypes::{DataType, Field, FieldRef},
 };
 use datafusion::common::Result;
+use fancy_regex::Regex;
 
 use super::{
-    java_regex,
-    regexp::{Patterns, failed},
+    java_regex::{self, Lines},
+    patterns::compiled,
+    regexp::failed,
 };
-use crate::functions::argument::{Call, Text, slices};
+use crate::functions::{
+    argument::{Call, Text, slices, texts},
+    characters::Needle,
+    prepared::Prepared,
+};
 
 /// Returns the Arrow type of `ARRAY<STRING>`.
 pub fn text_list() -> DataType {
@@ -36,16 +42,17 @@ pub fn text_map() -> DataType {
 pub fn split_index(call: &Call) -> Result<ArrayRef> {
     let (text, index) = (call.text(0)?, call.integers(2)?);
     let delimiters = Delimiters::of(call)?;
-    let delimiters = delimiters.as_text()?;
+    let mut delimiters = Prepared::new(delimiters.as_text()?);
     slices(call.rows, |row| {
-        let (Some(text), Some(delimiter), Some(index)) = (text.get(row), delimiters.get(row), index.get(row))
+        let (Some(text), Some(delimiter), Some(index)) =
+            (text.get(row), delimiters.get(row, Needle::new), index.get(row))
         else {
             return Ok(None);
         };
         let index = usize::try_from(index).ok().filter(|_| !text.is_empty());
-        Ok(index.and_then(|index| match delimiter {
-            "" => text.split(char::is_whitespace).nth(index),
-            _ => text.split(delimiter).nth(index),
+        Ok(index.and_then(|index| match delimiter.is_empty() {
+            true => text.split(char::is_whitespace).nth(index),
+            false => delimiter.split(text).nth(index),
         }))
     })
 }
@@ -63,8 +70,14 @@ impl<'a> Delimiters<'a> {
         }
         let codes = arrow::compute::cast(&call.column(1)?, &DataType::UInt32)?;
         let codes = datafusion::common::cast::as_uint32_array(&codes)?;
-        let characters = codes.iter().map(|code| code.and_then(char::from_u32).map(String::from));
-        Ok(Delimiters::Codes(Arc::new(characters.collect::<arrow::array::StringArray>())))
+        let characters = texts(call.rows, |row, out| {
+            Ok(codes
+                .is_valid(row)
+                .then(|| codes.value(row))
+                .and_then(char::from_u32)
+                .map(|code| out.push(code)))
+        })?;
+        Ok(Delimiters::Codes(characters))
     }
 
     fn as_text(&self) -> Result<Text<'_>> {
@@ -77,17 +90,19 @@ impl<'a> Delimiters<'a> {
 
 /// Implements the SQL function `SPLIT(string, delimiter)`.
 pub fn split(call: &Call) -> Result<ArrayRef> {
-    let (text, delimiter) = (call.text(0)?, call.text(1)?);
+    let (text, mut delimiters) = (call.text(0)?, Prepared::new(call.text(1)?));
     let mut lists = ListBuilder::new(StringViewBuilder::new()).with_field(text_item());
     for row in 0..call.rows {
-        let both = text.get(row).zip(delimiter.get(row));
+        let both = text.get(row).zip(delimiters.get(row, Needle::new).map(|needle| &*needle));
         match both {
             None | Some(("", _)) => {}
-            Some((text, "")) => text.char_indices().for_each(|(start, character)| {
-                lists.values().append_value(&text[start..start + character.len_utf8()]);
-            }),
+            Some((text, delimiter)) if delimiter.is_empty() => {
+                text.char_indices().for_each(|(start, character)| {
+                    lists.values().append_value(&text[start..start + character.len_utf8()]);
+                })
+            }
             Some((text, delimiter)) => {
-                text.split(delimiter).for_each(|part| lists.values().append_value(part));
+                delimiter.split(text).for_each(|part| lists.values().append_value(part));
             }
         }
         lists.append(both.is_some());
@@ -100,34 +115,69 @@ pub fn str_to_map(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let delimiter =
         |index, default| if call.has(index) { call.text(index) } else { Ok(Text::Constant(Some(default))) };
-    let (mut pairs, mut key_values) = (Patterns::new(delimiter(1, ",")?), Patterns::new(delimiter(2, "=")?));
+    let (mut pairs, mut key_values) = (Prepared::new(delimiter(1, ",")?), Prepared::new(delimiter(2, "=")?));
     let names = MapFieldNames { entry: "entries".into(), key: "key".into(), value: "value".into() };
     let mut maps = MapBuilder::new(Some(names), StringViewBuilder::new(), StringViewBuilder::new());
+    let (mut entries, mut all_pairs, mut parts) =
+        (Vec::<(&str, Option<&str>)>::new(), Vec::new(), Vec::new());
     for row in 0..call.rows {
-        let (Some(text), Some(pairs), Some(key_values)) =
-            (text.get(row), pairs.get(row), key_values.get(row))
+        let (Some(text), Some(Some(pairs)), Some(Some(key_values))) =
+            (text.get(row), pairs.get(row, Separator::new), key_values.get(row, Separator::new))
         else {
             maps.append(false)?;
             continue;
         };
-        let mut entries: Vec<(&str, Option<&str>)> = vec![];
-        let mut pairs = java_regex::split(pairs, text, usize::MAX).map_err(failed)?;
-        while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
-        for pair in pairs {
-            let parts = java_regex::split(key_values, pair, 2).map_err(failed)?;
+        pairs.split(text, usize::MAX, &mut all_pairs)?;
+        while all_pairs.pop_if(|pair| pair.is_empty()).is_some() {}
+        for pair in &all_pairs {
+            key_values.split(pair, 2, &mut parts)?;
             let (key, value) = (parts[0], parts.get(1).copied());
             match entries.iter_mut().find(|(known, _)| *known == key) {
                 Some(entry) => entry.1 = value,
                 None => entries.push((key, value)),
             }
         }
-        for (key, value) in entries {
+        for (key, value) in entries.drain(..) {
             maps.keys().append_value(key);
             maps.values().append_option(value);
         }
         maps.append(true)?;
     }
     Ok(Arc::new(maps.finish()))
+}
+
+/// A delimiter of [`str_to_map`]. It is a regex, but seldom more than one plain character.
+enum Separator<'a> {
+    Plain(Needle<'a>),
+    Regex(Rc<Regex>),
+}
+
+impl<'a> Separator<'a> {
+    /// Returns `None` if the regex is malformed.
+    fn new(source: &'a str) -> Option<Self> {
+        match source {
+            "," | "=" | ";" | ":" | "&" | " " | "/" => Some(Self::Plain(Needle::new(source))),
+            _ => compiled(source, Lines::Many).ok().map(Self::Regex),
+        }
+    }
+
+    /// Replaces the contents of `parts` with at most `parts_max` parts of `text`.
+    fn split<'t>(&self, mut text: &'t str, parts_max: usize, parts: &mut Vec<&'t str>) -> Result<()> {
+        parts.clear();
+        match self {
+            Self::Regex(regex) => java_regex::split(regex, text, parts_max, parts).map_err(failed)?,
+            Self::Plain(needle) => {
+                while parts.len() + 1 < parts_max
+                    && let Some((part, rest)) = needle.split_once(text)
+                {
+                    parts.push(part);
+                    text = rest;
+                }
+                parts.push(text);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Implements the SQL function `ELT(index, value, ...)`.

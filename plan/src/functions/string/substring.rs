@@ -3,7 +3,10 @@
 use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
-use crate::functions::argument::{Call, slices, texts};
+use crate::functions::{
+    argument::{Call, slices, texts},
+    characters::{self, split_after},
+};
 
 /// Implements the SQL function `SUBSTRING(string, start [, length])`.
 pub fn substring(call: &Call) -> Result<ArrayRef> {
@@ -75,6 +78,7 @@ pub fn overlay(call: &Call) -> Result<ArrayRef> {
 
 /// Returns up to `length_wanted` characters from `start`. Both 0 and 1 mean the first character, and a
 /// negative start counts from the end. A start before the first character yields an empty string.
+#[inline]
 fn part(text: &str, start: i64, length_wanted: i64) -> &str {
     let from = match start {
         0 => 0,
@@ -88,15 +92,13 @@ fn part(text: &str, start: i64, length_wanted: i64) -> &str {
     &tail[..offset_of(tail, length_wanted)]
 }
 
+#[inline]
 fn length(text: &str) -> i64 {
-    if text.is_ascii() { text.len() as i64 } else { text.chars().count() as i64 }
+    characters::length(text) as i64
 }
 
 /// Converts a character offset to a byte offset, clamped to the length of `text`.
+#[inline]
 fn offset_of(text: &str, characters: i64) -> usize {
-    let Ok(characters) = usize::try_from(characters) else { return 0 };
-    if characters >= text.len() {
-        return text.len();
-    }
-    text.char_indices().nth(characters).map_or(text.len(), |(offset, _)| offset)
+    usize::try_from(characters).map_or(0, |characters| split_after(text, characters).0.len())
 }

@@ -3,7 +3,11 @@
 use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
-use crate::functions::argument::{Call, slices, texts};
+use crate::functions::{
+    argument::{Call, slices, texts},
+    characters::push_lossy,
+    numerals::UPPER_HEX,
+};
 
 /// Implements `PARSE_URL(url, part [, key])`. Returns NULL if the URL is invalid or lacks the part.
 pub fn parse_url(call: &Call) -> Result<ArrayRef> {
@@ -37,11 +41,12 @@ pub fn encode(call: &Call) -> Result<ArrayRef> {
 /// Implements the SQL function `URL_DECODE(string)`.
 pub fn decode(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
-    texts(call.rows, |row, out| Ok(text.get(row).and_then(|text| decode_into(text, out))))
+    let mut bytes = Vec::new();
+    texts(call.rows, |row, out| Ok(text.get(row).and_then(|text| decode_into(text, &mut bytes, out))))
 }
 
-fn decode_into(text: &str, out: &mut String) -> Option<()> {
-    let mut bytes = Vec::with_capacity(text.len());
+fn decode_into(text: &str, bytes: &mut Vec<u8>, out: &mut String) -> Option<()> {
+    bytes.clear();
     let mut rest = text.bytes();
     while let Some(byte) = rest.next() {
         bytes.push(match byte {
@@ -50,12 +55,12 @@ fn decode_into(text: &str, out: &mut String) -> Option<()> {
             _ => byte,
         });
     }
-    out.push_str(&String::from_utf8_lossy(&bytes));
+    push_lossy(bytes, out);
     Some(())
 }
 
 fn hex_digit(value: u8) -> char {
-    char::from_digit(value.into(), 16).unwrap_or('0').to_ascii_uppercase()
+    UPPER_HEX[usize::from(value)].into()
 }
 
 fn hex_value(digit: u8) -> Option<u8> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array},
+    compute::binary,
     datatypes::{DataType, Date32Type, IntervalMonthDayNanoType, TimeUnit},
 };
 use chrono::{Months, NaiveDateTime, TimeDelta, Timelike};
@@ -11,22 +12,24 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 
 use super::unit::Unit;
 use crate::functions::{
-    argument::{Call, numbers},
+    argument::{Call, Numbers, numbers},
     moment::{Moments, days_of, per_second, timestamps},
+    prepared::Prepared,
+    ticks::{SECOND_NANOS, Ticks},
     zone::Zone,
 };
 
 /// Implements the SQL function `TIMESTAMPADD(unit, n, timepoint)`.
 pub fn timestampadd(call: &Call) -> Result<ArrayRef> {
-    let (units, counts) = (call.text(0)?, call.integers(1)?);
     let zone = Zone::of_session(call.config);
+    if let Some(sums) = add_ticks(call, zone) {
+        return Ok(sums);
+    }
+    let (mut units, counts) = (Prepared::new(call.text(0)?), call.integers(1)?);
     let moments = Moments::of(&call.column(2)?, zone)?;
-    let later = |row: usize| {
-        let (Some(unit), Some(count), Some(moment)) = (units.get(row), counts.get(row), moments.get(row)?)
-        else {
-            return Ok(None);
-        };
-        let unit = Unit::named(unit)?;
+    let mut later = |row: usize| {
+        let (Some(count), Some(moment)) = (counts.get(row), moments.get(row)?) else { return Ok(None) };
+        let Some(&mut unit) = units.try_get(row, Unit::named)? else { return Ok(None) };
         let out_of_range = || exec_datafusion_err!("cannot add {count} {unit:?} to `{moment}`");
         add(moment, unit, count).map(Some).ok_or_else(out_of_range)
     };
@@ -36,6 +39,20 @@ pub fn timestampadd(call: &Call) -> Result<ArrayRef> {
         DataType::Time32(_) | DataType::Time64(_) => times(call.return_type, call.rows, later),
         other => exec_err!("TIMESTAMPADD cannot add to {other}"),
     }
+}
+
+/// Adds a constant unit that is a whole number of ticks, and at least a second.
+fn add_ticks(call: &Call, zone: Zone) -> Option<ArrayRef> {
+    let nanos = Unit::constant(call.text(0).ok()?)?.nanos().filter(|nanos| *nanos >= SECOND_NANOS)?;
+    let column = call.column(2).ok().filter(|column| column.data_type() == call.return_type)?;
+    let ticks = Ticks::of(&column, zone)?;
+    let step = ticks.per(nanos)?;
+    let add = |start: i64, count: i64| start.saturating_add(count.saturating_mul(step));
+    let sums = match call.integers(1).ok()? {
+        Numbers::Constant(count) => count.map(|count| ticks.counts.unary(|start| add(start, count)))?,
+        Numbers::Column(counts) => binary(&ticks.counts, counts, add).ok()?,
+    };
+    Ticks::checked(sums, ticks.nanos)?.into_column(call.return_type)
 }
 
 /// Adds `count` units to `moment`, clamping the day to the end of the month. Returns `None` on overflow, or

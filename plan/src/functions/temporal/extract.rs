@@ -17,6 +17,7 @@ use super::unit::Unit;
 use crate::functions::{
     argument::{Call, Text, numbers},
     moment::Moments,
+    ticks::{Ticks, civil},
     zone::Zone,
 };
 
@@ -52,7 +53,10 @@ fields! {
 }
 
 fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
-    let column = call.column(argument)?;
+    let (column, zone) = (call.column(argument)?, Zone::of_session(call.config));
+    if let Some(fields) = Ticks::of(&column, zone).and_then(|ticks| tick_field(&ticks, unit)) {
+        return Ok(Arc::new(fields));
+    }
     match column.data_type() {
         DataType::Interval(_) => return interval_field(&column, unit),
         DataType::Null => return Ok(Arc::new(Int64Array::new_null(call.rows))),
@@ -63,11 +67,28 @@ fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
         }
         _ => {}
     }
-    let moments = Moments::of(&column, Zone::of_session(call.config))?;
+    let moments = Moments::of(&column, zone)?;
     let instants = Moments::of(&column, Zone::UTC)?;
     numbers::<Int64Type>(call.rows, |row| match unit {
         Unit::Epoch => Ok(instants.get(row)?.map(|moment| moment.and_utc().timestamp())),
         _ => moments.get(row)?.map(|moment| moment_field(moment, unit)).transpose(),
+    })
+}
+
+/// Computes the common fields with integers alone.
+fn tick_field(ticks: &Ticks, unit: Unit) -> Option<Int64Array> {
+    Some(match unit {
+        Unit::Year => ticks.map_days(|days| civil(days).0.into()),
+        Unit::Quarter => ticks.map_days(|days| civil(days).1.div_ceil(3).into()),
+        Unit::Month => ticks.map_days(|days| civil(days).1.into()),
+        Unit::Day => ticks.map_days(|days| civil(days).2.into()),
+        // 1970 began on a Thursday.
+        Unit::DayOfWeek => ticks.map_days(|days| ((days + 4).rem_euclid(7) + 1).into()),
+        Unit::Hour => ticks.map_seconds(|seconds| seconds.rem_euclid(86_400) / 3_600),
+        Unit::Minute => ticks.map_seconds(|seconds| seconds.rem_euclid(3_600) / 60),
+        Unit::Second => ticks.map_seconds(|seconds| seconds.rem_euclid(60)),
+        Unit::Epoch => ticks.map_seconds(|seconds| seconds),
+        _ => return None,
     })
 }
 

@@ -9,7 +9,8 @@ use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike}
 use datafusion::common::{Result, exec_err};
 
 use crate::functions::{
-    argument::Text,
+    moment::write_fraction,
+    numerals::push_padded,
     zone::{Zone, parse_offset},
 };
 
@@ -63,27 +64,13 @@ impl Parsed {
     }
 }
 
-/// Parses a pattern argument and caches the last result, because the argument is almost always a constant.
-#[derive(Debug)]
-pub struct Patterns<'a> {
-    sources: Text<'a>,
-    cached: Option<(&'a str, Pattern)>,
-}
-
-impl<'a> Patterns<'a> {
-    /// Creates an empty cache for the patterns in `sources`.
-    pub fn new(sources: Text<'a>) -> Self {
-        Self { sources, cached: None }
-    }
-
-    /// Returns the parsed pattern for `row`, or `None` if it is NULL.
-    pub fn get(&mut self, row: usize) -> Result<Option<&Pattern>> {
-        let Some(source) = self.sources.get(row) else { return Ok(None) };
-        if self.cached.as_ref().is_none_or(|(cached, _)| *cached != source) {
-            self.cached = Some((source, Pattern::parse(source)?));
-        }
-        Ok(self.cached.as_ref().map(|(_, pattern)| pattern))
-    }
+/// The shortest period in which the text of a pattern can change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resolution {
+    Fraction,
+    Second,
+    Minute,
+    Day,
 }
 
 impl Pattern {
@@ -111,10 +98,22 @@ impl Pattern {
         Ok(Pattern(items))
     }
 
+    /// Returns the finest resolution of the fields.
+    pub fn resolution(&self) -> Resolution {
+        let resolutions = self.0.iter().map(|item| match item {
+            Item::Field('S' | 'A' | 'n' | 'N', _) => Resolution::Fraction,
+            Item::Field('s' | 'z' | 'Z' | 'X' | 'x' | 'O' | 'V', _) => Resolution::Second,
+            Item::Field('a' | 'H' | 'k' | 'K' | 'h' | 'm', _) => Resolution::Minute,
+            _ => Resolution::Day,
+        });
+        resolutions.min().unwrap_or(Resolution::Day)
+    }
+
     /// Appends `moment` in this format. Fails if the pattern has a zone field and `zone` is `None`.
     pub fn format(&self, moment: NaiveDateTime, zone: Option<Zone>, out: &mut String) -> Result<()> {
         for item in &self.0 {
             match item {
+                Item::Literal(text) if text.len() == 1 => out.push(text.as_bytes()[0].into()),
                 Item::Literal(text) => out.push_str(text),
                 Item::Field(letter, count) => write_field(*letter, *count, moment, zone, out)?,
             }
@@ -160,6 +159,7 @@ fn literal(text: String, items: &mut Vec<Item>) {
     }
 }
 
+#[inline]
 fn write_field(
     letter: char,
     count: usize,
@@ -167,22 +167,21 @@ fn write_field(
     zone: Option<Zone>,
     out: &mut String,
 ) -> Result<()> {
-    let weekday = moment.weekday().num_days_from_monday() as usize;
     let number: i64 = match letter {
         'y' | 'u' | 'Y' => {
             let year = if letter == 'Y' { week_year(moment) } else { moment.year() };
-            return write_year(year, count, out);
+            (if count == 2 { year.rem_euclid(100) } else { year }).into()
         }
         'M' | 'L' if count >= 3 => return write_name(MONTHS[moment.month0() as usize], count, out),
         'E' | 'e' | 'c' if count >= 3 || letter == 'E' => {
-            return write_name(WEEKDAYS[weekday], count.max(3), out);
+            return write_name(WEEKDAYS[moment.weekday().num_days_from_monday() as usize], count.max(3), out);
         }
         'a' => return push(if moment.hour() < 12 { "AM" } else { "PM" }, out),
         'G' => return push("AD", out),
-        'Q' | 'q' if count >= 3 => return push(&format!("Q{}", moment.month0() / 3 + 1), out),
+        'Q' | 'q' if count >= 3 => return push(["Q1", "Q2", "Q3", "Q4"][moment.month0() as usize / 3], out),
         'S' => {
-            let digits = format!("{:09}", moment.nanosecond());
-            return push(&format!("{digits:0<count$}")[..count], out);
+            write_fraction(moment, count, out);
+            return Ok(());
         }
         'z' | 'Z' | 'X' | 'x' | 'O' | 'V' => return write_zone(letter, count, moment, zone, out),
         'M' | 'L' => moment.month().into(),
@@ -206,20 +205,12 @@ fn write_field(
         'F' => ((moment.day() - 1) % 7 + 1).into(),
         _ => return exec_err!("the date pattern's letter `{letter}` cannot be written"),
     };
-    let _ = write!(out, "{number:0count$}");
+    push_padded(number, count, out);
     Ok(())
 }
 
 fn push(text: &str, out: &mut String) -> Result<()> {
     out.push_str(text);
-    Ok(())
-}
-
-fn write_year(year: i32, count: usize, out: &mut String) -> Result<()> {
-    let _ = match count {
-        2 => write!(out, "{:02}", year.rem_euclid(100)),
-        _ => write!(out, "{year:0count$}"),
-    };
     Ok(())
 }
 
@@ -288,7 +279,9 @@ fn week_year(moment: NaiveDateTime) -> i32 {
 fn is_numeric(letter: char, count: usize) -> bool {
     match letter {
         'M' | 'L' | 'Q' | 'q' => count < 3,
-        _ => "yuYdDHkKhmsSAnNwWF".contains(letter),
+        'y' | 'u' | 'Y' | 'd' | 'D' | 'H' | 'k' | 'K' | 'h' | 'm' | 's' | 'S' | 'A' | 'n' | 'N' | 'w'
+        | 'W' | 'F' => true,
+        _ => false,
     }
 }
 

@@ -6,10 +6,13 @@ mod difference;
 mod extract;
 mod format;
 mod java_pattern;
+mod formatter;
 mod parse;
 mod round;
 mod unit;
 mod windows;
+#[cfg(test)]
+mod tests;
 
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::{Result, plan_err};

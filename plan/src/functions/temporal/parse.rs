@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray, TimestampMillisecondArray},
-    datatypes::{DataType, Date32Type, Int64Type},
+    array::{ArrayRef, ArrowPrimitiveType, AsArray},
+    datatypes::{DataType, Date32Type, Int64Type, TimestampMillisecondType},
 };
 use chrono::NaiveDateTime;
 use datafusion::common::{Result, exec_err, plan_err};
 
-use super::java_pattern::{Parsed, Patterns};
+use super::java_pattern::{Parsed, Pattern};
 use crate::functions::{
-    argument::{Call, Kind, numbers},
+    argument::{Call, Kind, Numbers, numbers},
     conversion::{parse_date, parse_timestamp},
     moment::{days_of, timestamps},
+    prepared::Prepared,
     zone::Zone,
 };
 
@@ -63,38 +64,39 @@ pub fn to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     if call.arguments[0].data_type().is_string() {
         return text_to_timestamp_ltz(call);
     }
-    let counts = arrow::compute::cast(&call.column(0)?, &DataType::Float64)?;
-    let integers = arrow::compute::cast(&call.column(0)?, &DataType::Int64)?;
-    let (counts, integers) =
-        (counts.as_primitive::<arrow::datatypes::Float64Type>(), integers.as_primitive::<Int64Type>());
-    let is_integer = call.arguments[0].data_type().is_integer();
-    let precision = call.has(1).then(|| call.integers(1)).transpose()?;
-    let millis = (0..call.rows).map(|row| {
-        let precision = precision.as_ref().map_or(Some(3), |precision| precision.get(row));
-        let (Some(precision), true) = (precision, arrow::array::Array::is_valid(counts, row)) else {
-            return Ok(None);
-        };
-        match (precision, is_integer) {
-            (0, true) => Ok(integers.value(row).checked_mul(1000)),
-            (3, true) => Ok(Some(integers.value(row))),
-            (0, false) => Ok(Some((counts.value(row) * 1000.0) as i64)),
-            (3, false) => Ok(Some(counts.value(row) as i64)),
-            _ => exec_err!(
-                "TO_TIMESTAMP_LTZ takes 0 (seconds) or 3 (milliseconds) as precision, not {precision}"
-            ),
+    let precisions = if call.has(1) { call.integers(1)? } else { Numbers::Constant(Some(3)) };
+    let millis = match call.arguments[0].data_type().is_integer() {
+        true => to_millis(call.integers(0)?, precisions, call.rows, i64::checked_mul)?,
+        false => to_millis(call.doubles(0)?, precisions, call.rows, |count, unit| {
+            Some((count * unit as f64) as i64)
+        })?,
+    };
+    Ok(Arc::new(millis.as_primitive::<TimestampMillisecondType>().clone().with_timezone("UTC")))
+}
+
+fn to_millis<T: ArrowPrimitiveType>(
+    counts: Numbers<T>,
+    precisions: Numbers<Int64Type>,
+    rows: usize,
+    multiply: impl Fn(T::Native, i64) -> Option<i64>,
+) -> Result<ArrayRef> {
+    numbers::<TimestampMillisecondType>(rows, |row| match counts.get(row).zip(precisions.get(row)) {
+        None => Ok(None),
+        Some((count, 0)) => Ok(multiply(count, 1000)),
+        Some((count, 3)) => Ok(multiply(count, 1)),
+        Some((_, precision)) => {
+            exec_err!("TO_TIMESTAMP_LTZ takes 0 (seconds) or 3 (milliseconds) as precision, not {precision}")
         }
-    });
-    let millis: TimestampMillisecondArray = millis.collect::<Result<_>>()?;
-    Ok(Arc::new(millis.with_timezone("UTC")))
+    })
 }
 
 /// As in Flink, a string without a zone is interpreted in UTC, not in the session time zone.
 fn text_to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
-    let zones = call.has(2).then(|| call.text(2)).transpose()?;
+    let mut zones = call.has(2).then(|| call.text(2)).transpose()?.map(Prepared::new);
     let mut read = reader(call, |text| parse_timestamp(text).map(Parsed::local))?;
     timestamps(call.return_type, Zone::UTC, call.rows, |row| {
-        let zone = match &zones {
-            Some(zones) => zones.get(row).map(|name| Zone::named(name).unwrap_or(Zone::UTC)),
+        let zone = match &mut zones {
+            Some(zones) => zones.get(row, Zone::named_or_utc).copied(),
             None => Some(Zone::UTC),
         };
         Ok(read(row)?.zip(zone).map(|(parsed, zone)| parsed.instant(zone)))
@@ -105,15 +107,17 @@ fn text_to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
 /// there is no such argument.
 fn reader<'a>(
     call: &'a Call<'a>,
-    default: fn(&str) -> Option<Parsed>,
+    default: impl Fn(&str) -> Option<Parsed> + 'a,
 ) -> Result<impl FnMut(usize) -> Result<Option<Parsed>> + 'a> {
     let text = call.text(0)?;
-    let mut patterns = call.has(1).then(|| call.text(1)).transpose()?.map(Patterns::new);
+    let mut patterns = call.has(1).then(|| call.text(1)).transpose()?.map(Prepared::new);
     Ok(move |row| {
         let Some(text) = text.get(row) else { return Ok(None) };
         match &mut patterns {
             None => Ok(default(text)),
-            Some(patterns) => Ok(patterns.get(row)?.and_then(|pattern| pattern.parse_text(text))),
+            Some(patterns) => {
+                Ok(patterns.try_get(row, Pattern::parse)?.and_then(|pattern| pattern.parse_text(text)))
+            }
         }
     })
 }

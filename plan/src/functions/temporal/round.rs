@@ -14,26 +14,38 @@ use super::{add::times, unit::Unit};
 use crate::functions::{
     argument::{Call, numbers},
     moment::{Moments, days_of, timestamps},
+    prepared::Prepared,
+    ticks::{DAY_NANOS, Ticks},
     zone::Zone,
 };
 
 /// Implements the SQL function `FLOOR(timepoint TO unit)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
-    round(call, floor_moment)
+    round_ticks(call, |_| 0).map_or_else(|| round(call, floor_moment), Ok)
 }
 
 /// Implements the SQL function `CEIL(timepoint TO unit)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
-    round(call, ceil_moment)
+    round_ticks(call, |step| step - 1).map_or_else(|| round(call, ceil_moment), Ok)
 }
 
-fn round(call: &Call, round: fn(NaiveDateTime, Unit) -> Option<NaiveDateTime>) -> Result<ArrayRef> {
-    let units = call.text(1)?;
+/// Rounds to a constant unit that divides a day. `lead` gives the ticks to add before rounding down.
+fn round_ticks(call: &Call, lead: fn(i64) -> i64) -> Option<ArrayRef> {
+    let nanos = Unit::constant(call.text(1).ok()?)?.nanos().filter(|nanos| *nanos <= DAY_NANOS)?;
+    let ticks = Ticks::of(&call.column(0).ok()?, Zone::of_session(call.config))?;
+    let step = ticks.per(nanos)?;
+    let lead = lead(step);
+    let counts = ticks.counts.unary(|count| (count + lead).div_euclid(step) * step);
+    Ticks { counts, ..ticks }.into_column(call.return_type)
+}
+
+fn round(call: &Call, round: impl Fn(NaiveDateTime, Unit) -> Option<NaiveDateTime>) -> Result<ArrayRef> {
+    let mut units = Prepared::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
     let moments = Moments::of(&call.column(0)?, zone)?;
-    let rounded = |row: usize| {
-        let (Some(moment), Some(unit)) = (moments.get(row)?, units.get(row)) else { return Ok(None) };
-        let unit = Unit::named(unit)?;
+    let mut rounded = |row: usize| {
+        let Some(moment) = moments.get(row)? else { return Ok(None) };
+        let Some(&mut unit) = units.try_get(row, Unit::named)? else { return Ok(None) };
         let out_of_range = || exec_datafusion_err!("cannot round `{moment}` to {unit:?}");
         round(moment, unit).map(Some).ok_or_else(out_of_range)
     };
@@ -56,6 +68,8 @@ fn floor_moment(moment: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
     };
     let date = match unit {
         Unit::Day => Some(date),
+        Unit::Month => date.with_day(1),
+        Unit::Year => date.with_ordinal(1),
         Unit::Week => date.checked_sub_days(Days::new(date.weekday().num_days_from_sunday().into())),
         _ => match unit.months() {
             Some(months) => start_of_month(months),

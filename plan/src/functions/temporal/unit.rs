@@ -2,6 +2,8 @@
 
 use datafusion::common::{Result, exec_err};
 
+use crate::functions::argument::Text;
+
 /// A unit of time, or a calendar field such as the day of the week.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
@@ -57,6 +59,11 @@ impl Unit {
                 );
             }
         })
+    }
+
+    /// Returns the unit that an argument names, if it is a valid constant.
+    pub fn constant(names: Text) -> Option<Unit> {
+        if let Text::Constant(name) = names { Unit::named(name?).ok() } else { None }
     }
 
     /// Returns the length in nanoseconds, or `None` if the unit has no fixed length.

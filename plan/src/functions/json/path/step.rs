@@ -58,6 +58,9 @@ pub struct Document<'v, 'a> {
 impl Selector {
     /// Returns the selected value, or `None` for an error. In lax mode, a missing value is `null`.
     pub fn evaluate<'a>(&self, start: &Json<'a>, document: Document<'_, 'a>) -> Option<Json<'a>> {
+        if let Some(value) = self.follow_single(start) {
+            return Some(value.clone());
+        }
         let mut results = self.follow(start, document)?.into_iter().map(|value| {
             let Some((function, operands)) = &self.call else { return Some(value.clone()) };
             let arguments = operands.iter().map(|operand| operand.evaluate(start, document));
@@ -67,6 +70,16 @@ impl Selector {
             true => results.collect::<Option<_>>().map(Json::Array),
             false => results.next().unwrap_or((!document.strict).then_some(Json::Null)),
         }
+    }
+
+    /// Follows a path of single keys and indexes that leads to a value. That needs no lists of candidates.
+    fn follow_single<'v, 'a>(&self, start: &'v Json<'a>) -> Option<&'v Json<'a>> {
+        let follow = |value: &'v Json<'a>, step: &Step| match step {
+            Step::Keys(keys) if keys.len() == 1 => value.member(&keys[0]),
+            Step::Indexes(indexes) if indexes.len() == 1 => value.item(indexes[0]),
+            _ => None,
+        };
+        self.steps.iter().try_fold(start, follow).filter(|_| self.call.is_none())
     }
 
     fn follow<'v, 'a>(&self, start: &'v Json<'a>, document: Document<'_, 'a>) -> Option<Vec<&'v Json<'a>>> {
