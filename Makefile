@@ -247,7 +247,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 
 PEERS := $(THALWEG_CACHE)/duckdb
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl tpch-memory kafka tables state
+GOALS := etl functions tpch-memory kafka tables state
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -258,6 +258,10 @@ bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the 
 .PHONY: bench-etl
 bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and Polars (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/etl.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-functions
+bench-functions: bins peers ## Measures every function and cast, and some operators, beside DuckDB (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-tpch-memory
 bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
