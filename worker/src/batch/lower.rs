@@ -7,16 +7,18 @@ use datafusion::{
     error::Result,
     physical_plan::{
         aggregates::AggregateExec, joins::HashJoinExec, projection::ProjectionExec, sorts::sort::SortExec,
+        windows::BoundedWindowAggExec,
     },
 };
 
 use super::{
-    aggregate::HashAggregate,
+    aggregate::{GroupingSets, HashAggregate},
     expressions::{lower_arguments, lower_projection},
     join::HashJoin,
     node::{OperatorExec, Plan},
     scan::Scan,
     sort::Sort,
+    window::Window,
 };
 
 /// Returns a plan with the same rows, partitions and order, whose operators spill when memory is short. It
@@ -35,15 +37,26 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
     Ok(if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         HashJoin::of(join, is_whole)?.map(|(join, inputs)| OperatorExec::plan(join, inputs, node))
     } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
-        let lowered = lower_arguments(aggregate)?;
-        let ours = HashAggregate::of(lowered.as_ref().unwrap_or(aggregate))?;
-        let ours = ours.map(|aggregate| OperatorExec::plan(aggregate, inputs(), node));
-        ours.or_else(|| lowered.map(|aggregate| Arc::new(aggregate) as Plan))
+        lower_aggregate(aggregate, node)?
     } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         lower_projection(projection, node)?
     } else if let Some(sort) = node.downcast_ref::<SortExec>() {
         Sort::of(sort)?.map(|sort| OperatorExec::plan(sort, inputs(), node))
+    } else if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>() {
+        Window::of(window).map(|window| OperatorExec::plan(window, inputs(), node))
     } else {
         None
+    })
+}
+
+fn lower_aggregate(aggregate: &AggregateExec, node: &Plan) -> Result<Option<Plan>> {
+    let (lowered, inputs) = (lower_arguments(aggregate)?, vec![Arc::clone(aggregate.input())]);
+    let aggregate = lowered.as_ref().unwrap_or(aggregate);
+    Ok(if let Some(aggregate) = HashAggregate::of(aggregate)? {
+        Some(OperatorExec::plan(aggregate, inputs, node))
+    } else if let Some(sets) = GroupingSets::of(aggregate)? {
+        Some(OperatorExec::plan(sets, inputs, node))
+    } else {
+        lowered.map(|aggregate| Arc::new(aggregate) as Plan)
     })
 }

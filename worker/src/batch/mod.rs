@@ -15,6 +15,7 @@ mod scan;
 mod sort;
 mod aggregate;
 mod join;
+mod window;
 mod lower;
 #[cfg(test)]
 mod tests;

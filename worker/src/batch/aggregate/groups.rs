@@ -43,7 +43,7 @@ struct Call {
 }
 
 impl Aggregation {
-    /// Describes a node without grouping sets.
+    /// Describes a node. For one with grouping sets, only the aggregations derived from this can run.
     pub fn of(node: &AggregateExec) -> Result<Self> {
         let (input, functions) = (node.input().schema(), node.aggr_expr());
         let keys = node.group_expr().input_exprs();
@@ -69,14 +69,29 @@ impl Aggregation {
         Ok(Self { keys, key_schema, calls, merges, state_schema, output_schema: node.schema() })
     }
 
+    /// Returns the aggregation by all keys of a node with grouping sets.
+    pub fn without_grouping_id(&self) -> Result<Self> {
+        let without = |schema: &Schema| {
+            let columns: Vec<_> =
+                (0..schema.fields().len()).filter(|column| *column != self.keys.len()).collect();
+            schema.project(&columns).map(Arc::new)
+        };
+        Ok(Self {
+            key_schema: without(&self.key_schema)?,
+            state_schema: without(&self.state_schema)?,
+            ..self.clone()
+        })
+    }
+
     /// Returns the aggregation that gives the same result from the states of this one.
     pub fn merging(&self) -> Result<Self> {
         let functions: Vec<_> = self.calls.iter().map(|call| Arc::clone(&call.function)).collect();
-        let arguments = aggregate_expressions(&functions, &AggregateMode::Final, self.keys.len())?;
+        let keys = self.key_schema.fields().len();
+        let arguments = aggregate_expressions(&functions, &AggregateMode::Final, keys)?;
         let call = |(function, arguments)| Call { function, arguments, filter: None };
         let key = |index| Arc::new(Column::new(self.state_schema.field(index).name(), index)) as _;
         Ok(Self {
-            keys: (0..self.keys.len()).map(key).collect(),
+            keys: (0..keys).map(key).collect(),
             calls: functions.into_iter().zip(arguments).map(call).collect(),
             merges: true,
             ..self.clone()
@@ -154,8 +169,11 @@ impl<'a> Groups<'a> {
         run.may_keep(self.reservation.size())
     }
 
-    /// Turns each plain row into the state of a group of its own. The table is not changed.
+    /// Turns each row into the state of a group of its own. The table is not changed.
     pub fn states_of_rows(&self, batch: &RecordBatch) -> Result<RecordBatch> {
+        if self.aggregation.merges {
+            return Ok(batch.clone());
+        }
         let mut columns = keys::columns(&self.aggregation.keys, batch)?;
         for (call, accumulator) in self.aggregation.calls.iter().zip(&self.accumulators) {
             let (arguments, filter) = call.inputs(batch)?;

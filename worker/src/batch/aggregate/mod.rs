@@ -8,6 +8,7 @@ mod group_keys;
 mod groups;
 mod partial;
 mod complete;
+mod grouping_sets;
 
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ use datafusion::{
 };
 use futures::StreamExt as _;
 
+pub use self::grouping_sets::GroupingSets;
 use self::groups::Aggregation;
 use super::{
     node::{BatchOperator, Plan, open},
@@ -66,13 +68,12 @@ impl BatchOperator for HashAggregate {
     }
 
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
-        let (aggregation, is_partial) = (Arc::clone(&self.aggregation), self.is_partial);
-        let input = open(&inputs[0], &run)?;
-        Ok(async_try_stream(move |mut output| async move {
-            match is_partial {
-                true => partial::aggregate(&aggregation, input, &run, &mut output).await,
-                false => complete::aggregate(&aggregation, input, &run, &mut output).await,
-            }
+        let (aggregation, input) = (Arc::clone(&self.aggregation), open(&inputs[0], &run)?);
+        if self.is_partial {
+            return Ok(partial::states(aggregation, input, run));
+        }
+        Ok(async_try_stream(|mut output| async move {
+            complete::aggregate(&aggregation, input, &run, &mut output).await
         })
         .boxed())
     }

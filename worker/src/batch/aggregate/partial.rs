@@ -1,8 +1,10 @@
 //! The aggregate before an exchange. It only saves work for the final one, so it never spills: it may emit a
 //! group's state any number of times.
 
-use datafusion::error::Result;
-use futures::TryStreamExt as _;
+use std::sync::Arc;
+
+use datafusion::{error::Result, execution::async_try_stream};
+use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::groups::{Aggregation, Groups};
 use crate::batch::{
@@ -15,8 +17,13 @@ const CACHED_GROUPS: usize = 64 << 10;
 /// Rows are passed on ungrouped only after this many, because the first ones cannot find earlier groups.
 const TRIAL_ROWS: usize = 128 << 10;
 
-/// Emits states for the groups of `input`.
-pub async fn aggregate(
+/// Returns states for the groups of `input`.
+pub fn states(aggregation: Arc<Aggregation>, input: Batches, run: Run) -> Batches {
+    async_try_stream(|mut output| async move { aggregate(&aggregation, input, &run, &mut output).await })
+        .boxed()
+}
+
+async fn aggregate(
     aggregation: &Aggregation,
     mut input: Batches,
     run: &Run,

@@ -1,6 +1,7 @@
 //! A stable sort. It sorts as many rows as fit in memory at once, and merges such runs from disk if there is
 //! more than one.
 
+mod integers;
 mod order;
 mod chunks;
 mod runs;

@@ -1,6 +1,6 @@
 //! Finds the sorted order of rows in memory.
 //!
-//! Keys are encoded so that they compare as bytes. Most of those bytes are the same in all rows, such as the
+//! Integers have a way of their own. Other keys are encoded so that they compare as bytes. Most of those bytes are the same in all rows, such as the
 //! high bytes of numbers. The first ones that differ are packed with the row number into one integer, and
 //! the sort compares only those integers.
 
@@ -13,22 +13,30 @@ use arrow::{
 };
 use datafusion::{error::Result, physical_expr::LexOrdering};
 
+use super::integers;
 use crate::batch::keys::columns;
 
 /// The key bytes that fit beside a row number in a `u128`.
 const PACKED_BYTES: usize = 12;
 /// Bytes that differ are sought this far into the key.
 const EXAMINED_BYTES: usize = 64;
+/// Fewer rows than this that tie in their packed bytes are compared as a whole.
+const REPACKED_ROWS_MIN: usize = 8;
 
 /// Returns the numbers of the rows, counted across the batches, in sorted order. Rows with equal keys keep
 /// their order.
 pub fn sorted_rows(batches: &[RecordBatch], ordering: &LexOrdering) -> Result<Vec<u32>> {
     let Some(first) = batches.first() else { return Ok(Vec::new()) };
+    let (expressions, options): (Vec<_>, Vec<_>) =
+        ordering.iter().map(|key| (Arc::clone(&key.expr), key.options)).unzip();
+    let columns = batches.iter().map(|batch| columns(&expressions, batch)).collect::<Result<Vec<_>>>()?;
+    if let Some(rows) = integers::sorted_rows(&columns, &options) {
+        return Ok(rows);
+    }
     let converter = RowConverter::new(sort_fields(ordering, first.schema_ref())?)?;
-    let expressions: Vec<_> = ordering.iter().map(|key| Arc::clone(&key.expr)).collect();
     let mut keys = converter.empty_rows(batches.iter().map(RecordBatch::num_rows).sum(), 0);
-    for batch in batches {
-        converter.append(&mut keys, &columns(&expressions, batch)?)?;
+    for columns in columns {
+        converter.append(&mut keys, &columns)?;
     }
     let (positions, is_whole_key) = differing_bytes(&keys);
     let pack = |(row, key): (usize, &[u8])| {
@@ -39,13 +47,37 @@ pub fn sorted_rows(batches: &[RecordBatch], ordering: &LexOrdering) -> Result<Ve
         u128::from_be_bytes(bytes) | row as u128
     };
     let mut packed: Vec<u128> = keys.iter().map(|key| key.data()).enumerate().map(pack).collect();
-    packed.sort_unstable();
+    integers::sort(&mut packed, batches.len());
     if !is_whole_key {
-        for tied in packed.chunk_by_mut(|a, b| a >> u32::BITS == b >> u32::BITS) {
-            tied.sort_by_key(|packed| keys.row(*packed as u32 as usize));
-        }
+        break_ties(&mut packed, &keys, positions.last().map_or(0, |last| last + 1));
     }
     Ok(packed.iter().map(|packed| *packed as u32).collect())
+}
+
+/// Sorts the rows that are equal in their packed bytes, which end before byte `from` of the key. Packing the
+/// next bytes reads each key once, where comparing would miss the cache for each comparison.
+fn break_ties(packed: &mut [u128], keys: &Rows, from: usize) {
+    for tied in packed.chunk_by_mut(|a, b| a >> u32::BITS == b >> u32::BITS).filter(|tied| tied.len() > 1) {
+        if tied.len() < REPACKED_ROWS_MIN || from >= EXAMINED_BYTES {
+            tied.sort_by_key(|packed| keys.row(*packed as u32 as usize));
+            continue;
+        }
+        let mut has_more = false;
+        for packed in tied.iter_mut() {
+            let rest = keys.row(*packed as u32 as usize).data().get(from..).unwrap_or_default();
+            let mut bytes = [0; size_of::<u128>()];
+            match rest.first_chunk::<PACKED_BYTES>() {
+                Some(next) => bytes[..PACKED_BYTES].copy_from_slice(next),
+                None => bytes[..rest.len()].copy_from_slice(rest),
+            }
+            *packed = u128::from_be_bytes(bytes) | u128::from(*packed as u32);
+            has_more |= rest.len() > PACKED_BYTES;
+        }
+        tied.sort_unstable();
+        if has_more {
+            break_ties(tied, keys, from + PACKED_BYTES);
+        }
+    }
 }
 
 /// Describes how each key is encoded.

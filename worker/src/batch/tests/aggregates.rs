@@ -40,6 +40,26 @@ async fn a_key_may_be_null_only_after_many_groups() {
 }
 
 #[tokio::test]
+async fn grouping_sets_are_right_in_any_memory() {
+    let rows = table(2_000, 300, 6);
+    for sets in
+        ["CUBE (few, viewed, dense)", "ROLLUP (few, id)", "GROUPING SETS ((few), (few), (viewed, dense))"]
+    {
+        let sql = format!(
+            "SELECT few, count(*), sum(id), max(string) FILTER (WHERE id > 9) FROM t GROUP BY {sets}"
+        );
+        let planned = async || plan(&sql, config().with_target_partitions(2), &[&rows]).await;
+        let right = expected(planned().await).await.sorted();
+        for pool_bytes in [PLENTY_BYTES, LITTLE_BYTES] {
+            assert!(
+                actual(planned().await, pool_bytes).await.sorted() == right,
+                "{sets}, {pool_bytes} bytes"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn parts_that_are_too_large_are_divided_again() {
     let (rows, sql) = (table(40_000, 30_000, 3), "SELECT dense, sum(id) FROM t GROUP BY dense");
     let planned = async || plan(sql, config().with_target_partitions(1), &[&rows]).await;

@@ -5,6 +5,7 @@ mod aggregates;
 mod joins;
 mod scans;
 mod sorts;
+mod windows;
 
 use std::sync::Arc;
 

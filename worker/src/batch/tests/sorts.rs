@@ -23,3 +23,18 @@ async fn a_sort_of_no_rows_is_empty() {
     let sort = plan("SELECT * FROM t WHERE id < 0 ORDER BY viewed", config(), &[&table(100, 10, 1)]).await;
     assert!(actual(sort, LITTLE_BYTES).await.rows.is_empty());
 }
+
+#[tokio::test]
+async fn integers_sort_by_radix_and_at_the_ends_of_their_range() {
+    let rows = table(5_000, 700, 2);
+    let extremes = "CASE few WHEN 0 THEN 9223372036854775807 - id WHEN 1 THEN -9223372036854775807 + id END";
+    for keys in ["dense DESC NULLS LAST, few NULLS FIRST", "CAST(dense AS DECIMAL(30, 2)), id % 1", extremes]
+    {
+        let planned = async |keys| {
+            plan(&format!("SELECT id FROM t ORDER BY {keys}"), config().with_target_partitions(1), &[&rows])
+                .await
+        };
+        let stable = expected(planned(format!("{keys}, id")).await).await;
+        assert!(actual(planned(keys.to_owned()).await, PLENTY_BYTES).await.rows == stable.rows, "{keys}");
+    }
+}
