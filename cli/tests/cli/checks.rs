@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use crate::site::{Process, Site};
+use crate::site::{Process, Site, wait_until};
 
 const TABLES: &str = "\
 CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'fields.n.kind' = 'sequence',
@@ -116,4 +116,26 @@ fn a_check_that_cannot_be_planned_stops_a_script_before_its_first_job() {
         assert!(ran.code != 0 && ran.stderr.contains(reason), "{way:?}: {}", ran.stderr);
         assert!(!site.path("parts").exists(), "{way:?}");
     }
+}
+
+#[test]
+fn a_worker_that_dies_before_the_verdict_leaves_each_row_once() {
+    // The verdict waits for `slow`, so the other sink has staged its files seconds before.
+    let (site, [_job_manager, worker]) = cluster(
+        "CREATE TABLE slow WITH ('sink.rows-per-second' = '300') LIKE nowhere;
+         EXECUTE STATEMENT SET BEGIN
+           INSERT INTO parts CHECK UNIQUE (n) CHECK (COUNT(*) = 1200) SELECT n, 0 FROM numbers;
+           INSERT INTO slow CHECK (COUNT(*) = 1200) SELECT n FROM numbers;
+         END;",
+    );
+    let rows = |folder| files(&site.path(folder)).concat().lines().count();
+    let client = site.start("client", &["run", "script.sql"]);
+    wait_until("the staged rows", || rows("parts"), |rows| *rows == 1200);
+    drop(worker);
+    assert_eq!(rows("parts/part=0"), 0);
+
+    let _worker = site.start_server("second", &["worker"]);
+    let (code, output) = client.wait();
+    assert!(code == Some(0) && output.contains("Wrote 1,200 rows to `parts`"), "{output}");
+    assert_eq!((rows("parts/part=0"), rows("parts")), (1200, 1200));
 }

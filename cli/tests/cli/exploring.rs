@@ -185,6 +185,13 @@ fn a_summary_has_a_row_for_each_column_from_one_scan() {
         csv(&site, "SUMMARIZE SELECT amount AS `it's`, NULL AS n FROM 'data/orders.csv' WHERE id < 0");
     assert_eq!(nothing, format!("{header}it's,DOUBLE,0,0,0,,,,,,,\nn,NULL,0,0,,,,,,,,\n"));
 
+    let intervals =
+        csv(&site, "SUMMARIZE SELECT INTERVAL '1' MONTH m, INTERVAL '1' YEAR y, INTERVAL '40' DAY d");
+    assert_eq!(
+        intervals.lines().skip(1).filter_map(|row| row.split(',').nth(1)).collect::<Vec<_>>(),
+        ["INTERVAL YEAR TO MONTH", "INTERVAL YEAR TO MONTH", "INTERVAL DAY TO SECOND(3)"]
+    );
+
     let plan = site.stdout(&["sql", "-e", "EXPLAIN SUMMARIZE 'data/orders.csv'"]);
     let optimized = plan.split("== ").find(|section| section.starts_with("Optimized")).unwrap();
     assert_eq!(optimized.matches("TableScan").count(), 1, "{plan}");

@@ -1,4 +1,4 @@
-//! Scripts that a JobManager runs a second time: after a leader change, and to rescale a job.
+//! Scripts that a JobManager runs a second time: after a leader change, in a rerun, and to rescale a job.
 
 use std::fs;
 
@@ -36,6 +36,31 @@ fn a_new_leader_repeats_no_ddl_and_reads_what_the_first_one_read() {
     let tables = || quorum.succeed(&["sql", "-o", "csv", "-e", "SHOW TABLES"]);
     wait_until("the script's end", tables, |tables| tables.lines().skip(1).eq(["last", "later"]));
     assert_eq!(shell.rows("SELECT * FROM last"), ["6"]);
+}
+
+#[test]
+fn a_rerun_repeats_no_ddl_from_before_its_last_finished_job() {
+    let cluster = Cluster::new();
+    let (site, shell, _processes) = (&cluster.site, cluster.shell(), cluster.start(&[]));
+    let script = format!(
+        "USE CATALOG thalweg; CREATE TABLE source (id INT) {}; CREATE TABLE first {} AS SELECT 1 AS id;
+         CREATE OR REPLACE TABLE last {} CHECK (id > 1) AS SELECT id FROM source; DROP TABLE source;",
+        files(site, "source"),
+        files(site, "first"),
+        files(site, "last"),
+    );
+    site.write("nightly.sql", &script);
+    site.write("source/rows.csv", "1\n");
+    site.stdout(&["schedule", "add", "nightly", "nightly.sql", "--cron", "@yearly"]);
+    site.stdout(&["schedule", "trigger", "nightly"]);
+    let runs = || site.stdout(&["schedule", "runs", "nightly"]);
+    wait_until("the failure", runs, |runs| runs.contains("check `id > 1`"));
+
+    site.write("source/rows.csv", "2\n");
+    site.stdout(&["schedule", "rerun", "nightly", "--failed"]);
+    wait_until("the rerun", runs, |runs| runs.contains("FINISHED"));
+    assert_eq!(shell.rows("SHOW TABLES"), ["first", "last"]);
+    assert_eq!(shell.rows("SELECT id FROM first UNION ALL SELECT id FROM last ORDER BY id"), ["1", "2"]);
 }
 
 /// Returns whether a file with rows has been committed to a folder.
