@@ -16,6 +16,11 @@ PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench
 
+# CPU=x86-64-v3 builds for processors with AVX2, and such a binary runs on no others. Benchmarks choose that
+# where they can, because the engines that they compare with use AVX2 too.
+CPU ?= $(if $(filter profiling,$(PROFILE)),$(shell grep -qsw avx2 /proc/cpuinfo && echo x86-64-v3))
+FOR_CPU = $(if $(CPU),RUSTFLAGS="$${RUSTFLAGS:+$$RUSTFLAGS }-C target-cpu=$(CPU)")
+
 # `--workspace` everywhere: one set of features, hence one build of each dependency.
 CARGO_FLAGS := --workspace --locked
 
@@ -28,11 +33,11 @@ help: ## Lists the targets.
 .PHONY: build
 build: ## Builds the thalweg binary (PROFILE=quick|dev|profiling|release).
 	@echo "Building $(THALWEG) (profile $(PROFILE); the first build takes minutes, the next ones seconds)" >&2
-	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg
+	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg
 
 .PHONY: install
-install: ## Builds the optimised binary and installs it into ~/.cargo/bin.
-	cargo install --locked --path cli
+install: ## Builds the optimised binary and installs it into ~/.cargo/bin (CPU=x86-64-v3 uses AVX2).
+	$(FOR_CPU) cargo install --locked --path cli
 
 DIST ?= $(THALWEG_CACHE)/dist
 PACKAGE = deploy/standalone/package.sh "$(THALWEG)" "$(DIST)"
@@ -60,7 +65,7 @@ run-yarn: build ## Starts a real Hadoop, runs the example ETL script as a YARN a
 
 .PHONY: run-mesos
 run-mesos: build ## Starts a Mesos test master, runs the example ETL script as an application there and shows its output.
-	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin mesos-master
+	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin mesos-master
 	@examples/mesos.sh "$(THALWEG)" "$(dir $(THALWEG))mesos-master"
 
 .PHONY: run-kubernetes
@@ -236,18 +241,18 @@ drill-%: PROFILE = profiling
 
 .PHONY: bins
 bins:
-	cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
+	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
 
 .PHONY: bench
 bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes to the cache folder.
 	mkdir -p "$(THALWEG_CACHE)/bench"
 	for name in tpch cluster latency startup scheduling nexmark; do $(BENCH) $$name --json "$(THALWEG_CACHE)/bench/$$name.json"; done
-	cargo bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
+	$(FOR_CPU) cargo bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS := $(THALWEG_CACHE)/duckdb
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions tpch-memory kafka tables state
+GOALS := etl functions tpch tpch-memory kafka tables state
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -262,6 +267,15 @@ bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and
 .PHONY: bench-functions
 bench-functions: bins peers ## Measures every function and cast, and some operators, beside DuckDB (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-tpch
+bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
+	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
+
+.PHONY: bench-quick
+bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
+	$(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)"
+	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" --only Operator
 
 .PHONY: bench-tpch-memory
 bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
