@@ -64,15 +64,16 @@ pub const WORKING_DIRECTORY: &str = "/proc/self/cwd";
 const PRIVATE_DIRECTORIES: [&str; 2] = [".thalweg", ".inodes"];
 
 impl Allowed {
-    /// Fails with `NotAllowed` unless the location is allowed for this purpose.
+    /// Fails with `NotAllowed` unless the location is allowed for this purpose, or with `PermissionDenied` if
+    /// a folder that this process may not enter hides whether it is.
     pub fn check(&self, location: &Location, purpose: Use) -> Result<()> {
-        let root = location.file_system.root();
-        let resolves_inside = || root != LOCAL || self.resolves_below_prefix(&location.path, purpose);
-        if has_encoded_dots(&location.path)
-            || !self.covers(root, &location.path, purpose)
-            || !resolves_inside()
-        {
-            return Err(Error::NotAllowed { path: location.url(), allowed: self.shown() });
+        let (root, path) = (location.file_system.root(), location.path.as_str());
+        let not_allowed = || Error::NotAllowed { path: location.url(), allowed: self.shown() };
+        if has_encoded_dots(path) || !self.covers(root, path, purpose) {
+            return Err(not_allowed());
+        }
+        if root == LOCAL && !self.resolves_below_prefix(path, purpose) {
+            return Err(self.closed_folder(path, purpose).unwrap_or_else(not_allowed));
         }
         Ok(())
     }
@@ -121,6 +122,18 @@ impl Allowed {
             }
             _ => false,
         })
+    }
+
+    /// Returns the error for a folder on the way to a covered path that this process may not enter. It says
+    /// nothing about a folder to which a link has led out of the allowlist.
+    fn closed_folder(&self, path: &str, purpose: Use) -> Option<Error> {
+        let path = Path::new(path);
+        let error =
+            path.symlink_metadata().err().filter(|it| it.kind() == io::ErrorKind::PermissionDenied)?;
+        let folder = path.ancestors().find(|folder| folder.symlink_metadata().is_ok())?.to_str()?;
+        let is_above_prefix = !self.covers(LOCAL, folder, purpose);
+        (is_above_prefix || self.resolves_below_prefix(folder, purpose))
+            .then(|| Error::from_io("enter", &format!("{LOCAL}{folder}"), error))
     }
 }
 
@@ -179,7 +192,11 @@ fn is_missing(path: &Path, error: &io::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::{os::unix::fs::symlink, sync::Arc};
+    use std::{
+        fs,
+        os::unix::fs::{PermissionsExt as _, symlink},
+        sync::Arc,
+    };
 
     use super::*;
     use crate::file_system::{registry::FileSystems, retry::Patience};
@@ -288,5 +305,41 @@ mod tests {
         let links = all.locate(&format!("{root}/in/links")).unwrap();
         let listed = links.file_system.list(&links.path).await;
         assert!(matches!(listed, Err(Error::NotAllowed { .. })), "{listed:?}");
+    }
+
+    /// Runs `work` on a thread to which permissions apply, also if the tests run as root.
+    fn unprivileged<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+        const NOBODY: libc::uid_t = 65_534;
+        let as_nobody = || {
+            // SAFETY: setfsuid has no preconditions. It changes only this thread, and nothing unless that is
+            // root's.
+            unsafe { libc::setfsuid(NOBODY) };
+            work()
+        };
+        std::thread::scope(|scope| scope.spawn(as_nobody).join().unwrap())
+    }
+
+    #[test]
+    fn a_folder_that_cannot_be_entered_is_named_unless_it_is_outside() {
+        let folder = tempfile::tempdir_in("/tmp").unwrap();
+        let root = folder.path().to_str().unwrap();
+        let set_mode = |name: &str, mode| {
+            fs::create_dir_all(format!("{root}/{name}")).unwrap();
+            fs::set_permissions(format!("{root}/{name}"), fs::Permissions::from_mode(mode)).unwrap();
+        };
+        let closed = ["in/closed", "home", "out"];
+        ["", "in"].into_iter().for_each(|name| set_mode(name, 0o755));
+        closed.into_iter().for_each(|name| set_mode(name, 0));
+        symlink(format!("{root}/out"), format!("{root}/in/door")).unwrap();
+        let all = restricted(&[format!("{root}/in"), format!("{root}/home/data")], &[]);
+        let refusal = |path: &str| unprivileged(|| all.locate(&format!("{root}/{path}")).unwrap_err());
+        for (path, named) in [("in/closed/day/_SUCCESS", "in/closed"), ("home/data/x", "home")] {
+            let error = refusal(path).to_string();
+            assert!(error.contains(&format!("may not enter `file://{root}/{named}`")), "{error}");
+        }
+        for path in ["in/door/x", "out/x"] {
+            assert!(matches!(refusal(path), Error::NotAllowed { .. }), "{path}");
+        }
+        closed.into_iter().for_each(|name| set_mode(name, 0o755));
     }
 }
