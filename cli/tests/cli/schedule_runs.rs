@@ -59,6 +59,32 @@ fn a_run_says_what_it_waits_for_and_why_it_failed_and_is_run_again() {
 }
 
 #[test]
+fn a_run_says_what_has_arrived_and_who_was_told() {
+    let site = Site::for_cluster();
+    site.write("page.sh", "echo 'the pager is off' >&2; exit 3");
+    site.configure("security.alerts.commands: page=/bin/sh $SITE/page.sh, log=/bin/true");
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    site.write("load.sql", LOAD);
+    let marker = site.path("in/${scheduled.date}/_SUCCESS");
+    let marker = marker.to_str().unwrap();
+    let told = ["--on-failure", "command:page", "--on-recovery", "command:log"];
+    schedule(&site, &[&["add", "load", "load.sql", "--when-exists", marker], &told[..]].concat());
+    site.write(&format!("in/{DAY}/part.csv"), "seven\n");
+    site.write(&format!("in/{DAY}/_SUCCESS"), "");
+
+    let failed = wait_for(&site, &["runs", "load"], ": it ended with exit status: 3: the pager is off\n");
+    let arrival = format!("\n    for {}\n", marker.replace("${scheduled.date}", DAY));
+    assert!(failed.starts_with(&format!("{TIME}  arrival  FAILED")) && failed.contains(&arrival), "{failed}");
+    assert!(failed.contains("\n    failure notice to command:page: pending"), "{failed}");
+
+    site.write(&format!("in/{DAY}/part.csv"), "7\n");
+    schedule(&site, &["rerun", "load", "--failed"]);
+    wait_for(&site, &["runs", "load"], &format!("{arrival}    recovery notice to command:log: delivered\n"));
+    let shown = schedule(&site, &["show", "load"]);
+    assert!(shown.contains("\nnext           no set time\n"), "{shown}");
+}
+
+#[test]
 fn flags_that_do_not_fit_are_refused_before_a_cluster_is_asked() {
     let site = Site::for_cluster();
     site.write("a.sql", REPORT);
