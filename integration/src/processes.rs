@@ -430,6 +430,9 @@ fn http_client(token: Option<&str>) -> Result<reqwest::Client> {
         headers.insert(header::AUTHORIZATION, format!("Bearer {token}").parse()?);
     }
     let builder = reqwest::Client::builder().timeout(READY_TIMEOUT).no_proxy().default_headers(headers);
+    // Tests share a cluster, but each has its own runtime. A pooled connection is driven by the runtime that
+    // opened it, so it would stall while that test blocks, and break when that test ends.
+    let builder = builder.pool_max_idle_per_host(0);
     // Do not follow redirects: the client would drop the token when it changes hosts.
     Ok(builder.redirect(reqwest::redirect::Policy::none()).build()?)
 }

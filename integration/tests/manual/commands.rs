@@ -122,7 +122,13 @@ fn check_cargo(arguments: &[&str]) -> Result<()> {
     for pair in arguments.windows(2).filter(|pair| ["--test", "--bench", "--bin"].contains(&pair[0])) {
         let mut metadata = Command::new(env!("CARGO"));
         metadata.args(["metadata", "--no-deps", "--offline", "--format-version=1"]).current_dir(docs::root());
-        let targets = String::from_utf8(metadata.output()?.stdout)?;
+        let output = metadata.output()?;
+        ensure!(
+            output.status.success(),
+            "`cargo metadata` failed: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let targets = String::from_utf8(output.stdout)?;
         ensure!(targets.contains(&format!(r#""name":"{}""#, pair[1])), "there is no target `{}`", pair[1]);
     }
     Ok(())
