@@ -43,7 +43,8 @@ class Kind:
 
 
 NUMBER = Kind(("SUM({})", "SUM({})"))
-TIME = Kind(("MAX({})", "MAX({})"))
+# A maximum could be taken from the statistics of the file.
+TIME = Kind(("SUM(DAYOFMONTH({}))", "SUM(dayofmonth({}))"))
 BOOLEAN = Kind(("SUM(CAST({} AS INT))", "SUM(CAST({} AS INT))"))
 TEXT = Kind(("SUM(CHAR_LENGTH({}))", "SUM(length({}))"))
 BYTES = Kind(("COUNT({})", "SUM(octet_length({}))"), ("HEX({})", "hex({})"))
