@@ -437,7 +437,7 @@ impl Cluster {
                 self.effects.push(Effect::WithdrawOutput(job, damaged));
             }
             quorum::Effect::Ended(job) => self.ended(job),
-            quorum::Effect::LookAtSchedule(schedule) => self.look_at_schedule(&schedule),
+            quorum::Effect::LookAtSchedule(schedule, reach) => self.look_at_schedule(&schedule, reach),
             quorum::Effect::DropGraph(job, stored) => self.effects.push(Effect::DropGraph(job, stored)),
             quorum::Effect::Fleet(effect) => self.execute_fleet_effect(effect, now),
             quorum::Effect::Led(_) | quorum::Effect::Forgotten(_) => {}

@@ -11,9 +11,10 @@ use std::{
 };
 
 use super::{
+    command::Command,
     due::{Due, Start, Todo, due},
     settle::LATE_MAX,
-    state::Schedules,
+    state::{Reach, Schedules},
 };
 use crate::clock::Timestamp;
 
@@ -42,6 +43,8 @@ struct Entry {
     /// The attempts being started, keyed by run number and attempt. The value is `None` while the script is
     /// being parsed, which may have to queue. Once the jobs are proposed, it is the time at which to retry.
     starting: BTreeMap<(u64, u32), Option<Timestamp>>,
+    /// The proposals about runs that are under way, by run number, each with the time at which to repeat it.
+    proposed: BTreeMap<u64, (Command, Timestamp)>,
     last_look: Option<Timestamp>,
     /// The schedules to check when this one changes. They enter again if they still wait.
     waiters: BTreeSet<Arc<str>>,
@@ -50,8 +53,16 @@ struct Entry {
 impl Agenda {
     /// Queues a schedule that has changed, and those that wait for it, to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
+        self.changed(schedule, Reach::Downstream);
+    }
+
+    /// Like [`look_at`](Self::look_at), but spares the waiting schedules a change that cannot reach them.
+    pub fn changed(&mut self, schedule: &str, reach: Reach) {
         let (schedule, entry) = self.entry(schedule);
-        let waiters = std::mem::take(&mut entry.waiters);
+        let waiters = match reach {
+            Reach::Downstream => std::mem::take(&mut entry.waiters),
+            Reach::Own => BTreeSet::new(),
+        };
         for waiter in std::iter::once(schedule).chain(waiters) {
             self.check_by(&waiter, AT_ONCE);
         }
@@ -73,6 +84,7 @@ impl Agenda {
         self.order = self.entries.keys().map(|name| (AT_ONCE, name.clone())).collect();
         for entry in self.entries.values_mut() {
             entry.starting.retain(|_, retry| retry.is_none());
+            entry.proposed.clear();
             (entry.next_check, entry.last_look) = (Some(AT_ONCE), None);
         }
     }
@@ -115,21 +127,12 @@ impl Agenda {
             tracing::error!(schedule = &**name, %error, "this build cannot parse a stored schedule; replace it");
             Due::default()
         });
-        // An applied proposal triggers a new check at once. This timer covers proposals that get lost.
+        // An applied proposal triggers a new check at once. These timers cover proposals that get lost.
         let again = (!due.todo.is_empty()).then(|| now.after(PROPOSAL_TIMEOUT));
-        (entry.next_check, entry.last_look) = (due.next.into_iter().chain(again).min(), due.last_look);
+        entry.pass_on_new(due.todo, now, all);
+        let retries = entry.proposed.values().map(|(_, retry)| *retry).chain(again);
+        (entry.next_check, entry.last_look) = (retries.chain(due.next).min(), due.last_look);
         self.order.extend(entry.next_check.map(|at| (at, name.clone())));
-        let starting = std::mem::take(&mut entry.starting);
-        for todo in due.todo {
-            if let Todo::Start(start) = &todo {
-                let underway = starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
-                entry.starting.insert(start.key(), underway.copied().flatten());
-                if underway.is_some() {
-                    continue;
-                }
-            }
-            all.push(todo);
-        }
         for upstream in record.schedule.upstreams().filter(|_| due.awaits_upstream) {
             self.entry(upstream).1.waiters.insert(name.clone());
         }
@@ -152,5 +155,50 @@ impl Agenda {
             self.order.remove(&(planned, schedule.clone()));
         }
         self.order.insert((at, schedule.clone()));
+    }
+}
+
+impl Entry {
+    /// Adds to `all` the actions that are not under way. Each applied proposal brings another check, which
+    /// would otherwise repeat those for all other runs.
+    fn pass_on_new(&mut self, due: Vec<Todo>, now: Timestamp, all: &mut Vec<Todo>) {
+        let (starting, mut proposed) =
+            (std::mem::take(&mut self.starting), std::mem::take(&mut self.proposed));
+        for todo in due {
+            let is_underway = match &todo {
+                Todo::Start(start) => {
+                    let underway = starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
+                    self.starting.insert(start.key(), underway.copied().flatten());
+                    underway.is_some()
+                }
+                Todo::Propose(command) => run_of(command).is_some_and(|run| {
+                    let underway =
+                        proposed.remove(&run).filter(|(sent, at)| *at > now && repeats(command, sent));
+                    let is_underway = underway.is_some();
+                    let sent = underway.unwrap_or_else(|| (command.clone(), now.after(PROPOSAL_TIMEOUT)));
+                    self.proposed.insert(run, sent);
+                    is_underway
+                }),
+            };
+            all.extend((!is_underway).then_some(todo));
+        }
+    }
+}
+
+fn run_of(command: &Command) -> Option<u64> {
+    use Command::{Clear, Defer, Expire, GiveUp};
+    let (Clear { run, .. } | Defer { run, .. } | GiveUp { run, .. } | Expire { run, .. }) = command else {
+        return None;
+    };
+    Some(run.number)
+}
+
+/// Returns whether two commands about one run have the same effect, whenever they were proposed.
+fn repeats(command: &Command, earlier: &Command) -> bool {
+    use Command::{Clear, Expire, GiveUp};
+    match (command, earlier) {
+        (Clear { .. }, Clear { .. }) | (Expire { .. }, Expire { .. }) => true,
+        (GiveUp { stage, .. }, GiveUp { stage: before, .. }) => stage == before,
+        _ => command == earlier,
     }
 }

@@ -3,7 +3,11 @@
 //! The leader needs a schedule's expression at each step of each run. Parsing takes microseconds and the
 //! result kilobytes, and most schedules share a few expressions. So each thread keeps those that it has parsed.
 
-use std::{cell::RefCell, collections::BTreeMap, sync::Arc};
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use chrono::{DateTime, Utc};
 use chrono_tz::Tz;
@@ -18,6 +22,9 @@ use crate::clock::Timestamp;
 /// Maximum number of expressions that a thread keeps.
 const KEPT_MAX: usize = 256;
 
+/// Number of answers that an expression keeps. A prime, so that whole minutes spread over all places.
+const ANSWERS: usize = 31;
+
 thread_local! {
     static KEPT: RefCell<BTreeMap<String, Arc<Cron>>> = const { RefCell::new(BTreeMap::new()) };
 }
@@ -28,6 +35,16 @@ pub(super) struct Cron {
     pattern: croner::Cron,
     /// Whether it fires in every hour, so that no change of the zone's offset moves its times.
     pub(super) is_hourly: bool,
+    /// Each check of a schedule repeats most searches of the check before.
+    answers: Mutex<[Option<Answer>; ANSWERS]>,
+}
+
+/// The result of one search for the next time.
+#[derive(Debug, Clone, Copy)]
+struct Answer {
+    after_s: u64,
+    zone: Tz,
+    next: Option<Timestamp>,
 }
 
 impl Cron {
@@ -36,7 +53,8 @@ impl Cron {
             if let Some(cron) = kept.get(line) {
                 return Ok(cron.clone());
             }
-            let cron = Arc::new(Cron { pattern: pattern(line)?, is_hourly: is_hourly(line) });
+            let answers = Mutex::new([None; ANSWERS]);
+            let cron = Arc::new(Cron { pattern: pattern(line)?, is_hourly: is_hourly(line), answers });
             if kept.len() >= KEPT_MAX {
                 kept.clear();
             }
@@ -48,7 +66,17 @@ impl Cron {
     /// Returns the first time later than `after`, reading the expression in `zone`.
     pub(super) fn next(&self, after: Timestamp, zone: Tz) -> Option<Timestamp> {
         // Cron times are whole seconds, so truncating the milliseconds skips none.
-        let after = DateTime::<Utc>::from_timestamp((after.0 / 1_000).try_into().ok()?, 0)?;
+        let after_s = after.0 / 1_000;
+        let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = &mut answers[after_s as usize % ANSWERS];
+        match place {
+            Some(answer) if (answer.after_s, answer.zone) == (after_s, zone) => answer.next,
+            _ => place.insert(Answer { after_s, zone, next: self.search(after_s, zone) }).next,
+        }
+    }
+
+    fn search(&self, after_s: u64, zone: Tz) -> Option<Timestamp> {
+        let after = DateTime::<Utc>::from_timestamp(after_s.try_into().ok()?, 0)?;
         let next = self.pattern.find_next_occurrence(&after.with_timezone(&zone), false).ok()?;
         next.timestamp_millis().try_into().ok().map(Timestamp)
     }

@@ -69,7 +69,7 @@ pub use self::{
     rounds::{Delivery, Errand, Rounds},
     run::{Cause, RunId, RunRecord, RunStatus, Stage, Wait},
     schedule::{CatchUp, OnTimeout, Overlap, Schedule},
-    state::{Changed, Schedules},
+    state::{Changed, Reach, Schedules},
     timing::{TIMES_MAX, Timing},
     variables::{expand, place_in_script, substitute},
 };

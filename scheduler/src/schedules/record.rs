@@ -109,9 +109,22 @@ pub struct ScheduleRecord {
     pub(super) reclaimed: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Hindsight::is_empty")]
     pub(super) hindsight: Hindsight,
+    #[serde(skip)]
+    open_from: OpenFrom,
 }
 
-/// What a record remembers only for the leader to read.
+/// No run with a lower number is open, so a search for open runs can pass over most ended ones. Any lower
+/// bound is right, which is why it is neither stored nor compared.
+#[derive(Debug, Clone, Copy, Default, Eq)]
+struct OpenFrom(u64);
+
+impl PartialEq for OpenFrom {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// The part of a record that only the leader's decisions read.
 ///
 /// An older build applies the same commands without keeping this, so it can differ between members after an
 /// upgrade. No other part of the state may depend on it.
@@ -175,12 +188,16 @@ impl ScheduleRecord {
             outbox: Outbox::default(),
             reclaimed: None,
             hindsight: Hindsight::default(),
+            open_from: OpenFrom::default(),
         }
     }
 
     /// Returns the runs that have not ended, with their numbers.
     pub fn open_runs(&self) -> impl Iterator<Item = (u64, &RunRecord)> {
-        self.runs.iter().filter(|(_, run)| run.end.is_none()).map(|(number, run)| (*number, run))
+        self.runs
+            .range(self.open_from.0..)
+            .filter(|(_, run)| run.end.is_none())
+            .map(|(number, run)| (*number, run))
     }
 
     /// Returns the number of times and arrivals that will get a run, apart from those of a backfill.

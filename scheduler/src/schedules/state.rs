@@ -30,6 +30,17 @@ pub struct Changed {
     pub schedules: Vec<String>,
     /// The jobs that must be cancelled.
     pub cancel: Vec<JobId>,
+    pub reach: Reach,
+}
+
+/// Whose runs a change to a schedule may affect.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Reach {
+    /// Its own, and those that wait for it.
+    #[default]
+    Downstream,
+    /// Only its own: no time was settled, and no run was added or has ended.
+    Own,
 }
 
 /// The replicated state of all schedules.
@@ -66,7 +77,7 @@ impl From<Stored> for Schedules {
     }
 }
 
-/// The time of a step for a command that has none, and starts and ends nothing.
+/// Stands in for the time in a command that has none. Such a command neither starts nor ends a run.
 const TIMELESS: Timestamp = Timestamp(0);
 
 impl Schedules {
@@ -116,12 +127,8 @@ impl Schedules {
                 self.try_change(&schedule, at, |record, step| record.begin_backfill(backfill, step))
             }
             Command::Rerun(rerun) => self.rerun(rerun),
-            Command::Clear { run, at } => {
-                self.try_change(&run.schedule, at, |record, _| record.pass(run.number, Stage::Upstream, at))
-            }
-            Command::Release { run, at } => {
-                self.try_change(&run.schedule, at, |record, _| record.pass(run.number, Stage::Data, at))
-            }
+            Command::Clear { run, at } => self.pass(&run, Stage::Upstream, at),
+            Command::Release { run, at } => self.pass(&run, Stage::Data, at),
             Command::Defer { run, why } => self.explain(&run, Stage::Upstream, &why),
             Command::Explain { run, why } => self.explain(&run, Stage::Data, &why),
             Command::GiveUp { run, stage, status, why, blocker, at } => {
@@ -143,8 +150,13 @@ impl Schedules {
         }
     }
 
+    fn pass(&mut self, run: &RunId, stage: Stage, at: Timestamp) -> Result<Changed, Refusal> {
+        self.try_change(&run.schedule, at, |record, _| record.pass(run.number, stage, at)).map(Changed::own)
+    }
+
     fn explain(&mut self, run: &RunId, stage: Stage, why: &str) -> Result<Changed, Refusal> {
         self.try_change(&run.schedule, TIMELESS, |record, _| record.explain(run.number, stage, why))
+            .map(Changed::own)
     }
 
     /// Gives each arrival to the schedule and to all that follow it in one step, so that none misses it.
@@ -190,7 +202,7 @@ impl Schedules {
             Arc::make_mut(record),
             &mut Step { at, newest_run: &mut self.newest_run, cancel: &mut cancel },
         )?;
-        Ok(Changed { schedules: vec![name.to_owned()], cancel })
+        Ok(Changed { schedules: vec![name.to_owned()], cancel, reach: Reach::Downstream })
     }
 
     /// Iterates over the schedules in order of name.
@@ -243,6 +255,10 @@ impl Schedules {
 }
 
 impl Changed {
+    fn own(self) -> Changed {
+        Changed { reach: Reach::Own, ..self }
+    }
+
     fn add(&mut self, other: Changed) {
         self.schedules.extend(other.schedules);
         self.cancel.extend(other.cancel);

@@ -16,6 +16,7 @@ use crate::{
     clock::Timestamp,
     job_master::{Event, JobMaster, Remembered, SavepointOrder},
     quorum::{self, Command, JobRecord},
+    schedules::Reach,
     schedules::{Agenda, Rounds},
     view::{EndedJob, JobEnd},
 };
@@ -70,7 +71,7 @@ impl Cluster {
         let scripts: Vec<_> = self.state.scripts().cloned().map(Box::new).collect();
         self.effects.extend(scripts.into_iter().map(Effect::ResumeScript));
         let schedules: Vec<_> = self.state.schedules().iter().map(|(schedule, _)| schedule.clone()).collect();
-        schedules.iter().for_each(|schedule| self.look_at_schedule(schedule));
+        schedules.iter().for_each(|schedule| self.look_at_schedule(schedule, Reach::Own));
         self.end_reconciliation_if_due(now);
     }
 

@@ -7,7 +7,7 @@ use super::{Cluster, Effect};
 use crate::{
     clock::Timestamp,
     quorum::Command,
-    schedules::{Delivery, Errand, Start, Todo, Undelivered},
+    schedules::{Delivery, Errand, Reach, Start, Todo, Undelivered},
 };
 
 /// Delay before retrying a run that hit the limit on open (waiting or running) jobs.
@@ -20,8 +20,8 @@ impl Cluster {
     }
 
     /// Queues a schedule that has changed to be checked as soon as possible.
-    pub(super) fn look_at_schedule(&mut self, schedule: &str) {
-        self.agenda.look_at(schedule);
+    pub(super) fn look_at_schedule(&mut self, schedule: &str, reach: Reach) {
+        self.agenda.changed(schedule, reach);
         self.rounds.look_at(schedule);
         self.unfollowed.insert(schedule.to_owned());
     }

@@ -156,10 +156,10 @@ impl State {
         Ok(effects.into_iter().map(Effect::Fleet).collect())
     }
 
-    fn schedule_changed(&mut self, Changed { schedules, cancel }: Changed) -> Vec<Effect> {
+    fn schedule_changed(&mut self, Changed { schedules, cancel, reach }: Changed) -> Vec<Effect> {
         // An unknown job has ended and been evicted, so the error is ignored.
         let cancelled = cancel.into_iter().flat_map(|job| self.cancel(job).unwrap_or_default());
-        cancelled.chain(schedules.into_iter().map(Effect::LookAtSchedule)).collect()
+        cancelled.chain(schedules.into_iter().map(|name| Effect::LookAtSchedule(name, reach))).collect()
     }
 
     fn create_token(&mut self, token: TokenRecord) -> Result<Vec<Effect>, Refusal> {

@@ -40,7 +40,7 @@ pub enum Effect {
     /// The ended job was evicted, because too many jobs ended after it.
     Forgotten(JobId),
     /// This schedule changed, so check what is due for it.
-    LookAtSchedule(String),
+    LookAtSchedule(String, schedules::Reach),
     Fleet(fleet::Effect),
 }
 

@@ -1,6 +1,6 @@
 //! Retries, stops and ends the runs of a schedule, and forgets the oldest ended ones.
 
-use super::{ScheduleRecord, Step};
+use super::{OpenFrom, ScheduleRecord, Step};
 use crate::{
     clock::Timestamp,
     schedules::{
@@ -83,15 +83,18 @@ impl ScheduleRecord {
         (run.wait, run.progress) = (None, None);
         *self.ends.entry(status).or_default() += 1;
         self.outbox.run_ended(&self.schedule, &self.runs, number);
-        self.forget_oldest(SKIPPED_MAX, |run| matches!(run.end, Some((RunStatus::Skipped, _))));
-        self.forget_oldest(ENDED_MAX, |run| run.end.is_some());
+        let oldest_open = self.open_runs().next().map(|(open, _)| open);
+        self.open_from = OpenFrom(oldest_open.unwrap_or(number));
+        if status == RunStatus::Skipped {
+            let is_skipped = |run: &RunRecord| run.status() == RunStatus::Skipped;
+            let skipped = self.runs.values().filter(|run| is_skipped(run)).count();
+            self.forget_oldest(skipped.saturating_sub(SKIPPED_MAX), is_skipped);
+        }
+        let ended = self.runs.len() - self.open_runs().count();
+        self.forget_oldest(ended.saturating_sub(ENDED_MAX), |run| run.end.is_some());
     }
 
-    fn forget_oldest(&mut self, kept: usize, which: impl Fn(&RunRecord) -> bool) {
-        let which: Vec<u64> =
-            self.runs.iter().filter(|(_, run)| which(run)).map(|(number, _)| *number).collect();
-        for number in &which[..which.len().saturating_sub(kept)] {
-            self.runs.remove(number);
-        }
+    fn forget_oldest(&mut self, count: usize, selects: impl Fn(&RunRecord) -> bool) {
+        self.runs.extract_if(.., |_, run| selects(run)).take(count).for_each(drop);
     }
 }

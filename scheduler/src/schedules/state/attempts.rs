@@ -40,7 +40,7 @@ impl Schedules {
                 record.lateness.newest_ms = late_ms;
             }
         });
-        changed.ok()
+        changed.ok().map(Changed::own)
     }
 
     /// Records the statements of the jobs that were just accepted, and how many the attempt has left out

@@ -93,7 +93,7 @@ impl Schedules {
             }
         }
         remove.extend(self.save_all(save, by, paused, at));
-        Ok(Changed { schedules: remove, cancel: Vec::new() })
+        Ok(Changed { schedules: remove, ..Changed::default() })
     }
 
     /// Stores definitions that were checked, and returns the names of all records that may have changed.

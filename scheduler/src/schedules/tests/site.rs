@@ -63,7 +63,7 @@ impl Site {
 
     pub fn commit(&mut self, command: Command) -> Result<(), Refusal> {
         let changed = self.state.apply(command)?;
-        changed.schedules.iter().for_each(|name| self.agenda.look_at(name));
+        changed.schedules.iter().for_each(|name| self.agenda.changed(name, changed.reach));
         for job in changed.cancel {
             self.running.retain(|_, jobs| jobs.iter().all(|(running, _)| *running != job));
             self.end_job(job, JobStatus::Canceled);

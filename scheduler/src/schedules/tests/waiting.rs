@@ -286,3 +286,20 @@ fn an_earlier_arrival_passes_the_later_one_that_waits_for_it() {
     site.finish_all();
     assert_eq!(site.written[2..], ["01", "02"]);
 }
+
+#[test]
+fn a_proposal_about_a_run_is_repeated_only_if_it_gets_lost() {
+    let mut site = Site::new(json!([{ "name": "a", "cron": "@daily" }, { "name": "b", "after": ["a"] }]));
+    let times = ["01-02", "01-03", "01-04"].map(time).to_vec();
+    let backfill = Command::Backfill { schedule: "b".to_owned(), times, at_once: 3, key: None, at: site.now };
+    site.commit(backfill).unwrap();
+    let proposals = site.agenda.due(&site.state, site.now);
+    let [Todo::Propose(first), _, _] = &proposals[..] else { panic!("{proposals:?}") };
+    site.commit(first.clone()).unwrap();
+    assert_eq!(site.agenda.due(&site.state, site.now), []);
+    let retry = site.agenda.deadline().unwrap();
+    assert_eq!(
+        (retry.since_ms(site.now), site.agenda.due(&site.state, retry)),
+        (30_000, proposals[1..].to_vec())
+    );
+}
