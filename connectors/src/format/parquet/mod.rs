@@ -10,6 +10,7 @@ pub(crate) mod time;
 mod adapter;
 mod statistics;
 mod footer;
+mod cached;
 pub(crate) mod scan;
 pub(crate) mod decoding;
 mod row_groups;

@@ -18,7 +18,7 @@ use datafusion::{
     },
     execution::runtime_env::RuntimeEnv,
     physical_expr::utils::collect_columns,
-    physical_plan::metrics::ExecutionPlanMetricsSet,
+    physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricBuilder},
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use parquet::{
@@ -30,6 +30,7 @@ use parquet::{
 use super::{
     adapter::{self, Adapters},
     bounds,
+    cached::CachedFile,
     footer::{Columns, read_options},
     int96,
     time::ReadTime,
@@ -97,13 +98,22 @@ impl ParquetFileReaderFactory for Readers {
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
         let url = format!("{}{}", self.root, file.object_meta.location);
         let file_bytes = file.object_meta.size;
+        let is_local = self.root.starts_with("file:");
+        let cached = is_local.then(|| {
+            (
+                CachedFile::new(file.object_meta.location.clone()),
+                MetricBuilder::new(metrics).counter("bytes_scanned", partition),
+            )
+        });
         let inner = self.inner.create_reader(partition, file, footer_bytes, metrics)?;
-        Ok(Box::new(Reader { inner, url, file_bytes, columns: Arc::clone(&self.columns) }))
+        Ok(Box::new(Reader { inner, cached, url, file_bytes, columns: Arc::clone(&self.columns) }))
     }
 }
 
 struct Reader {
     inner: Box<dyn AsyncFileReader + Send>,
+    /// For a local file, the way around `inner`, and the bytes that were read by it.
+    cached: Option<(CachedFile, Count)>,
     url: String,
     file_bytes: u64,
     columns: Arc<Columns>,
@@ -112,7 +122,7 @@ struct Reader {
 impl Reader {
     /// A corrupt footer may point outside the file. The store's refusal would pass for a failed read.
     fn check(&self, range: &Range<u64>) -> Result<(), ParquetError> {
-        match range.end <= self.file_bytes {
+        match range.start <= range.end && range.end <= self.file_bytes {
             true => Ok(()),
             false => Err(ParquetError::EOF(format!("bytes {range:?} reach beyond the file"))),
         }
@@ -134,6 +144,12 @@ impl AsyncFileReader for Reader {
     ) -> BoxFuture<'_, Result<Vec<Bytes>, ParquetError>> {
         async move {
             ranges.iter().try_for_each(|range| self.check(range))?;
+            if let Some((file, bytes_read)) = &mut self.cached
+                && let Some(parts) = file.read(&ranges).await
+            {
+                bytes_read.add(parts.iter().map(Bytes::len).sum());
+                return Ok(parts);
+            }
             self.inner.get_byte_ranges(ranges).await
         }
         .boxed()

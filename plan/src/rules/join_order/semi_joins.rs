@@ -1,5 +1,5 @@
-//! Chooses the build side of semi and anti joins again, if an input's size is known from ordering its joins.
-//! DataFusion's estimate of a join's result is often far too high.
+//! Chooses the build side of semi and anti joins again, by rows. DataFusion goes by bytes, which it often
+//! overestimates after a filter or a join.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use datafusion::{
 use super::build::mode;
 
 /// Estimates are rough, so the sides are swapped only if the probe side is this many times smaller.
-const SWAP_RATIO_MIN: f64 = 2.0;
+const SWAP_RATIO_MIN: f64 = 4.0;
 
 /// A plan, with its rows if ordering has estimated them.
 pub struct Estimated {
@@ -53,7 +53,7 @@ pub fn on_smaller_side(
         JoinType::RightSemi | JoinType::RightAnti => probe.rows,
         _ => return Ok(Estimated { plan, rows: None }),
     };
-    let smaller = probe.rows.filter(|probe_rows| {
+    let smaller = probe.rows_or_statistics().filter(|probe_rows| {
         !join.null_aware && build.rows_or_statistics().is_some_and(|rows| rows > probe_rows * SWAP_RATIO_MIN)
     });
     let Some(smaller) = smaller else { return Ok(Estimated { plan, rows }) };

@@ -6,6 +6,8 @@
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
+/// A table of up to this many keys stays in the processor's cache.
+const CACHED_KEYS: usize = 16 << 10;
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Distinct keys in the order of their first occurrence.
@@ -72,13 +74,10 @@ impl WordTable {
     #[inline(always)]
     fn intern_of(&mut self, width: usize, keys: &[u64], numbers: &mut [usize]) {
         let bits = self.heads.len().trailing_zeros();
-        // Loading each bucket and its newest key in a loop without branches lets the cache misses overlap.
-        let mut unused = 0;
-        for (key, number) in keys.chunks_exact(width).zip(&mut *numbers) {
-            *number = bucket(key, bits);
-            unused ^= self.keys.get(self.heads[*number] as usize * width).copied().unwrap_or(0);
+        keys.chunks_exact(width).zip(&mut *numbers).for_each(|(key, number)| *number = bucket(key, bits));
+        if self.len() > CACHED_KEYS {
+            self.preload(numbers);
         }
-        std::hint::black_box(unused);
         for (key, number) in keys.chunks_exact(width).zip(numbers) {
             let head = &mut self.heads[*number];
             let mut found = *head;
@@ -92,6 +91,15 @@ impl WordTable {
             }
             *number = found as usize;
         }
+    }
+
+    /// Loads each bucket and its newest key. Without a branch between them, the cache misses overlap.
+    fn preload(&self, buckets: &[usize]) {
+        let last = self.len() - 1;
+        let newest: Vec<usize> =
+            buckets.iter().map(|bucket| last.min(self.heads[*bucket] as usize)).collect();
+        let load = |key: &usize| self.keys[key * self.width] ^ u64::from(self.older[*key]);
+        std::hint::black_box(newest.iter().map(load).fold(0, u64::wrapping_add));
     }
 
     fn rehash(&mut self, buckets: usize) {
