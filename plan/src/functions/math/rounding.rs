@@ -170,25 +170,26 @@ fn round_unscaled(value: i128, scale: i8, digits: i64, kept: i8, rounding: Round
 
 #[inline]
 fn round_double(value: f64, digits: i64, rounding: Rounding) -> f64 {
-    // A smaller number may have more fractional digits than `round_real` rounds.
-    match round_small(value, digits, rounding).filter(|_| value.abs() >= 1e-20 || value == 0.0) {
+    match round_small(value, digits, rounding) {
         Some(rounded) => to_double(rounded.into(), digits as i32),
         None => round_real(value, digits, rounding),
     }
 }
 
-/// Rounds the shortest decimal form of a number, unless that has over 15 whole or 38 fractional digits.
+/// Rounds the shortest decimal form of a number, unless that has over 15 whole digits.
 fn round_real(value: impl Real, digits: i64, rounding: Rounding) -> f64 {
     let double: f64 = value.into();
     if !double.is_finite() || double.abs() >= 1e15 {
         return double;
     }
     let shortest = Shortest::of(value);
-    let Ok(scale @ ..=38) = i8::try_from((-shortest.exponent).max(0)) else { return double };
-    let kept = digits.clamp(0, scale.into()) as i8;
-    let unscaled = shortest.unscaled(scale.into(), rounding);
-    let rounded = unscaled.and_then(|unscaled| round_unscaled(unscaled, scale, digits, kept, rounding));
-    rounded.map_or(double, |rounded| to_double(rounded, kept.into()))
+    if digits >= 0 {
+        let scale = digits.min((-shortest.exponent).max(0).into()) as i32;
+        return shortest.unscaled(scale, rounding).map_or(double, |rounded| to_double(rounded, scale));
+    }
+    let whole = shortest.unscaled(0, Rounding::Down);
+    let rounded = whole.and_then(|whole| round_unscaled(whole, 0, digits, 0, rounding));
+    rounded.map_or(double, |rounded| to_double(rounded, 0))
 }
 
 #[cfg(test)]
@@ -206,6 +207,8 @@ mod tests {
             (0.1 + 0.2, 16, 0.3, 0.3),
             (0.1 + 0.2, 30, 0.1 + 0.2, 0.1 + 0.2),
             (7.0, -40, 0.0, 0.0),
+            (1e-50, 2, 0.0, 0.0),
+            (1.25e-50, 51, 1.3e-50, 1.2e-50),
         ];
         for (value, digits, rounded, truncated) in cases {
             assert_eq!(round_double(value, digits, Rounding::HalfUp), rounded, "{value}");
