@@ -25,8 +25,7 @@ const SCRIPT: &str = "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole'); I
 const SAMPLES: usize = 200;
 /// Number of ended runs that a schedule keeps.
 const RUNS_KEPT: usize = 50;
-/// With 64, a development build stalls long enough to lose the lead.
-const REQUESTS_AT_ONCE: usize = 4;
+const REQUESTS_AT_ONCE: usize = 64;
 const COLUMNS: [&str; 4] = ["measurement", "p50", "p99", "max"];
 
 /// The subcommands of `bench schedules`.
@@ -37,6 +36,9 @@ pub enum Part {
         /// Number of other runs that wait meanwhile, each for a file of its own
         #[arg(long, default_value_t = 0)]
         waiting: usize,
+        /// Puts each awaited file into a folder of its own, so that no listing is shared
+        #[arg(long)]
+        apart: bool,
     },
     /// Measures the list, the search for the next run and the memory of many schedules with 20 past runs each
     Scale {
@@ -58,7 +60,7 @@ impl Part {
     pub async fn run(self, binary: Binary) -> Result<Report> {
         let config = ClusterConfig { members: 3, ..ClusterConfig::new(binary, 2, 2) };
         match self {
-            Part::Delay { waiting } => delay(&Cluster::start(config).await?, waiting).await,
+            Part::Delay { waiting, apart } => delay(&Cluster::start(config).await?, waiting, apart).await,
             Part::Scale { schedules } => scale(&Cluster::start(config).await?, schedules).await,
             Part::Drill { minutes, seed } => drill(config, minutes, seed.unwrap_or_else(rand::random)).await,
         }
@@ -76,9 +78,10 @@ async fn drill(config: ClusterConfig, minutes: u32, seed: u64) -> Result<Report>
     Ok(report)
 }
 
-async fn delay(cluster: &Cluster, waiting: usize) -> Result<Report> {
+async fn delay(cluster: &Cluster, waiting: usize, apart: bool) -> Result<Report> {
     let folder = tempfile::tempdir()?;
-    let file = |index: usize| folder.path().join(index.to_string());
+    let folder_of = |index: usize| folder.path().join(if apart { index } else { 0 }.to_string());
+    let file = |index: usize| folder_of(index).join(index.to_string());
     let definitions = (0..SAMPLES + waiting).map(|index| daily(index, &file(index).to_string_lossy()));
     apply(cluster, definitions.collect()).await?;
     let backfill = async |index| backfill(cluster, index, "2020-01-01").await;
@@ -91,13 +94,14 @@ async fn delay(cluster: &Cluster, waiting: usize) -> Result<Report> {
     let leader = cluster.leader(&[]).await?;
     let cpu_time = || cluster.with_job_managers(|nodes| nodes[leader].cpu_time()).context("no CPU time");
     // Long enough for every look to have backed off, and for every run to have stored its reason.
-    tokio::time::sleep(Duration::from_secs(30)).await;
+    tokio::time::sleep(Duration::from_secs(5 + waiting as u64 / 200)).await;
     let (before, idle) = (cpu_time()?, Duration::from_secs(10));
     tokio::time::sleep(idle).await;
     let busy = (cpu_time()? - before).div_duration_f64(idle);
 
     let mut written = Vec::new();
     for index in 0..SAMPLES {
+        fs::create_dir_all(folder_of(index))?;
         fs::write(file(index), "")?;
         written.push(now_ms());
         tokio::time::sleep(Duration::from_millis(137)).await;
@@ -168,7 +172,9 @@ async fn scale(cluster: &Cluster, count: usize) -> Result<Report> {
         backfill(cluster, index, "2020-01-20").await?;
         cluster.post(&format!("/v1/schedules/s{index}/cancel"), &json!({})).await
     };
+    let began = Instant::now();
     stream::iter(0..count).map(add_runs).buffer_unordered(REQUESTS_AT_ONCE).try_collect::<()>().await?;
+    let adding_s = began.elapsed().as_secs();
     until("a leader", async || Ok(cluster.get("/v1/schedules/s0").await?["ends"]["CANCELED"] == 20)).await?;
 
     let (leader, mut pages) = (cluster.leader(&[]).await?, Vec::new());
@@ -182,7 +188,8 @@ async fn scale(cluster: &Cluster, count: usize) -> Result<Report> {
     let memory = |name| cluster.with_job_managers(|nodes| nodes[leader].memory_bytes(name));
     let (resident, peak) = memory("VmRSS").zip(memory("VmHWM")).context("the leader has ended")?;
     let method = format!(
-        "Three JobManagers, {count} schedules with {} past runs. The leader holds {} MB, and at most {} MB.",
+        "Three JobManagers, {count} schedules with {} past runs, added in {adding_s} s. The leader holds {} \
+         MB, and at most {} MB.",
         count * 20,
         resident >> 20,
         peak >> 20
