@@ -1,9 +1,6 @@
 //! Records the jobs of every scheduled time, and checks each that starts.
 
-use std::{
-    collections::BTreeMap,
-    hash::{DefaultHasher, Hash as _, Hasher as _},
-};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -17,14 +14,23 @@ pub type Turn = (usize, u64);
 pub struct Ledger {
     seed: u64,
     pub stages: Vec<Stage>,
-    /// Whether the turn's job has succeeded. Otherwise it is running. A failed job leaves no entry.
-    jobs: BTreeMap<Turn, bool>,
+    /// By stage and turn.
+    jobs: Vec<Vec<Job>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Job {
+    /// None has started, or the last one has failed.
+    Absent,
+    Running,
+    Succeeded,
 }
 
 impl Ledger {
     /// Creates a ledger without jobs.
     pub fn new(seed: u64, stages: Vec<Stage>) -> Self {
-        Self { seed, stages, jobs: BTreeMap::new() }
+        let jobs = stages.iter().map(|stage| vec![Job::Absent; stage.times() as usize]).collect();
+        Self { seed, stages, jobs }
     }
 
     /// Returns when a feed's file for a scheduled time comes: mostly early, sometimes late, rarely too late.
@@ -48,25 +54,27 @@ impl Ledger {
         ensure!(has_input, "{} starts before its file has come", run());
         let own_past = turn.checked_sub(1).filter(|_| stage.is_chained).map(|before| (index, before));
         for needed in stage.upstreams.iter().map(|upstream| (*upstream, turn)).chain(own_past) {
-            ensure!(self.jobs.get(&needed) == Some(&true), "{} starts before {needed:?} succeeded", run());
+            ensure!(self.has_succeeded(needed), "{} starts before {needed:?} succeeded", run());
         }
-        ensure!(self.jobs.insert((index, turn), false).is_none(), "{} runs twice", run());
+        let before = std::mem::replace(&mut self.jobs[index][turn as usize], Job::Running);
+        ensure!(before == Job::Absent, "{} runs twice", run());
         Ok((index, turn))
     }
 
     /// Records the end of a turn's job.
-    pub fn end(&mut self, turn: Turn, has_succeeded: bool) {
-        match has_succeeded {
-            true => self.jobs.insert(turn, true),
-            false => self.jobs.remove(&turn),
-        };
+    pub fn end(&mut self, (stage, turn): Turn, has_succeeded: bool) {
+        self.jobs[stage][turn as usize] = if has_succeeded { Job::Succeeded } else { Job::Absent };
     }
 
     /// Returns the first scheduled time without a successful job.
     pub fn first_missing(&self) -> Option<Turn> {
         let stages = self.stages.iter().enumerate();
         let mut turns = stages.flat_map(|(index, stage)| (0..stage.times()).map(move |turn| (index, turn)));
-        turns.find(|turn| self.jobs.get(turn) != Some(&true))
+        turns.find(|turn| !self.has_succeeded(*turn))
+    }
+
+    fn has_succeeded(&self, (stage, turn): Turn) -> bool {
+        self.jobs[stage].get(turn as usize) == Some(&Job::Succeeded)
     }
 }
 

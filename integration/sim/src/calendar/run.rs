@@ -8,7 +8,9 @@ use thalweg_graph::{JobId, JobStatus};
 use thalweg_scheduler::{
     JobEnd,
     clock::Timestamp,
-    schedules::{Agenda, Changed, Command, Look, Poller, RerunRequest, Schedules, Seen, Start, Todo},
+    schedules::{
+        Agenda, Changed, Command, Look, Poller, RerunRequest, RunStatus, Schedules, Seen, Start, Todo,
+    },
 };
 
 use super::{
@@ -21,6 +23,8 @@ const POLL_PERIOD_MS: u64 = 30 * MINUTE_MS;
 const POLL_BURST_MS: u64 = 200;
 /// How often the operator reruns what has failed.
 const RERUN_PERIOD_MS: u64 = 7 * DAY_MS;
+/// The operator also tries the schedules without a new failure, each once in this many rounds.
+const IDLE_RERUN_ROUNDS: u64 = 16;
 /// Time after the last scheduled one for late files and reruns.
 const GRACE_MS: u64 = 120 * DAY_MS;
 /// Faults strike at commits and not at times, so that they meet work in progress.
@@ -76,6 +80,8 @@ struct World {
     schedules: Schedules,
     leader: Option<Leader>,
     ledger: Ledger,
+    /// How many runs of each stage had failed when the operator last found nothing to rerun.
+    failures_seen: Vec<u64>,
     summary: Summary,
 }
 
@@ -97,6 +103,7 @@ pub fn run(seed: u64) -> Result<Summary> {
         schedules,
         leader: None,
         summary: Summary { runs: stages.iter().map(|stage| stage.times()).sum(), ..Summary::default() },
+        failures_seen: vec![0; stages.len()],
         ledger: Ledger::new(seed, stages),
     };
     world.after(0, Event::Elect);
@@ -251,7 +258,7 @@ impl World {
         let wall = self.wall();
         let Some(leader) = &mut self.leader else { return Ok(()) };
         for name in &changed.schedules {
-            leader.agenda.look_at(name);
+            leader.agenda.changed(name, changed.reach);
             leader.poller.follow(&self.schedules, name, wall);
         }
         if self.now_ms < END_MS && self.random.random_bool(FAULT_CHANCE) {
@@ -290,13 +297,22 @@ impl World {
         Ok(())
     }
 
-    /// Does `schedule rerun --failed --downstream` for every schedule.
+    /// Does `schedule rerun --failed --downstream` for every schedule with new failures, and for some others.
     fn rerun(&mut self) -> Result<()> {
         let (from, to) = (Timestamp(START_MS), Timestamp(END_MS));
         let request = RerunRequest { from, to, downstream: true, at_once: 2, key: None };
         for stage in 0..self.ledger.stages.len() {
-            let rerun = self.schedules.plan_rerun(&pipelines::name(stage), &request, self.wall())?;
-            if !rerun.is_empty() {
+            let name = pipelines::name(stage);
+            let ends = &self.schedules.get(&name).context("a schedule is gone")?.ends;
+            let failures = ends.get(&RunStatus::Failed).copied().unwrap_or(0);
+            let has_turn = (self.now_ms / RERUN_PERIOD_MS + stage as u64).is_multiple_of(IDLE_RERUN_ROUNDS);
+            if failures == self.failures_seen[stage] && !has_turn {
+                continue;
+            }
+            let rerun = self.schedules.plan_rerun(&name, &request, self.wall())?;
+            if rerun.is_empty() {
+                self.failures_seen[stage] = failures;
+            } else {
                 self.summary.reruns += 1;
                 self.handle(Event::Commit(Command::Rerun(rerun)))?;
             }
