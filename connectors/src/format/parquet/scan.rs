@@ -18,7 +18,7 @@ use datafusion::{
     },
     execution::runtime_env::RuntimeEnv,
     physical_expr::utils::collect_columns,
-    physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricBuilder},
+    physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricValue},
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use parquet::{
@@ -98,21 +98,25 @@ impl ParquetFileReaderFactory for Readers {
     ) -> Result<Box<dyn AsyncFileReader + Send>> {
         let url = format!("{}{}", self.root, file.object_meta.location);
         let file_bytes = file.object_meta.size;
-        let is_local = self.root.starts_with("file:");
-        let cached = is_local.then(|| {
-            (
-                CachedFile::new(file.object_meta.location.clone()),
-                MetricBuilder::new(metrics).counter("bytes_scanned", partition),
-            )
-        });
-        let inner = self.inner.create_reader(partition, file, footer_bytes, metrics)?;
+        let (location, own) = (file.object_meta.location.clone(), ExecutionPlanMetricsSet::new());
+        let inner = self.inner.create_reader(partition, file, footer_bytes, &own)?;
+        let mut bytes_read = Count::new();
+        for metric in own.clone_inner().iter() {
+            if let MetricValue::Count { name, count } = metric.value()
+                && name == "bytes_scanned"
+            {
+                bytes_read = count.clone();
+            }
+            metrics.register(Arc::clone(metric));
+        }
+        let cached = self.root.starts_with("file:").then(|| (CachedFile::new(location), bytes_read));
         Ok(Box::new(Reader { inner, cached, url, file_bytes, columns: Arc::clone(&self.columns) }))
     }
 }
 
 struct Reader {
     inner: Box<dyn AsyncFileReader + Send>,
-    /// For a local file, the way around `inner`, and the bytes that were read by it.
+    /// For a local file, the way around `inner`, and `inner`'s count of the bytes read.
     cached: Option<(CachedFile, Count)>,
     url: String,
     file_bytes: u64,
