@@ -242,7 +242,7 @@ fn texts_of_expressions_and_queries_are_kept_as_written() {
     assert_eq!(expression, "a  +  1");
     let text = "CREATE VIEW v AS SELECT *\nFROM t /*+ OPTIONS('k'='v') */";
     let Ok(Command::CreateView(view)) = parse_text(text) else { panic!("not a view") };
-    assert_eq!(view.text, "SELECT *\nFROM t");
+    assert_eq!(view.text, "SELECT *\nFROM t /*+ OPTIONS('k'='v') */");
 }
 
 #[test]
