@@ -218,7 +218,7 @@ fn evaluate<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
     }
 }
 
-/// The path argument.
+/// The path argument, which is parsed once if it is a constant.
 struct Paths<'a>(Prepared<'a, Option<Path>>);
 
 impl<'a> Paths<'a> {

@@ -36,7 +36,7 @@ pub fn compiled(source: &str, lines: Lines) -> fancy_regex::Result<Rc<Regex>> {
     })
 }
 
-/// A regex argument.
+/// A regex argument, which is compiled once if it is a constant.
 pub struct Patterns<'a>(Prepared<'a, Pattern<'a>>);
 
 struct Pattern<'a> {

@@ -76,7 +76,7 @@ impl Layout {
     }
 }
 
-/// Positions in [`Values`].
+/// Positions in [`Values`]. A range is copied without a lookup for each row.
 #[derive(Clone)]
 pub enum Picks<'a> {
     Range(Range<usize>),
