@@ -16,10 +16,17 @@ PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench
 
-# CPU=x86-64-v3 builds for processors with AVX2, and such a binary runs on no others. Benchmarks choose that
-# where they can, because the engines that they compare with use AVX2 too.
-CPU ?= $(if $(filter profiling,$(PROFILE)),$(shell grep -qsw avx2 /proc/cpuinfo && echo x86-64-v3))
-FOR_CPU = $(if $(CPU),RUSTFLAGS="$${RUSTFLAGS:+$$RUSTFLAGS }-C target-cpu=$(CPU)")
+# CPU=x86-64 builds for all such processors, and CPU=x86-64-v3 for those with AVX2. CPU=both puts the first
+# build inside the second (docs/decisions/0042).
+HAS_AVX2 := $(shell grep -qsw avx2 /proc/cpuinfo && echo yes)
+CPU ?= $(if $(HAS_AVX2),$(CPU_OF_$(PROFILE)))
+CPU_OF_profiling := x86-64-v3
+CPU_OF_release := both
+CPU_OF_dist := both
+IS_BOTH = $(filter both,$(CPU))
+FALLBACK = $(abspath $(THALWEG))-x86-64.zst
+target_cpu = RUSTFLAGS="$${RUSTFLAGS:+$$RUSTFLAGS }-C target-cpu=$(1)"
+FOR_CPU = $(if $(IS_BOTH),THALWEG_FALLBACK="$(FALLBACK)" $(call target_cpu,x86-64-v3),$(if $(CPU),$(call target_cpu,$(CPU))))
 
 # `--workspace` everywhere: one set of features, hence one build of each dependency.
 CARGO_FLAGS := --workspace --locked
@@ -30,13 +37,19 @@ help: ## Lists the targets.
 
 ## ---- Using it
 
+.PHONY: fallback
+fallback:
+	@$(if $(IS_BOTH),deploy/standalone/fallback.sh $(PROFILE) "$(THALWEG)" "$(FALLBACK)")
+
 .PHONY: build
-build: ## Builds the thalweg binary (PROFILE=quick|dev|profiling|release).
+build: fallback ## Builds the thalweg binary (PROFILE=quick|dev|profiling|release).
 	@echo "Building $(THALWEG) (profile $(PROFILE); the first build takes minutes, the next ones seconds)" >&2
 	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg
 
+install: PROFILE = release
+
 .PHONY: install
-install: ## Builds the optimised binary and installs it into ~/.cargo/bin (CPU=x86-64-v3 uses AVX2).
+install: fallback ## Builds the optimised binary and installs it into ~/.cargo/bin (CPU=x86-64-v3 takes half the time).
 	$(FOR_CPU) cargo install --locked --path cli
 
 DIST ?= $(THALWEG_CACHE)/dist
@@ -152,6 +165,7 @@ RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::stream
 test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everything that CI runs (see docs/testing.md).
 	cargo test $(CARGO_FLAGS)
 	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
+	integration/dist/old_cpu.sh
 	$(COMPARE) --stored
 	"$(PYTHON_TOOLS)/bin/python" integration/oracle/summaries.py "$(THALWEG)"
 	$(SEARCH) --restore $(RESTORE_TEST)
@@ -194,6 +208,12 @@ test-dist: DIST = $(THALWEG_CACHE)/test-dist
 test-dist: build ## Installs the tarball and the package on a minimal Debian, and runs jobs under systemd (as root).
 	integration/services/require.sh strip
 	files=$$($(PACKAGE) 1); integration/dist/bare.sh $$files
+
+.PHONY: test-old-cpu
+test-old-cpu: PROFILE = release
+test-old-cpu: CPU = both
+test-old-cpu: build ## Runs a query with the optimised binary on an emulated processor without AVX2, and on one with it.
+	integration/dist/old_cpu.sh "$(THALWEG)"
 
 .PHONY: test-released
 test-released: build ## Checks that this build keeps the interfaces and stored formats of every release.
@@ -240,7 +260,7 @@ bench-%: PROFILE = profiling
 drill-%: PROFILE = profiling
 
 .PHONY: bins
-bins:
+bins: fallback
 	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
 
 .PHONY: bench

@@ -159,7 +159,7 @@ pub(crate) fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
         };
     }
     let default_dir =
-        env::current_exe().ok().and_then(|binary| Some(binary.parent()?.parent()?.join("conf")));
+        thalweg_deploy::own_binary().ok().and_then(|binary| Some(binary.parent()?.parent()?.join("conf")));
     Ok(default_dir.and_then(|folder| in_folder(&folder)))
 }
 

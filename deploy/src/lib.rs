@@ -16,11 +16,13 @@ pub mod fleet;
 #[cfg(test)]
 mod testing;
 pub mod scaler;
+mod binary;
 mod child;
 pub mod deployment;
 pub mod process;
 pub mod local;
 
+pub use binary::own_binary;
 pub use child::Orphans;
 pub use deployment::{Container, Deployment, Error};
 pub use process::{Process, ProcessConfig};

@@ -12,6 +12,7 @@ use tokio::{
 };
 
 use crate::{
+    binary::own_binary,
     child::{self, Orphans},
     deployment::{Container, Deployment, Error},
 };
@@ -43,7 +44,7 @@ impl ProcessConfig {
         arguments.extend(open.into_iter().flat_map(define));
         let secret: Vec<String> = secret.into_iter().map(|(name, value)| format!("{name}={value}")).collect();
         let environment = vec![(options::ENVIRONMENT.into(), secret.join("\n").into())];
-        let program = std::env::current_exe()?;
+        let program = own_binary()?;
         Ok(Self { program, arguments, environment, stop_timeout: Duration::from_secs(10) })
     }
 

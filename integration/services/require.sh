@@ -29,6 +29,9 @@ package_of() {
     systemd-analyze) echo systemd ;;
     systemd-nspawn) echo systemd-container ;;
     debootstrap) echo debootstrap ;;
+    qemu-x86_64 | qemu-aarch64) echo qemu-user ;;
+    aarch64-linux-gnu-gcc) echo crossbuild-essential-arm64 ;;
+    zstd) echo zstd ;;
     *) echo "require.sh: unknown command \`$1\`" >&2; exit 2 ;;
   esac
 }

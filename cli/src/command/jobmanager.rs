@@ -5,7 +5,6 @@ mod state_dir;
 mod containers;
 
 use std::{
-    env,
     io::{self, Write as _},
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     path::PathBuf,
@@ -157,7 +156,7 @@ async fn start_with_yarn(config: JobManagerConfig, bound: SocketAddr) -> Result<
 }
 
 fn this_binary() -> Result<PathBuf> {
-    env::current_exe().context("cannot find this program's file")
+    thalweg_deploy::own_binary().context("cannot find this program's file")
 }
 
 /// Returns the address at which containers reach the control port.

@@ -1,7 +1,5 @@
 //! Turns the client's options into those of a new cluster.
 
-use std::env;
-
 use anyhow::{Context as _, Result};
 use thalweg_deploy::{application::Script, hosted::Blueprint, launch, scaler::Policy};
 use thalweg_graph::{Options, options};
@@ -12,7 +10,7 @@ const ALLOWED_PATHS: &str = "hdfs://";
 /// Describes a new cluster with credentials of its own. Rejects values on which its processes would fail.
 pub fn new(submitted: &Options, script: Option<Script>) -> Result<Blueprint> {
     Policy::from_options(submitted)?;
-    let binary = env::current_exe().context("cannot find this program's file")?;
+    let binary = thalweg_deploy::own_binary().context("cannot find this program's file")?;
     let mut options = launch::inherited_options(submitted);
     if options.get(&options::PATHS_ALLOW)?.trim().is_empty() {
         options.0.insert(options::PATHS_ALLOW.name.to_owned(), ALLOWED_PATHS.to_owned());

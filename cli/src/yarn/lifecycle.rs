@@ -1,7 +1,5 @@
 //! Creates, finds, starts and stops applications.
 
-use std::env;
-
 use anyhow::{Context as _, Result};
 use thalweg_graph::Options;
 use thalweg_yarn::{
@@ -50,7 +48,7 @@ async fn submit_and_connect(
     script: Option<Script>,
 ) -> Result<Cluster> {
     let id = application.id();
-    let binary = env::current_exe().context("cannot find this program's file")?;
+    let binary = thalweg_deploy::own_binary().context("cannot find this program's file")?;
     submit::managed(application, &binary, script, progress).await?;
     eprintln!("Submitted application {id}");
     let connecting = async {

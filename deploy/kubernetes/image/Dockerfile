@@ -3,7 +3,7 @@
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --locked --release --package thalweg --bin thalweg \
+RUN make build PROFILE=release CARGO_TARGET_DIR=target \
  && deploy/kubernetes/image/root.sh target/release/thalweg /image
 
 FROM scratch

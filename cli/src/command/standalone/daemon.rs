@@ -1,7 +1,6 @@
 //! Starts and stops one background process on this host.
 
 use std::{
-    env,
     fs::{self, File},
     io::{self, Read as _, Seek as _, SeekFrom},
     os::unix::process::CommandExt as _,
@@ -104,7 +103,8 @@ impl Daemon {
         label: &Label,
         log: File,
     ) -> Result<Command> {
-        let mut command = Command::new(env::current_exe().context("cannot find this program's file")?);
+        let mut command =
+            Command::new(thalweg_deploy::own_binary().context("cannot find this program's file")?);
         command.arg(launch.role.command()).arg("--config").arg(&installation.config);
         command.arg("--log-file").arg(&self.log).args(&launch.arguments);
         command.args(label.worker.iter().map(|id| format!("-D{}={id}", options::WORKER_ID.name)));

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    env,
     path::PathBuf,
     process::{Output, Stdio},
     time::Duration,
@@ -43,7 +42,7 @@ pub struct Fanout {
 
 impl Fanout {
     pub fn new(installation: Installation, options: &Options) -> Result<Self> {
-        let program = env::current_exe().context("cannot find this program's file")?;
+        let program = thalweg_deploy::own_binary().context("cannot find this program's file")?;
         let ssh_options = options.get(&options::SSH_OPTIONS)?;
         Ok(Self { installation, program, ssh_options, failures: BTreeMap::new() })
     }
