@@ -3,15 +3,27 @@
 import argparse
 import sys
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from measure import Cost, run
 from report import CACHE
 
+SERVICES = Path(__file__).resolve().parent.parent / "services"
+JAVA = ["java", *(f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "nio", "util"))]
+
 DUCKDB = """
 import csv, duckdb, sys
 csv.writer(sys.stdout).writerows(duckdb.connect().execute(sys.stdin.read()).fetchall())
+"""
+# The start of Python varies by as much as a short query takes, so these time the query themselves.
+TIMED = """
+import csv, sys, time
+{setup}
+cpu, wall = time.process_time(), time.perf_counter()
+rows = {query}
+print(time.process_time() - cpu, time.perf_counter() - wall)
+csv.writer(sys.stdout).writerows(rows)
 """
 
 
@@ -30,13 +42,36 @@ class Engines:
     def duckdb(self, sql: str) -> Cost:
         """Runs a script. The result has no header."""
         with tempfile.TemporaryDirectory() as spills:
-            setup = f"SET threads = {self.threads}; SET temp_directory = '{spills}';"
-            return run([sys.executable, "-c", DUCKDB], f"{setup} SET enable_progress_bar = false; {sql}")
+            return run([sys.executable, "-c", DUCKDB], self._duckdb_settings(spills) + sql)
+
+    def duckdb_query(self, setup: str, query: str) -> Cost:
+        """Runs a script and then a query. The times are of the query alone."""
+        with tempfile.TemporaryDirectory() as spills:
+            script = self._duckdb_settings(spills) + setup
+            connect = f"import duckdb; db = duckdb.connect(); db.execute({script!r})"
+            return self._timed(connect, f"db.execute({query!r}).fetchall()")
 
     def polars(self, code: str) -> Cost:
         """Runs Python code in which Polars is `pl`."""
-        threads = {"POLARS_MAX_THREADS": str(self.threads)}
-        return run([sys.executable, "-c", f"import polars as pl\n{code}"], env=threads)
+        return self._python(f"import polars as pl\n{code}")
+
+    def polars_query(self, setup: str, rows: str) -> Cost:
+        """Runs Python code and then evaluates `rows`. The times are of that alone."""
+        return self._timed(f"import polars as pl\n{setup}", rows)
+
+    def _duckdb_settings(self, spills: str) -> str:
+        return (
+            f"SET threads = {self.threads}; SET temp_directory = '{spills}'; SET enable_progress_bar = false;"
+        )
+
+    def _python(self, code: str) -> Cost:
+        return run([sys.executable, "-"], code, env={"POLARS_MAX_THREADS": str(self.threads)})
+
+    def _timed(self, setup: str, query: str) -> Cost:
+        process = self._python(TIMED.format(setup=setup, query=query))
+        times, _, output = process.output.partition("\n")
+        cpu_s, wall_s = map(float, times.split())
+        return replace(process, cpu_s=cpu_s, wall_s=wall_s, output=output)
 
 
 def parser(description: str | None, rounds: int) -> argparse.ArgumentParser:

@@ -9,14 +9,11 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
-from engines import Engines, parser
+from engines import JAVA, SERVICES, Engines, parser
 from measure import Cost, run, typical
 from report import Goal, print_table, record
 
-SERVICES = Path(__file__).resolve().parent.parent / "services"
-JAVA_OPTIONS = [f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "nio", "util")]
 PARTITIONS = 4
 FACTOR_MIN = 8
 PEAK_MB_MAX = 300
@@ -96,7 +93,7 @@ class Bench:
     def flink(self, topic: str) -> Cost:
         classes = run([SERVICES / "flink/local.sh"]).output.strip()
         with tempfile.TemporaryDirectory() as scratch:
-            java = ["java", *JAVA_OPTIONS, f"-Djava.io.tmpdir={scratch}", "-cp", classes, "RunLocal"]
+            java = [*JAVA, f"-Djava.io.tmpdir={scratch}", "-cp", classes, "RunLocal"]
             return run([*java, str(self.engines.threads), *self.statements(topic)])
 
     def check(self, topic: str) -> None:

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 
@@ -48,4 +48,11 @@ def typical(rounds: Sequence[Cost]) -> Cost:
         statistics.median(cost.wall_s for cost in rounds),
         max(cost.peak_mb for cost in rounds),
         rounds[-1].output,
+    )
+
+
+def without(cost: Cost, start: Cost) -> Cost:
+    """Subtracts the times of `start`."""
+    return replace(
+        cost, cpu_s=max(cost.cpu_s - start.cpu_s, 0.001), wall_s=max(cost.wall_s - start.wall_s, 0)
     )

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from engines import Engines, parser, tpch_data
 from measure import Cost, typical
 from report import Goal, print_table, record
-from tpch_runs import Bench, add_arguments, cell, check, queries, total, without
+from tpch_runs import Bench, add_arguments, cell, check, queries, total
 
 TOTAL_RATIO_MAX = 1.0
 QUERY_RATIO_MAX = 1.5
@@ -60,19 +60,18 @@ def main() -> None:
     args = arguments.parse_args()
     files = sorted((args.data or tpch_data(args.scale)).resolve().glob("*.parquet"))
     bench = Bench(Engines(args.binary, args.threads), files)
-    start = measure(bench, "SELECT 1;", rounds=5)
     results: dict[str, Costs] = {}
     for name, query in queries(args.queries, args.scale):
         costs = measure(bench, query, args.rounds)
         check(name, costs.thalweg.output, costs.duckdb.output)
-        results[name] = Costs(*map(without, costs.each, start.each))
-        print(f"{name}: {', '.join(map(cell, results[name].each))}", file=sys.stderr)
+        results[name] = costs
+        print(f"{name}: {', '.join(map(cell, costs.each))}", file=sys.stderr)
     whole = Costs(*(total(list(engine)) for engine in zip(*(costs.each for costs in results.values()))))
     what = f"TPC-H at {args.scale:g}, {len(results)} queries"
     print_table(
         what,
-        f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB "
-        "of each process, less the times of `SELECT 1`. The ratio is to the better peer.",
+        f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB, "
+        "without the start of each engine. The ratio is to the better peer.",
         ["query", "Thalweg", "DuckDB", "Polars", "CPU ratio"],
         (
             [name, *map(cell, costs.each), f"{costs.ratio:.2f}"]

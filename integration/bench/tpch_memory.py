@@ -8,7 +8,7 @@ import sys
 from engines import Engines, parser, tpch_data
 from measure import Cost, typical
 from report import Goal, print_table, record
-from tpch_runs import Bench, add_arguments, cell, check, queries, total, without
+from tpch_runs import Bench, add_arguments, cell, check, queries, total
 
 CPU_RATIO_MAX = 1.2
 
@@ -26,20 +26,19 @@ def main() -> None:
     args = arguments.parse_args()
     files = sorted((args.data or tpch_data(args.scale)).resolve().glob("*.parquet"))
     bench = Bench(Engines(args.binary, args.threads), files, args.memory_mb)
-    own_start, peer_start = measure(bench, "SELECT 1;", rounds=3)
     results: dict[str, tuple[Cost, Cost]] = {}
     for name, query in queries(args.queries, args.scale):
         own, peer = measure(bench, query, args.rounds)
         print(f"{name}: Thalweg {cell(own)}, DuckDB {cell(peer)}", file=sys.stderr)
         check(name, own.output, peer.output)
-        results[name] = without(own, own_start), without(peer, peer_start)
+        results[name] = own, peer
     own, peer = (total(list(costs)) for costs in zip(*results.values()))
     what = f"TPC-H at {args.scale:g} with {args.memory_mb} MB, {len(results)} queries"
     results["total"] = own, peer
     print_table(
         what,
-        f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB "
-        "of each process, less the times of `SELECT 1`. Both engines gave the same answers.",
+        f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB, "
+        "without the start of each engine. Both engines gave the same answers.",
         ["query", "Thalweg", "DuckDB", "CPU ratio"],
         ([name, cell(a), cell(b), f"{a.cpu_s / b.cpu_s:.2f}"] for name, (a, b) in results.items()),
     )
