@@ -1,21 +1,23 @@
 //! Internal scalar functions that lowered aggregates call. They prepare the values to collect, or compute the
 //! final result from primitive aggregates, such as an average from a sum and a count.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Int32Array, MapArray, StructArray, UInt32Array},
-    buffer::OffsetBuffer,
-    compute::take,
+    array::{Array, ArrayRef, AsArray, StructArray},
     datatypes::{DataType, Decimal128Type, Field, Fields, Float64Type, Int64Type, i256},
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
-use super::{percentile, sum::MAX_PRECISION, tuple};
+use super::{
+    multiset::{multiset, multiset_type},
+    percentile,
+    sum::MAX_PRECISION,
+    tuple,
+};
 use crate::functions::{
     argument::{Call, Kind, Text, numbers, texts},
     builtin::Builtin,
-    collection::Comparable,
     conversion::fits,
     json::write_string,
 };
@@ -124,49 +126,6 @@ fn listed_text(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-/// Returns the type that represents a multiset: a map from each value to its count.
-pub fn multiset_type(value: &DataType) -> DataType {
-    let entries = DataType::Struct(Fields::from(vec![
-        Field::new("key", value.clone(), false),
-        Field::new("value", DataType::Int32, false),
-    ]));
-    DataType::Map(Arc::new(Field::new("entries", entries, false)), false)
-}
-
-/// `multiset(values)`: counts each non-NULL value, with keys sorted. A NULL or empty array yields an empty
-/// map.
-fn multiset(call: &Call) -> Result<ArrayRef> {
-    let lists = call.column(0)?;
-    let lists = lists.as_list::<i32>();
-    let rows = Comparable::of(lists.values().data_type())?.rows(lists.values())?;
-    let offsets = lists.value_offsets();
-    let (mut picked, mut counts, mut lengths) = (vec![], vec![], Vec::with_capacity(call.rows));
-    for row in 0..call.rows {
-        let positions = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
-        let mut positions: Vec<u32> = positions
-            .map(|position| position as u32)
-            .filter(|position| lists.values().is_valid(*position as usize))
-            .collect();
-        positions.sort_by_key(|position| rows.row(*position as usize));
-        let before = picked.len();
-        for equal in positions.chunk_by(|left, right| rows.row(*left as usize) == rows.row(*right as usize)) {
-            picked.push(equal[0]);
-            counts.push(equal.len() as i32);
-        }
-        lengths.push(picked.len() - before);
-    }
-    let DataType::Map(field, sorted) = call.return_type else {
-        return plan_err!("expected a map as the type of a multiset");
-    };
-    let DataType::Struct(fields) = field.data_type() else {
-        return plan_err!("expected a struct as the type of map entries");
-    };
-    let keys = take(lists.values(), &UInt32Array::from(picked), None)?;
-    let entries = StructArray::try_new(fields.clone(), vec![keys, Arc::new(Int32Array::from(counts))], None)?;
-    let offsets = OffsetBuffer::from_lengths(lengths);
-    Ok(Arc::new(MapArray::try_new(Arc::clone(field), offsets, entries, None, *sorted)?))
-}
-
 /// `json_array_of(items)`: wraps a string of comma-separated JSON values in brackets.
 fn json_array_of(call: &Call) -> Result<ArrayRef> {
     let items = call.text(0)?;
@@ -211,32 +170,57 @@ fn json_object_of(call: &Call) -> Result<ArrayRef> {
     let offsets = lists.value_offsets();
     texts(call.rows, |row, out| {
         let positions = if lists.is_valid(row) { offsets[row]..offsets[row + 1] } else { 0..0 };
-        let mut object = BTreeMap::new();
-        for position in
-            positions.map(|position| position as usize).filter(|position| members.is_valid(*position))
-        {
-            let key = keys.get(position).unwrap_or_default();
-            if object.insert(key, values.get(position).unwrap_or("null")).is_some() {
-                return exec_err!("JSON_OBJECTAGG was given the key '{key}' twice");
-            }
-        }
+        let present =
+            positions.map(|position| position as usize).filter(|position| members.is_valid(*position));
+        let object =
+            sorted_members(present.map(|position| (keys.get(position).unwrap_or_default(), position)))?;
         out.push('{');
-        for (index, (key, value)) in object.into_iter().enumerate() {
+        for (index, (key, position)) in object.enumerate() {
             if index > 0 {
                 out.push(',');
             }
             write_string(key, out);
             out.push(':');
-            out.push_str(value);
+            out.push_str(values.get(position).unwrap_or("null"));
         }
         out.push('}');
         Ok(Some(()))
     })
 }
 
+/// Sorts keys with their positions. Fails on the first key that repeats an earlier one.
+fn sorted_members<'a>(
+    members: impl Iterator<Item = (&'a str, usize)>,
+) -> Result<impl Iterator<Item = (&'a str, usize)>> {
+    // The keys lie all over the memory, and their first bytes decide most comparisons.
+    let head = |key: &str| {
+        let (mut bytes, length) = ([0; size_of::<u128>()], key.len().min(size_of::<u128>()));
+        bytes[..length].copy_from_slice(&key.as_bytes()[..length]);
+        u128::from_be_bytes(bytes)
+    };
+    let mut sorted: Vec<_> = members.map(|(key, position)| (0, key, position)).collect();
+    sorted.iter_mut().for_each(|member| member.0 = head(member.1));
+    sorted.sort_unstable();
+    let repeated = sorted.windows(2).filter(|pair| pair[0].0 == pair[1].0 && pair[0].1 == pair[1].1);
+    match repeated.map(|pair| pair[1]).min_by_key(|(_, _, position)| *position) {
+        Some((_, key, _)) => exec_err!("JSON_OBJECTAGG was given the key '{key}' twice"),
+        None => Ok(sorted.into_iter().map(|(_, key, position)| (key, position))),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use super::decimal_average;
+    use super::{decimal_average, sorted_members};
+
+    #[test]
+    fn members_are_sorted_by_their_whole_keys() {
+        let keys =
+            ["sixteen bytes, or more", "é", "a\0", "sixteen bytes, o", "", "sixteen bytes, or less", "a"];
+        let positions = sorted_members(keys.into_iter().zip(0..)).unwrap().map(|(_, position)| position);
+        assert_eq!(positions.collect::<Vec<_>>(), [4, 6, 2, 3, 5, 0, 1]);
+        let error = sorted_members(["a", "b", "b", "a"].into_iter().zip(0..)).err().unwrap();
+        assert!(error.to_string().contains("the key 'b' twice"), "{error}");
+    }
 
     #[test]
     fn averages_are_rounded_half_away_from_zero() {

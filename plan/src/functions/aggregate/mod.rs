@@ -18,6 +18,7 @@ mod quartiles;
 mod distinct;
 mod frame_value;
 mod tuple;
+mod multiset;
 mod finish;
 mod forms;
 mod over_filter;
@@ -142,9 +143,10 @@ fn collections() -> Vec<Declared> {
         )
         .takes(one)
         .returns(|types| {
-            types
-                .first()
-                .map_or_else(|| plan_err!("COLLECT takes a value"), |value| Ok(finish::multiset_type(value)))
+            types.first().map_or_else(
+                || plan_err!("COLLECT takes a value"),
+                |value| Ok(multiset::multiset_type(value)),
+            )
         }),
         Declared::new(
             "json_arrayagg",
