@@ -85,6 +85,38 @@ impl<'a> Needle<'a> {
             Some(part)
         })
     }
+
+    /// Returns the part at `index` among those of [`Self::split`].
+    #[inline]
+    pub fn part<'t>(&self, text: &'t str, index: usize) -> Option<&'t str> {
+        let Self::Byte(byte) = self else { return self.split(text).nth(index) };
+        let start = match index {
+            0 => 0,
+            _ => nth_offset(text.as_bytes(), *byte, index - 1)? + 1,
+        };
+        let rest = &text[start..];
+        Some(nth_offset(rest.as_bytes(), *byte, 0).map_or(rest, |end| &rest[..end]))
+    }
+}
+
+/// Finds `byte` after skipping `skipped` others like it, eight bytes at a time. Delimiters are often so close
+/// that a call of `memchr` for each costs more than its search.
+#[inline]
+fn nth_offset(bytes: &[u8], byte: u8, mut skipped: usize) -> Option<usize> {
+    const LOW_BITS: u64 = u64::from_ne_bytes([0x7f; 8]);
+    let (words, rest) = bytes.as_chunks();
+    for (index, word) in words.iter().enumerate() {
+        let differences = u64::from_le_bytes(*word) ^ u64::from_ne_bytes([byte; 8]);
+        // The high bit of each byte that is zero.
+        let mut found = !(((differences & LOW_BITS) + LOW_BITS) | differences | LOW_BITS);
+        while found != 0 {
+            if skipped == 0 {
+                return Some(index * 8 + found.trailing_zeros() as usize / 8);
+            }
+            (skipped, found) = (skipped - 1, found & (found - 1));
+        }
+    }
+    (bytes.len() - rest.len()..bytes.len()).filter(|offset| bytes[*offset] == byte).nth(skipped)
 }
 
 #[cfg(test)]
@@ -99,6 +131,7 @@ mod tests {
             prop_assert_eq!(length(&text), text.chars().count());
             prop_assert_eq!(split_after(&text, at).0, text.chars().take(at).collect::<String>());
             prop_assert!(Needle::new(&needle).split(&text).eq(text.split(&needle)));
+            prop_assert_eq!(Needle::new(&needle).part(&text, at / 4), text.split(&needle).nth(at / 4));
         }
     }
 }

@@ -11,6 +11,7 @@ mod pad;
 mod position;
 mod predicate;
 mod printf;
+mod recent;
 pub mod regexp;
 mod split;
 mod substring;

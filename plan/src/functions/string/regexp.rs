@@ -6,11 +6,15 @@ use arrow::{
     array::{ArrayRef, ListBuilder, StringViewBuilder},
     datatypes::Int32Type,
 };
-use datafusion::common::{DataFusionError, Result, exec_datafusion_err};
+use datafusion::{
+    common::{DataFusionError, Result, exec_datafusion_err},
+    logical_expr::ColumnarValue,
+};
 
 use super::{
     java_regex::{Lines, find_all, resume_at},
     patterns::{Patterns, compiled},
+    recent::Recent,
     split::text_item,
     sql_pattern::{escape_character, similar_regex},
 };
@@ -44,18 +48,25 @@ pub fn extract(call: &Call) -> Result<ArrayRef> {
     let text = call.text(0)?;
     let group = call.has(2).then(|| call.integers(2)).transpose()?;
     let mut patterns = Patterns::new(call.text(1)?);
+    let mut recent = Recent::new(varies_by_text_only(call));
     slices(call.rows, |row| {
         let group = group.as_ref().map_or(Some(0), |group| group.get(row));
         let (Some(text), Some(group)) = (text.get(row), group) else { return Ok(None) };
-        let (Some(regex), Ok(group)) = (patterns.for_text(row, text), usize::try_from(group)) else {
-            return Ok(None);
-        };
-        if group == 0 {
-            return Ok(regex.find(text).map_err(failed)?.map(|found| found.as_str()));
-        }
-        let captures = regex.captures(text).map_err(failed)?;
-        Ok(captures.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
+        recent.get(text, || {
+            let (Some(regex), Ok(group)) = (patterns.for_text(row, text), usize::try_from(group)) else {
+                return Ok(None);
+            };
+            if group == 0 {
+                return Ok(regex.find(text).map_err(failed)?.map(|found| found.as_str()));
+            }
+            let captures = regex.captures(text).map_err(failed)?;
+            Ok(captures.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
+        })
     })
+}
+
+fn varies_by_text_only(call: &Call) -> bool {
+    call.arguments[1..].iter().all(|argument| matches!(argument, ColumnarValue::Scalar(_)))
 }
 
 /// Implements `REGEXP_EXTRACT_ALL(string, regex [, group])`. Returns NULL if the group does not exist.

@@ -52,7 +52,7 @@ pub fn split_index(call: &Call) -> Result<ArrayRef> {
         let index = usize::try_from(index).ok().filter(|_| !text.is_empty());
         Ok(index.and_then(|index| match delimiter.is_empty() {
             true => text.split(char::is_whitespace).nth(index),
-            false => delimiter.split(text).nth(index),
+            false => delimiter.part(text, index),
         }))
     })
 }

@@ -1,20 +1,75 @@
 //! The functions that format timestamps as strings: `DATE_FORMAT`, `FROM_UNIXTIME` and `CONVERT_TZ`.
 
-use arrow::array::ArrayRef;
+use arrow::{
+    array::{Array as _, ArrayRef, UInt32Array},
+    compute::take,
+    datatypes::DataType,
+};
 use chrono::DateTime;
-use datafusion::common::{Result, exec_datafusion_err};
+use datafusion::{
+    common::{Result, exec_datafusion_err},
+    logical_expr::ColumnarValue,
+};
 
 use super::formatter::Formatter;
 use crate::functions::{
     argument::{Call, Text, texts},
     conversion::parse_timestamp,
-    moment::{Moments, write_timestamp},
+    moment::{Moments, counts, per_second, write_timestamp},
     prepared::Prepared,
     zone::Zone,
 };
 
 /// Implements the SQL function `DATE_FORMAT(timestamp | string, pattern)`.
 pub fn date_format(call: &Call) -> Result<ArrayRef> {
+    let Some(Runs { first_rows, run_of_row }) = Runs::of(call)? else { return format_each(call) };
+    let firsts = take(&call.column(0)?, &first_rows, None)?;
+    let arguments = [ColumnarValue::Array(firsts), call.arguments[1].clone()];
+    let texts = format_each(&Call { arguments: &arguments, rows: first_rows.len(), ..*call })?;
+    Ok(take(&texts, &run_of_row, None)?)
+}
+
+/// Neighbouring rows that get the same text, as most events of a stream do.
+struct Runs {
+    first_rows: UInt32Array,
+    run_of_row: UInt32Array,
+}
+
+impl Runs {
+    /// Shorter runs do not pay for finding them.
+    const AVERAGE_ROWS_MIN: usize = 8;
+
+    fn of(call: &Call) -> Result<Option<Self>> {
+        let (ColumnarValue::Array(column), Text::Constant(Some(pattern))) =
+            (&call.arguments[0], call.text(1)?)
+        else {
+            return Ok(None);
+        };
+        let seconds = Formatter::new(pattern, None).ok().and_then(|formatter| formatter.period_seconds());
+        let (DataType::Timestamp(unit, zone), Some(seconds), 0) =
+            (column.data_type(), seconds, column.null_count())
+        else {
+            return Ok(None);
+        };
+        // A zone's offset can be any number of seconds.
+        let period = per_second(*unit) * if zone.is_some() { 1 } else { seconds };
+        let (mut first_rows, mut run_of_row, mut run) = (Vec::new(), Vec::with_capacity(call.rows), 0..0);
+        for (row, count) in counts(column)?.values().iter().enumerate() {
+            if !run.contains(count) {
+                if first_rows.len() >= call.rows / Self::AVERAGE_ROWS_MIN {
+                    return Ok(None);
+                }
+                let passed = count.rem_euclid(period);
+                run = count.saturating_sub(passed)..count.saturating_add(period - passed);
+                first_rows.push(row as u32);
+            }
+            run_of_row.push(first_rows.len() as u32 - 1);
+        }
+        Ok(Some(Self { first_rows: first_rows.into(), run_of_row: run_of_row.into() }))
+    }
+}
+
+fn format_each(call: &Call) -> Result<ArrayRef> {
     let mut patterns = Prepared::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
     let is_string = call.arguments[0].data_type().is_string();
@@ -63,4 +118,35 @@ pub fn convert_tz(call: &Call) -> Result<ArrayRef> {
         let moment = parse_timestamp(text).map(|local| to.local(from.instant(local)));
         Ok(moment.map(|moment| write_timestamp(moment, 0, out)))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::TimestampMillisecondArray;
+    use datafusion::{common::config::ConfigOptions, scalar::ScalarValue};
+
+    use super::*;
+
+    #[test]
+    fn runs_end_where_the_text_changes() -> Result<()> {
+        let mut config = ConfigOptions::default();
+        // Its offset was -00:44:30 in 1970.
+        config.execution.time_zone = Some("Africa/Monrovia".into());
+        let around = |millis: i64| (millis - 1500..millis + 1500).step_by(50);
+        let times = [0, -86_400_000, 60_000, 2_670_000].into_iter().flat_map(around);
+        let times = TimestampMillisecondArray::from_iter_values(times);
+        for times in [times.clone(), times.with_timezone("UTC")] {
+            for pattern in ["yyyy-MM-dd", "HH:mm", "'second' ss 'of the day' dd"] {
+                let arguments =
+                    [ColumnarValue::Array(Arc::new(times.clone())), ScalarValue::from(pattern).into()];
+                let return_type = &DataType::Utf8View;
+                let call = Call { arguments: &arguments, rows: times.len(), return_type, config: &config };
+                assert!(Runs::of(&call)?.is_some());
+                assert_eq!(&date_format(&call)?, &format_each(&call)?, "{pattern}");
+            }
+        }
+        Ok(())
+    }
 }

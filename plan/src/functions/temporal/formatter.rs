@@ -24,6 +24,16 @@ impl Formatter {
         Ok(Self { resolution: pattern.resolution(), pattern, zone, period: None, text: String::new() })
     }
 
+    /// Returns the length of the periods within which the text stays the same, if they last a second or more.
+    pub fn period_seconds(&self) -> Option<i64> {
+        match self.resolution {
+            Resolution::Day => Some(86_400),
+            Resolution::Minute => Some(60),
+            Resolution::Second => Some(1),
+            Resolution::Fraction => None,
+        }
+    }
+
     /// Appends `moment` in this format.
     #[inline]
     pub fn format(&mut self, moment: NaiveDateTime, out: &mut String) -> Result<()> {
