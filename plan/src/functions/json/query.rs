@@ -24,11 +24,11 @@ use crate::functions::{
 pub fn is_json(call: &Call) -> Result<ArrayRef> {
     let (text, kind) = (call.text(0)?, call.text(1)?);
     booleans(call.rows, |row| {
-        let value = text.get(row).and_then(Json::parse_first);
-        Ok(Some(value.is_some_and(|value| match kind.get(row) {
-            Some("SCALAR") => value.is_scalar(),
-            Some("ARRAY") => matches!(value, Json::Array(_)),
-            Some("OBJECT") => matches!(value, Json::Object(_)),
+        let valid = text.get(row).filter(|text| Json::is_valid(text)).map(|text| text.trim_ascii_start());
+        Ok(Some(valid.is_some_and(|text| match kind.get(row) {
+            Some("SCALAR") => !text.starts_with(['[', '{']),
+            Some("ARRAY") => text.starts_with('['),
+            Some("OBJECT") => text.starts_with('{'),
             _ => true,
         })))
     })
@@ -206,15 +206,11 @@ impl Outcome<'_> {
 
 fn evaluate<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
     let Some(path) = path else { return Outcome::Error("the path is malformed") };
-    let json = match Json::parse_first(text) {
-        Some(json) => json,
-        None if path.strict => return Outcome::Error("invalid JSON"),
-        None => return Outcome::Empty,
-    };
-    match path.evaluate(json) {
-        PathResult::Value(value) => Outcome::Value(value),
-        PathResult::Empty => Outcome::Empty,
-        PathResult::Missing => Outcome::Error("the path matches no value"),
+    match path.evaluate(text) {
+        Some(PathResult::Value(value)) => Outcome::Value(value),
+        Some(PathResult::Missing) => Outcome::Error("the path matches no value"),
+        None if path.strict => Outcome::Error("invalid JSON"),
+        Some(PathResult::Empty) | None => Outcome::Empty,
     }
 }
 

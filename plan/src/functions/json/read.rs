@@ -1,4 +1,4 @@
-//! Parses JSON text.
+//! Parses JSON text: all of it, or only the value at one place while the rest is just checked.
 
 use std::borrow::Cow;
 
@@ -20,9 +20,29 @@ impl<'a> Json<'a> {
     pub fn parse_first(text: &'a str) -> Option<Json<'a>> {
         let mut reader = Reader { text, at: 0 };
         let value = reader.value(DEPTH_MAX)?;
-        let is_closed = matches!(value, Json::String(_) | Json::Array(_) | Json::Object(_));
-        (is_closed || reader.peek().is_none_or(|next| next.is_ascii_whitespace())).then_some(value)
+        reader.has_ended().then_some(value)
     }
+
+    /// Returns whether [`parse_first`](Self::parse_first) would succeed.
+    pub fn is_valid(text: &str) -> bool {
+        let mut reader = Reader { text, at: 0 };
+        reader.skip(DEPTH_MAX).is_some() && reader.has_ended()
+    }
+
+    /// Like [`parse_first`](Self::parse_first), but builds only the value that `route` leads to, or `null` if
+    /// there is none.
+    pub fn parse_at(text: &'a str, route: &[Child]) -> Option<Json<'a>> {
+        let (mut reader, mut found) = (Reader { text, at: 0 }, Json::Null);
+        reader.follow(DEPTH_MAX, route, &mut found)?;
+        reader.has_ended().then_some(found)
+    }
+}
+
+/// One member of an object, or one element of an array.
+#[derive(Debug)]
+pub enum Child {
+    Member(String),
+    Item(usize),
 }
 
 struct Reader<'a> {
@@ -46,54 +66,97 @@ impl<'a> Reader<'a> {
         (self.peek() == Some(expected)).then(|| self.at += 1)
     }
 
-    fn word(&mut self, word: &str, value: Json<'a>) -> Option<Json<'a>> {
-        self.text[self.at..].starts_with(word).then(|| {
-            self.at += word.len();
-            value
-        })
+    /// Returns whether the value that was just read is whole. A number or a word may not touch what follows.
+    fn has_ended(&self) -> bool {
+        matches!(self.text.as_bytes()[..self.at], [.., b'"' | b']' | b'}'])
+            || self.peek().is_none_or(|next| next.is_ascii_whitespace())
+    }
+
+    fn word(&mut self, word: &str) -> Option<()> {
+        self.text[self.at..].starts_with(word).then(|| self.at += word.len())
     }
 
     fn value(&mut self, depth: usize) -> Option<Json<'a>> {
         let depth = depth.checked_sub(1)?;
         self.skip_space();
         match self.peek()? {
-            b'{' => self.object(depth),
-            b'[' => self.array(depth),
+            b'{' => {
+                let mut members = vec![];
+                self.members(|reader, name| reader.value(depth).map(|value| members.push((name, value))))?;
+                Some(Json::Object(members))
+            }
+            b'[' => {
+                let mut items = vec![];
+                self.items(|reader, _| reader.value(depth).map(|item| items.push(item)))?;
+                Some(Json::Array(items))
+            }
             b'"' => self.string().map(Json::String),
-            b't' => self.word("true", Json::Bool(true)),
-            b'f' => self.word("false", Json::Bool(false)),
-            b'n' => self.word("null", Json::Null),
-            _ => self.number(),
+            b't' => self.word("true").map(|()| Json::Bool(true)),
+            b'f' => self.word("false").map(|()| Json::Bool(false)),
+            b'n' => self.word("null").map(|()| Json::Null),
+            _ => self.number().map(|digits| Json::Number(digits.into())),
         }
     }
 
-    fn array(&mut self, depth: usize) -> Option<Json<'a>> {
-        self.take(b'[')?;
-        let mut items = vec![];
-        if self.take(b']').is_some() {
-            return Some(Json::Array(items));
+    /// Checks a value without building it.
+    fn skip(&mut self, depth: usize) -> Option<()> {
+        let depth = depth.checked_sub(1)?;
+        self.skip_space();
+        match self.peek()? {
+            b'{' => self.members(|reader, _| reader.skip(depth)),
+            b'[' => self.items(|reader, _| reader.skip(depth)),
+            b'"' => self.string().map(drop),
+            b't' => self.word("true"),
+            b'f' => self.word("false"),
+            b'n' => self.word("null"),
+            _ => self.number().map(drop),
         }
-        loop {
-            items.push(self.value(depth)?);
+    }
+
+    /// Checks a value, and replaces `found` with its part at `route`. So the last duplicate of a name wins.
+    fn follow(&mut self, depth: usize, route: &[Child], found: &mut Json<'a>) -> Option<()> {
+        let [child, rest @ ..] = route else { return self.value(depth).map(|value| *found = value) };
+        *found = Json::Null;
+        let below = depth.checked_sub(1)?;
+        let mut visit = |reader: &mut Self, is_wanted: bool| match is_wanted {
+            true => reader.follow(below, rest, found),
+            false => reader.skip(below),
+        };
+        self.skip_space();
+        match (self.peek()?, child) {
+            (b'{', Child::Member(wanted)) => self.members(|reader, name| visit(reader, name == *wanted)),
+            (b'[', Child::Item(wanted)) => self.items(|reader, index| visit(reader, index == *wanted)),
+            _ => self.skip(depth),
+        }
+    }
+
+    /// Reads an array. `item` gets the index of each element, and must read it.
+    fn items(&mut self, mut item: impl FnMut(&mut Self, usize) -> Option<()>) -> Option<()> {
+        self.take(b'[')?;
+        if self.take(b']').is_some() {
+            return Some(());
+        }
+        for index in 0.. {
+            item(self, index)?;
             if self.take(b',').is_none() {
-                return self.take(b']').map(|()| Json::Array(items));
+                break;
             }
         }
+        self.take(b']')
     }
 
-    fn object(&mut self, depth: usize) -> Option<Json<'a>> {
+    /// Reads an object. `member` gets the name of each member, and must read its value.
+    fn members(&mut self, mut member: impl FnMut(&mut Self, Cow<'a, str>) -> Option<()>) -> Option<()> {
         self.take(b'{')?;
-        let mut members = vec![];
         if self.take(b'}').is_some() {
-            return Some(Json::Object(members));
+            return Some(());
         }
         loop {
-            self.skip_space();
             let name = self.string()?;
             self.take(b':')?;
-            members.push((name, self.value(depth)?));
+            member(self, name)?;
             if self.take(b',').is_none() {
-                return self.take(b'}').map(|()| Json::Object(members));
+                return self.take(b'}');
             }
         }
     }
@@ -106,7 +169,7 @@ impl<'a> Reader<'a> {
         (self.at > start).then_some(())
     }
 
-    fn number(&mut self) -> Option<Json<'a>> {
+    fn number(&mut self) -> Option<&'a str> {
         let start = self.at;
         if self.peek() == Some(b'-') {
             self.at += 1;
@@ -126,9 +189,10 @@ impl<'a> Reader<'a> {
             }
             self.digits()?;
         }
-        Some(Json::Number(self.text[start..self.at].into()))
+        Some(&self.text[start..self.at])
     }
 
+    #[inline]
     fn string(&mut self) -> Option<Cow<'a, str>> {
         self.take(b'"')?;
         let start = self.at;
@@ -137,15 +201,19 @@ impl<'a> Reader<'a> {
             self.at = end + 1;
             return Some(Cow::Borrowed(&self.text[start..end]));
         }
-        self.at = end;
-        let mut value = self.text[start..end].to_owned();
+        self.unescaped().map(Cow::Owned)
+    }
+
+    /// Reads the rest of a string that has escapes.
+    fn unescaped(&mut self) -> Option<String> {
+        let mut value = String::new();
         loop {
             let rest = &self.text[self.at..];
             let plain = find_quote_or_escape(rest)?;
             value.push_str(&rest[..plain]);
             self.at += plain + 1;
             if rest.as_bytes()[plain] == b'"' {
-                return Some(Cow::Owned(value));
+                return Some(value);
             }
             value.push(self.escape()?);
         }

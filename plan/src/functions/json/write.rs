@@ -3,8 +3,9 @@
 use std::{cell::OnceCell, slice::from_ref};
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray},
+    array::{Array, ArrayRef, AsArray, Int64Array},
     buffer::NullBuffer,
+    compute::cast,
     datatypes::DataType,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -14,6 +15,7 @@ use super::value::write_string;
 use crate::functions::{
     argument::{Bytes, Text},
     conversion::Writer,
+    numerals::push_integer,
     zone::Zone,
 };
 
@@ -22,6 +24,8 @@ use crate::functions::{
 pub struct JsonWriter {
     column: ArrayRef,
     nulls: Option<NullBuffer>,
+    /// The values, if they are signed integers.
+    integers: Option<Int64Array>,
     /// The writers of the elements, the values of a map, or the fields of a row.
     children: Vec<JsonWriter>,
     /// Formats the values, or the keys of a map.
@@ -55,8 +59,10 @@ impl JsonWriter {
             DataType::Struct(_) => (column.as_struct().columns(), &column, zone),
             _ => (&[][..], &column, Zone::UTC),
         };
+        let integers = column.data_type().is_signed_integer().then(|| cast(&column, &DataType::Int64).ok());
         Self {
             nulls: column.logical_nulls(),
+            integers: integers.flatten().map(|integers| integers.as_primitive().clone()),
             children: children.iter().map(|child| Self::new(ArrayRef::clone(child), zone)).collect(),
             texts: Texts { column: ArrayRef::clone(texts), zone: text_zone, writer: OnceCell::new() },
             column,
@@ -64,16 +70,23 @@ impl JsonWriter {
     }
 
     /// Returns whether the value at `row` is NULL.
+    #[inline]
     pub fn is_null(&self, row: usize) -> bool {
         self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 
     /// Appends the value at `row` as JSON. A NULL is written as `null`.
+    #[inline]
     pub fn write(&self, row: usize, out: &mut String) -> Result<()> {
-        if self.is_null(row) {
-            out.push_str("null");
-            return Ok(());
+        match &self.integers {
+            _ if self.is_null(row) => out.push_str("null"),
+            Some(integers) => push_integer(integers.value(row), out),
+            None => return self.write_by_type(row, out),
         }
+        Ok(())
+    }
+
+    fn write_by_type(&self, row: usize, out: &mut String) -> Result<()> {
         match self.column.data_type() {
             DataType::Boolean => {
                 out.push_str(if self.column.as_boolean().value(row) { "true" } else { "false" })

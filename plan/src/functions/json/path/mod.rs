@@ -9,7 +9,7 @@ mod step;
 mod parse;
 
 use self::step::{Document, Selector};
-use super::value::Json;
+use super::{read::Child, value::Json};
 
 /// A parsed JSON path.
 #[derive(Debug)]
@@ -17,6 +17,8 @@ pub struct Path {
     /// Whether a missing value is an error.
     pub strict: bool,
     selector: Selector,
+    /// The same way, if it is so simple that the reader can follow it.
+    route: Option<Vec<Child>>,
 }
 
 /// The result of evaluating a path.
@@ -37,15 +39,76 @@ impl Path {
             Some((mode, path)) if mode.eq_ignore_ascii_case("lax") => (false, path),
             _ => (true, text),
         };
-        Some(Path { strict, selector: parse::selector(path.trim())? })
+        let selector = parse::selector(path.trim())?;
+        Some(Path { strict, route: selector.route(), selector })
     }
 
-    /// Evaluates the path on `root`. A path that can match several values returns them as an array.
-    pub fn evaluate<'a>(&self, root: Json<'a>) -> PathResult<'a> {
-        match self.selector.evaluate(&root, Document { root: &root, strict: self.strict }) {
+    /// Evaluates the path on a document. Returns `None` if that is not JSON. A path that can match several
+    /// values returns them as an array.
+    pub fn evaluate<'a>(&self, text: &'a str) -> Option<PathResult<'a>> {
+        let selected = match &self.route {
+            Some(route) => Some(Json::parse_at(text, route)?),
+            None => {
+                let root = Json::parse_first(text)?;
+                self.selector.evaluate(&root, Document { root: &root, strict: self.strict })
+            }
+        };
+        Some(match selected {
             Some(Json::Null) if !self.strict => PathResult::Empty,
             Some(Json::Null) | None => PathResult::Missing,
             Some(value) => PathResult::Value(value),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*, sample::select};
+
+    use super::*;
+
+    /// Documents with few names, so that many are duplicates. One piece may be inserted anywhere.
+    fn documents() -> impl Strategy<Value = String> {
+        let scalars = select(vec!["1", "-0.5e3", "true", "false", "null", "\"x\"", r#""\"\u00e9""#, " 2 "]);
+        let values = scalars.prop_map(String::from).prop_recursive(4, 30, 4, |value| {
+            let member = (select(vec!["a", "b", r"\u0061"]), value.clone());
+            prop_oneof![
+                vec(value, 0..4).prop_map(|items| format!("[{}]", items.join(","))),
+                vec(member.prop_map(|(name, value)| format!(" \"{name}\" :{value}")), 0..4)
+                    .prop_map(|members| format!("{{{}}}", members.join(","))),
+            ]
+        });
+        (values, 0_usize..60, r#"()|[\[\]{}",: 0a\\]"#).prop_map(|(mut text, at, piece)| {
+            text.insert_str(at.min(text.len()), &piece);
+            text
+        })
+    }
+
+    fn assert_agrees(text: &str) {
+        assert_eq!(Json::is_valid(text), Json::parse_first(text).is_some(), "{text}");
+        for steps in ["", ".a", ".a.b", "['b'].a", "[0]", "[1].a", ".a[2]", "[0][0]"] {
+            for mode in ["lax", "strict"] {
+                let path = Path::parse(&format!("{mode} ${steps}")).unwrap();
+                assert!(path.route.is_some(), "{steps}");
+                let found = path.evaluate(text);
+                assert_eq!(found, Path { route: None, ..path }.evaluate(text), "{mode} ${steps} in {text}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_route_has_the_same_nesting_limit() {
+        for (depth, is_valid) in [(256, true), (257, false)] {
+            let text = "[".repeat(depth) + &"]".repeat(depth);
+            assert_eq!(Json::is_valid(&text), is_valid);
+            assert_agrees(&text);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_route_finds_what_the_tree_has(text in documents()) {
+            assert_agrees(&text);
         }
     }
 }

@@ -3,7 +3,7 @@
 use fancy_regex::Regex;
 
 use super::{function::Function, operator::Operator};
-use crate::functions::json::value::Json;
+use crate::functions::json::{read::Child, value::Json};
 
 /// Steps, and an optional function with its arguments that is applied to each value they select.
 #[derive(Debug)]
@@ -70,6 +70,16 @@ impl Selector {
             true => results.collect::<Option<_>>().map(Json::Array),
             false => results.next().unwrap_or((!document.strict).then_some(Json::Null)),
         }
+    }
+
+    /// Returns the children to follow, if each step names one and none counts from the end.
+    pub fn route(&self) -> Option<Vec<Child>> {
+        let child = |step: &Step| match step {
+            Step::Keys(keys) if keys.len() == 1 => Some(Child::Member(keys[0].clone())),
+            Step::Indexes(indexes) if indexes.len() == 1 => indexes[0].try_into().ok().map(Child::Item),
+            _ => None,
+        };
+        self.steps.iter().map(child).collect::<Option<_>>().filter(|_| self.call.is_none())
     }
 
     /// Follows a path of single keys and indexes that leads to a value. That needs no lists of candidates.
