@@ -51,18 +51,60 @@ impl Rounding {
     #[inline]
     pub fn divide(self, value: i128, divisor: i128) -> i128 {
         let (is_negative, divisor) = ((value < 0) != (divisor < 0), divisor.unsigned_abs());
-        let dividend = value.unsigned_abs()
-            + match (self, is_negative) {
-                (Self::HalfUp, _) => divisor / 2,
-                (Self::Floor, true) | (Self::Ceiling, false) => divisor - 1,
-                _ => 0,
-            };
+        let dividend = value.unsigned_abs() + self.lead(divisor, is_negative);
         let quotient = match (u64::try_from(dividend), u64::try_from(divisor)) {
             (_, Ok(1)) => dividend,
             (Ok(dividend), Ok(divisor)) => u128::from(dividend / divisor),
             _ => dividend / divisor,
         };
         if is_negative { quotient.cast_signed().wrapping_neg() } else { quotient.cast_signed() }
+    }
+
+    /// Returns what to add to the magnitude of a dividend before a division that cuts off.
+    #[inline]
+    fn lead(self, divisor: u128, is_negative: bool) -> u128 {
+        match (self, is_negative) {
+            (Self::HalfUp, _) => divisor / 2,
+            (Self::Floor, true) | (Self::Ceiling, false) => divisor - 1,
+            _ => 0,
+        }
+    }
+}
+
+/// Returns a number that no magnitude among `values` exceeds, and that is at most twice the largest.
+pub fn magnitude_bound(values: &[i128]) -> u128 {
+    values.iter().fold(0, |all, value| all | value.unsigned_abs())
+}
+
+/// Divides many values by one number, with a multiplication by its reciprocal.
+#[derive(Debug, Clone, Copy)]
+pub struct Divisor {
+    /// What to add to the magnitude of a positive and of a negative value, so that cutting off rounds it.
+    leads: [u64; 2],
+    reciprocal: u64,
+    shift: u32,
+}
+
+impl Divisor {
+    /// The magnitudes of the divisor and the values must be below this.
+    pub const LIMIT: u128 = 1 << 62;
+
+    /// Returns `None` unless `divisor` is positive and below the limit.
+    pub fn new(divisor: i128, rounding: Rounding) -> Option<Self> {
+        let divisor = u128::try_from(divisor).ok().filter(|divisor| (1..Self::LIMIT).contains(divisor))?;
+        let shift = divisor.next_power_of_two().ilog2();
+        // Rounded up, its error is too small to change the quotient of 63 bits (Granlund and Montgomery, 1994).
+        let reciprocal = (1_u128 << (63 + shift)).div_ceil(divisor) as u64;
+        let leads = [false, true].map(|is_negative| rounding.lead(divisor, is_negative) as u64);
+        Some(Self { leads, reciprocal, shift })
+    }
+
+    /// Gives what [`Rounding::divide`] gives.
+    #[inline]
+    pub fn divide(&self, value: i64) -> i64 {
+        let dividend = value.unsigned_abs() + self.leads[usize::from(value < 0)];
+        let quotient = ((u128::from(dividend * 2) * u128::from(self.reciprocal)) >> 64) as u64 >> self.shift;
+        quotient.cast_signed() * value.signum()
     }
 }
 
@@ -107,6 +149,19 @@ mod tests {
             prop_assert_eq!(Rounding::Floor.divide(value, divisor), quotient + away.min(0));
             prop_assert_eq!(Rounding::Ceiling.divide(value, divisor), quotient + away.max(0));
             prop_assert_eq!(multiply(value, divisor), value.checked_mul(divisor));
+        }
+
+        #[test]
+        fn a_reciprocal_gives_the_same_quotient(bits: [i64; 2], shifts in [2..64_u32, 1..64], near in -1_i64..=1) {
+            let divisor = ((bits[1] & i64::MAX) >> shifts[1]).max(1);
+            let largest = Divisor::LIMIT as i64 - 1;
+            let multiple = ((bits[0] >> shifts[0]) / divisor * divisor + near).clamp(-largest, largest);
+            for rounding in [Rounding::HalfUp, Rounding::Down, Rounding::Floor, Rounding::Ceiling] {
+                let prepared = Divisor::new(divisor.into(), rounding).expect("below the limit");
+                for value in [bits[0] >> shifts[0], multiple, largest, -largest, 0] {
+                    prop_assert_eq!(i128::from(prepared.divide(value)), rounding.divide(value.into(), divisor.into()));
+                }
+            }
         }
 
         #[test]

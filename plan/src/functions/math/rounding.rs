@@ -15,7 +15,7 @@ use datafusion::{
 use crate::functions::{
     argument::{Call, Numbers, numbers, type_name},
     conversion,
-    exact::{POWERS_OF_TEN, Rounding, fits, multiply, to_double},
+    exact::{Divisor, POWERS_OF_TEN, Rounding, fits, magnitude_bound, multiply, to_double},
     shortest::{Real, Shortest, round_small},
     zone::Zone,
 };
@@ -132,11 +132,31 @@ fn round_decimals(
     let DataType::Decimal128(precision, kept) = *call.return_type else {
         return plan_err!("expected a decimal as the return type");
     };
+    if let Numbers::Constant(Some(digits)) = digits
+        && let Some(rounded) = round_narrow(values, digits, (precision, kept), rounding)
+    {
+        return Ok(Arc::new(rounded.with_precision_and_scale(precision, kept)?));
+    }
     let scale = values.scale();
     let rounded = map_rows(values, digits, |value, digits| {
         round_unscaled(value, scale, digits, kept, rounding).filter(|value| fits(*value, precision))
     })?;
     Ok(Arc::new(rounded.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(precision, kept)?))
+}
+
+/// Rounds in 64 bits and without a check for each row. Returns `None` if a value is too large for that.
+fn round_narrow(
+    values: &Decimal128Array,
+    digits: i64,
+    (precision, kept): (u8, i8),
+    rounding: Rounding,
+) -> Option<Decimal128Array> {
+    let power = |from: i8| POWERS_OF_TEN.get(usize::try_from(i64::from(from).checked_sub(digits)?).ok()?);
+    let (unit, factor) = (*power(values.scale())?, i64::try_from(*power(kept)?).ok()?);
+    let divisor = Divisor::new(unit, rounding).filter(|_| kept <= values.scale())?;
+    let bound = Some(magnitude_bound(values.values())).filter(|bound| *bound < Divisor::LIMIT)?;
+    let largest = Rounding::Ceiling.divide(bound.cast_signed(), unit) * i128::from(factor);
+    fits(largest, precision).then(|| values.unary(|value| (divisor.divide(value as i64) * factor).into()))
 }
 
 fn map_rows<T: ArrowPrimitiveType>(
@@ -219,6 +239,18 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn decimals_round_alike_in_64_bits(bits: i128, shift in 60..128, scale in 0_i8..22, digits in -22_i64..24, precision in 1_u8..=38) {
+            let (value, kept) = (bits >> shift, digits.clamp(0, scale.into()) as i8);
+            let column = Decimal128Array::from(vec![Some(1), Some(value), None]).with_precision_and_scale(38, scale)?;
+            for rounding in [Rounding::HalfUp, Rounding::Down, Rounding::Floor, Rounding::Ceiling] {
+                let expected = round_unscaled(value, scale, digits, kept, rounding).filter(|value| fits(*value, precision));
+                if let Some(rounded) = round_narrow(&column.slice(1, 2), digits, (precision, kept), rounding) {
+                    prop_assert_eq!(rounded.iter().collect::<Vec<_>>(), [expected, None]);
+                }
+            }
+        }
+
         #[test]
         fn the_short_way_agrees(value in -1e3..1e3, exponent in -25..15, digits in 0_i64..25) {
             let value = value * 10_f64.powi(exponent);

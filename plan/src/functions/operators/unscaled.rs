@@ -34,17 +34,22 @@ pub fn apply(call: &Call, operator: Operator) -> Result<ArrayRef> {
     let (lefts, rights) = (decimals(left)?, decimals(right)?);
     let formula = Formula::new(operator, [lefts.scale(), rights.scale(), *scale].map(i32::from));
     let (lefts, rights) = (rows_of(left, &lefts), rows_of(right, &rights));
-    let values = numbers::<Decimal128Type>(call.rows, |row| {
-        let (Some(left), Some(right)) = (lefts.get(row), rights.get(row)) else { return Ok(None) };
+    let any_size = |left: i128, right: i128| {
         if operator == Operator::Divide && right == 0 {
             return exec_err!("division by zero");
         }
-        let value = formula.narrow(left, right).or_else(|| formula.wide(left, right));
-        Ok(value.filter(|value| fits(*value, *precision)))
+        Ok(formula.narrow(left, right).or_else(|| formula.wide(left, right)))
+    };
+    let (factor, precision) = (formula.dividend_factor(), *precision);
+    let values = numbers::<Decimal128Type>(call.rows, |row| {
+        let (Some(left), Some(right)) = (lefts.get(row), rights.get(row)) else { return Ok(None) };
+        let value = match factor.and_then(|factor| small_quotient(left, factor, right)) {
+            Some(quotient) => Some(quotient),
+            None => any_size(left, right)?,
+        };
+        Ok(value.filter(|value| fits(*value, precision)))
     })?;
-    Ok(Arc::new(
-        values.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(*precision, *scale)?,
-    ))
+    Ok(Arc::new(values.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(precision, *scale)?))
 }
 
 /// Converts an operand to decimals. A constant gives one row.
@@ -84,6 +89,11 @@ impl Formula {
         Self { operator, left, right, result }
     }
 
+    /// Returns what the dividend is multiplied by, if this is a division for [`small_quotient`].
+    fn dividend_factor(&self) -> Option<i64> {
+        10_i64.checked_pow(self.left as u32).filter(|_| self.operator == Operator::Divide && self.right == 0)
+    }
+
     /// Returns `None` if a step overflows 128 bits.
     #[inline]
     fn narrow(&self, left: i128, right: i128) -> Option<i128> {
@@ -118,6 +128,16 @@ impl Formula {
     }
 }
 
+/// Computes `left * factor / right`, rounded half up, if both operands have 64 bits and `right` is not zero.
+#[inline]
+fn small_quotient(left: i128, factor: i64, right: i128) -> Option<i128> {
+    let (left, right) = (i64::try_from(left).ok()?, i64::try_from(right).ok()?);
+    let divisor = u128::from(right.unsigned_abs());
+    let dividend = u128::from(left.unsigned_abs()) * u128::from(factor.unsigned_abs()) + divisor / 2;
+    let quotient = dividend.checked_div(divisor)?.cast_signed();
+    Some(if (left < 0) == (right < 0) { quotient } else { -quotient })
+}
+
 /// Divides, rounding half away from zero.
 fn divide_half_up(value: i256, divisor: i256) -> Option<i256> {
     let quotient = value.checked_div(divisor)?;
@@ -138,10 +158,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_widths_agree(bits: [i128; 2], shifts in [2..128_u32, 2..128], scales in [0..20, 0..20, 0..20]) {
+        fn all_widths_agree(bits: [i128; 2], shifts in [2..128_u32, 2..128], scales in [0..20, 0..20, 0..20]) {
             let (left, right) = (bits[0] >> shifts[0], (bits[1] >> shifts[1]) | 1);
             for operator in [Operator::Plus, Operator::Minus, Operator::Multiply, Operator::Divide] {
                 let formula = Formula::new(operator, scales);
+                if let Some(small) = formula.dividend_factor().and_then(|factor| small_quotient(left, factor, right)) {
+                    prop_assert_eq!(Some(small), formula.wide(left, right));
+                }
                 if let Some(narrow) = formula.narrow(left, right) {
                     prop_assert_eq!(Some(narrow), formula.wide(left, right), "{:?}", operator);
                 }
