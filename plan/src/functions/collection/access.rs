@@ -1,13 +1,15 @@
 //! Functions that inspect a collection: its size, its only element, searches, and `ARRAY_JOIN`.
 
+use std::sync::Arc;
+
 use arrow::{
-    array::{Array, ArrayRef, AsArray, UInt32Array},
+    array::{Array, ArrayRef, AsArray, Int32Array, UInt32Array},
     compute::take,
     datatypes::{DataType, Int32Type},
 };
 use datafusion::common::{Result, exec_err};
 
-use super::lists::{Comparable, Lists};
+use super::{keys::Keys, lists::Lists};
 use crate::functions::{
     argument::{Call, Text, booleans, numbers, texts},
     conversion::Writer,
@@ -21,7 +23,8 @@ pub fn cardinality(call: &Call) -> Result<ArrayRef> {
         DataType::Map(..) => column.as_map().value_offsets(),
         _ => column.as_list::<i32>().value_offsets(),
     };
-    numbers::<Int32Type>(call.rows, |row| Ok(column.is_valid(row).then(|| offsets[row + 1] - offsets[row])))
+    let lengths = offsets.windows(2).map(|ends| ends[1] - ends[0]).collect();
+    Ok(Arc::new(Int32Array::new(lengths, column.nulls().cloned())))
 }
 
 /// Implements the SQL function `ELEMENT(array)`.
@@ -46,16 +49,18 @@ pub fn contains(call: &Call) -> Result<ArrayRef> {
 /// Implements `ARRAY_POSITION(array, element)`. Returns NULL if the element is NULL.
 pub fn position(call: &Call) -> Result<ArrayRef> {
     let (found, needles) = (find(call)?, call.column(1)?);
-    numbers::<Int32Type>(call.rows, |row| Ok(found[row].filter(|_| needles.is_valid(row))))
+    let nulls = needles.nulls();
+    numbers::<Int32Type>(call.rows, |row| {
+        Ok(found[row].filter(|_| nulls.is_none_or(|nulls| nulls.is_valid(row))))
+    })
 }
 
 /// Returns the 1-based position of the element in each row's array, or 0 if it is not found.
 fn find(call: &Call) -> Result<Vec<Option<i32>>> {
     let lists = Lists::of(call, 0..1)?;
-    let comparable = Comparable::of(lists.values.data_type())?;
-    let (elements, needles) = (comparable.rows(&lists.values)?, comparable.rows(&call.column(1)?)?);
+    let (elements, needles) = (lists.keys()?, Keys::of(&call.column(1)?)?);
     let find = |row: usize| {
-        let index = lists.items(0, row)?.position(|index| elements.row(index) == needles.row(row));
+        let index = elements.position(lists.items(0, row)?, needles.get(row));
         Some(index.map_or(0, |index| index as i32 + 1))
     };
     Ok((0..call.rows).map(find).collect())

@@ -3,7 +3,10 @@
 use arrow::array::{Array, ArrayRef};
 use datafusion::common::Result;
 
-use super::lists::{Comparable, Lists, build};
+use super::{
+    keys::Keys,
+    lists::{Lists, build},
+};
 use crate::functions::argument::Call;
 
 /// Implements the SQL function `ARRAY_SLICE(array, start [, end])`.
@@ -49,11 +52,10 @@ pub fn prepend(call: &Call) -> Result<ArrayRef> {
 /// Implements the SQL function `ARRAY_REMOVE(array, element)`.
 pub fn remove(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..1)?;
-    let comparable = Comparable::of(lists.values.data_type())?;
-    let (elements, unwanted) = (comparable.rows(&lists.values)?, comparable.rows(&call.column(1)?)?);
+    let (elements, unwanted) = (lists.keys()?, Keys::of(&call.column(1)?)?);
     build(call, &lists.values, |row, picked| {
         let Some(items) = lists.items(0, row) else { return Ok(None) };
-        let kept = items.filter(|index| elements.row(*index) != unwanted.row(row));
+        let kept = items.filter(|index| elements.get(*index) != unwanted.get(row));
         picked.extend(kept.map(|index| index as u32));
         Ok(Some(()))
     })

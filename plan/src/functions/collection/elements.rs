@@ -3,8 +3,9 @@
 use std::{iter::repeat_n, sync::Arc};
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, Int32Array, ListArray, StructArray},
-    compute::concat,
+    array::{Array, ArrayRef, AsArray, Int32Array, ListArray, StructArray, UInt32Array},
+    buffer::OffsetBuffer,
+    compute::{concat, take},
     datatypes::{DataType, Field, Fields, Int32Type},
 };
 use datafusion::common::{Result, plan_err};
@@ -38,10 +39,20 @@ fn gather(call: &Call) -> Result<ArrayRef> {
     let columns = (0..call.count()).map(|index| converted(&call.column(index)?, &item, call));
     let columns = columns.collect::<Result<Vec<_>>>()?;
     let all = concat(&columns.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
-    build(call, &all, |row, picked| {
-        picked.extend((row as u32..all.len() as u32).step_by(call.rows));
-        Ok(Some(()))
-    })
+    let DataType::List(field) = call.return_type else {
+        return plan_err!("expected an array as the return type");
+    };
+    let mut picked = vec![0; all.len()];
+    for (elements, row) in picked.chunks_exact_mut(columns.len()).zip(0..) {
+        elements.iter_mut().zip(0..).for_each(|(slot, column)| *slot = column * call.rows as u32 + row);
+    }
+    let offsets = OffsetBuffer::from_repeated_length(columns.len(), call.rows);
+    Ok(Arc::new(ListArray::try_new(
+        Arc::clone(field),
+        offsets,
+        take(&all, &UInt32Array::from(picked), None)?,
+        None,
+    )?))
 }
 
 /// `multiset_elements(multiset)`: an array that has each element as often as the multiset counts it.

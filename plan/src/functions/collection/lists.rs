@@ -1,5 +1,5 @@
 //! Support for array functions that work on any element type. A function picks indices into one flat column
-//! of elements, and compares elements in Arrow's row format.
+//! of elements.
 
 use std::{ops::Range, sync::Arc};
 
@@ -8,30 +8,11 @@ use arrow::{
     buffer::{NullBuffer, OffsetBuffer},
     compute::{concat, take},
     datatypes::DataType,
-    row::{Row, RowConverter, Rows, SortField},
 };
 use datafusion::common::{Result, plan_err};
 
-use super::map_order::sorted;
+use super::keys::{Key, Keys};
 use crate::functions::argument::Call;
-
-/// Encodes values of any type as comparable bytes. NULL equals NULL and sorts first. The order of a map's
-/// entries does not count.
-pub struct Comparable {
-    converter: RowConverter,
-}
-
-impl Comparable {
-    /// Creates an encoder for values of `data_type`.
-    pub fn of(data_type: &DataType) -> Result<Self> {
-        Ok(Self { converter: RowConverter::new(vec![SortField::new(data_type.clone())])? })
-    }
-
-    /// Encodes each value of a column.
-    pub fn rows(&self, column: &ArrayRef) -> Result<Rows> {
-        Ok(self.converter.convert_columns(&[sorted(column)?])?)
-    }
-}
 
 /// The array arguments of a call, with all their elements concatenated into one column.
 pub struct Lists {
@@ -73,15 +54,16 @@ impl Lists {
     }
 
     /// Returns the range of `values` that holds an argument's array at `row`, or `None` if the array is NULL.
+    #[inline]
     pub fn items(&self, argument: usize, row: usize) -> Option<Range<usize>> {
         let list = &self.lists[argument];
         let (start, offsets) = (self.starts[argument], list.value_offsets());
         list.is_valid(row).then(|| start + offsets[row] as usize..start + offsets[row + 1] as usize)
     }
 
-    /// Encodes `values` as comparable bytes.
-    pub fn comparable(&self) -> Result<Rows> {
-        Comparable::of(self.values.data_type())?.rows(&self.values)
+    /// Makes `values` comparable.
+    pub fn keys(&self) -> Result<Keys> {
+        Keys::of(&self.values)
     }
 }
 
@@ -109,8 +91,9 @@ pub fn build(
 }
 
 /// Returns whether `element` equals one of the elements at the indices `picked`.
-pub fn is_picked(element: Row, picked: &[u32], rows: &Rows) -> bool {
-    picked.iter().any(|index| rows.row(*index as usize) == element)
+#[inline]
+pub fn is_picked(element: Key, picked: &[u32], keys: &Keys) -> bool {
+    picked.iter().any(|index| keys.get(*index as usize) == element)
 }
 
 /// Returns the positions of a row's elements or entries, given the offsets of an array or map column.

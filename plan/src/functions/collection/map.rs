@@ -10,10 +10,7 @@ use arrow::{
 };
 use datafusion::common::{HashMap, Result, exec_err, internal_err};
 
-use super::{
-    lists::{Comparable, range},
-    typing,
-};
+use super::{keys::Keys, lists::range, typing};
 use crate::functions::{argument::Call, builtin::Builtin};
 
 /// Defines `MAP_FROM_ARRAYS(keys, values)`, which also implements `MAP[key, value, ...]`.
@@ -58,14 +55,14 @@ fn build<I: Iterator<Item = (usize, usize)>>(
     nulls: Option<NullBuffer>,
     entries: impl Fn(usize) -> Result<I>,
 ) -> Result<ArrayRef> {
-    let comparable = Comparable::of(keys.data_type())?.rows(keys)?;
+    let comparable = Keys::of(keys)?;
     let (mut picked_keys, mut picked_values, mut lengths) = (vec![], vec![], vec![]);
     let mut positions = HashMap::new();
     for row in 0..call.rows {
         positions.clear();
         let is_valid = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
         for (key, value) in is_valid.then(|| entries(row)).transpose()?.into_iter().flatten() {
-            let position = *positions.entry(comparable.row(key)).or_insert(picked_keys.len());
+            let position = *positions.entry(comparable.get(key)).or_insert(picked_keys.len());
             if position == picked_keys.len() {
                 picked_keys.push(key as u32);
                 picked_values.push(value as u32);

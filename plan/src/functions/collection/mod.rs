@@ -4,6 +4,7 @@
 mod common_type;
 mod typing;
 mod map_order;
+mod keys;
 mod lists;
 mod access;
 mod choice;
@@ -27,7 +28,7 @@ use typing::{
 };
 
 pub(crate) use choice::by_position;
-pub use lists::Comparable;
+pub use keys::Comparable;
 pub(crate) use planner::NestedSyntax;
 pub(crate) use rewrite::{MapEquality, NestedRewrite};
 pub(crate) use row::{field_of, with_names_of};

@@ -9,7 +9,7 @@ use crate::functions::argument::{Booleans, Call};
 /// Implements the SQL function `ARRAY_SORT(array [, ascending [, null_first]])`.
 pub fn sort(call: &Call) -> Result<ArrayRef> {
     let lists = Lists::of(call, 0..1)?;
-    let rows = lists.comparable()?;
+    let keys = lists.keys()?;
     let ascending = if call.has(1) { call.booleans(1)? } else { Booleans::Constant(Some(true)) };
     let nulls_first = call.has(2).then(|| call.booleans(2)).transpose()?;
     let nulls = lists.values.nulls();
@@ -20,11 +20,11 @@ pub fn sort(call: &Call) -> Result<ArrayRef> {
         };
         let nulls_first = nulls_first.as_ref().map_or(Some(ascending), |nulls_first| nulls_first.get(row));
         let Some(nulls_first) = nulls_first else { return Ok(None) };
-        let (start, row_of) = (picked.len(), |index: &u32| rows.row(*index as usize));
+        let (start, key_of) = (picked.len(), |index: &u32| keys.get(*index as usize));
         picked.extend(items.map(|index| index as u32));
         // NULLs sort first.
         let sorted = &mut picked[start..];
-        sorted.sort_by_key(row_of);
+        sorted.sort_by_key(key_of);
         let (nulls, present) = sorted.split_at_mut(sorted.partition_point(|index| is_null(*index as usize)));
         let count = nulls.len();
         if !ascending {
