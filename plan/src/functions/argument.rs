@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use arrow::{
     array::{
-        Array, ArrayRef, ArrowPrimitiveType, BinaryArray, BinaryViewArray, BooleanArray, BooleanBuilder,
-        LargeBinaryArray, LargeStringArray, PrimitiveArray, PrimitiveBuilder, StringArray, StringViewArray,
-        StringViewBuilder,
+        Array, ArrayRef, ArrowPrimitiveType, BinaryArray, BinaryViewArray, BooleanArray,
+        BooleanBufferBuilder, LargeBinaryArray, LargeStringArray, PrimitiveArray, StringArray,
+        StringViewArray, StringViewBuilder,
     },
+    buffer::{BooleanBuffer, NullBuffer},
     datatypes::{DataType, Float64Type, Int64Type},
 };
 use datafusion::{
@@ -313,20 +314,31 @@ pub fn binaries(
 /// Builds a column of a primitive type.
 pub fn numbers<T: ArrowPrimitiveType>(
     rows: usize,
-    mut value: impl FnMut(usize) -> Result<Option<T::Native>>,
+    value: impl FnMut(usize) -> Result<Option<T::Native>>,
 ) -> Result<ArrayRef> {
-    let mut column = PrimitiveBuilder::<T>::with_capacity(rows);
-    for row in 0..rows {
-        column.append_option(value(row)?);
-    }
-    Ok(Arc::new(column.finish()))
+    let (values, nulls) = values_and_nulls(rows, value)?;
+    Ok(Arc::new(PrimitiveArray::<T>::new(values.into(), nulls)))
 }
 
 /// Builds a boolean column by calling `value` for each row.
-pub fn booleans(rows: usize, mut value: impl FnMut(usize) -> Result<Option<bool>>) -> Result<ArrayRef> {
-    let mut column = BooleanBuilder::with_capacity(rows);
-    for row in 0..rows {
-        column.append_option(value(row)?);
+pub fn booleans(rows: usize, value: impl FnMut(usize) -> Result<Option<bool>>) -> Result<ArrayRef> {
+    let (values, nulls) = values_and_nulls(rows, value)?;
+    Ok(Arc::new(BooleanArray::new(BooleanBuffer::collect_bool(rows, |row| values[row]), nulls)))
+}
+
+/// Unlike with Arrow's builders, a row that is not NULL costs only one store.
+#[inline]
+fn values_and_nulls<T: Copy + Default>(
+    rows: usize,
+    mut value: impl FnMut(usize) -> Result<Option<T>>,
+) -> Result<(Vec<T>, Option<NullBuffer>)> {
+    let (mut values, mut valid) = (vec![T::default(); rows], BooleanBufferBuilder::new(rows));
+    valid.append_n(rows, true);
+    for (row, slot) in values.iter_mut().enumerate() {
+        match value(row)? {
+            Some(value) => *slot = value,
+            None => valid.set_bit(row, false),
+        }
     }
-    Ok(Arc::new(column.finish()))
+    Ok((values, Some(NullBuffer::new(valid.finish())).filter(|nulls| nulls.null_count() > 0)))
 }

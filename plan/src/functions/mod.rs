@@ -18,7 +18,7 @@ pub mod builtin;
 pub mod reuse;
 pub mod zone;
 pub mod moment;
-mod ticks;
+pub mod ticks;
 pub mod conversion;
 pub mod declared;
 pub mod string;

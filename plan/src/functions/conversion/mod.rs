@@ -11,6 +11,7 @@ mod number;
 mod rewrite;
 mod common_decimals;
 mod named;
+mod short_text;
 mod to_text;
 
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use datafusion::common::{Result, exec_err, plan_err};
 use super::{
     argument::{Call, Kind, slices},
     builtin::Builtin,
-    moment::{Moments, per_second, timestamps, with_type},
+    moment::{Moments, per_second, timestamps},
     ticks::Ticks,
     zone::Zone,
 };
@@ -162,9 +163,9 @@ fn from_nested(column: &ArrayRef, target: &DataType, session: &Session) -> Resul
 
 fn from_moment(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
     if *target == DataType::Date32
-        && let Some(ticks) = Ticks::of(column, session.zone)
+        && let Some(dates) = Ticks::of(column, session.zone).and_then(|ticks| ticks.dates())
     {
-        return with_type(&ticks.map_days(i64::from), target);
+        return Ok(dates);
     }
     let moments = Moments::of(column, session.zone)?;
     if matches!(target, DataType::Timestamp(..)) {

@@ -1,11 +1,11 @@
 //! Formats values of any type the way Flink's `CAST(... AS STRING)` does.
 
-use std::fmt::Write;
+use std::{fmt::Write, sync::Arc};
 
 use arrow::{
     array::{
         Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float32Array, Float64Array, Int64Array,
-        MapArray, StructArray,
+        MapArray, StringViewArray, StructArray,
     },
     buffer::NullBuffer,
     compute::cast,
@@ -16,6 +16,7 @@ use arrow::{
 };
 use datafusion::common::{Result, exec_err, plan_err};
 
+use super::short_text;
 use crate::{
     functions::{
         argument::{Bytes, Text, texts, type_name},
@@ -45,6 +46,8 @@ enum Shape {
     Double(Float64Array),
     Decimal(Decimal128Array),
     Null,
+    View(StringViewArray),
+    /// Strings in another layout.
     Text,
     Bytes,
     Date(Moments),
@@ -86,6 +89,7 @@ impl Writer {
             other if other.is_integer() => {
                 Shape::Integer(cast(column, &DataType::Int64)?.as_primitive().clone())
             }
+            DataType::Utf8View => Shape::View(column.as_string_view().clone()),
             other if other.is_string() => Shape::Text,
             DataType::Binary | DataType::LargeBinary | DataType::BinaryView => Shape::Bytes,
             DataType::Null => Shape::Null,
@@ -113,6 +117,14 @@ impl Writer {
 
     /// Formats the whole column.
     pub(crate) fn write_all(&self) -> Result<ArrayRef> {
+        match &self.shape {
+            Shape::Boolean(values) => return short_text::booleans(values),
+            Shape::Integer(values) => return Ok(Arc::new(short_text::integers(values))),
+            Shape::Date(_) if let Some(texts) = short_text::dates(self.column.as_primitive()) => {
+                return Ok(Arc::new(texts));
+            }
+            _ => {}
+        }
         texts(self.column.len(), |row, out| (!self.is_null(row)).then(|| self.write(row, out)).transpose())
     }
 
@@ -123,7 +135,18 @@ impl Writer {
     }
 
     /// Appends the value at `row`, which must not be NULL.
+    #[inline]
     pub fn write(&self, row: usize, out: &mut String) -> Result<()> {
+        // These are the most common elements of arrays, and cost less than a call of `write_any`.
+        match &self.shape {
+            Shape::Integer(values) => push_integer(values.value(row), out),
+            Shape::View(values) => out.push_str(values.value(row)),
+            _ => return self.write_any(row, out),
+        }
+        Ok(())
+    }
+
+    fn write_any(&self, row: usize, out: &mut String) -> Result<()> {
         match &self.shape {
             Shape::Boolean(values) => out.push_str(if values.value(row) { "TRUE" } else { "FALSE" }),
             Shape::Integer(values) => push_integer(values.value(row), out),
@@ -134,7 +157,9 @@ impl Writer {
                 _ => out.push_str(&values.value_as_string(row)),
             },
             Shape::Null => {}
-            Shape::Text => out.push_str(Text::of(&self.column)?.get(row).unwrap_or_default()),
+            Shape::View(_) | Shape::Text => {
+                out.push_str(Text::of(&self.column)?.get(row).unwrap_or_default())
+            }
             Shape::Bytes => {
                 let bytes = Bytes::of(&self.column)?.get(row).unwrap_or_default();
                 push_lossy(bytes, out);
@@ -248,4 +273,37 @@ fn write_interval(interval: IntervalMonthDayNano, out: &mut String) -> Result<()
     let _ =
         write!(out, "{sign}{} {hours:02}:{minutes:02}:{:02}.{fraction:03}", seconds / 86_400, seconds % 60);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::Date32Array;
+
+    use super::*;
+
+    #[test]
+    fn whole_columns_look_as_their_rows_do() {
+        let dates =
+            |days: &[i32]| Arc::new(Date32Array::from_iter(days.iter().map(|day| Some(*day)).chain([None])));
+        let spread: Vec<i32> = (-719_528..2_932_897).step_by(997).chain([2_932_896]).collect();
+        let integers = (0..64).flat_map(|shift| [Some(i64::MIN >> shift), None, Some(i64::MAX >> shift)]);
+        let columns: [ArrayRef; 5] = [
+            dates(&spread),
+            dates(&[0, -719_529]),
+            dates(&[0, 2_932_897]),
+            Arc::new(Int64Array::from_iter(integers)),
+            Arc::new(BooleanArray::from(vec![Some(true), None, Some(false), Some(true)])),
+        ];
+        for whole in columns {
+            for column in [whole.slice(0, 0), whole.slice(1, whole.len() - 1), whole] {
+                let writer = Writer::of(&column, Zone::UTC).unwrap();
+                let rows = texts(column.len(), |row, out| {
+                    column.is_valid(row).then(|| writer.write_any(row, out)).transpose()
+                });
+                let found = writer.write_all().unwrap();
+                found.to_data().validate_full().unwrap();
+                assert_eq!(&found, &rows.unwrap());
+            }
+        }
+    }
 }

@@ -4,7 +4,7 @@
 use std::{borrow::Cow, iter::repeat_n};
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, StringViewArray},
+    array::{Array, ArrayRef, AsArray, Float64Array, StringViewArray},
     datatypes::DataType,
 };
 use datafusion::common::Result;
@@ -14,7 +14,10 @@ use crate::functions::{
     argument::{Call, texts},
     characters::{length, split_after},
     conversion::Writer,
+    exact::Rounding,
+    numerals::push_decimal,
     prepared::Prepared,
+    shortest::round_small,
     zone::Zone,
 };
 
@@ -34,6 +37,7 @@ pub fn printf(call: &Call) -> Result<ArrayRef> {
 /// An argument column as strings, with its original type.
 struct Values {
     text: StringViewArray,
+    doubles: Option<Float64Array>,
     data_type: DataType,
 }
 
@@ -43,7 +47,11 @@ impl Values {
             true => Writer::of(column, Zone::UTC)?.write_all()?,
             false => arrow::compute::cast(column, &DataType::Utf8View)?,
         };
-        Ok(Values { text: text.as_string_view().clone(), data_type: column.data_type().clone() })
+        Ok(Values {
+            text: text.as_string_view().clone(),
+            doubles: column.as_primitive_opt().cloned(),
+            data_type: column.data_type().clone(),
+        })
     }
 }
 
@@ -78,10 +86,10 @@ impl<'a> Format<'a> {
                         None => unused.next()?,
                     };
                     previous = Some(column);
-                    directive.format(
-                        column.text.is_valid(row).then(|| column.text.value(row)),
-                        &column.data_type,
-                    )?
+                    let value = column.text.is_valid(row).then(|| column.text.value(row));
+                    let double = column.doubles.as_ref().zip(value).map(|(doubles, _)| doubles.value(row));
+                    let plain = double.and_then(|double| directive.plain_fixed(double));
+                    plain.map(Cow::from).or_else(|| directive.format(value, &column.data_type))?
                 }
             };
             directive.pad(&text, out);
@@ -143,6 +151,17 @@ impl<'a> Directive<'a> {
         Some(if self.conversion.is_ascii_uppercase() { text.to_uppercase().into() } else { text })
     }
 
+    /// Formats as `%f` without flags does, if the result has so few digits that [`Digits`] are not needed.
+    fn plain_fixed(&self, value: f64) -> Option<String> {
+        let decimals =
+            (self.conversion == 'f' && self.flags.is_empty()).then(|| self.precision.unwrap_or(6))?;
+        let unscaled = round_small(value.abs(), decimals as i64, Rounding::HalfUp)?;
+        let mut text = String::with_capacity(32);
+        text.extend(value.is_sign_negative().then_some('-'));
+        push_decimal(unscaled.into(), decimals, &mut text);
+        Some(text)
+    }
+
     fn integer(&self, value: &str, bytes: usize) -> Option<String> {
         let bits = value.parse::<i64>().ok()?.cast_unsigned() & (u64::MAX >> (64 - 8 * bytes));
         let radix = |prefix| if self.has('#') { prefix } else { "" };
@@ -201,6 +220,29 @@ impl<'a> Directive<'a> {
         } else {
             out.extend(spaces);
             out.push_str(text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{prelude::*, sample::select};
+
+    use super::*;
+    use crate::functions::conversion::write_double;
+
+    proptest! {
+        #[test]
+        fn few_decimals_look_as_from_digits(whole in -99_999..99_999, exponent in -12..12, decimals in 0..24, odd in select(vec![-0.0, f64::NAN, f64::INFINITY, 1e-300])) {
+            let format = format!(".{decimals}f");
+            let (directive, _) = Directive::parse(&format).expect("a directive");
+            for value in [format!("{whole}5e{exponent}").parse()?, f64::from(whole) / 7.0, odd] {
+                let mut text = String::new();
+                write_double(value, &mut text);
+                if let Some(plain) = directive.plain_fixed(value) {
+                    prop_assert_eq!(Some(plain), directive.real(&text, &DataType::Float64));
+                }
+            }
         }
     }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array},
-    compute::binary,
     datatypes::{DataType, Date32Type, IntervalMonthDayNanoType, TimeUnit},
 };
 use chrono::{Months, NaiveDateTime, TimeDelta, Timelike};
@@ -12,7 +11,7 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 
 use super::unit::Unit;
 use crate::functions::{
-    argument::{Call, Numbers, numbers},
+    argument::{Call, numbers},
     moment::{Moments, days_of, per_second, timestamps},
     prepared::Prepared,
     ticks::{SECOND_NANOS, Ticks},
@@ -41,18 +40,16 @@ pub fn timestampadd(call: &Call) -> Result<ArrayRef> {
     }
 }
 
-/// Adds a constant unit that is a whole number of ticks, and at least a second.
+/// Adds a constant unit that is a whole number of months, or of ticks and at least a second.
 fn add_ticks(call: &Call, zone: Zone) -> Option<ArrayRef> {
-    let nanos = Unit::constant(call.text(0).ok()?)?.nanos().filter(|nanos| *nanos >= SECOND_NANOS)?;
+    let (unit, counts) = (Unit::constant(call.text(0).ok()?)?, call.integers(1).ok()?);
     let column = call.column(2).ok().filter(|column| column.data_type() == call.return_type)?;
     let ticks = Ticks::of(&column, zone)?;
-    let step = ticks.per(nanos)?;
-    let add = |start: i64, count: i64| start.saturating_add(count.saturating_mul(step));
-    let sums = match call.integers(1).ok()? {
-        Numbers::Constant(count) => count.map(|count| ticks.counts.unary(|start| add(start, count)))?,
-        Numbers::Column(counts) => binary(&ticks.counts, counts, add).ok()?,
+    let sums = match unit.months() {
+        Some(months) => ticks.plus_months(&counts, months),
+        None => ticks.plus(&counts, unit.nanos().filter(|nanos| *nanos >= SECOND_NANOS)?),
     };
-    Ticks::checked(sums, ticks.nanos)?.into_column(call.return_type)
+    sums?.into_column(call.return_type)
 }
 
 /// Adds `count` units to `moment`, clamping the day to the end of the month. Returns `None` on overflow, or

@@ -17,7 +17,7 @@ use super::unit::Unit;
 use crate::functions::{
     argument::{Call, Text, numbers},
     moment::Moments,
-    ticks::{Ticks, civil},
+    ticks::{Ticks, civil, ordinal},
     zone::Zone,
 };
 
@@ -82,6 +82,9 @@ fn tick_field(ticks: &Ticks, unit: Unit) -> Option<Int64Array> {
         Unit::Quarter => ticks.map_days(|days| civil(days).1.div_ceil(3).into()),
         Unit::Month => ticks.map_days(|days| civil(days).1.into()),
         Unit::Day => ticks.map_days(|days| civil(days).2.into()),
+        Unit::DayOfYear => ticks.map_days(|days| ordinal(days).into()),
+        // An ISO week belongs to the year of its Thursday.
+        Unit::Week => ticks.map_days(|days| ordinal(days + 3 - (days + 3).rem_euclid(7)).div_ceil(7).into()),
         // 1970 began on a Thursday.
         Unit::DayOfWeek => ticks.map_days(|days| ((days + 4).rem_euclid(7) + 1).into()),
         Unit::Hour => ticks.map_seconds(|seconds| seconds.rem_euclid(86_400) / 3_600),

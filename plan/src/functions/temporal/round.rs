@@ -4,7 +4,7 @@
 //! ceiling of Sunday 10:00 to `WEEK` is 00:00 on that same Sunday.
 
 use arrow::{
-    array::ArrayRef,
+    array::{ArrayRef, Int64Array},
     datatypes::{DataType, Date32Type},
 };
 use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike};
@@ -15,28 +15,51 @@ use crate::functions::{
     argument::{Call, numbers},
     moment::{Moments, days_of, timestamps},
     prepared::Prepared,
-    ticks::{DAY_NANOS, Ticks},
+    ticks::{DAY_NANOS, Ticks, first_day, month_and_day},
     zone::Zone,
 };
 
 /// Implements the SQL function `FLOOR(timepoint TO unit)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
-    round_ticks(call, |_| 0).map_or_else(|| round(call, floor_moment), Ok)
+    round_ticks(call, Direction::Down).map_or_else(|| round(call, floor_moment), Ok)
 }
 
 /// Implements the SQL function `CEIL(timepoint TO unit)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
-    round_ticks(call, |step| step - 1).map_or_else(|| round(call, ceil_moment), Ok)
+    round_ticks(call, Direction::Up).map_or_else(|| round(call, ceil_moment), Ok)
 }
 
-/// Rounds to a constant unit that divides a day. `lead` gives the ticks to add before rounding down.
-fn round_ticks(call: &Call, lead: fn(i64) -> i64) -> Option<ArrayRef> {
-    let nanos = Unit::constant(call.text(1).ok()?)?.nanos().filter(|nanos| *nanos <= DAY_NANOS)?;
+#[derive(Clone, Copy, PartialEq)]
+enum Direction {
+    Down,
+    Up,
+}
+
+/// Rounds to a constant unit that divides a day, or is a month, a quarter or a year.
+fn round_ticks(call: &Call, direction: Direction) -> Option<ArrayRef> {
+    let unit = Unit::constant(call.text(1).ok()?)?;
     let ticks = Ticks::of(&call.column(0).ok()?, Zone::of_session(call.config))?;
-    let step = ticks.per(nanos)?;
-    let lead = lead(step);
-    let counts = ticks.counts.unary(|count| (count + lead).div_euclid(step) * step);
+    let counts = match unit {
+        Unit::Month => round_to_months::<1>(&ticks, direction),
+        Unit::Quarter => round_to_months::<3>(&ticks, direction),
+        Unit::Year => round_to_months::<12>(&ticks, direction),
+        _ => {
+            let step = ticks.per(unit.nanos().filter(|nanos| *nanos <= DAY_NANOS)?)?;
+            let lead = if direction == Direction::Up { step - 1 } else { 0 };
+            ticks.counts.unary(|count| (count + lead).div_euclid(step) * step)
+        }
+    };
     Ticks { counts, ..ticks }.into_column(call.return_type)
+}
+
+fn round_to_months<const MONTHS: i32>(ticks: &Ticks, direction: Direction) -> Int64Array {
+    let per_day = DAY_NANOS / ticks.nanos;
+    // The ceiling of a day is the start of the unit after that of the day before.
+    let (back, forward) = if direction == Direction::Up { (1, MONTHS) } else { (0, 0) };
+    ticks.map_days(|days| {
+        let start = month_and_day(days - back).0.div_euclid(MONTHS) * MONTHS;
+        i64::from(first_day(start + forward)) * per_day
+    })
 }
 
 fn round(call: &Call, round: impl Fn(NaiveDateTime, Unit) -> Option<NaiveDateTime>) -> Result<ArrayRef> {

@@ -58,7 +58,7 @@ proptest! {
 
     #[test]
     fn fields_agree(millis in -100_000_000_000_000_i64..100_000_000_000_000) {
-        for unit in UNITS.into_iter().chain(["DOW", "EPOCH"]) {
+        for unit in UNITS.into_iter().chain(["DOW", "DOY", "EPOCH"]) {
             // A TIMESTAMP_LTZ in a zone that is not called UTC has no ticks.
             let [fast, plain] = [None, Some("UTC".into())].map(|zone| {
                 let column = with_type(&vec![Some(millis), None].into(), &DataType::Timestamp(TimeUnit::Millisecond, zone));

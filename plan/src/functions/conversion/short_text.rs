@@ -1,0 +1,49 @@
+//! Formats whole columns of booleans, integers and dates. Their texts are so short that a buffer for each row
+//! would cost more than the digits do.
+
+use arrow::{
+    array::{
+        Array, ArrayRef, BooleanArray, Date32Array, Int64Array, StringViewArray, StringViewBuilder,
+        UInt8Array,
+    },
+    compute::take,
+};
+use datafusion::common::Result;
+
+use crate::functions::ticks::civil;
+
+/// The days of the years 0000 to 9999.
+const FOUR_DIGIT_YEARS: std::ops::Range<i32> = -719_528..2_932_897;
+
+/// Formats booleans as `TRUE` and `FALSE`.
+pub fn booleans(values: &BooleanArray) -> Result<ArrayRef> {
+    let indices = UInt8Array::new(values.values().iter().map(u8::from).collect(), values.nulls().cloned());
+    Ok(take(&StringViewArray::from(vec!["FALSE", "TRUE"]), &indices, None)?)
+}
+
+/// Formats integers.
+pub fn integers(values: &Int64Array) -> StringViewArray {
+    let (mut texts, mut digits) = (StringViewBuilder::with_capacity(values.len()), itoa::Buffer::new());
+    for value in values {
+        texts.append_option(value.map(|value| digits.format(value)));
+    }
+    texts.finish()
+}
+
+/// Formats dates. Returns `None` unless all their years have four digits.
+pub fn dates(values: &Date32Array) -> Option<StringViewArray> {
+    let days = values.values();
+    let all_fit = days.iter().fold(true, |all, day| all & FOUR_DIGIT_YEARS.contains(day));
+    let views = all_fit.then(|| days.iter().map(|day| date_view(*day)).collect())?;
+    // SAFETY: each view holds ten ASCII characters inline, with zeros after them.
+    Some(unsafe { StringViewArray::new_unchecked(views, Vec::new(), values.nulls().cloned()) })
+}
+
+/// Returns Arrow's view of a text such as `2020-01-05`: its length in four bytes, and then the text itself.
+#[inline]
+fn date_view(days: i32) -> u128 {
+    const BLANK: u128 = u128::from_le_bytes(*b"\x0A\0\0\x000000-00-00\0\0");
+    let (year, month, day) = civil(days);
+    let digits = |pair: u32, at: u32| u128::from((pair / 10) | ((pair % 10) << 8)) << (8 * (4 + at));
+    BLANK | digits(year as u32 / 100, 0) | digits(year as u32 % 100, 2) | digits(month, 5) | digits(day, 8)
+}
