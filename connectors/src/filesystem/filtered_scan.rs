@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::Schema;
 use datafusion::{
     common::{Result, internal_datafusion_err, tree_node::TreeNodeRecursion},
     datasource::{
@@ -79,6 +80,17 @@ impl FilteredScan {
         let kept = ProjectionExprs::from_indices(&self.narrowing.kept, &all);
         let expression = kept.unproject_expr(&condition.expression)?;
         self.narrowing.conditions.push(Condition { expression, ..condition });
+        Ok(())
+    }
+
+    /// Replaces each expression that the scan computes. `rewrite` also gets the table's schema, and must keep
+    /// the values.
+    pub fn rewrite_columns(
+        &mut self,
+        rewrite: impl Fn(PhysicalExprRef, &Schema) -> Result<PhysicalExprRef>,
+    ) -> Result<()> {
+        let table = self.parquet.table_schema().table_schema();
+        self.projection = self.projection.clone().try_map_exprs(|column| rewrite(column, table))?;
         Ok(())
     }
 

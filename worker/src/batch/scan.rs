@@ -1,7 +1,5 @@
 //! Moves the conditions of filters and joins into Parquet scans, which then decode only the rows that pass.
 
-use std::sync::Arc;
-
 use datafusion::{
     common::tree_node::{Transformed, TreeNode as _},
     error::Result,
@@ -32,8 +30,9 @@ impl Scan {
     /// Replaces a Parquet scan, or one with the filter above it.
     pub fn lower(node: Plan) -> Result<Transformed<Plan>> {
         let Some(filter) = node.downcast_ref::<FilterExec>() else {
-            return Ok(parquet(&node)
-                .map_or(Transformed::no(Arc::clone(&node)), |scan| Transformed::yes(plan(scan, &node))));
+            let Some(mut scan) = parquet(&node) else { return Ok(Transformed::no(node)) };
+            scan.rewrite_columns(expressions::lower)?;
+            return Ok(Transformed::yes(plan(scan, &node)));
         };
         // With a limit, the filter must see rows as soon as they are read.
         let scan = parquet(filter.input()).filter(|scan| scan.takes_conditions() && filter.fetch().is_none());

@@ -2,6 +2,7 @@
 
 mod decimal;
 mod like;
+mod time;
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use datafusion::{
 };
 use futures::StreamExt as _;
 
-use self::{decimal::DecimalArithmetic, like::PiecesInOrder};
+use self::{decimal::DecimalArithmetic, like::PiecesInOrder, time::TimeArithmetic};
 use super::{
     keys,
     node::{BatchOperator, OperatorExec, Plan, open},
@@ -28,7 +29,9 @@ use super::{
 pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExprRef> {
     expression
         .transform_up(|node| {
-            let faster = DecimalArithmetic::of(&node, input).or_else(|| PiecesInOrder::of(&node, input));
+            let faster = [DecimalArithmetic::of, PiecesInOrder::of, TimeArithmetic::of]
+                .iter()
+                .find_map(|of| of(&node, input));
             Ok(faster.map_or(Transformed::no(node), Transformed::yes))
         })
         .data()

@@ -80,6 +80,22 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
 }
 
 #[tokio::test]
+async fn scans_compute_columns_with_the_faster_expressions() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path(), WriterProperties::builder()).await;
+    let sql = "SELECT CAST(dense AS DECIMAL(9, 2)) * CAST(id AS DECIMAL(9, 0)), viewed LIKE '%long%prefix%1%', \
+               CAST(dense AS DATE) + INTERVAL '1' MONTH FROM t";
+    let right = expected(prepared(&session, sql).await).await.sorted();
+    let lowered = lower(prepared(&session, sql).await, true).unwrap();
+    let scan = lowered.children()[0].downcast_ref::<DataSourceExec>().unwrap().data_source();
+    let columns = format!("{:?}", scan.downcast_ref::<FileScanConfig>().unwrap().file_source().projection());
+    assert!(
+        ["DecimalArithmetic", "PiecesInOrder", "TimeArithmetic"].iter().all(|name| columns.contains(name))
+    );
+    assert_eq!(run(lowered, PLENTY_BYTES).await.unwrap().sorted(), right);
+}
+
+#[tokio::test]
 async fn a_lookup_fetches_only_its_pages() {
     let folder = tempfile::tempdir().unwrap();
     let session = session(folder.path(), WriterProperties::builder().set_dictionary_enabled(false)).await;
