@@ -33,6 +33,7 @@ use super::{
     block::BlockDecoder,
     data_client::RemoteChannel,
     data_server::read_block,
+    declining::Declining,
     event::Event,
     fetch_failed::FetchFailed,
     frame::OpenRequest,
@@ -55,7 +56,7 @@ pub struct InputGates {
     pub gates: Vec<InputGate>,
     pub exchange: Arc<Exchange>,
     pub counters: Arc<TaskCounters>,
-    /// The partitions that the task has begun to read.
+    /// The partitions that a batch task has opened.
     pub opened: Arc<Mutex<HashSet<ResultPartitionId>>>,
 }
 
@@ -68,12 +69,12 @@ impl OpenExchange for InputGates {
                 DataFusionError::Plan(format!("edge {edge} has no producer with index {index}"))
             })?,
         };
+        self.opened.lock().extend(producers.iter().map(|producer| producer.id));
         let streams =
             self.producers(gate, producers, &schema).map(|events| events.try_filter_map(only_rows).boxed());
-        let streams: Vec<_> = streams.collect();
-        let concurrency = match gate.kind {
-            ExchangeKind::Pipelined => None,
-            ExchangeKind::Blocking => Some(CONCURRENT_FILES_MAX),
+        let (streams, concurrency): (Vec<_>, _) = match gate.kind {
+            ExchangeKind::Pipelined => (streams.map(|rows| Declining::new(rows).boxed()).collect(), None),
+            ExchangeKind::Blocking => (streams.collect(), Some(CONCURRENT_FILES_MAX)),
         };
         let merged = stream::iter(streams).flatten_unordered(concurrency);
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, merged)))
@@ -94,17 +95,14 @@ impl InputGates {
         Ok(self.producers(gate, &gate.producers, schema).collect())
     }
 
-    /// Tells the pipelined producers that a finished task has never read that it wants no rows. A join with
+    /// Tells the pipelined producers that a finished task has never opened that it wants no rows. A join with
     /// an empty build side leaves such producers. They would wait forever, and keep slots that the job needs.
     pub fn decline_unread(&self) {
         let no_columns = Arc::new(Schema::empty());
         for gate in self.gates.iter().filter(|gate| gate.kind == ExchangeKind::Pipelined) {
             let mut unread = gate.producers.to_vec();
             unread.retain(|producer| !self.opened.lock().contains(&producer.id));
-            for mut events in self.producers(gate, &unread, &no_columns) {
-                // Only an answer shows that the queue was taken. Dropping the stream then closes it.
-                tokio::spawn(async move { drop(events.next().await) });
-            }
+            self.producers(gate, &unread, &no_columns).map(Declining::new).for_each(drop);
         }
     }
 
@@ -141,7 +139,7 @@ impl InputGates {
         request: OpenRequest,
         schema: &SchemaRef,
     ) -> impl Stream<Item = Result<Event>> + use<> {
-        let (counters, opened) = (Arc::clone(&self.counters), Arc::clone(&self.opened));
+        let counters = Arc::clone(&self.counters);
         let source = Source::Unopened {
             exchange: Arc::clone(&self.exchange),
             location,
@@ -150,9 +148,6 @@ impl InputGates {
         };
         let schema = Arc::clone(schema);
         stream::try_unfold(source, move |source| {
-            if matches!(source, Source::Unopened { .. }) {
-                opened.lock().insert(request.partition);
-            }
             let (counters, schema) = (Arc::clone(&counters), Arc::clone(&schema));
             async move {
                 let mut source = source.opened().await.map_err(|why| fetch_failed(request, why))?;

@@ -25,6 +25,7 @@ pub mod result_partition;
 pub mod connection;
 pub mod data_server;
 pub mod data_client;
+mod declining;
 pub mod input_gate;
 
 use std::{path::PathBuf, sync::Arc};
