@@ -34,6 +34,12 @@ pub enum Partitioning {
     /// Sends all rows to the only consumer subtask.
     Single,
     Broadcast,
+    /// Broadcasts only the key columns of a join's build side, to the vertex that filters its probe side.
+    Keys {
+        columns: Vec<usize>,
+        /// A producer stops once it has sent more than this, and the consumers then filter nothing.
+        bytes_max: u32,
+    },
 }
 
 impl Partitioning {
@@ -44,8 +50,13 @@ impl Partitioning {
             Partitioning::Forward => "FORWARD",
             Partitioning::RoundRobin => "REBALANCE",
             Partitioning::Single => "GLOBAL",
-            Partitioning::Broadcast => "BROADCAST",
+            Partitioning::Broadcast | Partitioning::Keys { .. } => "BROADCAST",
         }
+    }
+
+    /// Returns whether every consumer subtask receives the same rows.
+    pub fn is_broadcast(&self) -> bool {
+        matches!(self, Partitioning::Broadcast | Partitioning::Keys { .. })
     }
 }
 

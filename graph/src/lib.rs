@@ -32,7 +32,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. `integration/tests/encoding.rs` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-106f8966");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-eb0efa4b");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -42,6 +42,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-99f2926e",
     "0.1.0+encoding-e9596221",
     "0.1.0+encoding-9d168407",
+    "0.1.0+encoding-106f8966",
 ];
 
 /// The id of the releases before checkpoint format 4.

@@ -24,6 +24,21 @@ pub fn column_bytes(column: &ArrayRef) -> usize {
     data.get_slice_memory_size().unwrap_or_else(|_| column.get_array_memory_size()) + viewed_bytes(&data)
 }
 
+/// Returns the size of join keys, which are strings or have a fixed width. It depends on the values alone, so
+/// both ends of an exchange get the same sum however the rows are batched.
+pub fn key_bytes(keys: &RecordBatch) -> usize {
+    fn strings<'a>(values: impl Iterator<Item = Option<&'a str>>) -> usize {
+        values.map(|value| size_of::<u128>() + value.map_or(0, str::len)).sum()
+    }
+    let bytes = |column: &ArrayRef| match column.data_type() {
+        DataType::Utf8 => strings(column.as_string::<i32>().iter()),
+        DataType::LargeUtf8 => strings(column.as_string::<i64>().iter()),
+        DataType::Utf8View => strings(column.as_string_view().iter()),
+        other => column.len() * other.primitive_width().unwrap_or(1),
+    };
+    keys.columns().iter().map(bytes).sum()
+}
+
 /// Returns the size of the strings that views in the column refer to, at any depth.
 fn viewed_bytes(data: &ArrayData) -> usize {
     match data.data_type() {

@@ -33,6 +33,7 @@ use thalweg_graph::EdgeId;
 use super::{
     ConnectorScan, ConnectorSourceExec, ExchangeSourceExec, PartitionwiseUnionExec, RuntimeFilteredScanExec,
     VerdictExec, ViolationsExec,
+    key_filter::KeyFilterExec,
     nesting::{self, encode_decodable},
     splits::{self, Scan, ScanSettings},
 };
@@ -140,6 +141,10 @@ impl PhysicalExtensionCodec for FragmentCodec {
             Node::Verdict(VerdictMessage {
                 checks_json: serde_json::to_vec(&verdict.checks).map_err(invalid)?,
             })
+        } else if let Some(filter) = node.downcast_ref::<KeyFilterExec>() {
+            Node::KeyFilter(KeyFilterMessage {
+                keys_json: serde_json::to_vec(&filter.keys).map_err(invalid)?,
+            })
         } else {
             return not_impl_err!("operator {} cannot be sent to a worker", node.name());
         };
@@ -171,6 +176,10 @@ impl PhysicalExtensionCodec for FragmentCodec {
                 let checks = serde_json::from_slice(&message.checks_json).map_err(invalid)?;
                 Arc::new(VerdictExec::try_new(checks, inputs.to_vec())?)
             }
+            Node::KeyFilter(message) => {
+                let keys = serde_json::from_slice(&message.keys_json).map_err(invalid)?;
+                Arc::new(KeyFilterExec::try_new(required(inputs.first().cloned(), "input")?, keys)?)
+            }
         })
     }
 }
@@ -185,7 +194,7 @@ struct FragmentMessage {
 
 #[derive(Clone, PartialEq, Message)]
 struct NodeMessage {
-    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6, 7")]
     node: Option<Node>,
 }
 
@@ -203,6 +212,8 @@ enum Node {
     Violations(ViolationsMessage),
     #[prost(message, tag = "6")]
     Verdict(VerdictMessage),
+    #[prost(message, tag = "7")]
+    KeyFilter(KeyFilterMessage),
 }
 
 /// Empty, because the wrapped scan is encoded as the node's input.
@@ -216,6 +227,12 @@ struct ViolationsMessage {}
 struct VerdictMessage {
     #[prost(bytes = "vec", tag = "1")]
     checks_json: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct KeyFilterMessage {
+    #[prost(bytes = "vec", tag = "1")]
+    keys_json: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -5,6 +5,7 @@
 
 pub mod connector_source;
 pub mod exchange_source;
+pub mod key_filter;
 pub mod runtime_filtered_scan;
 pub mod union;
 mod inserted_rows;

@@ -196,9 +196,11 @@ impl Fragmenter {
         Ok(vertex)
     }
 
-    /// Returns whether the vertex has more than one output edge.
+    /// Returns whether the vertex sends its rows over more than one edge. Edges that carry keys do not count,
+    /// because their consumers read them first.
     pub fn is_shared(&self, vertex: VertexId) -> bool {
-        self.edges.iter().filter(|edge| edge.source == vertex).nth(1).is_some()
+        let has_rows = |edge: &&DraftEdge| !matches!(edge.partitioning, Partitioning::Keys { .. });
+        self.edges.iter().filter(|edge| edge.source == vertex).filter(has_rows).nth(1).is_some()
     }
 
     /// Returns the part of the plan that runs in the same vertex as `node`, with exchanges replaced by

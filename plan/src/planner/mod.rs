@@ -11,6 +11,7 @@ mod claims;
 mod determinism;
 mod growth;
 mod joins;
+mod key_edges;
 mod name;
 mod read_fields;
 mod recovery;
@@ -56,6 +57,7 @@ use crate::{
     exec::{Tap, codec},
     hinted::HintPlanner,
     locality::{BatchJob, CutAtBlocks},
+    memory::pool_bytes,
     sql_type::result_types,
     target::Target,
     versions::{self, Asking},
@@ -200,7 +202,13 @@ async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge
         }
     }
     checks.finish(&mut fragmenter)?;
-    let edges = edges(request, &fragmenter)?;
+    let mut key_edges = Vec::new();
+    if request.options.get(&options::OPTIMIZER_ENABLED)? {
+        let MemorySize(process_bytes) = request.options.get(&options::PROCESS_MEMORY)?;
+        key_edges = key_edges::add(&mut fragmenter, pool_bytes(process_bytes))?;
+    }
+    let mut edges = edges(request, &fragmenter)?;
+    key_edges::settle_kinds(&key_edges, &mut edges);
     Ok((vertices(request, fragmenter.vertices).await?, edges))
 }
 

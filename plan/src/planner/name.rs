@@ -54,6 +54,7 @@ fn operator_name(plan: &Arc<dyn ExecutionPlan>) -> Option<String> {
         | "CoalescePartitionsExec"
         | "RepartitionExec"
         | "BufferExec"
+        | "KeyFilterExec"
         | "OutputRequirementExec"
         | "RuntimeFilteredScanExec" => return None,
         "ProjectionExec" => "Calc",

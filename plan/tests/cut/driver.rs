@@ -117,6 +117,8 @@ fn send(
             exchanges.insert((edge.id, producer, 0), batches.to_vec());
             return Ok(());
         }
+        // Only a worker's operator reads keys.
+        Partitioning::Keys { .. } => return Ok(()),
         Partitioning::Forward => panic!("batch jobs have no forward edges"),
         Partitioning::RoundRobin => BatchPartitioner::new_round_robin_partitioner(
             consumers as usize,

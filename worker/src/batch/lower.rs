@@ -10,11 +10,12 @@ use datafusion::{
         windows::BoundedWindowAggExec,
     },
 };
+use thalweg_plan::exec::key_filter::KeyFilterExec;
 
 use super::{
     aggregate::{GroupingSets, HashAggregate},
     expressions::{lower_arguments, lower_projection},
-    join::HashJoin,
+    join::{HashJoin, ReceivedKeys},
     node::{OperatorExec, Plan},
     scan::Scan,
     sort::Sort,
@@ -36,6 +37,9 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
     let inputs = || node.children().into_iter().map(Arc::clone).collect();
     Ok(if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         HashJoin::of(join, is_whole)?.map(|(join, inputs)| OperatorExec::plan(join, inputs, node))
+    } else if let Some(filter) = node.downcast_ref::<KeyFilterExec>() {
+        let (keys, input) = ReceivedKeys::of(filter)?;
+        Some(OperatorExec::plan(keys, vec![input], node))
     } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
         lower_aggregate(aggregate, node)?
     } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {

@@ -17,7 +17,7 @@ use datafusion::{
 use thalweg_graph::exchange::Partitioning;
 use thalweg_plan::exec::codec;
 
-use crate::state::key_group;
+use crate::{own_bytes::key_bytes, state::key_group};
 
 /// Splits batches into lanes. A lane is a subpartition, except that a broadcast has a single lane that feeds
 /// all subpartitions.
@@ -40,6 +40,9 @@ pub enum Partitioner {
     },
     /// Sends everything to this lane.
     One(usize),
+    /// Broadcasts these columns, up to and including the batch that exceeds the limit. A consumer thus sees
+    /// more than the limit whenever keys are missing.
+    Keys { columns: Vec<usize>, bytes_left: Option<usize> },
 }
 
 impl Partitioner {
@@ -55,6 +58,9 @@ impl Partitioner {
     ) -> Result<Self> {
         Ok(match partitioning {
             Partitioning::Single | Partitioning::Broadcast => Partitioner::One(0),
+            Partitioning::Keys { columns, bytes_max } => {
+                Partitioner::Keys { columns: columns.clone(), bytes_left: Some(*bytes_max as usize) }
+            }
             _ if subpartitions == 1 => Partitioner::One(0),
             Partitioning::Forward => Partitioner::One(subtask % subpartitions),
             Partitioning::RoundRobin => {
@@ -77,6 +83,12 @@ impl Partitioner {
     pub fn deal(&mut self, batch: RecordBatch) -> Result<Vec<(usize, RecordBatch)>> {
         match self {
             Partitioner::One(lane) => Ok(vec![(*lane, batch)]),
+            Partitioner::Keys { columns, bytes_left } => {
+                let Some(left) = *bytes_left else { return Ok(Vec::new()) };
+                let keys = batch.project(columns)?;
+                *bytes_left = left.checked_sub(key_bytes(&keys));
+                Ok(vec![(0, keys)])
+            }
             Partitioner::RoundRobin { next, lanes } => {
                 let lane = *next;
                 *next = (lane + 1) % *lanes;

@@ -67,7 +67,11 @@ impl ResultPartition {
         counters: &Arc<TaskCounters>,
     ) -> Result<Self> {
         let subpartitions = descriptor.subpartitions.max(1) as usize;
-        let broadcast = descriptor.partitioning == Partitioning::Broadcast;
+        let broadcast = descriptor.partitioning.is_broadcast();
+        let schema = match &descriptor.partitioning {
+            Partitioning::Keys { columns, .. } => Arc::new(schema.project(columns)?),
+            _ => Arc::clone(schema),
+        };
         let target = match descriptor.kind {
             ExchangeKind::Pipelined => {
                 let capacity =
@@ -80,13 +84,13 @@ impl ResultPartition {
             ExchangeKind::Blocking => {
                 let lanes = if broadcast { 1 } else { subpartitions };
                 let path = shuffle_path(exchange, descriptor);
-                let writer = ShuffleWriter::create(path, schema, lanes).map_err(external)?;
+                let writer = ShuffleWriter::create(path, &schema, lanes).map_err(external)?;
                 Target::File(Mutex::new(writer))
             }
         };
         Ok(Self {
             descriptor: descriptor.clone(),
-            schema: Arc::clone(schema),
+            schema,
             target,
             exchange: Arc::clone(exchange),
             counters: Arc::clone(counters),
@@ -104,7 +108,7 @@ impl ResultPartition {
         let ResultPartitionDescriptor { id, partitioning, subpartitions, .. } = &self.descriptor;
         let subpartitions = (*subpartitions).max(1) as usize;
         let lanes = match partitioning {
-            Partitioning::Single | Partitioning::Broadcast => 1,
+            Partitioning::Single | Partitioning::Broadcast | Partitioning::Keys { .. } => 1,
             Partitioning::Hash { .. }
             | Partitioning::KeyGroups { .. }
             | Partitioning::Forward
@@ -132,7 +136,7 @@ impl ResultPartition {
             }
             Target::File(writer) => {
                 let file = writer.into_inner().finish().map_err(external)?;
-                let is_broadcast = self.descriptor.partitioning == Partitioning::Broadcast;
+                let is_broadcast = self.descriptor.partitioning.is_broadcast();
                 self.exchange.store.register_file(self.descriptor.id, file, is_broadcast).map_err(external)
             }
         }
@@ -161,9 +165,9 @@ impl ResultPartition {
             }
             Target::Queues(queues) => {
                 let bytes = batch_bytes(&batch);
-                let receivers = match self.descriptor.partitioning {
-                    Partitioning::Broadcast => queues.as_slice(),
-                    _ => &queues[lane..=lane],
+                let receivers = match self.descriptor.partitioning.is_broadcast() {
+                    true => queues.as_slice(),
+                    false => &queues[lane..=lane],
                 };
                 for queue in receivers {
                     for (piece, bytes) in pieces(&batch, bytes, queue.limit_bytes()) {
@@ -246,11 +250,10 @@ impl PartitionWriter {
     /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer
     /// is still reading.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand> {
-        if batch.num_rows() == 0 {
-            return Ok(self.partition.demand());
-        }
-        let (lanes, row_bytes) = self.lanes.sized(&batch, self.batch_rows);
-        for (lane, part) in self.partitioner.deal(batch)? {
+        let parts = if batch.num_rows() == 0 { Vec::new() } else { self.partitioner.deal(batch)? };
+        let Some((_, first)) = parts.first() else { return Ok(self.partition.demand()) };
+        let (lanes, row_bytes) = self.lanes.sized(first, self.batch_rows);
+        for (lane, part) in parts {
             lanes[lane].push_batch(part)?;
             while let Some(full) = lanes[lane].next_completed_batch() {
                 self.partition.send(lane, full).await?;
@@ -290,7 +293,7 @@ impl PartitionWriter {
 impl Lanes {
     fn sized(&mut self, first: &RecordBatch, batch_rows: usize) -> (&mut Vec<BatchCoalescer>, usize) {
         if let Lanes::Unsized(count) = *self {
-            let row_bytes = (batch_bytes(first) / first.num_rows()).max(1);
+            let row_bytes = (batch_bytes(first) / first.num_rows().max(1)).max(1);
             let rows = (BUFFERED_BYTES_MAX / (count * row_bytes)).clamp(BATCH_ROWS_MIN, batch_rows);
             let lane = || {
                 // Parts that are already large pass through without copying.

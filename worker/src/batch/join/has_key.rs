@@ -17,15 +17,15 @@ use datafusion::{
     physical_expr::{PhysicalExpr, PhysicalExprRef},
 };
 
-use super::runtime_filter::{KeyPart, RuntimeFilter};
+use super::key_sets::{KeyPart, KeySets};
 use crate::batch::keys;
 
-/// Looks a key, or one column of it, up in a [`RuntimeFilter`].
+/// Looks a key, or one column of it, up in [`KeySets`].
 #[derive(Clone)]
 pub struct HasKey {
     pub keys: Vec<PhysicalExprRef>,
     pub part: KeyPart,
-    pub filter: Arc<RuntimeFilter>,
+    pub sets: Arc<KeySets>,
     /// Below an aggregate, all rows of a key must be dropped or none. The result of a part of a group could
     /// make an expression fail. This then holds whether the keys were published before the first row.
     pub all_or_none: Option<Arc<OnceLock<bool>>>,
@@ -41,7 +41,7 @@ impl PhysicalExpr for HasKey {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        let set = self.filter.keys(self.part);
+        let set = self.sets.keys(self.part);
         let checks = self.all_or_none.as_ref().is_none_or(|all| *all.get_or_init(|| set.is_some()));
         let Some(set) = set.filter(|_| checks) else { return Ok(ScalarValue::Boolean(Some(true)).into()) };
         let passes = set.may_contain(&keys::evaluate(&self.keys, batch)?)?;
@@ -63,7 +63,7 @@ impl PhysicalExpr for HasKey {
 
 impl PartialEq for HasKey {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.filter, &other.filter) && self.part == other.part && self.keys == other.keys
+        Arc::ptr_eq(&self.sets, &other.sets) && self.part == other.part && self.keys == other.keys
     }
 }
 

@@ -5,22 +5,20 @@ use std::sync::Arc;
 
 use arrow::{array::BooleanArray, compute::filter_record_batch};
 use datafusion::{
-    common::{JoinSide, JoinType},
     error::Result,
     physical_expr::{PhysicalExprRef, expressions::Column},
     physical_plan::{
-        aggregates::AggregateExec, coalesce_partitions::CoalescePartitionsExec,
-        execution_plan::replace_children_if_necessary, filter::FilterExec, joins::HashJoinExec,
-        projection::ProjectionExec, repartition::RepartitionExec,
+        aggregates::AggregateExec, execution_plan::replace_children_if_necessary, joins::HashJoinExec,
+        repartition::RepartitionExec,
     },
 };
 use futures::StreamExt as _;
 use thalweg_connectors::filesystem::filtered_scan::Condition;
+use thalweg_plan::exec::key_filter::{self, column_index};
 
 use super::{
     has_key::HasKey,
-    runtime_filter::{KeyPart, RuntimeFilter},
-    spec::Join,
+    key_sets::{KeyPart, KeySets},
 };
 use crate::batch::{
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},
@@ -70,9 +68,17 @@ pub struct Place {
 impl Place {
     /// Finds the lowest place in `probe` that saves work. Returns `None` if there is none.
     pub fn find(probe: &Plan, keys: &[PhysicalExprRef]) -> Option<Self> {
-        let mut columns: Vec<usize> = keys.iter().map(column_index).collect::<Option<_>>()?;
-        let (mut node, mut path, mut best) = (probe, Vec::new(), None);
-        let mut is_below_aggregate = false;
+        Self::below(probe, keys.iter().map(column_index).collect::<Option<_>>()?, false)
+    }
+
+    /// Finds the lowest place in a fragment whose rows go to an exchange. Even its top saves work.
+    pub fn before_exchange(fragment: &Plan, columns: Vec<usize>, is_below_aggregate: bool) -> Self {
+        let lower = Self::below(fragment, columns.clone(), is_below_aggregate);
+        lower.unwrap_or(Self { path: Vec::new(), columns, is_below_aggregate, is_scan: false })
+    }
+
+    fn below(mut node: &Plan, mut columns: Vec<usize>, mut is_below_aggregate: bool) -> Option<Self> {
+        let (mut path, mut best) = (Vec::new(), None);
         while let Some((input, below)) = trace(node, &columns) {
             let is_costly =
                 node.is::<RepartitionExec>() || node.is::<AggregateExec>() || node.is::<HashJoinExec>();
@@ -102,25 +108,25 @@ impl Place {
     }
 
     /// Returns `probe` with the filter in this place.
-    pub fn insert(&self, probe: &Plan, filter: &Arc<RuntimeFilter>) -> Result<Plan> {
-        self.insert_at(probe, &self.path, filter)
+    pub fn insert(&self, probe: &Plan, sets: &Arc<KeySets>) -> Result<Plan> {
+        self.insert_at(probe, &self.path, sets)
     }
 
-    fn insert_at(&self, node: &Plan, path: &[usize], filter: &Arc<RuntimeFilter>) -> Result<Plan> {
+    fn insert_at(&self, node: &Plan, path: &[usize], sets: &Arc<KeySets>) -> Result<Plan> {
         let Some((input, path)) = path.split_first() else {
             let mut conditions: Vec<_> =
-                self.parts().into_iter().map(|part| self.condition(node, part, filter)).collect();
+                self.parts().into_iter().map(|part| self.condition(node, part, sets)).collect();
             return match Scan::of(node) {
                 Some(scan) => scan.with(conditions, node),
                 None => Ok(OperatorExec::plan(KeyFilter(conditions.remove(0)), vec![Arc::clone(node)], node)),
             };
         };
         let mut inputs: Vec<Plan> = node.children().into_iter().cloned().collect();
-        inputs[*input] = self.insert_at(&inputs[*input], path, filter)?;
+        inputs[*input] = self.insert_at(&inputs[*input], path, sets)?;
         replace_children_if_necessary(Arc::clone(node), inputs)
     }
 
-    fn condition(&self, node: &Plan, part: KeyPart, filter: &Arc<RuntimeFilter>) -> Condition {
+    fn condition(&self, node: &Plan, part: KeyPart, sets: &Arc<KeySets>) -> Condition {
         let columns = match part {
             KeyPart::Whole => &self.columns[..],
             KeyPart::Column(column) => &self.columns[column..=column],
@@ -130,50 +136,16 @@ impl Place {
         let has_key = HasKey {
             keys: columns.iter().map(column).collect(),
             part,
-            filter: Arc::clone(filter),
+            sets: Arc::clone(sets),
             all_or_none: self.is_below_aggregate.then(Arc::default),
         };
         Condition { expression: Arc::new(has_key), is_optional: !self.is_below_aggregate }
     }
 }
 
-/// Finds the input that `columns` are copied from, if dropping a row there drops only output rows with the same
-/// values. Returns that input's index and the columns in it.
 fn trace(node: &Plan, columns: &[usize]) -> Option<(usize, Vec<usize>)> {
-    let through = |source: &dyn Fn(usize) -> Option<usize>| {
-        columns.iter().copied().map(source).collect::<Option<Vec<_>>>()
-    };
-    if node.fetch().is_some() {
-        None
-    } else if node.is::<RepartitionExec>()
-        || node.is::<CoalescePartitionsExec>()
-        || OperatorExec::operator::<KeyFilter>(node).is_some()
-    {
-        Some((0, columns.to_vec()))
-    } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
-        Some((0, through(&|column| column_index(&projection.expr()[column].expr))?))
-    } else if let Some(filter) = node.downcast_ref::<FilterExec>() {
-        Some((0, through(&|column| Some(filter.projection().as_ref().map_or(column, |kept| kept[column])))?))
-    } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
-        let by = Some(aggregate.group_expr())
-            .filter(|by| by.is_single() && aggregate.limit_options().is_none())?;
-        Some((0, through(&|column| column_index(&by.expr().get(column)?.0))?))
-    } else {
-        let node = node.downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware)?;
-        let sources = Join::of(node).columns;
-        let side = sources[columns[0]].side;
-        let input = match (side, node.join_type()) {
-            (_, JoinType::Full) | (JoinSide::Left, JoinType::Right) | (JoinSide::Right, JoinType::Left) => {
-                None
-            }
-            (JoinSide::Left, _) => Some(0),
-            (JoinSide::Right, _) => Some(1),
-            (JoinSide::None, _) => None,
-        }?;
-        Some((input, through(&|column| (sources[column].side == side).then_some(sources[column].index))?))
+    match OperatorExec::operator::<KeyFilter>(node) {
+        Some(_) => Some((0, columns.to_vec())),
+        None => key_filter::trace(node, columns),
     }
-}
-
-fn column_index(expression: &PhysicalExprRef) -> Option<usize> {
-    expression.downcast_ref::<Column>().map(Column::index)
 }

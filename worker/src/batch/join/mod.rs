@@ -1,6 +1,7 @@
 //! A hybrid hash join: it keeps as much of the build side in memory as fits, and joins the rest from disk.
 
 mod key_set;
+mod key_sets;
 mod index;
 mod spec;
 mod table;
@@ -8,6 +9,7 @@ mod spilled;
 mod runtime_filter;
 mod has_key;
 mod key_filter;
+mod received_keys;
 mod build;
 mod in_order;
 
@@ -27,6 +29,7 @@ use futures::{
 };
 use parking_lot::Mutex;
 
+pub use self::received_keys::ReceivedKeys;
 use self::{
     build::{Build, Side},
     key_filter::Place,
@@ -84,7 +87,7 @@ impl HashJoin {
                     place.as_ref().map(Place::parts).unwrap_or_default(),
                     tables,
                 ));
-                probe = place.map_or(Ok(Arc::clone(&probe)), |place| place.insert(&probe, filter))?;
+                probe = place.map_or(Ok(Arc::clone(&probe)), |place| place.insert(&probe, &filter.sets))?;
             }
         }
         let operator = Self {

@@ -12,7 +12,6 @@ use arrow::{
 };
 use datafusion::{
     error::Result,
-    execution::memory_pool::MemoryReservation,
     functions_aggregate::min_max::{MaxAccumulator, MinAccumulator},
     logical_expr::{Accumulator, Operator},
     physical_expr::{
@@ -23,7 +22,11 @@ use datafusion::{
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{key_set::KeySet, spec::Join, table::Table};
+use super::{
+    key_sets::{KeyPart, KeySets},
+    spec::Join,
+    table::Table,
+};
 use crate::batch::run::Run;
 
 /// How long a partition waits for the keys of the others. They finish at about the same time, and probing
@@ -35,27 +38,17 @@ pub struct RuntimeFilter {
     join: Arc<Join>,
     probe_schema: SchemaRef,
     scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
-    /// The sets that conditions look keys up in.
-    parts: Vec<KeyPart>,
+    /// What conditions look keys up in, from when the filter is published until the join has ended.
+    pub sets: Arc<KeySets>,
     tables: usize,
     state: Mutex<State>,
     /// Fires when the filter is published, or it is clear that it will not be.
     settled: CancellationToken,
 }
 
-/// Which columns of a join's key a set holds.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum KeyPart {
-    Whole,
-    /// One of several. Its set is often a range, which is far cheaper to look up than a hash.
-    Column(usize),
-}
-
 #[derive(Default)]
 struct State {
     reported: Vec<Vec<ArrayRef>>,
-    sets: Vec<(KeyPart, Arc<KeySet>)>,
-    reservation: Option<MemoryReservation>,
     finished: usize,
 }
 
@@ -69,34 +62,13 @@ impl RuntimeFilter {
         tables: usize,
     ) -> Arc<Self> {
         let (state, settled) = Default::default();
-        Arc::new(Self { join: Arc::clone(join), probe_schema, scan_filter, parts, tables, state, settled })
-    }
-
-    /// Returns the keys, from when they are published until the join has ended.
-    pub fn keys(&self, part: KeyPart) -> Option<Arc<KeySet>> {
-        self.state.lock().sets.iter().find(|(known, _)| *known == part).map(|(_, set)| Arc::clone(set))
+        let sets = KeySets::new(parts, join.nulls_match);
+        Arc::new(Self { join: Arc::clone(join), probe_schema, scan_filter, sets, tables, state, settled })
     }
 
     fn publish(&self, tables: &[Vec<ArrayRef>], last: &Table, run: &Run) -> Result<()> {
-        let (reservation, mut sets) = (run.reserve(), Vec::new());
-        for part in &self.parts {
-            let tables = match part {
-                KeyPart::Whole if tables.len() == 1 => {
-                    sets.push((*part, Arc::clone(&last.index.keys)));
-                    continue;
-                }
-                KeyPart::Whole => tables.to_vec(),
-                KeyPart::Column(column) => {
-                    tables.iter().map(|keys| vec![Arc::clone(&keys[*column])]).collect()
-                }
-            };
-            let (set, _) = KeySet::new(&tables, self.join.nulls_match, run.room_bytes())?;
-            reservation.grow(set.bytes());
-            sets.push((*part, Arc::new(set)));
-        }
-        let mut state = self.state.lock();
-        (state.sets, state.reservation) = (sets, Some(reservation));
-        drop(state);
+        let whole = (tables.len() == 1).then_some(&last.index.keys);
+        self.sets.publish(tables, whole, run.room_bytes(), run)?;
         if let Some(filter) = &self.scan_filter {
             filter.update(self.predicate(tables, run)?)?;
             filter.mark_complete();
@@ -176,7 +148,7 @@ impl Drop for Reporter {
         state.reported.clear();
         state.finished += 1;
         if state.finished == self.0.tables {
-            (state.sets, state.reservation) = (Vec::new(), None);
+            self.0.sets.withdraw();
         }
     }
 }
