@@ -1,7 +1,8 @@
 """Runs a stream with more keys than fit into its process, and checks its answer and peak memory.
 
 The job counts rows by key. Every key comes once, in no order, and then a tenth of them again. It runs with
-default settings, with checkpoints, and with the `lsm` backend. 60 M keys take about 5 GB in TMPDIR.
+default settings, with checkpoints, and with the `lsm` backend. A last job measures the rate of new keys with
+`lsm`, and has each key only once. 60 M keys take about 5 GB in TMPDIR.
 """
 
 from pathlib import Path
@@ -14,11 +15,12 @@ from report import Goal, print_table, record
 STRIDE = 2_654_435_761
 # What two runs of the same job differ by.
 NOISE = 1.05
+NEW_KEYS_PER_S_MIN = 1e6
 
 
-def count(engines: Engines, keys: int, *options: str) -> Cost:
+def count(engines: Engines, keys: int, repeated: int, *options: str) -> Cost:
     """Runs the job, and exits if its answer is wrong."""
-    rows = keys + keys // 10
+    rows = keys + repeated
     cost = engines.thalweg(
         f"""
         CREATE TABLE numbers (id BIGINT) WITH ('connector' = 'datagen', 'number-of-rows' = '{rows}',
@@ -45,13 +47,18 @@ def main() -> None:
     own = Engines(args.binary, args.threads)
     memory = f"taskmanager.memory.process.size={args.memory_mb}m"
     lsm = f"`lsm` of {args.baseline.name}" if args.baseline else "`lsm`"
+    tenth, on_disk = args.keys // 10, "state.backend.type=lsm"
     jobs = {
-        "default settings": (own, [memory]),
-        "checkpoints every 5 s": (own, [memory, "execution.checkpointing.interval=5s"]),
-        lsm: (Engines(args.baseline or args.binary, args.threads), [memory, "state.backend.type=lsm"]),
+        "default settings": (own, tenth, []),
+        "checkpoints every 5 s": (own, tenth, ["execution.checkpointing.interval=5s"]),
+        lsm: (Engines(args.baseline or args.binary, args.threads), tenth, [on_disk]),
+        "`lsm`, no key again": (own, 0, [on_disk]),
     }
     rounds = [
-        {name: count(engines, args.keys, *options) for name, (engines, options) in jobs.items()}
+        {
+            name: count(engines, args.keys, repeated, memory, *options)
+            for name, (engines, repeated, options) in jobs.items()
+        }
         for _ in range(args.rounds)
     ]
     costs = {name: typical([one[name] for one in rounds]) for name in jobs}
@@ -63,7 +70,7 @@ def main() -> None:
         ["", "CPU s", "wall s", "peak MB"],
         ([name, f"{c.cpu_s:.1f}", f"{c.wall_s:.1f}", f"{c.peak_mb:.0f}"] for name, c in costs.items()),
     )
-    default, with_checkpoints, other = costs.values()
+    default, with_checkpoints, other, only_new = costs.values()
     peak_mb = max(default.peak_mb, with_checkpoints.peak_mb)
     peak = Goal(
         what=f"{what}, peak",
@@ -79,7 +86,16 @@ def main() -> None:
         peer=f"{lsm} {other.cpu_s:.1f} s",
         is_met=default.cpu_s <= NOISE * other.cpu_s,
     )
-    record("state", [peak, cpu])
+    per_s, per_cpu_s = args.keys / only_new.wall_s, args.keys / only_new.cpu_s
+    rate = Goal(
+        what=f"{what}, new keys with `lsm`",
+        goal=f">= {NEW_KEYS_PER_S_MIN / 1e6:g} M a second",
+        measured=f"{per_s / 1e6:.2f} M a second, {per_cpu_s / 1e6:.2f} M a CPU-second",
+        peer="",
+        is_met=per_s >= NEW_KEYS_PER_S_MIN,
+    )
+    print(f"\nNew keys with `lsm`: {rate.measured}.")
+    record("state", [peak, cpu, rate])
 
 
 if __name__ == "__main__":

@@ -28,12 +28,15 @@ pub struct EntryPlace {
 }
 
 impl Entry<'_> {
-    /// Appends the entry to a block.
-    pub fn write(&self, block: &mut Vec<u8>) {
+    /// Appends the entry to a block, and returns where its key is.
+    #[inline]
+    pub fn write(&self, block: &mut Vec<u8>) -> Range<usize> {
         write_length(self.key.len(), block);
         write_length(self.value.map_or(0, |value| value.len() + 1), block);
+        let key = block.len()..block.len() + self.key.len();
         block.extend_from_slice(self.key);
         block.extend_from_slice(self.value.unwrap_or_default());
+        key
     }
 }
 
@@ -93,6 +96,7 @@ fn header_of(entries: &[u8]) -> [u8; HEADER_BYTES] {
     (u128::from(xxh3_64(entries)) << 64 | entries.len() as u128).to_le_bytes()
 }
 
+#[inline]
 fn write_length(mut length: usize, block: &mut Vec<u8>) {
     while length >= 0x80 {
         block.push(length as u8 | 0x80);

@@ -1,7 +1,7 @@
 //! A Bloom filter over the keys of one run, so that a lookup reads only the runs that have its key.
 //!
-//! A key sets four bits in one word, so a probe is one load without a branch, and the cache misses of a batch
-//! overlap (Putze, Sanders, Singler: Cache-, hash- and space-efficient Bloom filters, 2007).
+//! A key sets four bits in one word, so a probe is one load (Putze, Sanders, Singler: Cache-, hash- and
+//! space-efficient Bloom filters, 2007). The bits are the same in every filter, and are computed once.
 
 /// Gives about one false positive in a hundred.
 pub const BITS_PER_KEY: f64 = 12.0;
@@ -14,6 +14,25 @@ pub struct KeyFilter {
     halvings: u32,
 }
 
+/// What any filter needs to know of a key.
+#[derive(Clone, Copy)]
+pub struct Probe {
+    bits: u64,
+    /// Selects the word.
+    spread: u32,
+    /// The key's position in a lookup's request.
+    pub place: u32,
+}
+
+impl Probe {
+    /// Describes the key with this hash.
+    #[inline]
+    pub fn new(hash: u64, place: u32) -> Self {
+        let bits = (0..4).fold(0, |bits, part| bits | 1 << (hash >> (6 * part) & 63));
+        Self { bits, spread: (hash >> 32) as u32, place }
+    }
+}
+
 impl KeyFilter {
     /// Creates an empty filter for up to `keys` keys.
     pub fn new(keys: usize, bits_per_key: f64) -> Self {
@@ -21,17 +40,24 @@ impl KeyFilter {
         Self { words: vec![0; words as usize], first_words: words.into(), halvings: 0 }
     }
 
-    /// Adds the keys with these hashes.
-    pub fn add(&mut self, hashes: &[u64]) {
-        for hash in hashes {
-            let at = self.word_of(*hash);
-            self.words[at] |= bits_of(*hash);
+    /// Adds these keys.
+    pub fn add(&mut self, probes: &[Probe]) {
+        for probe in probes {
+            let at = self.word_of(probe.spread);
+            self.words[at] |= probe.bits;
         }
     }
 
-    /// Returns `false` only if no key with this hash was added.
-    pub fn may_contain(&self, hash: u64) -> bool {
-        !self.words[self.word_of(hash)] & bits_of(hash) == 0
+    /// Returns the probes of the keys that may have been added.
+    pub fn likely(&self, probes: &[Probe]) -> Vec<Probe> {
+        // Nearly every load misses the cache. In a short loop that decides nothing, the misses overlap.
+        let words: Vec<u64> = probes.iter().map(|probe| self.words[self.word_of(probe.spread)]).collect();
+        probes
+            .iter()
+            .zip(words)
+            .filter(|(probe, word)| probe.bits & !word == 0)
+            .map(|(probe, _)| *probe)
+            .collect()
     }
 
     /// Halves the filter until it has at most `bytes`, or one word. That makes false positives more frequent.
@@ -48,13 +74,10 @@ impl KeyFilter {
         size_of_val(self.words.as_slice())
     }
 
-    fn word_of(&self, hash: u64) -> usize {
-        (((hash >> 32) * self.first_words) >> 32 >> self.halvings) as usize
+    #[inline]
+    fn word_of(&self, spread: u32) -> usize {
+        ((u64::from(spread) * self.first_words) >> 32 >> self.halvings) as usize
     }
-}
-
-fn bits_of(hash: u64) -> u64 {
-    (0..4).fold(0, |bits, part| bits | 1 << (hash >> (6 * part) & 63))
 }
 
 #[cfg(test)]
@@ -65,15 +88,15 @@ mod tests {
 
     #[test]
     fn halving_adds_false_positives_and_loses_no_key() {
-        let hashes: Vec<u64> = (0u64..200_002).map(|key| xxh3_64(&key.to_be_bytes())).collect();
-        let (added, others) = hashes.split_at(100_001);
+        let probes: Vec<_> = (0u64..200_002).map(|key| Probe::new(xxh3_64(&key.to_be_bytes()), 0)).collect();
+        let (added, others) = probes.split_at(100_001);
         let mut filter = KeyFilter::new(added.len(), BITS_PER_KEY);
         filter.add(added);
         for (bytes, false_positives) in [(151_000, 500..1500), (76_000, 4000..10_000), (0, 100_001..100_002)]
         {
             filter.shrink_to(bytes);
-            assert!(added.iter().all(|hash| filter.may_contain(*hash)));
-            let count = others.iter().filter(|hash| filter.may_contain(**hash)).count();
+            assert_eq!(filter.likely(added).len(), added.len());
+            let count = filter.likely(others).len();
             assert!(false_positives.contains(&count), "{count} in {} bytes", filter.bytes());
         }
     }

@@ -22,9 +22,16 @@ pub struct Merged {
     /// Oldest first.
     cursors: Vec<Cursor>,
     /// The cursors that have entries left, by key and then newest first.
-    order: Vec<usize>,
+    order: Vec<Head>,
     /// Whether the first cursor's entry has been returned.
     has_started: bool,
+}
+
+/// A cursor, and the leading bytes of its key.
+#[derive(Clone, Copy)]
+struct Head {
+    leading: u128,
+    cursor: usize,
 }
 
 impl Merged {
@@ -33,13 +40,14 @@ impl Merged {
         let cursors = runs.iter().map(Cursor::open).collect::<Result<_>>()?;
         let mut merged = Self { cursors, order: Vec::new(), has_started: false };
         for cursor in 0..runs.len() {
-            merged.order.insert(0, cursor);
+            merged.order.insert(0, Head { leading: 0, cursor });
             merged.advance(0)?;
         }
         Ok(merged)
     }
 
     /// Returns the next entry, which may be a deletion.
+    #[inline]
     pub fn next_entry(&mut self) -> Result<Option<Entry<'_>>> {
         if std::mem::replace(&mut self.has_started, true)
             && let Some(&first) = self.order.first()
@@ -49,30 +57,36 @@ impl Merged {
             }
             self.advance(0)?;
         }
-        Ok(self.order.first().map(|first| self.cursors[*first].entry()))
+        Ok(self.order.first().map(|first| self.cursors[first.cursor].entry()))
     }
 
     /// Moves the cursor at `order[at]` to its next entry, and then to its place in the order.
     fn advance(&mut self, mut at: usize) -> Result<()> {
-        let cursor = self.order[at];
-        if !self.cursors[cursor].advance()? {
+        let cursor = self.order[at].cursor;
+        let Some(leading) = self.cursors[cursor].advance()? else {
             self.order.remove(at);
             return Ok(());
-        }
+        };
+        let head = Head { leading, cursor };
         while let Some(&other) = self.order.get(at + 1)
-            && self.compare(other, cursor).then(cursor.cmp(&other)).is_lt()
+            && self.compare(other, head).then(cursor.cmp(&other.cursor)).is_lt()
         {
             self.order[at] = other;
             at += 1;
         }
-        self.order[at] = cursor;
+        self.order[at] = head;
         Ok(())
     }
 
     #[inline]
-    fn compare(&self, one: usize, other: usize) -> Ordering {
-        let (one, other) = (&self.cursors[one], &self.cursors[other]);
-        one.leading.cmp(&other.leading).then_with(|| one.entry().key.cmp(other.entry().key))
+    fn compare(&self, one: Head, other: Head) -> Ordering {
+        one.leading.cmp(&other.leading).then_with(|| self.compare_keys(one.cursor, other.cursor))
+    }
+
+    /// Kept out of line, so that [`Self::compare`] is small enough to be inlined.
+    #[inline(never)]
+    fn compare_keys(&self, one: usize, other: usize) -> Ordering {
+        self.cursors[one].entry().key.cmp(self.cursors[other].entry().key)
     }
 }
 
@@ -83,7 +97,6 @@ struct Cursor {
     unread_bytes: u64,
     block: Vec<u8>,
     place: EntryPlace,
-    leading: u128,
 }
 
 impl Cursor {
@@ -94,27 +107,26 @@ impl Cursor {
             unread_bytes: *bytes as u64,
             block: Vec::new(),
             place: EntryPlace::default(),
-            leading: 0,
         })
     }
 
+    #[inline]
     fn entry(&self) -> Entry<'_> {
         self.place.entry(&self.block)
     }
 
-    /// Moves to the next entry, and returns whether there is one.
-    fn advance(&mut self) -> Result<bool> {
+    /// Moves to the next entry, and returns the leading bytes of its key, or `None` at the end.
+    fn advance(&mut self) -> Result<Option<u128>> {
         let mut at = self.place.end;
         if at == self.block.len() {
             if self.unread_bytes == 0 {
-                return Ok(false);
+                return Ok(None);
             }
             self.read_block().map_err(|error| self.file.failed(error))?;
             at = HEADER_BYTES;
         }
         self.place = EntryPlace::read(&self.block, at);
-        self.leading = block::leading_bytes(self.entry().key);
-        Ok(true)
+        Ok(Some(block::leading_bytes(self.entry().key)))
     }
 
     fn read_block(&mut self) -> io::Result<()> {

@@ -4,13 +4,16 @@
 //! or block cache. Each write becomes a sorted file, called a run, and runs are merged in the background. The
 //! files live only as long as the operator. Durability comes from checkpoints.
 //!
-//! `table` turns Arrow columns into bytes, and the modules below it know only bytes.
+//! `table` and `sorted_keys` turn Arrow columns into bytes, and the modules below them know only bytes.
 
 mod key_filter;
+mod shared_filter;
 mod block;
 mod run;
+mod lookup;
 mod merge;
 mod tree;
+mod sorted_keys;
 mod table;
 #[cfg(test)]
 mod tests;

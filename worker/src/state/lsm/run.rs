@@ -1,13 +1,14 @@
 //! A run: an immutable file of entries in key order, with its filter and block index in memory.
 
-use std::{fs::File, io::Write as _, os::unix::fs::FileExt as _, path::Path, sync::Arc};
+use std::{fs::File, io::Write as _, ops::Range, os::unix::fs::FileExt as _, path::Path, sync::Arc};
 
 use datafusion::error::Result;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     block::{self, Entry, EntryPlace, HEADER_BYTES},
-    key_filter::KeyFilter,
+    key_filter::{KeyFilter, Probe},
+    shared_filter::SharedFilter,
 };
 use crate::state::spill_file::SpillFile;
 
@@ -24,6 +25,8 @@ pub struct Run {
     pub file: Arc<SpillFile>,
     /// Has the hash of each key without its suffix.
     pub filter: KeyFilter,
+    /// Has the same for this run and some before it.
+    pub shared_filter: Option<SharedFilter>,
     /// The number of distinct keys in the filter.
     pub keys: usize,
     /// The size of the file.
@@ -58,9 +61,16 @@ impl Run {
         first <= self.last_key.as_slice() && (first_key <= last || first_key.starts_with(last))
     }
 
+    /// Returns the number of keys that its filters take from the worker's budget.
+    pub fn charged_keys(&self) -> usize {
+        self.keys + self.shared_filter.as_ref().map_or(0, SharedFilter::charged_keys)
+    }
+
     /// Returns the memory used, in bytes.
     pub fn memory_bytes(&self) -> usize {
-        self.filter.bytes() + size_of_val(self.index.as_slice()) + self.separators.len() + self.last_key.len()
+        let filters =
+            self.filter.bytes() + self.shared_filter.as_ref().map_or(0, |shared| shared.filter.bytes());
+        filters + size_of_val(self.index.as_slice()) + self.separators.len() + self.last_key.len()
     }
 
     /// Opens the run for lookups.
@@ -145,18 +155,22 @@ pub struct RunWriter {
     unwritten: Vec<u8>,
     /// The start of the unfinished block in `unwritten`, and the length at which it is full.
     open_block: Option<(usize, usize)>,
-    /// Hashes that are not in the filter yet.
-    hashes: Vec<u64>,
+    /// Where the last key of that block is. `run.last_key` is that of the block before.
+    open_last_key: Range<usize>,
+    /// Keys that are not in the filters yet.
+    unfiltered: Vec<Probe>,
     last_hash: Option<u64>,
 }
 
 impl RunWriter {
-    /// Creates an empty run in `folder`.
-    pub fn create(folder: &Path, shape: RunShape) -> Result<Self> {
+    /// Creates an empty run in `folder`. It joins the runs of `shared_filter`, which must directly precede it.
+    pub fn create(folder: &Path, shape: RunShape, mut shared_filter: Option<SharedFilter>) -> Result<Self> {
         let (spill_file, file) = SpillFile::create(folder, "run")?;
+        shared_filter.iter_mut().for_each(|shared| shared.runs += 1);
         let run = Run {
             file: Arc::new(spill_file),
             filter: KeyFilter::new(shape.keys_max, shape.bits_per_key),
+            shared_filter,
             keys: 0,
             bytes: 0,
             index: Vec::new(),
@@ -169,7 +183,8 @@ impl RunWriter {
             shape,
             unwritten: Vec::new(),
             open_block: None,
-            hashes: Vec::new(),
+            open_last_key: 0..0,
+            unfiltered: Vec::new(),
             last_hash: None,
         })
     }
@@ -181,10 +196,9 @@ impl RunWriter {
 
     /// Appends an entry, whose key must be greater than all earlier ones.
     pub fn push(&mut self, entry: Entry<'_>) -> Result<()> {
-        debug_assert!(self.run.index.is_empty() || entry.key > self.run.last_key.as_slice());
+        debug_assert!(self.run.index.is_empty() || entry.key > self.last_key());
         let (_, full_at) = self.open_block.unwrap_or_else(|| self.start_block(entry.key));
-        entry.write(&mut self.unwritten);
-        entry.key.clone_into(&mut self.run.last_key);
+        self.open_last_key = entry.write(&mut self.unwritten);
         self.add_to_filter(filter_hash(entry.key, self.shape.suffix_bytes));
         if self.unwritten.len() >= full_at {
             self.end_block();
@@ -199,10 +213,17 @@ impl RunWriter {
     pub fn finish(mut self) -> Result<Option<Run>> {
         self.end_block();
         self.write()?;
-        self.run.filter.add(&self.hashes);
+        self.fill_filters();
         self.run.index.shrink_to_fit();
         self.run.separators.shrink_to_fit();
         Ok(Some(self.run).filter(|run| run.bytes > 0))
+    }
+
+    fn last_key(&self) -> &[u8] {
+        match self.open_block {
+            Some(_) => &self.unwritten[self.open_last_key.clone()],
+            None => &self.run.last_key,
+        }
     }
 
     fn start_block(&mut self, key: &[u8]) -> (usize, usize) {
@@ -218,6 +239,7 @@ impl RunWriter {
 
     fn end_block(&mut self) {
         if let Some((start, _)) = self.open_block.take() {
+            self.unwritten[self.open_last_key.clone()].clone_into(&mut self.run.last_key);
             block::seal(&mut self.unwritten[start..]);
         }
     }
@@ -227,11 +249,16 @@ impl RunWriter {
             return;
         }
         self.run.keys += 1;
-        self.hashes.push(hash);
-        if self.hashes.len() == FILTER_BATCH_KEYS {
-            self.run.filter.add(&self.hashes);
-            self.hashes.clear();
+        self.unfiltered.push(Probe::new(hash, 0));
+        if self.unfiltered.len() == FILTER_BATCH_KEYS {
+            self.fill_filters();
         }
+    }
+
+    fn fill_filters(&mut self) {
+        self.run.filter.add(&self.unfiltered);
+        self.run.shared_filter.iter_mut().for_each(|shared| shared.add(&self.unfiltered));
+        self.unfiltered.clear();
     }
 
     fn write(&mut self) -> Result<()> {
@@ -243,6 +270,7 @@ impl RunWriter {
 }
 
 /// Returns the hash by which filters know `key`.
+#[inline]
 pub fn filter_hash(key: &[u8], suffix_bytes: usize) -> u64 {
     xxh3_64(&key[..key.len() - suffix_bytes])
 }

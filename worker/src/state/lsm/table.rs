@@ -12,9 +12,11 @@ use arrow::{
 use datafusion::{common::utils::normalize_float_zero, error::Result};
 
 use super::{
-    block::{Entry, leading_bytes},
+    block::Entry,
+    lookup::Matches,
     merge::{Merged, RunFile},
-    tree::{Matches, Tree},
+    sorted_keys::SortedKeys,
+    tree::Tree,
 };
 use crate::state::{
     chunk::{ChunkId, StateChunk},
@@ -160,15 +162,11 @@ impl LsmTable {
             return Ok(());
         }
         let mut writer = self.tree.writer(keys.num_rows())?;
-        for part in sorted_indices(&keys).chunks(PUT_ROWS) {
-            let Known { values, gone } = values_for(part)?;
+        for part in SortedKeys::new(keys).parts(PUT_ROWS) {
+            let Known { values, gone } = values_for(&part.rows)?;
             let values = self.values.convert_columns(&values)?;
-            // Fetching the keys in a loop of their own lets the cache misses overlap.
-            let mut own_keys = self.keys.empty_rows(part.len(), 0);
-            let scattered: Vec<_> = part.iter().map(|row| keys.row(*row as usize)).collect();
-            scattered.into_iter().for_each(|key| own_keys.push(key));
-            for (at, key) in own_keys.iter().enumerate() {
-                writer.push(Entry { key: key.data(), value: (!gone[at]).then(|| values.row(at).data()) })?;
+            for ((key, value), is_gone) in part.keys().zip(&values).zip(gone) {
+                writer.push(Entry { key, value: (!is_gone).then(|| value.data()) })?;
             }
         }
         self.tree.add(writer)
@@ -200,18 +198,6 @@ fn columns_of<'a>(converter: &RowConverter, rows: impl Iterator<Item = &'a [u8]>
     let parser = converter.parser();
     let rows: Vec<&[u8]> = rows.collect();
     Ok(converter.convert_rows(rows.iter().map(|row| parser.parse(row)))?)
-}
-
-/// Returns the row indices in the order of the rows' bytes.
-fn sorted_indices(rows: &Rows) -> Vec<u32> {
-    // Twelve bytes of a row and its index make one number, which sorts without touching the rows.
-    let packed = |(row, index): (arrow::row::Row<'_>, u128)| leading_bytes(row.data()) >> 32 << 32 | index;
-    let mut order: Vec<u128> = rows.iter().zip(0..).map(packed).collect();
-    order.sort_unstable();
-    for ties in order.chunk_by_mut(|one, other| one >> 32 == other >> 32) {
-        ties.sort_unstable_by_key(|packed| rows.row(*packed as u32 as usize));
-    }
-    order.iter().map(|packed| *packed as u32).collect()
 }
 
 /// A point-in-time snapshot of a table.

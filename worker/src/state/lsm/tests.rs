@@ -116,6 +116,33 @@ fn rewritten_keys_do_not_pile_up() {
 }
 
 #[test]
+fn new_keys_are_ruled_out_without_reading_unmerged_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tree = Tree::new(&disk(folder.path(), 1 << 20), 0);
+    (0..7).for_each(|run| write(&mut tree, &numbers((0..1000).map(|key| key * 10 + run))));
+    tree.files().iter().for_each(|(file, _)| fs::remove_file(file.path()).unwrap());
+    let reads = (0..1000u32).filter(|key| tree.get(&[&(key * 10 + 9).to_be_bytes()]).is_err()).count();
+    // The filters of the runs alone let about 80 through.
+    assert!(reads < 20, "{reads} reads");
+}
+
+#[test]
+fn a_write_that_is_given_up_hides_no_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tree = Tree::new(&disk(folder.path(), 1 << 20), 0);
+    for run in 0..6 {
+        write(&mut tree, &numbers([run, run + 6].into_iter()));
+        match run {
+            1 => drop(tree.writer(2).unwrap()),
+            3 => write(&mut tree, &Changes::new()),
+            _ => {}
+        }
+    }
+    let keys: Vec<_> = (0..13u32).map(u32::to_be_bytes).collect();
+    assert_eq!(tree.get(&keys.iter().map(|key| &key[..]).collect::<Vec<_>>()).unwrap().iter().count(), 12);
+}
+
+#[test]
 fn filters_and_indexes_stay_within_their_part_of_the_pool() {
     const MEMORY_BYTES: usize = 256 << 10;
     let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,4 @@
-//! The runs of one table: looks keys up in them, merges them, and keeps their filters and indexes within
-//! budget.
+//! The runs of one table: adds and merges them, and keeps their filters and indexes within budget.
 //!
 //! A run is merged with all newer ones once those are as large as it is. So there are few runs, an entry is
 //! rewritten once each time the table doubles, and stale entries take about half of the files.
@@ -19,10 +18,11 @@ use datafusion::{
 };
 
 use super::{
-    block::{Entry, leading_bytes},
     key_filter::BITS_PER_KEY,
+    lookup::{self, Matches},
     merge::{Merged, RunFile},
-    run::{Run, RunShape, RunWriter, filter_hash},
+    run::{Run, RunShape, RunWriter},
+    shared_filter::SharedFilter,
 };
 use crate::state::local_disk::LocalDisk;
 
@@ -35,7 +35,7 @@ const FILTER_DIVISOR: usize = 8;
 /// A filter is halved when it is this much larger than a new one would be.
 const FILTER_SLACK: f64 = 1.5;
 /// The size of blocks. They grow with a worker's state, so that their indexes do not.
-const BLOCK_BYTES: Range<usize> = 4 << 10..256 << 10;
+const BLOCK_BYTES: Range<usize> = 2 << 10..256 << 10;
 /// A worker has one block for this many bytes of its pool, which makes the indexes about a twentieth of it.
 const POOL_BYTES_PER_BLOCK: usize = 512;
 
@@ -61,21 +61,6 @@ struct Merge {
     thread: JoinHandle<Result<Option<Run>>>,
 }
 
-/// The entries that a lookup found.
-#[derive(Default)]
-pub struct Matches {
-    found: Vec<Match>,
-    /// The key and value of each match.
-    bytes: Vec<u8>,
-}
-
-struct Match {
-    place: u32,
-    key: Range<usize>,
-    /// `None` for a deletion.
-    value_end: Option<usize>,
-}
-
 impl Tree {
     /// Creates an empty tree, which has no files yet.
     pub fn new(disk: &LocalDisk, suffix_bytes: usize) -> Self {
@@ -92,65 +77,35 @@ impl Tree {
 
     /// Looks up whole keys, none of which may be a prefix of another key of the tree.
     pub fn get(&self, keys: &[&[u8]]) -> Result<Matches> {
-        self.look_up(keys, self.suffix_bytes, true)
+        lookup::get(&self.runs, keys, self.suffix_bytes)
     }
 
     /// Looks up all entries whose keys, without their suffixes, are among `prefixes`. The entries of one
     /// prefix are in key order.
     pub fn scan(&self, prefixes: &[&[u8]]) -> Result<Matches> {
-        let mut matches = self.look_up(prefixes, 0, false)?;
-        let Matches { found, bytes } = &mut matches;
-        let identity = |found: &Match| (found.place, &bytes[found.key.clone()]);
-        // The sort is stable, so the newest entry of a key stays first.
-        found.sort_by(|one, other| identity(one).cmp(&identity(other)));
-        found.dedup_by(|older, newer| identity(older) == identity(newer));
-        Ok(matches)
-    }
-
-    /// Searches the runs, newest first. With `ends_at_first`, a key that is found is not sought any further.
-    fn look_up(&self, keys: &[&[u8]], suffix_bytes: usize, ends_at_first: bool) -> Result<Matches> {
-        let mut matches = Matches::default();
-        let ordered = keys.iter().map(|key| (leading_bytes(key), *key));
-        let Some(((_, first), (_, last))) = ordered.clone().min().zip(ordered.max()) else {
-            return Ok(matches);
-        };
-        let hashes: Vec<u64> = keys.iter().map(|key| filter_hash(key, suffix_bytes)).collect();
-        let mut sought: Vec<u32> = (0..keys.len() as u32).collect();
-        let mut is_found = vec![false; keys.len()];
-        for run in self.runs.iter().rev().filter(|run| run.overlaps(first, last)) {
-            let likely = sought.iter().filter(|place| run.filter.may_contain(hashes[**place as usize]));
-            let likely = likely.map(|place| (keys[*place as usize], *place));
-            let likely = likely.filter(|(key, _)| run.overlaps(key, key));
-            let mut likely: Vec<_> = likely.map(|(key, place)| (leading_bytes(key), key, place)).collect();
-            if likely.is_empty() {
-                continue;
-            }
-            likely.sort_unstable();
-            let mut reader = run.reader()?;
-            for (_, key, place) in likely {
-                reader.visit(key, |entry| {
-                    is_found[place as usize] = true;
-                    matches.push(place, entry);
-                })?;
-            }
-            if ends_at_first {
-                sought.retain(|place| !is_found[*place as usize]);
-            }
-        }
-        Ok(matches)
+        lookup::scan(&self.runs, prefixes)
     }
 
     /// Starts a run with up to `keys_max` keys, for [`Self::add`].
-    pub fn writer(&self, keys_max: usize) -> Result<RunWriter> {
+    pub fn writer(&mut self, keys_max: usize) -> Result<RunWriter> {
+        // A shared filter ends at a merge, which would put one run in the place of several of its own.
+        let free = self.first_free();
+        let newest = self.runs[free..].last_mut();
+        let open = newest.and_then(|run| run.shared_filter.take_if(|shared| shared.has_room(keys_max)));
+        let shared =
+            open.unwrap_or_else(|| SharedFilter::new(MERGED_RUNS_MIN * keys_max, self.bits_per_key()));
+        RunWriter::create(self.disk.folder(), self.shape(keys_max), Some(shared))
+    }
+
+    fn shape(&self, keys_max: usize) -> RunShape {
         let pool_blocks = (self.disk.memory_bytes() / POOL_BYTES_PER_BLOCK).max(1);
         let block_bytes = self.disk.totals().bytes.load(Relaxed) / pool_blocks;
-        let shape = RunShape {
+        RunShape {
             keys_max,
             suffix_bytes: self.suffix_bytes,
             bits_per_key: self.bits_per_key(),
             block_bytes: block_bytes.clamp(BLOCK_BYTES.start, BLOCK_BYTES.end),
-        };
-        RunWriter::create(self.disk.folder(), shape)
+        }
     }
 
     /// Adds a run, whose entries override all earlier ones.
@@ -174,16 +129,21 @@ impl Tree {
         self.runs.iter().map(|run| (Arc::clone(&run.file), run.bytes)).collect()
     }
 
-    /// Starts a merge among the runs that follow those of all other merges, if one is due.
+    /// Returns the position of the first run that follows those of all merges.
+    fn first_free(&self) -> usize {
+        self.merges.last().map_or(0, |merge| merge.inputs.end)
+    }
+
+    /// Starts a merge among the free runs, if one is due.
     fn start_merge(&mut self) -> Result<()> {
-        let free = self.merges.last().map_or(0, |merge| merge.inputs.end);
         let newer_bytes = |at: usize| self.runs[at + 1..].iter().map(|run| run.bytes).sum::<usize>();
-        let first = (free..self.runs.len()).find(|at| self.runs[*at].bytes <= newer_bytes(*at));
+        let first = (self.first_free()..self.runs.len()).find(|at| self.runs[*at].bytes <= newer_bytes(*at));
         let Some(first) = first.filter(|first| self.runs.len() - first >= MERGED_RUNS_MIN) else {
             return Ok(());
         };
         let files = self.files().split_off(first);
-        let writer = self.writer(self.runs[first..].iter().map(|run| run.keys).sum())?;
+        let shape = self.shape(self.runs[first..].iter().map(|run| run.keys).sum());
+        let writer = RunWriter::create(self.disk.folder(), shape, None)?;
         let (memory_bytes, is_dropped) = (writer.memory_bytes(), Arc::clone(&self.is_dropped));
         let merging = move || merge(&files, first == 0, writer, &is_dropped);
         let thread = thread::Builder::new().name("thalweg-merge".to_owned()).spawn(merging)?;
@@ -211,7 +171,11 @@ impl Tree {
 
     /// Updates the worker's totals, shrinks the filters to match, and reserves the memory.
     fn account(&mut self) {
-        self.count(self.runs.iter().fold((0, 0), |(keys, bytes), run| (keys + run.keys, bytes + run.bytes)));
+        self.count(
+            self.runs
+                .iter()
+                .fold((0, 0), |(keys, bytes), run| (keys + run.charged_keys(), bytes + run.bytes)),
+        );
         let bytes_per_key = FILTER_SLACK * self.bits_per_key() / 8.0;
         self.runs.iter_mut().for_each(|run| run.filter.shrink_to((run.keys as f64 * bytes_per_key) as usize));
         let merging = self.merges.iter().map(|merge| merge.memory_bytes);
@@ -253,26 +217,4 @@ fn merge(
         }
     }
     writer.finish()
-}
-
-impl Matches {
-    /// Adds an entry that was found for the request at `place`.
-    pub fn push(&mut self, place: u32, Entry { key, value }: Entry<'_>) {
-        let key_range = self.bytes.len()..self.bytes.len() + key.len();
-        self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(value.unwrap_or_default());
-        self.found.push(Match { place, key: key_range, value_end: value.map(|_| self.bytes.len()) });
-    }
-
-    /// Returns the position in the request, the key and the value of each entry that is not deleted.
-    pub fn iter(&self) -> impl Iterator<Item = (u32, &[u8], &[u8])> {
-        self.found.iter().filter_map(|Match { place, key, value_end }| {
-            Some((*place, &self.bytes[key.clone()], &self.bytes[key.end..(*value_end)?]))
-        })
-    }
-
-    /// Returns the size of all keys and values.
-    pub fn bytes(&self) -> usize {
-        self.bytes.len()
-    }
 }
