@@ -23,6 +23,7 @@ pub mod keys;
 pub mod changelog;
 pub mod calc;
 pub mod expand;
+pub mod watermark_pace;
 pub mod watermarks;
 pub mod times;
 pub mod sort_order;

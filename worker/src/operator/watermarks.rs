@@ -22,6 +22,7 @@ use datafusion::{
 use super::{
     link::{Next, Operator, SplitChange},
     times::times,
+    watermark_pace::WatermarkPace,
 };
 use crate::{
     counters::TaskCounters,
@@ -36,7 +37,7 @@ pub struct Watermarks {
     /// Set if the expression is monotonic in this column. Only the latest row of a batch then needs to be
     /// evaluated.
     monotonic_column: Option<usize>,
-    interval: Duration,
+    pace: WatermarkPace,
     /// Whether to also emit after each row that advances event time by more than the interval, as Flink does.
     pub(super) splits_batches: bool,
     /// Computes the minimum over the active splits, like Flink's `StatusWatermarkValve`.
@@ -64,17 +65,17 @@ pub struct Ahead {
 }
 
 impl Watermarks {
-    /// Creates the generator. With a zero `interval`, it emits after every batch that advances the watermark.
+    /// Creates the generator. With a zero interval, it emits after every batch that advances the watermark.
     pub fn new(
         expression: Arc<dyn PhysicalExpr>,
-        interval: Duration,
+        pace: WatermarkPace,
         ahead: Option<Ahead>,
         counters: Arc<TaskCounters>,
     ) -> Self {
         Self {
             monotonic_column: monotonic_column(&expression),
             expression,
-            interval,
+            pace,
             splits_batches: false,
             aligned: AlignedWatermark::new(0),
             splits: BTreeMap::new(),
@@ -107,7 +108,7 @@ impl Watermarks {
 
     /// Emits the batch in parts, with a watermark after each. Returns the rows that follow the last one.
     fn emit_within(&mut self, batch: &RecordBatch, next: &mut Next<'_>) -> Result<RecordBatch> {
-        let step_ms = self.interval.as_millis() as i64;
+        let step_ms = self.pace.interval.as_millis() as i64;
         let latest_ms = self.ahead.as_ref().map_or(i64::MAX, Ahead::latest_ms);
         let (mut first, mut last_ms) = (0, self.last_emitted.map_or(i64::MIN, |(_, emitted)| emitted));
         for (row, value) in times(&self.values(batch)?)?.iter().enumerate() {
@@ -162,8 +163,11 @@ impl Watermarks {
         self.reached.filter(|reached| self.last_emitted.is_none_or(|(_, emitted)| emitted < *reached))
     }
 
-    fn until_due(&self) -> Duration {
-        self.last_emitted.map_or(Duration::ZERO, |(when, _)| self.interval.saturating_sub(when.elapsed()))
+    /// Returns how long the pending watermark has yet to wait, if there is one.
+    fn until_due(&self) -> Option<Duration> {
+        let reached = self.pending()?;
+        let Some((when, emitted)) = self.last_emitted else { return Some(Duration::ZERO) };
+        Some(self.pace.gap(emitted, reached).saturating_sub(when.elapsed()))
     }
 
     /// Handles a change of the combined watermark. It ignores `END`, which the task sends when all input has
@@ -183,7 +187,7 @@ impl Watermarks {
     }
 
     fn emit_if_due(&mut self, next: &mut Next<'_>) -> Result<()> {
-        if self.until_due().is_zero() { self.emit(next) } else { Ok(()) }
+        if self.until_due() == Some(Duration::ZERO) { self.emit(next) } else { Ok(()) }
     }
 
     fn emit(&mut self, next: &mut Next<'_>) -> Result<()> {
@@ -211,7 +215,7 @@ impl Operator for Watermarks {
 
     /// The watermark of the last rows before a pause must not wait for further rows.
     fn wake_at_ms(&self) -> Option<i64> {
-        self.pending().map(|_| now_ms().saturating_add(self.until_due().as_millis() as i64))
+        self.until_due().map(|wait| now_ms().saturating_add(wait.as_millis().try_into().unwrap_or(i64::MAX)))
     }
 
     fn wake(&mut self, _now_ms: i64, next: &mut Next<'_>) -> Result<()> {
@@ -288,7 +292,7 @@ mod tests {
 
     fn watermarks_of(expression: Arc<dyn PhysicalExpr>, schema: &Arc<Schema>) -> Vec<i64> {
         let mut operator: [Box<dyn Operator>; 1] =
-            [Box::new(Watermarks::new(expression, Duration::ZERO, None, Arc::default()))];
+            [Box::new(Watermarks::new(expression, WatermarkPace::default(), None, Arc::default()))];
         let mut out = Vec::new();
         for times in [
             vec![Some(5_000), None, Some(9_000), Some(7_000)],
@@ -326,7 +330,7 @@ mod tests {
         let counters = Arc::<TaskCounters>::default();
         let ahead = Ahead { max_ms: 1_000, now_ms: Box::new(|| 5_000) };
         let t = col("t", &schema).unwrap();
-        let watermarks = Watermarks::new(t, Duration::ZERO, Some(ahead), Arc::clone(&counters));
+        let watermarks = Watermarks::new(t, WatermarkPace::default(), Some(ahead), Arc::clone(&counters));
         let mut operator: [Box<dyn Operator>; 1] = [Box::new(watermarks)];
         let mut emitted = Vec::new();
         for times in [vec![4_000, 99_000, 5_500], vec![6_001], vec![6_000]] {

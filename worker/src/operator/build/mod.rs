@@ -34,6 +34,7 @@ use thalweg_plan::{
 };
 use tokio::sync::{Notify, watch};
 
+use self::windows::first_panes;
 use crate::{
     counters::TaskCounters,
     operator::{
@@ -56,6 +57,7 @@ use crate::{
         sub_plan::SubPlan,
         top_n::{TopN, TopNPlan},
         unnest::Unnest,
+        watermark_pace::WatermarkPace,
         watermarks::{Ahead, Watermarks},
         window_aggregate::Kernel,
         within_windows::WithinWindows,
@@ -138,8 +140,8 @@ impl Building<'_> {
     }
 
     fn extend(&self, mut chain: Chain, specs: &[OperatorSpec]) -> Result<Chain> {
-        for spec in specs {
-            let (mut operator, schema) = self.operator(spec, &chain.schema)?;
+        for (at, spec) in specs.iter().enumerate() {
+            let (mut operator, schema) = self.operator(spec, &specs[at + 1..], &chain.schema)?;
             if let Some(output) = &chain.late
                 && spec.kind.leaves_out_late_rows()
             {
@@ -188,7 +190,12 @@ impl Building<'_> {
         Ok(SortOrder::new(keys.iter().map(part).collect::<Result<_>>()?))
     }
 
-    fn operator(&self, spec: &OperatorSpec, input: &SchemaRef) -> Result<(Box<dyn Operator>, SchemaRef)> {
+    fn operator(
+        &self,
+        spec: &OperatorSpec,
+        later: &[OperatorSpec],
+        input: &SchemaRef,
+    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         Ok(match &spec.kind {
             OperatorKind::Calc { plan } => {
                 let plan = codec::decode(plan, self.context)?;
@@ -202,7 +209,8 @@ impl Building<'_> {
                     None => None,
                 };
                 let counters = Arc::clone(self.counters);
-                let mut operator = Watermarks::new(expression, self.watermark_interval, ahead, counters);
+                let pace = WatermarkPace { interval: self.watermark_interval, panes: first_panes(later) };
+                let mut operator = Watermarks::new(expression, pace, ahead, counters);
                 operator.splits_batches = matches!(spec.kind, OperatorKind::WatermarksWithinBatches { .. });
                 (Box::new(operator), Arc::clone(input))
             }

@@ -6,9 +6,11 @@ use arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
 use thalweg_plan::{
     exec::codec,
+    panes::Panes,
     stream::{
-        AssignSessionsSpec, OverAggregateSpec, OverByArrivalSpec, OverPartitionsSpec, Phase,
-        SessionAggregateSpec, Settled, WindowAggregateSpec, changelog::without_weight,
+        AssignSessionsSpec, OperatorKind, OperatorSpec, OverAggregateSpec, OverByArrivalSpec,
+        OverPartitionsSpec, Phase, SessionAggregateSpec, Settled, WindowAggregateSpec,
+        changelog::without_weight,
     },
 };
 
@@ -21,6 +23,15 @@ use crate::operator::{
     sub_plan::SubPlan,
     window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
 };
+
+/// Returns the panes of the first among `specs` that puts rows into windows with fixed boundaries.
+pub(super) fn first_panes(specs: &[OperatorSpec]) -> Option<Panes> {
+    specs.iter().find_map(|spec| match &spec.kind {
+        OperatorKind::WindowAggregate(aggregate) => Some(aggregate.windows),
+        OperatorKind::AssignWindows { windows, .. } => Some(*windows),
+        _ => None,
+    })
+}
 
 impl Building<'_> {
     pub(super) fn session_aggregate(

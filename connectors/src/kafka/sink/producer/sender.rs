@@ -2,8 +2,9 @@
 
 use std::{
     collections::BTreeMap,
+    mem,
     sync::{Arc, OnceLock},
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
@@ -37,12 +38,21 @@ pub struct Sender {
     queues: Vec<Queue>,
     requests: FuturesUnordered<BoxFuture<'static, Vec<(i32, Outcome)>>>,
     flush: Option<oneshot::Sender<Option<Witness>>>,
+    /// When records last arrived.
+    last_arrival: Option<Instant>,
 }
 
 impl Sender {
     /// Creates a sender without records.
     pub fn new(destination: Arc<Destination>, identity: Identity) -> Self {
-        Self { destination, identity, queues: Vec::new(), requests: FuturesUnordered::new(), flush: None }
+        Self {
+            destination,
+            identity,
+            queues: Vec::new(),
+            requests: FuturesUnordered::new(),
+            flush: None,
+            last_arrival: None,
+        }
     }
 
     /// Runs until the commands have ended and all records are written, until a record fails, or until `stop`
@@ -67,7 +77,7 @@ impl Sender {
     }
 
     async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result<(), KrafkaError> {
-        let mut is_open = true;
+        let (mut is_open, mut skips_linger) = (true, false);
         loop {
             let bytes: usize = self.queues.iter().map(|queue| queue.bytes).sum();
             if bytes == 0 {
@@ -77,10 +87,14 @@ impl Sender {
                 }
             }
             let takes_more = is_open && bytes < self.destination.settings.buffer_bytes;
-            let next_due = self.send_due(!takes_more || self.flush.is_some());
+            let next_due = self.send_due(mem::take(&mut skips_linger) || !takes_more || self.flush.is_some());
             tokio::select! {
                 command = commands.recv(), if takes_more => match command {
-                    Some(Command::Send(records, partitions)) => self.push(&records, &partitions),
+                    Some(Command::Send(records, partitions)) => {
+                        let pause = self.last_arrival.map_or(Duration::MAX, |last| last.elapsed());
+                        skips_linger = self.destination.settings.skips_linger_after(pause);
+                        self.push(&records, &partitions);
+                    }
                     Some(Command::Flush(done)) => self.flush = Some(done),
                     None => is_open = false,
                 },
@@ -118,6 +132,7 @@ impl Sender {
             }
             self.queues[partition].push(record, arrival);
         }
+        self.last_arrival = Some(Instant::now());
     }
 
     /// Sends the batches that are due, together if they have the same leader. Returns when the next is due.

@@ -34,6 +34,7 @@ pub struct Settings {
     pub request_bytes: usize,
     /// How long a batch waits for more records.
     pub linger: Duration,
+    is_linger_set: bool,
     /// How long a write waits for metadata, and for room in the buffer.
     pub block_timeout: Duration,
     pub request_timeout: Duration,
@@ -63,6 +64,7 @@ impl Settings {
             buffer_bytes: properties.bytes("buffer.memory").unwrap_or(32 << 20),
             request_bytes,
             linger: duration("linger.ms", 5),
+            is_linger_set: properties.duration("linger.ms").is_some(),
             block_timeout: duration("max.block.ms", 60_000),
             request_timeout: duration("request.timeout.ms", 30_000),
             delivery_timeout: duration("delivery.timeout.ms", 120_000),
@@ -103,6 +105,12 @@ impl Settings {
         }
     }
 
+    /// Returns whether records that arrive after `pause` without any are sent at once. If nothing came for
+    /// as long as they would wait, little is likely to join them, as with the results of a window.
+    pub fn skips_linger_after(&self, pause: Duration) -> bool {
+        !self.is_linger_set && pause >= self.linger
+    }
+
     /// Returns how long to wait after the given number of failed attempts.
     pub fn backoff(&self, failures: u32) -> Duration {
         self.first_backoff.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(BACKOFF_MAX)
@@ -135,5 +143,14 @@ mod tests {
             assert!(error.contains(&format!("`properties.{}`", options[0].0)), "{error}");
         }
         assert!(!Settings::with(&[("acks", "1")]).unwrap().is_idempotent);
+    }
+
+    #[test]
+    fn a_pause_ends_only_the_default_linger() {
+        let pauses = [Duration::from_millis(4), Duration::from_millis(5), Duration::MAX];
+        for (options, skips) in [(&[][..], [false, true, true]), (&[("linger.ms", "5")], [false; 3])] {
+            let settings = Settings::with(options).unwrap();
+            assert_eq!(pauses.map(|pause| settings.skips_linger_after(pause)), skips);
+        }
     }
 }

@@ -1,0 +1,85 @@
+//! Decides how long a source waits between two watermarks.
+//!
+//! Watermarks are at least an interval apart. One that is emitted just before a window ends fires nothing,
+//! and makes the one that does wait for up to an interval. So the source leaves it out.
+
+use std::time::Duration;
+
+use thalweg_plan::panes::Panes;
+
+/// A watermark is held back if a pane ends within this many intervals of event time. One would do if rows
+/// arrived evenly.
+const LEAD_INTERVALS: u32 = 2;
+/// If event time stops short of the pane's end, the held watermark follows after this many intervals.
+const HOLD_INTERVALS: u32 = 4;
+
+/// The pace of a source's watermarks.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct WatermarkPace {
+    /// The minimum time between two watermarks.
+    pub interval: Duration,
+    /// The panes of the first windows that the source's rows enter, if they do so in its chain.
+    pub panes: Option<Panes>,
+}
+
+impl WatermarkPace {
+    /// Returns how long after the watermark `emitted_ms` the greater `reached_ms` is due.
+    pub fn gap(&self, emitted_ms: i64, reached_ms: i64) -> Duration {
+        let Some(panes) = self.panes else { return self.interval };
+        let (emitted_ms, pane_ms) = (i128::from(emitted_ms), i128::from(panes.pane_ms()));
+        // A pane is complete when the watermark reaches its last millisecond.
+        let into_pane_ms = (emitted_ms + 1 - i128::from(panes.offset_ms)).rem_euclid(pane_ms);
+        let missing_ms = emitted_ms + pane_ms - into_pane_ms - i128::from(reached_ms);
+        let lead_ms = self.interval.saturating_mul(LEAD_INTERVALS).as_millis() as i128;
+        match (1..=lead_ms).contains(&missing_ms) {
+            true => self.interval.saturating_mul(HOLD_INTERVALS),
+            false => self.interval,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_plan::panes::WindowShape;
+
+    use super::*;
+
+    fn pace(interval_ms: u64, offset_ms: i64) -> WatermarkPace {
+        let panes = Panes { shape: WindowShape::Hop { slide_ms: 1_000, size_ms: 5_000 }, offset_ms };
+        WatermarkPace { interval: Duration::from_millis(interval_ms), panes: Some(panes) }
+    }
+
+    #[test]
+    fn only_a_watermark_that_falls_just_short_of_the_next_pane_is_held() {
+        for (pace, emitted_ms, reached_ms, gap_ms) in [
+            (pace(10, 0), 970, 978, 10),
+            (pace(10, 0), 970, 979, 40),
+            (pace(10, 0), 970, 998, 40),
+            (pace(10, 0), 970, 999, 10),
+            (pace(10, 0), 999, 1_998, 40),
+            // It completes an earlier pane.
+            (pace(10, 0), 998, 1_998, 10),
+            (pace(10, 0), -30, -2, 40),
+            (pace(10, 0), i64::MIN, i64::MAX, 10),
+            (pace(10, 300), 970, 998, 10),
+            (pace(10, 300), 970, 1_298, 40),
+            (pace(0, 0), 970, 998, 0),
+            (WatermarkPace { panes: None, ..pace(10, 0) }, 970, 998, 10),
+        ] {
+            assert_eq!(pace.gap(emitted_ms, reached_ms).as_millis(), gap_ms, "{emitted_ms}, {reached_ms}");
+        }
+    }
+
+    #[test]
+    fn in_real_time_each_pane_is_completed_at_once() {
+        for interval_ms in 1..40 {
+            let (pace, mut emitted_ms) = (pace(interval_ms, 0), 0);
+            for now_ms in 1..5_000 {
+                if (now_ms - emitted_ms) as u128 >= pace.gap(emitted_ms, now_ms).as_millis() {
+                    emitted_ms = now_ms;
+                }
+                assert!(now_ms % 1_000 != 999 || emitted_ms == now_ms, "every {interval_ms} ms, at {now_ms}");
+            }
+        }
+    }
+}
