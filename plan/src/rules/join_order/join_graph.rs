@@ -8,6 +8,9 @@ use datafusion::{
     physical_plan::{ExecutionPlan, joins::HashJoinExec, projection::ProjectionExec},
 };
 
+/// Fewer relations leave nothing to reorder, and more make the search too slow.
+const RELATIONS: std::ops::RangeInclusive<usize> = 3..=10;
+
 /// A column of one of the joined relations, by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ColumnRef {
@@ -36,7 +39,7 @@ pub struct JoinGraph {
 
 impl JoinGraph {
     /// Flattens a join tree, looking through projections that only select columns. Returns `None` if the plan
-    /// is not an inner hash join or has a condition that cannot be moved.
+    /// is not an inner hash join of [`RELATIONS`], or has a condition that cannot be moved.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Option<Self> {
         if !is_join_tree(plan) {
             return None;
@@ -46,7 +49,7 @@ impl JoinGraph {
         let distinct = |class: &Vec<ColumnRef>| {
             class.iter().enumerate().all(|(n, a)| class[..n].iter().all(|b| a.relation != b.relation))
         };
-        graph.classes.iter().all(distinct).then_some(graph)
+        (RELATIONS.contains(&graph.relations.len()) && graph.classes.iter().all(distinct)).then_some(graph)
     }
 
     /// Adds a subtree and returns its columns.

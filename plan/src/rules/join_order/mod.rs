@@ -7,7 +7,8 @@
 mod build;
 mod join_graph;
 mod order;
-mod semi_joins;
+mod read_columns;
+mod sides;
 
 use std::sync::Arc;
 
@@ -18,10 +19,7 @@ use datafusion::{
     physical_plan::{ExecutionPlan, execution_plan::replace_children_if_necessary},
 };
 
-use self::{join_graph::JoinGraph, semi_joins::Estimated};
-
-/// Fewer relations leave nothing to reorder, and more make the search too slow.
-const RELATIONS: std::ops::RangeInclusive<usize> = 3..=10;
+use self::{join_graph::JoinGraph, sides::Estimated};
 
 /// Reorders inner joins. It runs after DataFusion's join selection, so it chooses build sides and partition
 /// modes itself.
@@ -47,7 +45,8 @@ impl PhysicalOptimizerRule for JoinOrder {
 }
 
 fn ordered(plan: &Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Estimated> {
-    if let Some(mut graph) = JoinGraph::of(plan).filter(|graph| RELATIONS.contains(&graph.relations.len())) {
+    let plan = &read_columns::narrowed(plan)?;
+    if let Some(mut graph) = JoinGraph::of(plan) {
         for relation in &mut graph.relations {
             *relation = ordered(relation, config)?.plan;
         }
@@ -61,7 +60,7 @@ fn ordered(plan: &Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Esti
     let inputs =
         plan.children().into_iter().map(|child| ordered(child, config)).collect::<Result<Vec<_>>>()?;
     let children = inputs.iter().map(|input| Arc::clone(&input.plan)).collect();
-    semi_joins::on_smaller_side(replace_children_if_necessary(Arc::clone(plan), children)?, &inputs, config)
+    sides::on_smaller_side(replace_children_if_necessary(Arc::clone(plan), children)?, &inputs, config)
 }
 
 #[cfg(test)]

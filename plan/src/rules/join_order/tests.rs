@@ -74,6 +74,14 @@ async fn joins_carry_only_what_is_still_needed() {
 }
 
 #[tokio::test]
+async fn joins_do_not_carry_keys_past_a_computation() {
+    let sql = "SELECT f_key + s_ref FROM fact, dim, sub WHERE f_ref = d_key AND d_ref = s_key ORDER BY 1";
+    assert_eq!(build_sides(&plan(sql).await)[0], ["s_ref", "d_key"]);
+    let rows = async |with_rule| context(with_rule).sql(sql).await.unwrap().collect().await.unwrap();
+    assert_eq!(rows(true).await, rows(false).await);
+}
+
+#[tokio::test]
 async fn reordering_preserves_the_result() {
     let sql = "SELECT * FROM fact, dim, sub WHERE f_ref = d_key AND d_ref = s_key AND f_key + s_key > 9000 ORDER BY f_key";
     let mut answers = Vec::new();

@@ -1,4 +1,4 @@
-//! Chooses the build side of semi and anti joins again, by rows. DataFusion goes by bytes, which it often
+//! Chooses the build side of semi joins, anti joins and single inner joins again, by rows. DataFusion goes by bytes, which it often
 //! overestimates after a filter or a join.
 
 use std::sync::Arc;
@@ -51,10 +51,17 @@ pub fn on_smaller_side(
     let rows = match join.join_type() {
         JoinType::LeftSemi | JoinType::LeftAnti => build.rows,
         JoinType::RightSemi | JoinType::RightAnti => probe.rows,
+        JoinType::Inner => None,
         _ => return Ok(Estimated { plan, rows: None }),
     };
+    // Wide rows cost memory, so an inner join must not trade many narrow rows for fewer wide ones.
+    let width = |side: &Estimated| side.plan.schema().fields().len() as f64;
+    let ratio_min = match join.join_type() {
+        JoinType::Inner => SWAP_RATIO_MIN * (width(probe) / width(build)).max(1.0),
+        _ => SWAP_RATIO_MIN,
+    };
     let smaller = probe.rows_or_statistics().filter(|probe_rows| {
-        !join.null_aware && build.rows_or_statistics().is_some_and(|rows| rows > probe_rows * SWAP_RATIO_MIN)
+        !join.null_aware && build.rows_or_statistics().is_some_and(|rows| rows > probe_rows * ratio_min)
     });
     let Some(smaller) = smaller else { return Ok(Estimated { plan, rows }) };
     Ok(Estimated { plan: join.swap_inputs(mode(smaller, probe.plan.schema().fields().len(), config))?, rows })
