@@ -12,6 +12,8 @@ use datafusion::error::{DataFusionError, Result};
 
 /// Merging small blocks never creates a block with more rows than this.
 const BLOCK_ROWS: usize = 64 << 10;
+/// Smaller blocks are merged as they come. Larger ones wait until they fill half a block, and are copied once.
+const WAITING_ROWS_MIN: usize = 2 << 10;
 
 /// An append-only sequence of rows in record batches ("blocks"). A row's id is its position in the sequence.
 pub struct RowStore {
@@ -75,27 +77,42 @@ impl RowStore {
             ))
         })?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let mut block = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
+        let block = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
         for buffer in view_buffers(&block) {
             if self.counted.insert(buffer.data_ptr().addr().get()) {
                 self.bytes += buffer.capacity();
             }
         }
-        // Merge blocks of similar size, so that each row is copied only O(log n) times.
-        while self.blocks.len() > self.sealed
-            && let Some(last) = self.blocks.last()
-            && last.num_rows() <= 2 * block.num_rows()
-            && last.num_rows() + block.num_rows() <= BLOCK_ROWS
-        {
-            block = concat_batches(&self.schema, [last, &block])?;
-            self.bytes -= unshared_bytes(last);
-            self.blocks.pop();
-            self.starts.pop();
-        }
         self.bytes += unshared_bytes(&block);
-        self.starts.push(total - block.num_rows() as u32);
+        self.starts.push(std::mem::replace(&mut self.rows, total));
         self.blocks.push(block);
-        self.rows = total;
+        self.merge_small_blocks()
+    }
+
+    fn merge_small_blocks(&mut self) -> Result<()> {
+        // Only blocks of similar size are merged, so that each row is copied O(log n) times.
+        while let [.., before, last] = &self.blocks[self.sealed..]
+            && before.num_rows().max(last.num_rows()) < WAITING_ROWS_MIN
+            && before.num_rows() <= 2 * last.num_rows()
+        {
+            self.merge_from(self.blocks.len() - 2)?;
+        }
+        let unsealed = self.blocks[self.sealed..].iter().rev();
+        let waiting = unsealed.take_while(|block| block.num_rows() < BLOCK_ROWS / 2).count();
+        let first = self.blocks.len() - waiting;
+        match self.starts.get(first) {
+            Some(start) if (self.rows - start) as usize >= BLOCK_ROWS / 2 => self.merge_from(first),
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces the blocks from index `first` on with one.
+    fn merge_from(&mut self, first: usize) -> Result<()> {
+        let merged = concat_batches(&self.schema, &self.blocks[first..])?;
+        self.bytes += unshared_bytes(&merged);
+        self.bytes -= self.blocks.drain(first..).map(|block| unshared_bytes(&block)).sum::<usize>();
+        self.blocks.push(merged);
+        self.starts.truncate(first + 1);
         Ok(())
     }
 
@@ -194,7 +211,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn rows_keep_their_ids(sizes in prop::collection::vec(1usize..300, 1..40), picks in prop::collection::vec(any::<u32>(), 1..50)) {
+        fn rows_keep_their_ids(sizes in prop::collection::vec(prop_oneof![1usize..300, 1usize..6000], 1..40), picks in prop::collection::vec(any::<u32>(), 1..50)) {
             let mut store = RowStore::new(Arc::new(Schema::new(vec![Field::new("v", DataType::Int64, false)])));
             for size in sizes {
                 let first = store.count() as i64;
