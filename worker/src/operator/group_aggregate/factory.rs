@@ -10,7 +10,7 @@ use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr}
 
 use super::{
     accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
-    extreme::MinMax, ordered::RetractableMinMax, replayed::Replayed, sum::Sum,
+    extreme::MinMax, extreme_text::TextMinMax, ordered::RetractableMinMax, replayed::Replayed, sum::Sum,
 };
 
 /// Creates the accumulators for the operator's aggregate at index `at`. `types` are the argument types, and
@@ -59,6 +59,7 @@ fn extreme(data_type: &DataType, is_max: bool) -> Option<Box<dyn Accumulators>> 
     }
     downcast_primitive! {
         data_type => (of),
+        DataType::Utf8View => Some(Box::new(TextMinMax::new(is_max))),
         _ => None
     }
 }

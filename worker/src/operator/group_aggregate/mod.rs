@@ -13,6 +13,7 @@ mod accumulators;
 mod count;
 mod sum;
 mod extreme;
+mod extreme_text;
 mod spilled_entries;
 mod entries;
 mod distinct;
