@@ -18,6 +18,7 @@ pub mod counters;
 pub mod leader;
 pub mod attempts;
 pub mod state;
+mod expressions;
 pub mod operator;
 pub mod exchange;
 mod batch;

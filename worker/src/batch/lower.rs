@@ -14,9 +14,9 @@ use thalweg_plan::exec::key_filter::KeyFilterExec;
 
 use super::{
     aggregate::{GroupingSets, HashAggregate},
-    expressions::{lower_arguments, lower_projection},
     join::{HashJoin, ReceivedKeys},
     node::{OperatorExec, Plan},
+    project::{lower_arguments, lower_projection},
     scan::Scan,
     sort::Sort,
     window::Window,

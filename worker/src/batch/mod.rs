@@ -10,7 +10,7 @@ mod held;
 mod keys;
 mod spill_file;
 mod partitioner;
-mod expressions;
+mod project;
 mod scan;
 mod sort;
 mod aggregate;

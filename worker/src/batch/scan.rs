@@ -18,10 +18,10 @@ use thalweg_connectors::filesystem::filtered_scan::{Condition, FilteredScan};
 use thalweg_plan::exec::RuntimeFilteredScanExec;
 
 use super::{
-    expressions,
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},
     run::{Batches, Run},
 };
+use crate::expressions;
 
 /// Stands above a [`FilteredScan`], with the properties of the nodes that this replaces.
 pub struct Scan(FilteredScan);

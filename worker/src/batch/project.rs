@@ -1,8 +1,4 @@
-//! Faster kernels for some of DataFusion's expressions, with the same results.
-
-mod decimal;
-mod like;
-mod time;
+//! Puts our own [kernels](crate::expressions) into projections and the arguments of aggregates.
 
 use std::sync::Arc;
 
@@ -11,31 +7,18 @@ use arrow::{
     datatypes::Schema,
 };
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     error::Result,
     physical_expr::PhysicalExprRef,
     physical_plan::{aggregates::AggregateExec, projection::ProjectionExec},
 };
 use futures::StreamExt as _;
 
-use self::{decimal::DecimalArithmetic, like::PiecesInOrder, time::TimeArithmetic};
 use super::{
     keys,
     node::{BatchOperator, OperatorExec, Plan, open},
     run::{Batches, Run},
 };
-
-/// Returns an expression with the same value for rows of `input`.
-pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExprRef> {
-    expression
-        .transform_up(|node| {
-            let faster = [DecimalArithmetic::of, PiecesInOrder::of, TimeArithmetic::of]
-                .iter()
-                .find_map(|of| of(&node, input));
-            Ok(faster.map_or(Transformed::no(node), Transformed::yes))
-        })
-        .data()
-}
+use crate::expressions::lower;
 
 /// Like [`lower`] for several expressions. Returns `None` if none changes.
 fn lower_all(expressions: &[PhysicalExprRef], input: &Schema) -> Result<Option<Vec<PhysicalExprRef>>> {

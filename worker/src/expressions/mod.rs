@@ -1,0 +1,29 @@
+//! Faster kernels for some of DataFusion's expressions, with the same results. Batch plans and the calcs of
+//! streams both use them.
+
+mod decimal;
+mod like;
+mod time;
+mod path;
+mod pick;
+
+use arrow::datatypes::Schema;
+use datafusion::{
+    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    error::Result,
+    physical_expr::PhysicalExprRef,
+};
+
+pub use self::path::is_path;
+use self::{decimal::DecimalArithmetic, like::PiecesInOrder, pick::Pick, time::TimeArithmetic};
+
+/// Returns an expression with the same value for rows of `input`.
+pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExprRef> {
+    let kernels = [DecimalArithmetic::of, PiecesInOrder::of, TimeArithmetic::of, Pick::of];
+    expression
+        .transform_up(|node| {
+            let faster = kernels.iter().find_map(|of| of(&node, input));
+            Ok(faster.map_or(Transformed::no(node), Transformed::yes))
+        })
+        .data()
+}
