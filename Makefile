@@ -215,6 +215,16 @@ test-old-cpu: CPU = both
 test-old-cpu: build ## Runs a query with the optimised binary on an emulated processor without AVX2, and on one with it.
 	integration/dist/old_cpu.sh "$(THALWEG)"
 
+AARCH64 := aarch64-unknown-linux-gnu
+
+.PHONY: test-aarch64
+test-aarch64: peers ## Cross-compiles for aarch64 on Debian, and runs the example and TPC-H in QEMU.
+	integration/services/require.sh aarch64-linux-gnu-gcc
+	rustup target add $(AARCH64)
+	CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
+	  cargo build $(CARGO_FLAGS) --profile quick --target $(AARCH64) --bin thalweg
+	integration/dist/aarch64.sh "$(CARGO_TARGET_DIR)/$(AARCH64)/quick/thalweg" "$(PEERS)/bin/python"
+
 .PHONY: test-released
 test-released: build ## Checks that this build keeps the interfaces and stored formats of every release.
 	integration/released/check.sh "$(THALWEG)"
