@@ -70,6 +70,8 @@ mod tests {
         let read = file.read(&[7..100_000, 150_000..200_000]).await;
         assert!(file.file.is_some());
         // Some file systems, such as tmpfs, cannot read without waiting.
+        let kind = std::process::Command::new("stat").arg("-fc%T").arg(&path).output().unwrap().stdout;
+        assert!(read.is_some() || !matches!(&kind[..], b"ext2/ext3\n" | b"xfs\n"));
         assert!(read.is_none_or(|read| read == [&bytes[7..100_000], &bytes[150_000..]]));
         assert_eq!(file.read(&[100_000..200_001]).await, None);
     }
