@@ -282,7 +282,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 
 PEERS := $(THALWEG_CACHE)/duckdb
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions tpch tpch-memory flink kafka tables state
+GOALS := etl functions tpch tpch-memory $(if $(NEXMARK),flink) kafka tables state
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -312,8 +312,8 @@ bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside
 	$(PEERS_PYTHON) integration/bench/tpch_memory.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-flink
-bench-flink: bins peers ## Runs the public Nexmark suite beside Flink, which clones it (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/nexmark.py "$(THALWEG)" $(ARGS)
+bench-flink: bins peers ## Runs the public Nexmark suite, installed in NEXMARK=FOLDER, beside Flink (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
 
 .PHONY: bench-kafka
 bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
