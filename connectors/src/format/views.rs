@@ -1,20 +1,18 @@
 //! Builds a column of string views from parts of a text.
 
 use arrow::{
-    array::StringViewArray,
+    array::{MAX_INLINE_VIEW_LEN, StringViewArray},
     buffer::{Buffer, NullBuffer},
 };
 
 use super::lanes::first;
 
-/// A string of up to this many bytes lies in its view.
-const INLINE_BYTES_MAX: usize = 12;
 /// A view has 32 bits for the offset in a buffer.
 const BUFFER_BYTES_MAX: usize = 1 << 30;
 /// For each length, the bits of an inline string.
-const INLINE_MASKS: [u128; INLINE_BYTES_MAX + 1] = {
-    let (mut masks, mut length) = ([0; INLINE_BYTES_MAX + 1], 0);
-    while length <= INLINE_BYTES_MAX {
+const INLINE_MASKS: [u128; MAX_INLINE_VIEW_LEN as usize + 1] = {
+    let (mut masks, mut length) = ([0; _], 0);
+    while length <= MAX_INLINE_VIEW_LEN as usize {
         masks[length] = (1 << (8 * length)) - 1;
         length += 1;
     }

@@ -4,7 +4,8 @@ use std::{ops::Range, sync::Arc};
 
 use arrow::{
     array::{
-        ArrayData, ArrayRef, BinaryViewArray, BooleanArray, StringViewArray, make_array, new_null_array,
+        ArrayData, ArrayRef, BinaryViewArray, BooleanArray, MAX_INLINE_VIEW_LEN, StringViewArray, make_array,
+        new_null_array,
     },
     buffer::{BooleanBuffer, Buffer, NullBuffer},
     datatypes::{ArrowNativeType, DataType},
@@ -14,9 +15,6 @@ use parquet::{basic::Type, errors::Result, schema::types::ColumnDescriptor};
 
 use super::corrupt;
 use crate::format::lanes::first;
-
-/// A string of up to this many bytes lies in its view.
-const INLINE_BYTES_MAX: usize = 12;
 
 /// How a column's values are stored, and which Arrow type they become.
 #[derive(Clone, Debug)]
@@ -138,8 +136,8 @@ impl Values {
             if start + length > bytes.len().min(u32::MAX as usize) {
                 break;
             }
-            views.push(match length {
-                ..=INLINE_BYTES_MAX => head & u128::MAX >> (8 * (INLINE_BYTES_MAX - length)),
+            views.push(match head as u32 {
+                short @ ..=MAX_INLINE_VIEW_LEN => head & u128::MAX >> (8 * (MAX_INLINE_VIEW_LEN - short)),
                 _ => u128::from(head as u64) | (start as u128) << 96,
             });
             (end, all_lengths) = (start + length, all_lengths | length);
@@ -162,7 +160,7 @@ impl Values {
             return Err(corrupt("a string is not UTF-8"));
         }
         // An array whose strings all lie in their views is compared faster, and does not keep the page.
-        let has_long = views.iter().any(|view| *view as u32 as usize > INLINE_BYTES_MAX);
+        let has_long = views.iter().any(|view| *view as u32 > MAX_INLINE_VIEW_LEN);
         Ok(Self { bytes: if has_long { bytes } else { Bytes::new() }, count: views.len(), views })
     }
 
