@@ -17,6 +17,7 @@ pub mod watermark;
 pub mod counters;
 pub mod leader;
 pub mod attempts;
+mod packed_keys;
 pub mod state;
 mod expressions;
 pub mod operator;

@@ -54,7 +54,8 @@ pub fn compacted(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_new_with_options(batch.schema(), columns, &options.with_match_field_names(false))
 }
 
-fn compacted_column(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+/// Like [`compacted`], for one column.
+pub fn compacted_column(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     Ok(match column.data_type() {
         DataType::Utf8View if view_bytes(column).is_wasteful() => Arc::new(column.as_string_view().gc()),
         DataType::BinaryView if view_bytes(column).is_wasteful() => Arc::new(column.as_binary_view().gc()),

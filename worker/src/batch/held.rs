@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, new_empty_array},
+    array::{Array, ArrayRef, AsArray as _, ListArray, RecordBatch, RecordBatchOptions, new_empty_array},
+    buffer::OffsetBuffer,
     compute::concat,
     datatypes::{DataType, SchemaRef},
 };
@@ -136,8 +137,21 @@ fn has_offsets(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Utf8 | DataType::Binary) || data_type.is_nested()
 }
 
-/// Cuts a batch into slices of at most `rows` rows.
+/// Cuts a batch into slices of at most `rows` rows. Lists lose the items of other rows, which functions would
+/// otherwise work through again for each slice.
 pub fn slices(batch: RecordBatch, rows: usize) -> impl Iterator<Item = RecordBatch> {
     let total = batch.num_rows();
-    (0..total).step_by(rows).map(move |start| batch.slice(start, rows.min(total - start)))
+    (0..total).step_by(rows).map(move |start| {
+        let (schema, columns, rows) = batch.slice(start, rows.min(total - start)).into_parts();
+        let options = RecordBatchOptions::new().with_row_count(Some(rows)).with_match_field_names(false);
+        RecordBatch::try_new_with_options(schema, columns.into_iter().map(with_own_items).collect(), &options)
+            .expect("the columns keep their types and lengths")
+    })
+}
+
+fn with_own_items(column: ArrayRef) -> ArrayRef {
+    let Some(lists) = column.as_list_opt::<i32>() else { return column };
+    let (field, offsets, items, nulls) = lists.clone().into_parts();
+    let items = items.slice(offsets[0] as usize, (offsets[lists.len()] - offsets[0]) as usize);
+    Arc::new(ListArray::new(field, OffsetBuffer::from_lengths(offsets.lengths()), items, nulls))
 }

@@ -14,6 +14,8 @@ use datafusion::{
     physical_expr::PhysicalExprRef,
 };
 
+use crate::packed_keys::GOLDEN_RATIO;
+
 /// Evaluates expressions to columns.
 pub fn columns(expressions: &[PhysicalExprRef], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
     expressions.iter().map(|expression| expression.evaluate(batch)?.into_array(batch.num_rows())).collect()
@@ -26,7 +28,6 @@ pub fn evaluate(keys: &[PhysicalExprRef], batch: &RecordBatch) -> Result<Vec<Arr
 
 /// Hashes each row's key. The high bits are independent for each `salt`, and of the hash of an exchange.
 pub fn hashes(keys: &[ArrayRef], salt: u64) -> Result<Vec<u64>> {
-    const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
     let mut hashes = vec![0; keys.first().map_or(0, |key| key.len())];
     create_hashes(keys, &RandomState::with_seed(GOLDEN_RATIO), &mut hashes)?;
     let salt = salt.wrapping_mul(GOLDEN_RATIO);

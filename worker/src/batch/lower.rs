@@ -1,4 +1,4 @@
-//! Swaps DataFusion's scans, joins, aggregates and sorts in a plan for this module's operators.
+//! Swaps DataFusion's scans, joins, aggregates, sorts and windows in a plan for this module's operators.
 
 use std::sync::Arc;
 
@@ -7,7 +7,6 @@ use datafusion::{
     error::Result,
     physical_plan::{
         aggregates::AggregateExec, joins::HashJoinExec, projection::ProjectionExec, sorts::sort::SortExec,
-        windows::BoundedWindowAggExec,
     },
 };
 use thalweg_plan::exec::key_filter::KeyFilterExec;
@@ -19,13 +18,13 @@ use super::{
     project::{lower_arguments, lower_projection},
     scan::Scan,
     sort::Sort,
-    window::Window,
+    window::{TopRows, Window},
 };
 
 /// Returns a plan with the same rows, partitions and order, whose operators spill when memory is short. It
 /// can be run once. `is_whole` says that all its partitions will be run.
 pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
-    let plan = plan.transform_down(Scan::lower).data()?;
+    let plan = plan.transform_down(Scan::lower).data()?.transform_down(TopRows::lower).data()?;
     // From the top, because a join looks for the place of its key filter among DataFusion's nodes.
     plan.transform_down(|node| {
         Ok(replacement(&node, is_whole)?.map_or(Transformed::no(node), Transformed::yes))
@@ -46,10 +45,8 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
         lower_projection(projection, node)?
     } else if let Some(sort) = node.downcast_ref::<SortExec>() {
         Sort::of(sort)?.map(|sort| OperatorExec::plan(sort, inputs(), node))
-    } else if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>() {
-        Window::of(window).map(|window| OperatorExec::plan(window, inputs(), node))
     } else {
-        None
+        Window::of(node).map(|window| OperatorExec::plan(window, inputs(), node))
     })
 }
 

@@ -19,6 +19,7 @@ use super::{
     integer_keys::{IntegerKeys, integer_keys},
     row_store::RowStore,
 };
+use crate::packed_keys::PackedKeys;
 
 /// A two-way mapping between keys and dense ids that start at zero.
 pub struct KeyTable {
@@ -35,6 +36,8 @@ enum Kind {
     Keyless,
     /// A single integer or temporal column.
     Integers(Box<dyn IntegerKeys>),
+    /// Columns whose values can be compared as words.
+    Packed(PackedKeys),
     /// DataFusion's table for any other key, plus a copy of the keys if they are read back by id.
     Any(Box<dyn GroupValues>, Option<RowStore>),
 }
@@ -59,6 +62,7 @@ impl KeyTable {
         let kind = match integers {
             _ if schema.fields().is_empty() => Kind::Keyless,
             Some(integers) => Kind::Integers(integers),
+            None if let Some(packed) = PackedKeys::new(&schema) => Kind::Packed(packed),
             None => {
                 let keys = stores_keys.then(|| RowStore::new(Arc::clone(&schema)));
                 Kind::Any(new_group_values(Arc::clone(&schema), &GroupOrdering::None)?, keys)
@@ -87,6 +91,7 @@ impl KeyTable {
         match &self.kind {
             Kind::Keyless => 0,
             Kind::Integers(keys) => keys.bytes(),
+            Kind::Packed(keys) => keys.bytes(),
             Kind::Any(values, keys) => values.size() + keys.as_ref().map_or(0, RowStore::bytes),
         }
     }
@@ -103,6 +108,10 @@ impl KeyTable {
                 keys.intern(&columns[0], &mut self.numbers)?;
                 self.len = keys.count();
             }
+            Kind::Packed(keys) => {
+                keys.intern(columns, &mut self.numbers);
+                self.len = keys.len();
+            }
             Kind::Any(values, keys) => {
                 values.intern(columns, &mut self.numbers)?;
                 let before = std::mem::replace(&mut self.len, values.len());
@@ -118,6 +127,7 @@ impl KeyTable {
     pub fn take(&self, numbers: &[u32]) -> Result<Vec<ArrayRef>> {
         match &self.kind {
             Kind::Integers(keys) => Ok(vec![keys.take(numbers)]),
+            Kind::Packed(keys) => keys.take(numbers),
             Kind::Any(_, Some(keys)) => keys.take(numbers),
             Kind::Keyless | Kind::Any(_, None) => Ok(Vec::new()),
         }
@@ -127,7 +137,7 @@ impl KeyTable {
     pub fn in_order(&self, numbers: Vec<u32>) -> Result<Vec<u32>> {
         match &self.kind {
             Kind::Integers(keys) => keys.by_place(numbers),
-            Kind::Keyless | Kind::Any(..) => Ok(numbers),
+            Kind::Keyless | Kind::Packed(_) | Kind::Any(..) => Ok(numbers),
         }
     }
 

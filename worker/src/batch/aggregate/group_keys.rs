@@ -10,7 +10,7 @@ use datafusion::{
     },
 };
 
-use super::packed_keys::PackedKeys;
+use crate::packed_keys::PackedKeys;
 
 /// Numbers the groups in the order of their first rows.
 pub enum GroupKeys {

@@ -19,7 +19,7 @@ use datafusion::{
     },
 };
 
-use super::group_keys::GroupKeys;
+use super::{array_agg::ArrayAgg, end_value::EndValue, group_keys::GroupKeys};
 use crate::batch::{keys, run::Run};
 
 /// What to group by and what to compute.
@@ -101,6 +101,14 @@ impl Aggregation {
 
 impl Call {
     fn accumulator(&self) -> Result<Box<dyn GroupsAccumulator>> {
+        if !self.function.is_distinct() && self.function.order_bys().is_empty() {
+            if let Some(arrays) = ArrayAgg::of(&self.function) {
+                return Ok(Box::new(arrays));
+            }
+            if let Some(values) = EndValue::of(&self.function) {
+                return Ok(Box::new(values));
+            }
+        }
         if self.function.groups_accumulator_supported() {
             return self.function.create_groups_accumulator();
         }

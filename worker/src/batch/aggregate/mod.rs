@@ -1,10 +1,10 @@
-//! `GROUP BY` in a hash table. The accumulators are DataFusion's; what is kept, emitted or spilled is
+//! `GROUP BY` in a hash table. Most accumulators are DataFusion's; what is kept, emitted or spilled is
 //! decided here.
 
-mod word_table;
-mod long_strings;
-mod packed_keys;
 mod group_keys;
+mod rows;
+mod array_agg;
+mod end_value;
 mod groups;
 mod partial;
 mod complete;
@@ -23,8 +23,8 @@ use datafusion::{
 };
 use futures::StreamExt as _;
 
-pub use self::grouping_sets::GroupingSets;
 use self::groups::Aggregation;
+pub use self::{group_keys::GroupKeys, grouping_sets::GroupingSets, rows::by_group};
 use super::{
     node::{BatchOperator, Plan, open},
     run::{Batches, Run},

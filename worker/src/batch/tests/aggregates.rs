@@ -88,3 +88,34 @@ async fn a_group_that_is_larger_than_memory_is_an_error() {
     let error = run(lower(planned, true).unwrap(), LITTLE_BYTES).await.err().unwrap();
     assert!(matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)), "{error}");
 }
+
+#[tokio::test]
+async fn collected_first_and_last_values_are_right_in_any_memory() {
+    let rows = table(1_500, 200, 7);
+    let calls = ["viewed", "nested", "sparse"].map(|value| {
+        ["array_agg", "first_value", "last_value"].map(|function| {
+            let call = format!("{function}({value})");
+            format!("{call}, {call} IGNORE NULLS, {call} FILTER (WHERE few = 1)")
+        })
+    });
+    for keys in ["few", "dense", "id / 5", "id"] {
+        let sql = format!("SELECT {keys}, {} FROM t GROUP BY {keys}", calls.as_flattened().join(", "));
+        // With one partition, the rows arrive in one order.
+        let planned = async || plan(&sql, config().with_target_partitions(1), &[&rows]).await;
+        let right = expected(planned().await).await.sorted();
+        assert!(actual(planned().await, PLENTY_BYTES).await.sorted() == right, "{keys}");
+        if keys != "few" {
+            let answer = actual(planned().await, 2 * LITTLE_BYTES).await;
+            assert!(answer.spilled_bytes > 0 && answer.sorted() == right, "{keys} in little memory");
+        }
+    }
+}
+
+#[tokio::test]
+async fn rows_that_pass_a_full_partial_aggregate_are_states_of_their_own() {
+    let rows = table(2_000, 200, 8);
+    let sql = "SELECT id + 1, array_agg(viewed), array_agg(dense) FILTER (WHERE few = 1) IGNORE NULLS, \
+               first_value(string) FILTER (WHERE few = 0), last_value(sparse) IGNORE NULLS FROM t GROUP BY 1";
+    let planned = async || plan(sql, config().with_target_partitions(2), &[&rows]).await;
+    assert!(actual(planned().await, LITTLE_BYTES).await.sorted() == expected(planned().await).await.sorted());
+}

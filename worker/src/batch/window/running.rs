@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, Decimal128Array, Int64Array, RecordBatch},
     buffer::{BooleanBuffer, NullBuffer},
+    compute::sum,
     datatypes::{DataType, Decimal128Type, Int64Type, Schema},
 };
 use datafusion::{
@@ -28,8 +29,9 @@ pub struct Running {
     rows: i64,
 }
 
+/// What a call computes.
 #[derive(Clone)]
-enum Function {
+pub enum Function {
     RowNumber,
     Rank,
     DenseRank,
@@ -76,15 +78,47 @@ impl Running {
             _ => return None,
         };
         let frame = call.get_window_frame();
-        let applies = !aggregate.is_distinct()
-            && frame.start_bound.is_unbounded()
-            && frame.end_bound == WindowFrameBound::CurrentRow;
-        applies.then(|| new(function, frame.units != WindowFrameUnits::Rows))
+        let includes_peers = match &frame.end_bound {
+            WindowFrameBound::CurrentRow => frame.units != WindowFrameUnits::Rows,
+            // Without an order, all rows of a partition are peers.
+            end if end.is_unbounded() && call.order_by().is_empty() => true,
+            _ => return None,
+        };
+        (!aggregate.is_distinct() && frame.start_bound.is_unbounded()).then(|| new(function, includes_peers))
+    }
+
+    /// Returns the function.
+    pub fn function(&self) -> &Function {
+        &self.function
     }
 
     /// Returns whether a row's frame ends with its last peer, which is the last row with the same sort key.
     pub fn includes_peers(&self) -> bool {
         self.includes_peers
+    }
+
+    /// Returns the value of the last row so far.
+    pub fn last(&self) -> Option<i128> {
+        (self.rows > 0 || !matches!(self.function, Function::Sum(_))).then_some(self.value)
+    }
+
+    /// Adds a batch whose rows are all peers of the last one. Returns their values, unless those must wait for
+    /// the last peer.
+    pub fn add_peers(&mut self, batch: &RecordBatch) -> Result<Option<Column>> {
+        let (true, Function::Count(argument) | Function::Sum(argument)) =
+            (self.includes_peers, &self.function)
+        else {
+            let no_starts = BooleanBuffer::new_unset(batch.num_rows());
+            return self.compute(batch, &no_starts, &no_starts).map(Some);
+        };
+        let values = argument.evaluate(batch)?.into_array(batch.num_rows())?;
+        self.rows += (values.len() - values.logical_null_count()) as i64;
+        self.value = match (&self.function, values.as_primitive_opt::<Int64Type>()) {
+            (Function::Count(_), _) => self.rows.into(),
+            (_, Some(integers)) => self.value + i128::from(sum(integers).unwrap_or(0)),
+            _ => self.value.wrapping_add(sum(values.as_primitive::<Decimal128Type>()).unwrap_or(0)),
+        };
+        Ok(None)
     }
 
     /// Computes the next batch, given the rows that start a partition and those that start a group of peers.
@@ -164,6 +198,12 @@ impl Running {
 }
 
 impl Column {
+    /// Gives all rows the same value.
+    pub fn repeated(value: Option<i128>, rows: usize) -> Self {
+        let is_valid = if value.is_some() { Vec::new() } else { vec![false; rows] };
+        Self { values: vec![value.unwrap_or(0); rows], is_valid }
+    }
+
     /// Returns a row's value.
     pub fn get(&self, row: usize) -> Option<i128> {
         self.is_valid.get(row).is_none_or(|is_valid| *is_valid).then(|| self.values[row])
