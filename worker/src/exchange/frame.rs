@@ -7,7 +7,7 @@
 
 use std::io;
 
-use arrow::buffer::{Buffer, MutableBuffer};
+use arrow::buffer::Buffer;
 use serde::{Deserialize, Serialize};
 use thalweg_graph::exchange::{ExchangeKind, ResultPartitionId};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -138,16 +138,19 @@ pub async fn read<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Resul
     if header[1..4] != [0; 3] {
         return Err(invalid("the reserved bytes of a frame header are not zero"));
     }
-    // Use one Arrow-aligned buffer, so that the batch can be decoded in place. The length is untrusted, so
-    // the buffer for a very large body grows only as bytes arrive.
-    let mut body = MutableBuffer::from_len_zeroed(body_bytes.min(INITIAL_BUFFER_BYTES));
-    reader.read_exact(body.as_slice_mut()).await?;
+    // Use one buffer, so that the batch can be decoded in place, and do not zero it first. The length is
+    // untrusted, so the buffer for a very large body grows only as bytes arrive.
+    let mut body = Vec::with_capacity(body_bytes.min(INITIAL_BUFFER_BYTES));
     while body.len() < body_bytes {
-        let read = body.len();
-        body.resize((2 * read).min(body_bytes), 0);
-        reader.read_exact(&mut body.as_slice_mut()[read..]).await?;
+        let missing = body_bytes - body.len();
+        if body.len() == body.capacity() {
+            body.reserve_exact(missing.min(body.len()));
+        }
+        if reader.take(missing as u64).read_buf(&mut body).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
     }
-    decode(kind, channel, body.into()).map(Some)
+    decode(kind, channel, Buffer::from_vec(body)).map(Some)
 }
 
 fn check(kind: u8, role: Role, body_bytes: usize) -> io::Result<()> {

@@ -21,6 +21,8 @@ pub mod subpartition_queue;
 pub mod shuffle_file;
 pub mod partition_store;
 pub mod partitioner;
+mod gathered;
+mod lane;
 pub mod result_partition;
 pub mod connection;
 pub mod data_server;

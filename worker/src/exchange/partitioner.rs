@@ -3,16 +3,13 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{RecordBatch, UInt32Array},
-    compute::take_record_batch,
+    array::{ArrayRef, RecordBatch, UInt32Array},
     datatypes::SchemaRef,
 };
 use bytes::Bytes;
 use datafusion::{
-    error::Result,
-    execution::TaskContext,
-    physical_expr::PhysicalExpr,
-    physical_plan::{metrics::Time, repartition::BatchPartitioner},
+    common::hash_utils::create_hashes, error::Result, execution::TaskContext, physical_expr::PhysicalExpr,
+    physical_plan::repartition::REPARTITION_RANDOM_STATE,
 };
 use thalweg_graph::exchange::Partitioning;
 use thalweg_plan::exec::codec;
@@ -22,9 +19,8 @@ use crate::{own_bytes::key_bytes, state::key_group};
 /// Splits batches into lanes. A lane is a subpartition, except that a broadcast has a single lane that feeds
 /// all subpartitions.
 pub enum Partitioner {
-    /// DataFusion's hash repartitioning. It has the same seed in every process and does one grouped `take`
-    /// per batch.
-    Hash(BatchPartitioner),
+    /// Sends each row where DataFusion's hash repartitioning would. It has the same seed in every process.
+    Hash { keys: Vec<Arc<dyn PhysicalExpr>>, lanes: usize },
     /// Sends each row to the subtask that owns its key group.
     KeyGroups {
         keys: Vec<Arc<dyn PhysicalExpr>>,
@@ -43,6 +39,13 @@ pub enum Partitioner {
     /// Broadcasts these columns, up to and including the batch that exceeds the limit. A consumer thus sees
     /// more than the limit whenever keys are missing.
     Keys { columns: Vec<usize>, bytes_left: Option<usize> },
+}
+
+/// A batch with the lane of each of its rows.
+pub struct Dealt {
+    pub batch: RecordBatch,
+    /// The lanes that get rows, each with the numbers of those, or with `None` if it gets all.
+    pub parts: Vec<(usize, Option<UInt32Array>)>,
 }
 
 impl Partitioner {
@@ -67,9 +70,7 @@ impl Partitioner {
                 Partitioner::RoundRobin { next: start % subpartitions, lanes: subpartitions }
             }
             Partitioning::Hash { expressions, .. } => {
-                let expressions = decode(expressions, schema, context)?;
-                let hash = BatchPartitioner::new_hash_partitioner(expressions, subpartitions, Time::new())?;
-                Partitioner::Hash(hash)
+                Partitioner::Hash { keys: decode(expressions, schema, context)?, lanes: subpartitions }
             }
             Partitioning::KeyGroups { expressions, groups, .. } => Partitioner::KeyGroups {
                 keys: decode(expressions, schema, context)?,
@@ -79,33 +80,42 @@ impl Partitioner {
         })
     }
 
-    /// Splits a batch into `(lane, rows)` pairs.
-    pub fn deal(&mut self, batch: RecordBatch) -> Result<Vec<(usize, RecordBatch)>> {
-        match self {
-            Partitioner::One(lane) => Ok(vec![(*lane, batch)]),
+    /// Assigns the rows of a batch to lanes.
+    pub fn deal(&mut self, mut batch: RecordBatch) -> Result<Dealt> {
+        let parts = match self {
+            _ if batch.num_rows() == 0 => Vec::new(),
+            Partitioner::One(lane) => vec![(*lane, None)],
             Partitioner::Keys { columns, bytes_left } => {
-                let Some(left) = *bytes_left else { return Ok(Vec::new()) };
-                let keys = batch.project(columns)?;
-                *bytes_left = left.checked_sub(key_bytes(&keys));
-                Ok(vec![(0, keys)])
+                let Some(left) = *bytes_left else { return Ok(Dealt { batch, parts: Vec::new() }) };
+                batch = batch.project(columns)?;
+                *bytes_left = left.checked_sub(key_bytes(&batch));
+                vec![(0, None)]
             }
             Partitioner::RoundRobin { next, lanes } => {
                 let lane = *next;
                 *next = (lane + 1) % *lanes;
-                Ok(vec![(lane, batch)])
+                vec![(lane, None)]
             }
-            Partitioner::Hash(hash) => hash.partition_iter(batch)?.collect(),
+            Partitioner::Hash { keys, lanes } => {
+                let (mut hashes, count) = (vec![0; batch.num_rows()], *lanes as u64);
+                create_hashes(
+                    &evaluate(keys, &batch)?,
+                    REPARTITION_RANDOM_STATE.random_state(),
+                    &mut hashes,
+                )?;
+                match count.is_power_of_two() {
+                    true => group_by_lane(hashes, *lanes, |hash| hash & (count - 1)),
+                    false => group_by_lane(hashes, *lanes, |hash| hash % count),
+                }
+            }
             Partitioner::KeyGroups { keys, groups, lanes } => {
-                let rows = batch.num_rows();
-                let keys = keys.iter().map(|key| key.evaluate(&batch)?.into_array(rows));
-                let hashes = key_group::hashes(&keys.collect::<Result<Vec<_>>>()?, rows)?;
-                let lane_of = |hash: u64| {
-                    let group = key_group::of_hash(hash, *groups);
-                    key_group::subtask_of(group, *groups, *lanes as u32) as usize
-                };
-                group_by_lane(&batch, hashes.into_iter().map(lane_of), *lanes)
+                let hashes = key_group::hashes(&evaluate(keys, &batch)?, batch.num_rows())?;
+                group_by_lane(hashes, *lanes, |hash| {
+                    key_group::subtask_of(key_group::of_hash(hash, *groups), *groups, *lanes as u32).into()
+                })
             }
-        }
+        };
+        Ok(Dealt { batch, parts })
     }
 }
 
@@ -117,28 +127,22 @@ fn decode(
     expressions.iter().map(|expression| codec::decode_expr(expression, schema, context)).collect()
 }
 
-/// Groups rows by lane with a counting sort and a single `take`, then returns one slice per non-empty lane.
+fn evaluate(keys: &[Arc<dyn PhysicalExpr>], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    keys.iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows())).collect()
+}
+
 fn group_by_lane(
-    batch: &RecordBatch,
-    lane_of_row: impl Iterator<Item = usize>,
+    hashes: Vec<u64>,
     lanes: usize,
-) -> Result<Vec<(usize, RecordBatch)>> {
-    let lane_of_row: Vec<usize> = lane_of_row.collect();
-    let mut ends = vec![0; lanes + 1];
-    lane_of_row.iter().for_each(|lane| ends[lane + 1] += 1);
-    (0..lanes).for_each(|lane| ends[lane + 1] += ends[lane]);
-    let starts = ends.clone();
-    let mut order = vec![0u32; lane_of_row.len()];
-    for (row, lane) in lane_of_row.iter().enumerate() {
-        order[ends[*lane]] = row as u32;
-        ends[*lane] += 1;
+    lane_of: impl Fn(u64) -> u64,
+) -> Vec<(usize, Option<UInt32Array>)> {
+    let rows = hashes.len();
+    let mut numbers: Vec<Vec<u32>> = (0..lanes).map(|_| Vec::with_capacity(2 * rows / lanes)).collect();
+    for (row, hash) in hashes.into_iter().enumerate() {
+        numbers[lane_of(hash) as usize].push(row as u32);
     }
-    if let Some(only) = (0..lanes).find(|lane| ends[*lane] - starts[*lane] == order.len()) {
-        return Ok(vec![(only, batch.clone())]);
-    }
-    let ordered = take_record_batch(batch, &UInt32Array::from(order))?;
-    let parts = (0..lanes).map(|lane| (lane, ordered.slice(starts[lane], ends[lane] - starts[lane])));
-    Ok(parts.filter(|(_, part)| part.num_rows() > 0).collect())
+    let parts = numbers.into_iter().enumerate().filter(|(_, numbers)| !numbers.is_empty());
+    parts.map(|(lane, numbers)| (lane, (numbers.len() < rows).then(|| numbers.into()))).collect()
 }
 
 #[cfg(test)]
@@ -146,10 +150,14 @@ mod tests {
     use std::collections::{BTreeMap, HashMap};
 
     use arrow::{
-        array::{Array as _, ArrayRef, AsArray as _, Int64Array},
+        array::{Array as _, AsArray as _, Int64Array},
+        compute::take_record_batch,
         datatypes::Int64Type,
     };
-    use datafusion::physical_expr::expressions::col;
+    use datafusion::{
+        physical_expr::expressions::col,
+        physical_plan::{metrics::Time, repartition::BatchPartitioner},
+    };
     use proptest::prelude::*;
 
     use super::*;
@@ -173,7 +181,27 @@ mod tests {
         Partitioner::new(&groups, lanes, 0, 0, schema, &TaskContext::default()).unwrap()
     }
 
+    fn parts(partitioner: &mut Partitioner, batch: &RecordBatch) -> Vec<(usize, RecordBatch)> {
+        let Dealt { batch, parts } = partitioner.deal(batch.clone()).unwrap();
+        let taken = |rows: Option<UInt32Array>| {
+            rows.map_or(batch.clone(), |rows| take_record_batch(&batch, &rows).unwrap())
+        };
+        parts.into_iter().map(|(lane, rows)| (lane, taken(rows))).collect()
+    }
+
     proptest! {
+        /// A job that goes on after an upgrade has outputs of both.
+        #[test]
+        fn a_hash_sends_rows_where_datafusion_does(
+            keys in prop::collection::vec(prop::option::of(any::<i64>()), 1..200), lanes in 1usize..9
+        ) {
+            let batch = batch(&keys);
+            let key = vec![col("key", &batch.schema()).unwrap()];
+            let mut theirs = BatchPartitioner::new_hash_partitioner(key, lanes, Time::new()).unwrap();
+            let theirs: Vec<_> = theirs.partition_iter(batch.clone()).unwrap().map(Result::unwrap).collect();
+            prop_assert_eq!(parts(&mut by_key(&batch.schema(), lanes), &batch), theirs);
+        }
+
         /// The two partitioners represent two producers, which must send a key to the same lane.
         #[test]
         fn rows_are_neither_lost_nor_doubled_and_equal_keys_meet(
@@ -184,7 +212,7 @@ mod tests {
             let partitioner = if by_groups { by_key_group } else { by_key };
             for mut partitioner in [partitioner(&batch.schema(), lanes), partitioner(&batch.schema(), lanes)] {
                 let mut seen = HashMap::new();
-                for (lane, part) in partitioner.deal(batch.clone()).unwrap() {
+                for (lane, part) in parts(&mut partitioner, &batch) {
                     prop_assert!(lane < lanes);
                     let (key, row) = (part.column(0).as_primitive::<Int64Type>(), part.column(1).as_primitive::<Int64Type>());
                     for at in 0..part.num_rows() {
@@ -207,7 +235,7 @@ mod tests {
             let context = TaskContext::default();
             let mut turn =
                 Partitioner::new(&Partitioning::RoundRobin, 3, 0, start, &schema, &context).unwrap();
-            [0; 4].map(|_| turn.deal(batch.clone()).unwrap()[0].0)
+            [0; 4].map(|_| turn.deal(batch.clone()).unwrap().parts[0].0)
         };
         assert_eq!(lanes(0), [0, 1, 2, 0]);
         assert_eq!(lanes(5), [2, 0, 1, 2]);

@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use arrow::{array::RecordBatch, compute::BatchCoalescer, datatypes::SchemaRef};
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::{
     error::{DataFusionError, Result},
     execution::{TaskContext, memory_pool::MemoryReservation},
@@ -25,7 +25,8 @@ use thalweg_graph::{
 use super::{
     Exchange,
     event::Signal,
-    partitioner::Partitioner,
+    lane::Lane,
+    partitioner::{Dealt, Partitioner},
     shuffle_file::ShuffleWriter,
     subpartition_queue::{Demand, QueueWriter, queue},
 };
@@ -241,7 +242,7 @@ enum Lanes {
     /// Holds only the number of lanes. Their batch size is derived from the row size of the first batch.
     Unsized(usize),
     Sized {
-        lanes: Vec<BatchCoalescer>,
+        lanes: Vec<Lane>,
         row_bytes: usize,
     },
 }
@@ -250,16 +251,17 @@ impl PartitionWriter {
     /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer
     /// is still reading.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand> {
-        let parts = if batch.num_rows() == 0 { Vec::new() } else { self.partitioner.deal(batch)? };
-        let Some((_, first)) = parts.first() else { return Ok(self.partition.demand()) };
-        let (lanes, row_bytes) = self.lanes.sized(first, self.batch_rows);
-        for (lane, part) in parts {
-            lanes[lane].push_batch(part)?;
-            while let Some(full) = lanes[lane].next_completed_batch() {
+        let Dealt { batch, parts } = self.partitioner.deal(batch)?;
+        if parts.is_empty() {
+            return Ok(self.partition.demand());
+        }
+        let (lanes, row_bytes) = self.lanes.sized(&batch, self.batch_rows);
+        for (lane, rows) in parts {
+            for full in lanes[lane].push(&batch, rows)? {
                 self.partition.send(lane, full).await?;
             }
         }
-        let rows: usize = lanes.iter().map(BatchCoalescer::get_buffered_rows).sum();
+        let rows: usize = lanes.iter().map(Lane::rows).sum();
         self.buffered.resize(rows * row_bytes);
         Ok(self.partition.demand())
     }
@@ -267,9 +269,8 @@ impl PartitionWriter {
     /// Sends all buffered rows, including partial batches.
     pub async fn flush(&mut self) -> Result<()> {
         let Lanes::Sized { lanes, .. } = &mut self.lanes else { return Ok(()) };
-        for (lane, coalescer) in lanes.iter_mut().enumerate() {
-            coalescer.finish_buffered_batch()?;
-            while let Some(rest) = coalescer.next_completed_batch() {
+        for (lane, waiting) in lanes.iter_mut().enumerate() {
+            if let Some(rest) = waiting.flush()? {
                 self.partition.send(lane, rest).await?;
             }
         }
@@ -291,15 +292,12 @@ impl PartitionWriter {
 }
 
 impl Lanes {
-    fn sized(&mut self, first: &RecordBatch, batch_rows: usize) -> (&mut Vec<BatchCoalescer>, usize) {
+    fn sized(&mut self, first: &RecordBatch, batch_rows: usize) -> (&mut Vec<Lane>, usize) {
         if let Lanes::Unsized(count) = *self {
-            let row_bytes = (batch_bytes(first) / first.num_rows().max(1)).max(1);
+            let row_bytes = (batch_bytes(first) / first.num_rows()).max(1);
             let rows = (BUFFERED_BYTES_MAX / (count * row_bytes)).clamp(BATCH_ROWS_MIN, batch_rows);
-            let lane = || {
-                // Parts that are already large pass through without copying.
-                BatchCoalescer::new(first.schema(), rows).with_biggest_coalesce_batch_size(Some(rows / 4))
-            };
-            *self = Lanes::Sized { lanes: (0..count).map(|_| lane()).collect(), row_bytes };
+            let lanes = (0..count).map(|_| Lane::new(first.schema(), rows)).collect();
+            *self = Lanes::Sized { lanes, row_bytes };
         }
         match self {
             Lanes::Sized { lanes, row_bytes } => (lanes, *row_bytes),
