@@ -206,8 +206,33 @@ fn cpu_time() -> Duration {
     Duration::from_millis(ticks * 10)
 }
 
+/// Tunes glibc as a worker does (`cli/src/memory.rs`). Otherwise it returns each received block's pages to the
+/// kernel, which a worker never pays for.
+fn keep_freed_buffers() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        use std::ffi::c_int;
+        unsafe extern "C" {
+            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+        }
+        const M_TRIM_THRESHOLD: c_int = -1;
+        const M_MMAP_THRESHOLD: c_int = -3;
+        const M_ARENA_MAX: c_int = -8;
+        for (parameter, value) in
+            [(M_ARENA_MAX, 2), (M_MMAP_THRESHOLD, 32 << 20), (M_TRIM_THRESHOLD, 256 << 20)]
+        {
+            mallopt(parameter, value);
+        }
+    }
+}
+
+fn main() {
+    keep_freed_buffers();
+    measure();
+}
+
 #[tokio::main]
-async fn main() {
+async fn measure() {
     let batches = batches();
     let bytes = batches.iter().map(batch_bytes).sum::<usize>() * ROUNDS;
     let rows = ROWS * BATCHES * ROUNDS;
