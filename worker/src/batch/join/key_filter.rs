@@ -56,27 +56,75 @@ impl BatchOperator for KeyFilter {
     }
 }
 
-/// Where a join's keys are checked: the inputs to follow from the probe side, and the key columns there.
-pub struct Place {
+/// The places where one join's keys are checked.
+pub struct Places(Vec<Place>);
+
+impl Places {
+    /// Finds the lowest places in `probe` that save work. Returns `None` if there is none.
+    pub fn find(probe: &Plan, keys: &[PhysicalExprRef]) -> Option<Self> {
+        let columns: Vec<_> = keys.iter().map(column_index).collect();
+        let whole = columns.iter().copied().collect::<Option<_>>();
+        let whole = whole.and_then(|columns| Place::below(probe, columns, false));
+        Some(Self::with_single_columns(whole, probe, &columns, false)).filter(|places| !places.0.is_empty())
+    }
+
+    /// Finds the lowest places in a fragment whose rows go to an exchange. Even its top saves work.
+    pub fn before_exchange(fragment: &Plan, columns: &[usize], is_below_aggregate: bool) -> Self {
+        let top = || Place {
+            path: Vec::new(),
+            columns: columns.to_vec(),
+            only: None,
+            is_below_aggregate,
+            is_scan: false,
+        };
+        let whole = Place::below(fragment, columns.to_vec(), is_below_aggregate).unwrap_or_else(top);
+        let columns: Vec<_> = columns.iter().copied().map(Some).collect();
+        Self::with_single_columns(Some(whole), fragment, &columns, is_below_aggregate)
+    }
+
+    /// If the whole key reaches no scan, each of its columns that does is checked there. In `(id, MIN(price))`,
+    /// for example, only `id` gets below the aggregate.
+    fn with_single_columns(
+        whole: Option<Place>,
+        node: &Plan,
+        columns: &[Option<usize>],
+        is_below_aggregate: bool,
+    ) -> Self {
+        let mut places = Vec::new();
+        if !whole.as_ref().is_some_and(|whole| whole.is_scan) {
+            places.extend(columns.iter().enumerate().filter_map(|(position, column)| {
+                let place = Place::below(node, vec![(*column)?], is_below_aggregate)?;
+                place.is_scan.then_some(Place { only: Some(position), ..place })
+            }));
+        }
+        // It goes last, because it may add a node to the others' paths.
+        places.extend(whole);
+        Self(places)
+    }
+
+    /// Returns the sets that are looked up.
+    pub fn parts(&self) -> Vec<KeyPart> {
+        self.0.iter().flat_map(Place::parts).collect()
+    }
+
+    /// Returns `probe` with the filter in these places.
+    pub fn insert(&self, probe: &Plan, sets: &Arc<KeySets>) -> Result<Plan> {
+        self.0.iter().try_fold(Arc::clone(probe), |probe, place| place.insert_at(&probe, &place.path, sets))
+    }
+}
+
+/// The inputs to follow from the probe side, and the key columns there.
+struct Place {
     path: Vec<usize>,
     columns: Vec<usize>,
+    /// If `columns` is just one column of the key, its position in the key.
+    only: Option<usize>,
     is_below_aggregate: bool,
     /// Whether a scan checks them itself. Anywhere else, a [`KeyFilter`] does.
     is_scan: bool,
 }
 
 impl Place {
-    /// Finds the lowest place in `probe` that saves work. Returns `None` if there is none.
-    pub fn find(probe: &Plan, keys: &[PhysicalExprRef]) -> Option<Self> {
-        Self::below(probe, keys.iter().map(column_index).collect::<Option<_>>()?, false)
-    }
-
-    /// Finds the lowest place in a fragment whose rows go to an exchange. Even its top saves work.
-    pub fn before_exchange(fragment: &Plan, columns: Vec<usize>, is_below_aggregate: bool) -> Self {
-        let lower = Self::below(fragment, columns.clone(), is_below_aggregate);
-        lower.unwrap_or(Self { path: Vec::new(), columns, is_below_aggregate, is_scan: false })
-    }
-
     fn below(mut node: &Plan, mut columns: Vec<usize>, mut is_below_aggregate: bool) -> Option<Self> {
         let (mut path, mut best) = (Vec::new(), None);
         while let Some((input, below)) = trace(node, &columns) {
@@ -89,27 +137,26 @@ impl Place {
                 best = Some(Self {
                     path: path.clone(),
                     columns: columns.clone(),
+                    only: None,
                     is_below_aggregate,
                     is_scan: false,
                 });
             }
         }
         if Scan::of(node).is_some() {
-            Some(Self { path, columns, is_below_aggregate, is_scan: true })
+            Some(Self { path, columns, only: None, is_below_aggregate, is_scan: true })
         } else {
             best
         }
     }
 
-    /// Returns the sets that are looked up here. A scan drops the checks that do not pay.
-    pub fn parts(&self) -> Vec<KeyPart> {
+    /// A scan also checks each column apart, and drops the checks that do not pay.
+    fn parts(&self) -> Vec<KeyPart> {
+        if let Some(position) = self.only {
+            return vec![KeyPart::Column(position)];
+        }
         let apart = if self.is_scan && self.columns.len() > 1 { self.columns.len() } else { 0 };
         (0..apart).map(KeyPart::Column).chain([KeyPart::Whole]).collect()
-    }
-
-    /// Returns `probe` with the filter in this place.
-    pub fn insert(&self, probe: &Plan, sets: &Arc<KeySets>) -> Result<Plan> {
-        self.insert_at(probe, &self.path, sets)
     }
 
     fn insert_at(&self, node: &Plan, path: &[usize], sets: &Arc<KeySets>) -> Result<Plan> {
@@ -128,8 +175,8 @@ impl Place {
 
     fn condition(&self, node: &Plan, part: KeyPart, sets: &Arc<KeySets>) -> Condition {
         let columns = match part {
-            KeyPart::Whole => &self.columns[..],
-            KeyPart::Column(column) => &self.columns[column..=column],
+            KeyPart::Column(column) if self.only.is_none() => &self.columns[column..=column],
+            _ => &self.columns[..],
         };
         let schema = node.schema();
         let column = |index: &usize| Arc::new(Column::new(schema.field(*index).name(), *index)) as _;

@@ -32,7 +32,7 @@ use parking_lot::Mutex;
 pub use self::received_keys::ReceivedKeys;
 use self::{
     build::{Build, Side},
-    key_filter::Place,
+    key_filter::Places,
     runtime_filter::{Reporter, RuntimeFilter},
     spec::Join,
 };
@@ -77,17 +77,18 @@ impl HashJoin {
             let produced = node.dynamic_expressions_produced().pop();
             let scan_filter =
                 produced.and_then(|filter| (filter as Arc<dyn Any + Send + Sync>).downcast().ok());
-            let place = Place::find(&probe, &join.probe_keys);
-            if scan_filter.is_some() || place.is_some() {
+            let places = Places::find(&probe, &join.probe_keys);
+            if scan_filter.is_some() || places.is_some() {
                 let tables = build.output_partitioning().partition_count();
                 let filter = filter.insert(RuntimeFilter::new(
                     &join,
                     probe.schema(),
                     scan_filter,
-                    place.as_ref().map(Place::parts).unwrap_or_default(),
+                    places.as_ref().map(Places::parts).unwrap_or_default(),
                     tables,
                 ));
-                probe = place.map_or(Ok(Arc::clone(&probe)), |place| place.insert(&probe, &filter.sets))?;
+                probe =
+                    places.map_or(Ok(Arc::clone(&probe)), |places| places.insert(&probe, &filter.sets))?;
             }
         }
         let operator = Self {

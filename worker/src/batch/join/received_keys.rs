@@ -17,7 +17,7 @@ use thalweg_plan::exec::{
     key_filter::{JoinKeys, KeyFilterExec},
 };
 
-use super::{key_filter::Place, key_sets::KeySets};
+use super::{key_filter::Places, key_sets::KeySets};
 use crate::{
     batch::{
         held::Held,
@@ -38,9 +38,9 @@ impl ReceivedKeys {
     pub fn of(node: &KeyFilterExec) -> Result<(Self, Plan)> {
         let (mut input, mut joins) = (Arc::clone(&node.input), Vec::new());
         for keys in &node.keys {
-            let place = Place::before_exchange(&input, keys.columns.clone(), keys.is_below_aggregate);
-            let sets = KeySets::new(place.parts(), keys.nulls_match);
-            input = place.insert(&input, &sets)?;
+            let places = Places::before_exchange(&input, &keys.columns, keys.is_below_aggregate);
+            let sets = KeySets::new(places.parts(), keys.nulls_match);
+            input = places.insert(&input, &sets)?;
             joins.push((keys.clone(), sets));
         }
         Ok((Self(joins), input))

@@ -3,6 +3,7 @@
 
 mod aggregates;
 mod joins;
+mod received_keys;
 mod scans;
 mod sorts;
 mod windows;
