@@ -61,7 +61,7 @@ pub(super) fn add(job: &mut Fragmenter, pool_bytes: u64) -> Result<Vec<KeyEdge>>
     let (mut added, mut filters) = (Vec::new(), BTreeMap::<VertexId, Vec<JoinKeys>>::new());
     for join in joins(job)? {
         let join = join.downcast_ref::<HashJoinExec>().expect("only hash joins are collected");
-        let Some((build, probe)) = origins(job, join) else { continue };
+        let Some((build, probe)) = best_origins(job, join) else { continue };
         let share = VERTEX_BYTES_MAX / job.subtasks(probe.vertex).max(1) as u64;
         let bytes_max = TASK_BYTES_MAX.min(pool_bytes / POOL_DIVISOR).min(share) as u32;
         if !filters.contains_key(&build.vertex) && has_too_many_keys(job, &build, bytes_max) {
@@ -124,20 +124,24 @@ fn joins(job: &Fragmenter) -> Result<Vec<Plan>> {
     Ok(joins)
 }
 
-/// Returns the nearest producer of the build keys, and the furthest of the probe keys. Keys that are computed
-/// or nested are left out: the others alone only let more rows pass.
-fn origins(job: &Fragmenter, join: &HashJoinExec) -> Option<(Origin, Origin)> {
+/// Returns the origins of the whole key, or of one column if that gets further down the probe side. Keys that
+/// are computed or nested are left out: the others alone only let more rows pass.
+fn best_origins(job: &Fragmenter, join: &HashJoinExec) -> Option<(Origin, Origin)> {
     let (left, right) = (join.left().schema(), join.right().schema());
     let pairs = join.on().iter().filter_map(|(build, probe)| column_index(build).zip(column_index(probe)));
-    let (build, probe): (Vec<_>, Vec<_>) = pairs
-        .filter(|(build, probe)| {
-            let data_type = left.field(*build).data_type();
-            data_type == right.field(*probe).data_type() && can_be_sent(data_type)
-        })
-        .unzip();
-    if build.is_empty() {
-        return None;
-    }
+    let pairs = pairs.filter(|(build, probe)| {
+        let data_type = left.field(*build).data_type();
+        data_type == right.field(*probe).data_type() && can_be_sent(data_type)
+    });
+    let whole: Vec<_> = pairs.collect();
+    // The last of equals wins.
+    let keys = whole.rchunks(1).chain([&whole[..]]).filter(|key| !key.is_empty());
+    keys.filter_map(|key| origins(job, join, key)).max_by_key(|(_, probe)| probe.edges.len())
+}
+
+/// Returns the nearest producer of the build columns of `key`, and the furthest of its probe columns.
+fn origins(job: &Fragmenter, join: &HashJoinExec, key: &[(usize, usize)]) -> Option<(Origin, Origin)> {
+    let (build, probe): (Vec<_>, Vec<_>) = key.iter().copied().unzip();
     let build = origin(job, join.left(), build)?;
     let is_filterable = |origin: &Origin| {
         let edge = &job.edges[origin.edges[0].index()];

@@ -79,9 +79,13 @@ impl Tables {
 
     /// Plans a query for a target.
     pub async fn plan(&self, sql: &str, target: Target) -> JobGraph {
-        let options = Options::default();
+        self.plan_with(sql, target, &Options::default()).await
+    }
+
+    /// Plans a query with options.
+    pub async fn plan_with(&self, sql: &str, target: Target, options: &Options) -> JobGraph {
         let runtime = Arc::new(RuntimeEnv::default());
-        let context = self.context(planning_state(&options, runtime, target)).await;
+        let context = self.context(planning_state(options, runtime, target)).await;
         let state = context.state();
         let plan = state.create_logical_plan(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
         let request = PlanRequest {
@@ -91,7 +95,7 @@ impl Tables {
             late: None,
             roots: vec![Root { plan, output: RootOutput::Result { columns: Vec::new(), live: false } }],
             mode: RuntimeMode::Batch,
-            options: &options,
+            options,
             target,
             connectors: &NoConnectors,
             state: &state,

@@ -7,5 +7,6 @@
 mod driver;
 mod fixture;
 mod graphs;
+mod key_edges;
 mod operators;
 mod tpch;
