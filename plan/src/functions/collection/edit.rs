@@ -1,6 +1,6 @@
 //! Functions that build a new array by slicing, adding or removing elements.
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::ArrayRef;
 use datafusion::common::Result;
 
 use super::{
@@ -75,7 +75,10 @@ pub fn concat(call: &Call) -> Result<ArrayRef> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::{array::Int32Array, datatypes::Int32Type};
+    use arrow::{
+        array::{Array, Int32Array},
+        datatypes::Int32Type,
+    };
 
     use super::*;
 
