@@ -1,9 +1,12 @@
-"""Runs Thalweg, DuckDB and Polars with the same number of threads, and makes TPC-H data for them."""
+"""Runs Thalweg, DuckDB and Polars with the same number of threads, and makes TPC data for them."""
 
 import argparse
+import json
 import sys
 import tempfile
+from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from measure import Cost, run
@@ -15,6 +18,14 @@ JAVA = ["java", *(f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for packag
 DUCKDB = """
 import csv, duckdb, sys
 csv.writer(sys.stdout).writerows(duckdb.connect().execute(sys.stdin.read()).fetchall())
+"""
+DUCKDB_EACH = """
+import csv, duckdb, json, sys
+db, rows = duckdb.connect(), csv.writer(sys.stdout)
+setup, queries = json.load(sys.stdin)
+db.execute(setup)
+for query in queries:
+    rows.writerows(db.execute(query).fetchall())
 """
 # The start of Python varies by as much as a short query takes, so these time the query themselves.
 TIMED = """
@@ -43,6 +54,12 @@ class Engines:
         """Runs a script. The result has no header."""
         with tempfile.TemporaryDirectory() as spills:
             return run([sys.executable, "-c", DUCKDB], self._duckdb_settings(spills) + sql)
+
+    def duckdb_each(self, setup: str, queries: list[str]) -> Cost:
+        """Runs a script and then queries. Their results follow each other, without headers."""
+        with tempfile.TemporaryDirectory() as spills:
+            script = self._duckdb_settings(spills) + setup
+            return run([sys.executable, "-c", DUCKDB_EACH], json.dumps([script, queries]))
 
     def duckdb_query(self, setup: str, query: str) -> Cost:
         """Runs a script and then a query. The times are of the query alone."""
@@ -85,13 +102,27 @@ def parser(description: str | None, rounds: int) -> argparse.ArgumentParser:
 
 def tpch_data(scale: float) -> Path:
     """Returns the folder with a Parquet file for each TPC-H table, which is generated once."""
-    folder = CACHE / "tpch" / f"tpchgen-sf{scale:g}"
+    return made_once(CACHE / "tpch" / f"tpchgen-sf{scale:g}", partial(_generate, "tpch", scale))
+
+
+def tpcds_data(scale: float) -> Path:
+    """Returns the folder with a Parquet file for each TPC-DS table, which is generated once."""
+    return made_once(CACHE / "tpcds" / f"tpcgen-sf{scale:g}", partial(_generate, "tpcds", scale))
+
+
+def made_once(folder: Path, make: Callable[[Path], None]) -> Path:
+    """Returns the folder. If it is missing, `make` fills another that then takes its name."""
     if not folder.exists():
         folder.parent.mkdir(parents=True, exist_ok=True)
-        print(f"generating TPC-H data in {folder}", file=sys.stderr)
+        print(f"making {folder}", file=sys.stderr)
         with tempfile.TemporaryDirectory(dir=folder.parent, prefix=".making-") as staging:
-            tables = Path(staging, "tables")
-            generator = Path(sys.executable).with_name("tpchgen-cli")
-            run([generator, "parquet", "-s", f"{scale:g}", "--output-dir", tables])
-            tables.rename(folder)
+            made = Path(staging, folder.name)
+            made.mkdir()
+            make(made)
+            made.rename(folder)
     return folder
+
+
+def _generate(benchmark: str, scale: float, folder: Path) -> None:
+    generator = Path(sys.executable).with_name("tpcgen-cli")
+    run([generator, benchmark, "parquet", "-s", f"{scale:g}", "--output-dir", folder])

@@ -7,8 +7,9 @@ import sys
 
 from engines import Engines, parser, tpch_data
 from measure import Cost, typical
+from query_runs import Bench, cell, total
 from report import Goal, print_table, record
-from tpch_runs import Bench, add_arguments, cell, check, queries, total
+from tpch_runs import add_arguments, check, queries
 
 CPU_RATIO_MAX = 1.2
 

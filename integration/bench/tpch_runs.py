@@ -1,58 +1,13 @@
-"""Runs TPC-H queries on each engine, and compares their answers."""
+"""Reads the TPC-H queries, and compares Thalweg's answers with DuckDB's."""
 
 import argparse
 import csv
 import math
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
-from functools import cached_property
 from pathlib import Path
 
-from engines import Engines
-from measure import Cost, typical, without
-
 QUERIES = Path(__file__).resolve().parent.parent / "tpch" / "queries"
-
-
-@dataclass(frozen=True)
-class Bench:
-    """The engines, their tables and their memory limit, which Polars does not have.
-
-    The times leave out the start of an engine and the declaration of the tables.
-    """
-
-    engines: Engines
-    files: list[Path]
-    memory_mb: int | None = None
-
-    def thalweg(self, query: str) -> Cost:
-        return without(self._thalweg_process(query), self._thalweg_start)
-
-    @cached_property
-    def _thalweg_start(self) -> Cost:
-        return typical([self._thalweg_process("SELECT 1;") for _ in range(9)])
-
-    def _thalweg_process(self, query: str) -> Cost:
-        tables = "".join(
-            f"CREATE TABLE {file.stem} "
-            f"WITH ('connector' = 'filesystem', 'path' = '{file}', 'format' = 'parquet');"
-            for file in self.files
-        )
-        limit = [f"taskmanager.memory.process.size={self.memory_mb}mb"] if self.memory_mb else []
-        return self.engines.thalweg(tables + query, *limit)
-
-    def duckdb(self, query: str) -> Cost:
-        views = "".join(f"CREATE VIEW {file.stem} AS FROM '{file}';" for file in self.files)
-        limit = f"SET memory_limit = '{self.memory_mb}MiB';" if self.memory_mb else ""
-        return self.engines.duckdb_query(f"{limit} {views} SELECT 1;", query)
-
-    def polars(self, query: str) -> Cost:
-        tables = ", ".join(f"{file.stem}=pl.scan_parquet({str(file)!r})" for file in self.files)
-        statement = query.strip().removesuffix(";")
-        rows = "tables.execute({!r}).collect(engine='streaming').rows()".format
-        setup = f"tables = pl.SQLContext({tables}); {rows('SELECT 1')}"
-        return self.engines.polars_query(setup, rows(statement))
 
 
 def add_arguments(parser: argparse.ArgumentParser, scale: float) -> None:
@@ -84,12 +39,3 @@ def is_same(own: str, peer: str) -> bool:
     """Allows for quotients, which are decimals with at least six places in Thalweg and doubles in DuckDB."""
     is_quotient = re.fullmatch(r"-?\d+\.\d{6,}", own) and re.fullmatch(r"[-+.e\d]+", peer)
     return math.isclose(float(own), float(peer), rel_tol=1e-12, abs_tol=1e-6) if is_quotient else own == peer
-
-
-def total(costs: list[Cost]) -> Cost:
-    cpu_s, wall_s = sum(cost.cpu_s for cost in costs), sum(cost.wall_s for cost in costs)
-    return Cost(cpu_s, wall_s, max(cost.peak_mb for cost in costs))
-
-
-def cell(cost: Cost) -> str:
-    return f"{cost.cpu_s:.2f} / {cost.wall_s:.2f} / {cost.peak_mb:.0f}"
