@@ -159,6 +159,7 @@ deny: ## Checks licences, sources and advisories of all dependencies (installs c
 
 COMPARE = "$(PYTHON_TOOLS)/bin/python" integration/oracle/compare.py "$(THALWEG)"
 SEARCH = "$(PYTHON_TOOLS)/bin/python" integration/oracle/search.py "$(THALWEG)"
+TPCDS = "$(PYTHON_TOOLS)/bin/python" -B integration/bench/tpcds_test.py "$(THALWEG)"
 RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
 
 .PHONY: test
@@ -168,6 +169,7 @@ test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everyt
 	integration/dist/old_cpu.sh
 	$(COMPARE) --stored
 	"$(PYTHON_TOOLS)/bin/python" integration/oracle/summaries.py "$(THALWEG)"
+	$(TPCDS)
 	$(SEARCH) --restore $(RESTORE_TEST)
 	@# The release check mostly waits for throttled streams, so the simulation runs beside it.
 	trap wait EXIT; integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg" & \
@@ -181,6 +183,10 @@ test-manual: services ## Runs the examples of the README and docs/ as they are w
 .PHONY: test-flink
 test-flink: build python-tools ## Compares SQL tests, examples and generated queries with a real Flink (ARGS=--help).
 	$(COMPARE) $(ARGS)
+
+.PHONY: test-tpcds
+test-tpcds: build python-tools ## Compares the answers to all TPC-DS queries with DuckDB's (ARGS=--help).
+	$(TPCDS) $(ARGS)
 
 .PHONY: test-generated
 test-generated: build python-tools ## Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
@@ -301,6 +307,10 @@ bench-functions: bins peers ## Measures every function and cast, and some operat
 .PHONY: bench-tpch
 bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
 	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
+
+.PHONY: bench-tpcds
+bench-tpcds: bins peers ## Runs TPC-DS at scale factor 1 beside DuckDB, and compares the answers (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-quick
 bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.

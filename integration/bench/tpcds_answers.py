@@ -75,10 +75,11 @@ def _is_same_row(own: Row, peer: Row) -> bool:
 
 
 def _is_same(own: str, peer: str) -> bool:
+    """Allows for the notation of fractions, and for rounding only where Thalweg prints six places or more."""
     if own == peer:
         return True
     fraction = re.fullmatch(r"-?\d+\.(\d+)(E-?\d+)?", own)
-    if not fraction or not re.fullmatch(r"-?\d+\.\d+(e[-+]\d+)?", peer):
+    if not fraction or not re.fullmatch(r"-?\d+(\.\d+)?(e[-+]\d+)?", peer):
         return False
     rounding = 1e-6 if len(fraction[1]) >= 6 else 0
     return math.isclose(float(own), float(peer), rel_tol=1e-12, abs_tol=rounding)
