@@ -1,9 +1,13 @@
 //! Measures the latency from the end of a window until its result is in Kafka.
 //!
 //! A producer writes records stamped with the current time. The job reads them from Kafka, counts them in
-//! one-second windows and writes the counts to another topic.
+//! tumbling windows and writes the counts to another topic. A window is one sample: its results share their
+//! fate, so a p99 needs hundreds of windows however many keys there are.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use krafka::{Record, consumer::IsolationLevel};
@@ -23,8 +27,9 @@ const KEYS: u64 = 100;
 const PARTITIONS: i32 = 2;
 /// The producer writes one group of records per tick.
 const TICK: Duration = Duration::from_millis(1);
-/// Windows that end during the warm-up are ignored, because connections and caches are still being set up.
-const WARM_UP_MS: u64 = 5_000;
+/// Windows that end during the warm-up are ignored, because connections are still being set up, and the
+/// broker's code is still being compiled.
+const WARM_UP_MS: u64 = 15_000;
 /// How long the producer may buffer a record.
 const LINGER: Duration = Duration::from_millis(1);
 
@@ -33,7 +38,9 @@ const LINGER: Duration = Duration::from_millis(1);
 pub struct WindowLatency {
     /// Records produced per second.
     pub rate: u64,
+    /// How long to measure after the warm-up.
     pub seconds: u64,
+    pub window_ms: u64,
 }
 
 /// Measures the latency twice: without checkpoints, and exactly-once with a checkpoint every second.
@@ -41,11 +48,11 @@ pub async fn run(config: ClusterConfig, workload: WindowLatency) -> Result<Repor
     // Use the broker's append time as the record timestamp.
     let kafka = Kafka::start(&["log.message.timestamp.type=LogAppendTime"])?;
     let method = format!(
-        "{} records a second of {KEYS} keys, {PARTITIONS} partitions, one worker of two slots, COUNT(*) by key and second, {} s; from the window's \
-         end to the broker's time of the result, read uncommitted.",
-        workload.rate, workload.seconds
+        "{} records a second of {KEYS} keys, {PARTITIONS} partitions, one worker of two slots, COUNT(*) by key and {} ms, {} s; from the window's \
+         end to the broker's time of its last result, read uncommitted.",
+        workload.rate, workload.window_ms, workload.seconds
     );
-    let columns = ["checkpoints", "p50 ms", "p90 ms", "p99 ms", "max ms", "results"];
+    let columns = ["checkpoints", "p50 ms", "p90 ms", "p99 ms", "max ms", "windows"];
     let mut report = Report::new("Latency of a window through Kafka", &method, &columns);
     let mut figures = Vec::new();
     for checkpoints in [None, Some("1 s")] {
@@ -101,9 +108,12 @@ async fn measure(
         [("parallelism.default", "2"), ("table.local-time-zone", "UTC")].into_iter().collect();
     let mut client = Client::remote(&cluster.address, options).await?;
     client.sql(&tables).await?;
-    let insert = "INSERT INTO counts SELECT CAST(window_end AS STRING), k, COUNT(*) \
-                  FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end, k";
-    let statement = Session::parse(insert)?.into_iter().next().context("the script is empty")?;
+    let insert = format!(
+        "INSERT INTO counts SELECT CAST(window_end AS STRING), k, COUNT(*) \
+         FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '{}' SECOND)) GROUP BY window_start, window_end, k",
+        workload.window_ms as f64 / 1e3
+    );
+    let statement = Session::parse(&insert)?.into_iter().next().context("the script is empty")?;
     let Execution::Job { job, .. } = client.execute(&statement).await? else {
         bail!("the statement did not start a job")
     };
@@ -127,7 +137,7 @@ async fn produce(topics: &Topics, topic: &str, workload: WindowLatency) -> Resul
     let per_tick = workload.rate * TICK.as_millis() as u64 / 1_000;
     ensure!(per_tick > 0, "the rate is below one record in {} ms", TICK.as_millis());
     let mut number = 0u64;
-    for _ in 0..workload.seconds * 1_000 / TICK.as_millis() as u64 {
+    for _ in 0..(WARM_UP_MS + workload.seconds * 1_000) / TICK.as_millis() as u64 {
         ticks.tick().await;
         for _ in 0..per_tick {
             let text = format!("{{\"k\":{},\"t\":{}}}", number % KEYS, now_ms());
@@ -140,11 +150,11 @@ async fn produce(topics: &Topics, topic: &str, workload: WindowLatency) -> Resul
     Ok(producer.close().await?)
 }
 
-/// Returns the milliseconds from window end to broker append for each result. Skips windows that end before
-/// `from_ms`.
+/// Returns the milliseconds from each window's end until the broker has appended all its results. Skips
+/// windows that end before `from_ms`.
 async fn latencies(topics: &Topics, topic: &str, from_ms: u64) -> Result<Vec<f64>> {
     let records = topics.read_all(topic, IsolationLevel::ReadUncommitted).await?;
-    let mut latencies = Vec::new();
+    let mut latencies: BTreeMap<i64, i64> = BTreeMap::new();
     for record in &records {
         let Some(text) = record.value_str() else { continue };
         let value: Value = serde_json::from_str(text).with_context(|| text.to_owned())?;
@@ -152,9 +162,10 @@ async fn latencies(topics: &Topics, topic: &str, from_ms: u64) -> Result<Vec<f64
         let end =
             chrono::NaiveDateTime::parse_from_str(end, "%Y-%m-%d %H:%M:%S%.f")?.and_utc().timestamp_millis();
         if end as u64 >= from_ms {
-            latencies.push((record.timestamp - end) as f64);
+            let latency = latencies.entry(end).or_insert(i64::MIN);
+            *latency = (*latency).max(record.timestamp - end);
         }
     }
     ensure!(!latencies.is_empty(), "none of the {} results is from after the warm-up", records.len());
-    Ok(latencies)
+    Ok(latencies.into_values().map(|latency| latency as f64).collect())
 }

@@ -183,8 +183,12 @@ enum Command {
         /// Records to produce per second
         #[arg(long, default_value_t = 100_000)]
         rate: u64,
-        #[arg(long, default_value_t = 30)]
+        /// How long to measure each setting, after a warm-up
+        #[arg(long, default_value_t = 60)]
         seconds: u64,
+        /// Length of a window. Each window is one sample
+        #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..100_000))]
+        window_ms: u64,
     },
     /// Measures checkpoint duration under backpressure from a slow sink
     Backpressure {
@@ -406,8 +410,8 @@ async fn on_cluster(command: Command) -> Result<Report> {
             let workload = Submissions { scripts, clients, cancel };
             bench::submissions::run(ClusterConfig::new(binary, 0, 1), workload).await
         }
-        Command::WindowLatency { rate, seconds } => {
-            let workload = WindowLatency { rate, seconds };
+        Command::WindowLatency { rate, seconds, window_ms } => {
+            let workload = WindowLatency { rate, seconds, window_ms };
             bench::window_latency::run(ClusterConfig::new(binary, 1, 2), workload).await
         }
         Command::Backpressure { slower } => {
