@@ -156,8 +156,10 @@ impl Strings {
     }
 }
 
-/// Long strings are copied, so that the batch keeps no other rows' strings alive.
+/// The long strings of a few rows are copied, so that the batch keeps no other rows' strings alive. Those of
+/// many rows stay where they are: rows often share them, and state would hold a copy for each.
 struct Views {
+    copied_rows_max: usize,
     views: Vec<u128>,
     full: Vec<Buffer>,
     bytes: Vec<u8>,
@@ -165,7 +167,12 @@ struct Views {
 
 impl Views {
     fn new(rows: usize) -> Self {
-        Self { views: Vec::with_capacity(rows), full: Vec::new(), bytes: Vec::new() }
+        Self {
+            copied_rows_max: rows / 4,
+            views: Vec::with_capacity(rows),
+            full: Vec::new(),
+            bytes: Vec::new(),
+        }
     }
 
     fn push(&mut self, column: &StringViewArray, rows: &[u32]) {
@@ -174,7 +181,16 @@ impl Views {
         if buffers.is_empty() {
             return;
         }
-        for view in self.views[first..].iter_mut().filter(|view| **view as u32 > MAX_INLINE_VIEW_LEN) {
+        let long = self.views[first..].iter_mut().filter(|view| **view as u32 > MAX_INLINE_VIEW_LEN);
+        if rows.len() > self.copied_rows_max {
+            self.full.extend((!self.bytes.is_empty()).then(|| fitted(take(&mut self.bytes))));
+            for view in long {
+                let old = ByteView::from(*view);
+                *view = old.with_buffer_index(old.buffer_index + self.full.len() as u32).into();
+            }
+            return self.full.extend_from_slice(buffers);
+        }
+        for view in long {
             if self.bytes.len() > VIEWED_BYTES_MAX {
                 self.full.push(fitted(take(&mut self.bytes)));
             }
@@ -190,7 +206,7 @@ impl Views {
         if !self.bytes.is_empty() {
             self.full.push(fitted(self.bytes));
         }
-        // SAFETY: each view is one of a valid array. If it is not inline, it points to the copy of its string.
+        // SAFETY: each view is one of a valid array. If it is not inline, it points to its string or a copy.
         unsafe { StringViewArray::new_unchecked(fitted(self.views).into(), self.full, nulls) }
     }
 }
@@ -234,7 +250,7 @@ mod tests {
             pushes in prop::collection::vec(prop::collection::vec(any::<u32>(), 0..30), 1..4),
         ) {
             for column in columns(&numbers) {
-                let (mut gathered, mut pieces) = (Gathered::new(column.data_type(), 8), Vec::new());
+                let (mut gathered, mut pieces) = (Gathered::new(column.data_type(), 60), Vec::new());
                 for (push, rows) in pushes.iter().enumerate() {
                     let slice = column.slice(push % 2, column.len() - 1);
                     let rows = UInt32Array::from_iter_values(rows.iter().map(|row| row % slice.len() as u32));
@@ -246,6 +262,20 @@ mod tests {
                 let pieces: Vec<_> = pieces.iter().map(AsRef::as_ref).collect();
                 prop_assert_eq!(&found, &compute::concat(&pieces).unwrap());
             }
+        }
+    }
+
+    #[test]
+    fn only_the_strings_of_few_rows_are_copied() {
+        let strings = StringViewArray::from_iter_values(["more than twelve bytes"]);
+        for (rows, is_shared) in [(2, false), (3, true)] {
+            let mut gathered = Gathered::new(&DataType::Utf8View, 8);
+            gathered.push(&(Arc::new(strings.clone()) as _), &vec![0; rows].into()).unwrap();
+            let found = gathered.finish().unwrap();
+            assert_eq!(
+                found.as_string_view().data_buffers()[0].ptr_eq(&strings.data_buffers()[0]),
+                is_shared
+            );
         }
     }
 
