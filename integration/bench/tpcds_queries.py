@@ -38,13 +38,17 @@ TO_DUCKDB = [
     ("`", '"'),
     # With OVER, DuckDB takes a macro's first overload. Those averages are all of sums of decimals.
     (r"\b(avg|stddev_samp)\((?!sum\()", r"flink_\1("),
+    (r"\bconcat\(", "flink_concat("),
     # q54: DuckDB rounds where Flink truncates.
     (r"cast\((\(revenue / 50\)) AS INT\)", r"cast(trunc\1 AS INT)"),
+    # q58: Flink rounds both quotients to six places, which the factor magnifies.
+    (r"(\w+_rev / \(.*\)) / 3 \* 100", r"round(round(\1, 6) / 3, 6) * 100"),
 ]
-# Gives DuckDB Flink's order of NULLs, and its quotients, averages and deviations of integers.
+# Gives DuckDB Flink's order of NULLs, its CONCAT of a NULL, and its arithmetic of integers.
 DUCKDB_SETUP = """
 SET default_null_order = 'nulls_first_on_asc_last_on_desc';
 SET integer_division = true;
+CREATE MACRO flink_concat(a, b) AS a || b, (a, b, c) AS a || b || c;
 CREATE MACRO flink_avg(x INTEGER) AS trunc(avg(x))::INTEGER, (x) AS avg(x);
 CREATE MACRO flink_stddev_samp(x INTEGER) AS trunc(stddev_samp(x))::INTEGER, (x) AS stddev_samp(x);
 """
