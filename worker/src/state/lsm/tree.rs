@@ -177,7 +177,13 @@ impl Tree {
                 .fold((0, 0), |(keys, bytes), run| (keys + run.charged_keys(), bytes + run.bytes)),
         );
         let bytes_per_key = FILTER_SLACK * self.bits_per_key() / 8.0;
-        self.runs.iter_mut().for_each(|run| run.filter.shrink_to((run.keys as f64 * bytes_per_key) as usize));
+        let bytes_of = |keys: usize| (keys as f64 * bytes_per_key) as usize;
+        for run in &mut self.runs {
+            run.filter.shrink_to(bytes_of(run.keys));
+            if let Some(shared) = &mut run.shared_filter {
+                shared.filter.shrink_to(bytes_of(shared.charged_keys()));
+            }
+        }
         let merging = self.merges.iter().map(|merge| merge.memory_bytes);
         // The tree cannot do without this memory. Operators yield instead, because they see a fuller pool.
         self.memory.resize(self.runs.iter().map(Run::memory_bytes).chain(merging).sum());
