@@ -60,7 +60,8 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
         "SELECT t.id, u.id FROM u JOIN t ON t.viewed = u.viewed AND t.few = u.few",
         "SELECT t.id, u.id FROM u JOIN t ON t.dense IS NOT DISTINCT FROM u.dense",
         "SELECT u.id, n FROM u JOIN (SELECT sparse, count(*) AS n FROM t GROUP BY sparse) USING (sparse)",
-        "SELECT u.id FROM u JOIN (SELECT dense, max(few) AS few FROM t GROUP BY dense) USING (few, dense)",
+        "SELECT u.id FROM u JOIN (SELECT dense, max(few) AS most FROM t GROUP BY dense) AS g \
+         ON u.few = most AND u.dense = g.dense",
         "SELECT t.id, u.id FROM u JOIN t ON t.few + 1 = u.few AND t.sparse = u.sparse",
         "SELECT id, dense FROM t WHERE few = 0 ORDER BY id LIMIT 70",
     ];
