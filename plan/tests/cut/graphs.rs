@@ -1,6 +1,9 @@
 //! Tests of job graph structure: `EXPLAIN` snapshots, shared subplans and determinism flags.
 
-use thalweg_graph::{exchange::ExchangeKind, explain};
+use thalweg_graph::{
+    exchange::{ExchangeKind, Partitioning},
+    explain,
+};
 use thalweg_plan::Target;
 
 use crate::fixture::Tables;
@@ -43,12 +46,14 @@ async fn an_embedded_plan_stays_whole() {
     insta::assert_snapshot!(explained(sql, Target::Embedded { threads: 2 }).await);
 }
 
-/// For each vertex with several consumers, returns whether each outgoing edge is blocking.
+/// For each vertex with several consumers of its rows, returns whether each outgoing edge is blocking.
 async fn shared(sql: &str) -> Vec<Vec<bool>> {
     let graph = Tables::generate().plan(sql, CLUSTER).await;
     graph.validate().unwrap();
     let outputs = graph.vertices.iter().map(|vertex| {
-        graph.outputs(vertex.id).map(|edge| edge.kind == ExchangeKind::Blocking).collect::<Vec<_>>()
+        let rows =
+            graph.outputs(vertex.id).filter(|edge| !matches!(edge.partitioning, Partitioning::Keys { .. }));
+        rows.map(|edge| edge.kind == ExchangeKind::Blocking).collect::<Vec<_>>()
     });
     outputs.filter(|edges| edges.len() > 1).collect()
 }

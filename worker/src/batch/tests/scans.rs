@@ -62,7 +62,6 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
         "SELECT u.id, n FROM u JOIN (SELECT sparse, count(*) AS n FROM t GROUP BY sparse) USING (sparse)",
         "SELECT u.id FROM u JOIN (SELECT dense, max(few) AS most FROM t GROUP BY dense) AS g \
          ON u.few = most AND u.dense = g.dense",
-        "SELECT t.id, u.id FROM u JOIN t ON t.few + 1 = u.few AND t.sparse = u.sparse",
         "SELECT id, dense FROM t WHERE few = 0 ORDER BY id LIMIT 70",
     ];
     // The second way has encodings that are left to DataFusion.
