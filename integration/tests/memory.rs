@@ -86,7 +86,9 @@ const STREAMING_QUERIES: [(&str, &str); 3] = [
         "40000,40000000,1",
     ),
     (
-        "SELECT COUNT(*), SUM(n), MIN(k) FROM (SELECT k, COUNT(DISTINCT s) AS n FROM packed GROUP BY k)",
+        // Equal strings would be stored once for all groups.
+        "SELECT COUNT(*), SUM(n), MIN(k) \
+         FROM (SELECT k, COUNT(DISTINCT s || CAST(k AS STRING)) AS n FROM packed GROUP BY k)",
         "40000,40000,1",
     ),
 ];
