@@ -10,6 +10,7 @@
 pub mod target;
 pub mod panes;
 pub mod memory;
+pub mod lanes;
 mod words;
 mod file_name;
 mod deep_stack;

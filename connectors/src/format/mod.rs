@@ -6,7 +6,6 @@ pub mod schema;
 mod bytes_text;
 pub mod options;
 pub(crate) mod malformed;
-mod lanes;
 mod usual;
 mod views;
 pub(crate) mod scalar;

@@ -3,8 +3,7 @@
 use std::ops::Range;
 
 use memchr::{memchr, memchr_iter, memchr2_iter, memrchr_iter, memrchr2};
-
-use super::lanes::{self, Window};
+use thalweg_plan::lanes::{self, Window};
 
 /// The syntax that decides whether a newline ends a record. With the default, every newline does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! `None` does not mean that a value is bad: the general parsers in `scalar` decide that.
 
-use super::lanes::{Lanes, first};
+use thalweg_plan::lanes::{Lanes, first};
 
 /// One in each byte.
 const ONES: u64 = u64::MAX / 255;

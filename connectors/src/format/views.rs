@@ -4,8 +4,7 @@ use arrow::{
     array::{MAX_INLINE_VIEW_LEN, StringViewArray},
     buffer::{Buffer, NullBuffer},
 };
-
-use super::lanes::first;
+use thalweg_plan::lanes::first;
 
 /// A view has 32 bits for the offset in a buffer.
 const BUFFER_BYTES_MAX: usize = 1 << 30;

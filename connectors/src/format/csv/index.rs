@@ -5,11 +5,9 @@
 
 use std::ops::Range;
 
-use crate::format::{
-    lanes::{self, Window},
-    records::Quoting,
-    scalar::Cell,
-};
+use thalweg_plan::lanes::{self, Window};
+
+use crate::format::{records::Quoting, scalar::Cell};
 
 /// An index is full at this many fields or bytes, so that the text is still in the cache for each column.
 const FIELDS_MAX: usize = 4096;

@@ -5,8 +5,10 @@
 
 use std::ops::Range;
 
+use thalweg_plan::lanes::Lanes;
+
 use super::value::{Kind, Token, Value, escape};
-use crate::format::{bad_values::shortened, lanes::Lanes, records::Framing};
+use crate::format::{bad_values::shortened, records::Framing};
 
 /// The deepest nesting that is read, as in Flink. It bounds the stack.
 const LEVELS_MAX: usize = 1000;

@@ -12,9 +12,9 @@ use arrow::{
 };
 use bytes::Bytes;
 use parquet::{basic::Type, errors::Result, schema::types::ColumnDescriptor};
+use thalweg_plan::lanes::first;
 
 use super::corrupt;
-use crate::format::lanes::first;
 
 /// How a column's values are stored, and which Arrow type they become.
 #[derive(Clone, Debug)]

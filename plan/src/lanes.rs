@@ -21,27 +21,31 @@ pub fn first<const N: usize>(bytes: &[u8]) -> [u8; N] {
 }
 
 /// 16 bytes. A comparison gives a bit for each, the lowest for the first.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub struct Lanes([u8; 16]);
 
 impl Lanes {
     pub const BYTES: usize = 16;
 
+    /// Loads the first bytes, with zeros for those that are missing.
     #[inline(always)]
     pub fn of(bytes: &[u8]) -> Self {
         Self(first(bytes))
     }
 
+    /// Marks the bytes that equal `byte`.
     #[inline(always)]
     pub fn equal(self, byte: u8) -> u16 {
         native::equal(self.0, [byte; 16])
     }
 
+    /// Marks the bytes that equal their counterparts in `other`.
     #[inline(always)]
     pub fn equal_each(self, other: Self) -> u16 {
         native::equal(self.0, other.0)
     }
 
+    /// Marks the bytes in `low..=high`.
     #[inline(always)]
     pub fn between(self, low: u8, high: u8) -> u16 {
         native::between(self.0, low, high)
@@ -49,23 +53,36 @@ impl Lanes {
 }
 
 /// 64 bytes, for masks that fill a register.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub struct Window([u8; 64]);
 
 impl Window {
     pub const BYTES: usize = 64;
 
+    /// Loads the first bytes, with zeros for those that are missing.
     #[inline(always)]
     pub fn of(bytes: &[u8]) -> Self {
         Self(first(bytes))
     }
 
+    /// Marks the bytes that equal `byte`.
     #[inline(always)]
     pub fn equal(&self, byte: u8) -> u64 {
         let (lanes, _) = self.0.as_chunks();
         let part = |index: usize| u64::from(Lanes(lanes[index]).equal(byte)) << (index * Lanes::BYTES);
         part(0) | part(1) | part(2) | part(3)
     }
+}
+
+/// Marks those of the first 64 bytes that equal `byte`. For a short text this is faster than a [`Window`],
+/// because the last lanes overlap instead of being padded.
+#[inline(always)]
+pub fn equal_in(bytes: &[u8], byte: u8) -> u64 {
+    let Some(last) = bytes.len().min(Window::BYTES).checked_sub(Lanes::BYTES) else {
+        return bytes.iter().rfold(0, |bits, other| bits << 1 | u64::from(*other == byte));
+    };
+    let from = |start: usize| u64::from(Lanes::of(&bytes[start..]).equal(byte)) << start;
+    from(0) | from(last.min(16)) | from(last.min(32)) | from(last)
 }
 
 /// Returns the bits from each opening quote up to, but without, its closing quote.
@@ -143,6 +160,12 @@ mod tests {
     use super::*;
 
     proptest::proptest! {
+        #[test]
+        fn a_text_of_any_length_is_marked_as_by_a_loop(bytes in proptest::collection::vec(0_u8..3, 0..80)) {
+            let expected = (0..bytes.len().min(64)).filter(|at| bytes[*at] == 0);
+            assert!(places(equal_in(&bytes, 0)).eq(expected));
+        }
+
         #[test]
         fn both_implementations_agree_with_a_loop(bytes: [u8; 16], one: u8, other: u8, place in 0..16_usize) {
             let (low, high, byte) = (one.min(other), one.max(other), bytes[place]);
