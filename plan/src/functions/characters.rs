@@ -2,6 +2,8 @@
 
 use memchr::memmem::Finder;
 
+use crate::lanes::{self, Window};
+
 /// Returns the number of characters.
 #[inline]
 pub fn length(text: &str) -> usize {
@@ -90,33 +92,18 @@ impl<'a> Needle<'a> {
     #[inline]
     pub fn part<'t>(&self, text: &'t str, index: usize) -> Option<&'t str> {
         let Self::Byte(byte) = self else { return self.split(text).nth(index) };
-        let start = match index {
-            0 => 0,
-            _ => nth_offset(text.as_bytes(), *byte, index - 1)? + 1,
-        };
-        let rest = &text[start..];
-        Some(nth_offset(rest.as_bytes(), *byte, 0).map_or(rest, |end| &rest[..end]))
-    }
-}
-
-/// Finds `byte` after skipping `skipped` others like it, eight bytes at a time. Delimiters are often so close
-/// that a call of `memchr` for each costs more than its search.
-#[inline]
-fn nth_offset(bytes: &[u8], byte: u8, mut skipped: usize) -> Option<usize> {
-    const LOW_BITS: u64 = u64::from_ne_bytes([0x7f; 8]);
-    let (words, rest) = bytes.as_chunks();
-    for (index, word) in words.iter().enumerate() {
-        let differences = u64::from_le_bytes(*word) ^ u64::from_ne_bytes([byte; 8]);
-        // The high bit of each byte that is zero.
-        let mut found = !(((differences & LOW_BITS) + LOW_BITS) | differences | LOW_BITS);
-        while found != 0 {
-            if skipped == 0 {
-                return Some(index * 8 + found.trailing_zeros() as usize / 8);
+        // Delimiters are often so close that a call of `memchr` for each costs more than its search.
+        let (mut start, mut skipped) = (0, 0);
+        for offset in (0..text.len()).step_by(Window::BYTES) {
+            for place in lanes::places(lanes::equal_in(&text.as_bytes()[offset..], *byte)) {
+                if skipped == index {
+                    return Some(&text[start..offset + place]);
+                }
+                (start, skipped) = (offset + place + 1, skipped + 1);
             }
-            (skipped, found) = (skipped - 1, found & (found - 1));
         }
+        (skipped == index).then(|| &text[start..])
     }
-    (bytes.len() - rest.len()..bytes.len()).filter(|offset| bytes[*offset] == byte).nth(skipped)
 }
 
 #[cfg(test)]
@@ -127,11 +114,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_the_standard_library(text in "[abé€]{0,40}", needle in "[abé]{1,3}", at in 0_usize..50) {
+        fn agrees_with_the_standard_library(text in "[abé€]{0,100}", needle in "[abé]{1,3}", at in 0_usize..50) {
             prop_assert_eq!(length(&text), text.chars().count());
             prop_assert_eq!(split_after(&text, at).0, text.chars().take(at).collect::<String>());
             prop_assert!(Needle::new(&needle).split(&text).eq(text.split(&needle)));
-            prop_assert_eq!(Needle::new(&needle).part(&text, at / 4), text.split(&needle).nth(at / 4));
+            prop_assert_eq!(Needle::new(&needle).part(&text, at / 2), text.split(&needle).nth(at / 2));
         }
     }
 }

@@ -86,7 +86,9 @@ pub fn push_bits<const BITS: u32>(value: u64, digits: &[u8; 16], out: &mut Strin
 
 #[inline]
 fn push_ascii(digits: &[u8], out: &mut String) {
-    out.push_str(str::from_utf8(digits).expect("digits are ASCII"));
+    assert!(digits.is_ascii());
+    // SAFETY: ASCII is valid UTF-8. The general check is a call, which costs more than the digits do.
+    out.push_str(unsafe { str::from_utf8_unchecked(digits) });
 }
 
 #[cfg(test)]

@@ -34,16 +34,29 @@ pub fn integers(values: &Int64Array) -> StringViewArray {
 pub fn dates(values: &Date32Array) -> Option<StringViewArray> {
     let days = values.values();
     let all_fit = days.iter().fold(true, |all, day| all & FOUR_DIGIT_YEARS.contains(day));
-    let views = all_fit.then(|| days.iter().map(|day| date_view(*day)).collect())?;
+    // The calendar has a loop of its own, in which the compiler can work on several days at once.
+    let pairs: Vec<u32> = all_fit.then(|| days.iter().map(|day| digit_pairs(*day)).collect())?;
+    let views = pairs.iter().map(|pairs| date_view(*pairs)).collect();
     // SAFETY: each view holds ten ASCII characters inline, with zeros after them.
     Some(unsafe { StringViewArray::new_unchecked(views, Vec::new(), values.nulls().cloned()) })
 }
 
+/// Returns the century, the year in it, the month and the day, in one byte each.
+#[inline]
+fn digit_pairs(days: i32) -> u32 {
+    let (year, month, day) = civil(days);
+    (year as u32 / 100) | (year as u32 % 100) << 8 | month << 16 | day << 24
+}
+
 /// Returns Arrow's view of a text such as `2020-01-05`: its length in four bytes, and then the text itself.
 #[inline]
-fn date_view(days: i32) -> u128 {
+fn date_view(pairs: u32) -> u128 {
     const BLANK: u128 = u128::from_le_bytes(*b"\x0A\0\0\x000000-00-00\0\0");
-    let (year, month, day) = civil(days);
-    let digits = |pair: u32, at: u32| u128::from((pair / 10) | ((pair % 10) << 8)) << (8 * (4 + at));
-    BLANK | digits(year as u32 / 100, 0) | digits(year as u32 % 100, 2) | digits(month, 5) | digits(day, 8)
+    // With 16 bits for each pair, one multiplication divides all four by ten.
+    let pairs = (u64::from(pairs) | u64::from(pairs) << 16) & 0x0000_ffff_0000_ffff;
+    let pairs = (pairs | pairs << 8) & 0x00ff_00ff_00ff_00ff;
+    let tens = (pairs * 103) >> 10 & 0x000f_000f_000f_000f;
+    let digits = tens | (pairs - tens * 10) << 8;
+    let (year, month, day) = (digits as u32, (digits >> 32) as u16, (digits >> 48) as u16);
+    BLANK | u128::from(year) << 32 | u128::from(month) << 72 | u128::from(day) << 96
 }

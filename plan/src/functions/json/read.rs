@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::value::Json;
+use crate::lanes::Lanes;
 
 /// The nesting limit, which keeps the recursive parser from overflowing the stack.
 const DEPTH_MAX: usize = 256;
@@ -55,14 +56,18 @@ impl<'a> Reader<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
+    #[inline(always)]
     fn skip_space(&mut self) {
-        while matches!(self.peek(), Some(b' ' | b'\n' | b'\r' | b'\t')) {
+        while matches!(self.peek().filter(|byte| *byte <= b' '), Some(b' ' | b'\n' | b'\r' | b'\t')) {
             self.at += 1;
         }
     }
 
+    #[inline(always)]
     fn take(&mut self, expected: u8) -> Option<()> {
-        self.skip_space();
+        if self.peek() != Some(expected) {
+            self.skip_space();
+        }
         (self.peek() == Some(expected)).then(|| self.at += 1)
     }
 
@@ -99,17 +104,25 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks a value without building it.
+    #[inline(always)]
     fn skip(&mut self, depth: usize) -> Option<()> {
         let depth = depth.checked_sub(1)?;
         self.skip_space();
         match self.peek()? {
+            b'"' => self.string().map(drop),
+            b'-' | b'0'..=b'9' => self.number().map(drop),
+            first => self.skip_other(first, depth),
+        }
+    }
+
+    /// Strings and numbers are the most common values, so only the others cost a call.
+    fn skip_other(&mut self, first: u8, depth: usize) -> Option<()> {
+        match first {
             b'{' => self.members(|reader, _| reader.skip(depth)),
             b'[' => self.items(|reader, _| reader.skip(depth)),
-            b'"' => self.string().map(drop),
             b't' => self.word("true"),
             b'f' => self.word("false"),
-            b'n' => self.word("null"),
-            _ => self.number().map(drop),
+            _ => self.word("null"),
         }
     }
 
@@ -131,6 +144,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an array. `item` gets the index of each element, and must read it.
+    #[inline(always)]
     fn items(&mut self, mut item: impl FnMut(&mut Self, usize) -> Option<()>) -> Option<()> {
         self.take(b'[')?;
         if self.take(b']').is_some() {
@@ -146,6 +160,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an object. `member` gets the name of each member, and must read its value.
+    #[inline(always)]
     fn members(&mut self, mut member: impl FnMut(&mut Self, Cow<'a, str>) -> Option<()>) -> Option<()> {
         self.take(b'{')?;
         if self.take(b'}').is_some() {
@@ -161,14 +176,20 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(always)]
     fn digits(&mut self) -> Option<()> {
         let start = self.at;
+        // A loop over bytes would mispredict the end of most numbers.
+        if let Some(bytes) = self.text.as_bytes().get(start..start + Lanes::BYTES) {
+            self.at += Lanes::of(bytes).between(b'0', b'9').trailing_ones() as usize;
+        }
         while self.peek().is_some_and(|byte| byte.is_ascii_digit()) {
             self.at += 1;
         }
         (self.at > start).then_some(())
     }
 
+    #[inline(always)]
     fn number(&mut self) -> Option<&'a str> {
         let start = self.at;
         if self.peek() == Some(b'-') {
@@ -192,11 +213,11 @@ impl<'a> Reader<'a> {
         Some(&self.text[start..self.at])
     }
 
-    #[inline]
+    #[inline(always)]
     fn string(&mut self) -> Option<Cow<'a, str>> {
         self.take(b'"')?;
         let start = self.at;
-        let end = start + find_quote_or_escape(&self.text[start..])?;
+        let end = start + find_quote_or_escape(&self.text.as_bytes()[start..])?;
         if self.text.as_bytes()[end] == b'"' {
             self.at = end + 1;
             return Some(Cow::Borrowed(&self.text[start..end]));
@@ -205,11 +226,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the rest of a string that has escapes.
+    #[cold]
     fn unescaped(&mut self) -> Option<String> {
         let mut value = String::new();
         loop {
             let rest = &self.text[self.at..];
-            let plain = find_quote_or_escape(rest)?;
+            let plain = find_quote_or_escape(rest.as_bytes())?;
             value.push_str(&rest[..plain]);
             self.at += plain + 1;
             if rest.as_bytes()[plain] == b'"' {
@@ -250,9 +272,16 @@ impl<'a> Reader<'a> {
     }
 }
 
-#[inline]
-fn find_quote_or_escape(text: &str) -> Option<usize> {
-    memchr::memchr2(b'"', b'\\', text.as_bytes())
+#[inline(always)]
+fn find_quote_or_escape(text: &[u8]) -> Option<usize> {
+    // Most strings are short, and end before a call of `memchr` would have begun its search.
+    let Some((start, rest)) = text.split_at_checked(Lanes::BYTES) else {
+        return text.iter().position(|byte| matches!(byte, b'"' | b'\\'));
+    };
+    match Lanes::of(start).equal(b'"') | Lanes::of(start).equal(b'\\') {
+        0 => Some(Lanes::BYTES + memchr::memchr2(b'"', b'\\', rest)?),
+        found => Some(found.trailing_zeros() as usize),
+    }
 }
 
 #[cfg(test)]

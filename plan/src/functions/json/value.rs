@@ -102,9 +102,9 @@ impl<'a> Json<'a> {
 
 /// Appends a number, formatting its exponent like Java's `BigDecimal`.
 fn write_number(digits: &str, out: &mut String) {
-    match digits.split_once(['e', 'E']) {
+    match digits.bytes().position(|byte| byte.eq_ignore_ascii_case(&b'e')).map(|at| digits.split_at(at)) {
         Some((mantissa, exponent)) => {
-            let exponent = exponent.trim_start_matches('+');
+            let exponent = exponent[1..].trim_start_matches('+');
             out.push_str(mantissa);
             out.push_str(if exponent.starts_with('-') { "E" } else { "E+" });
             out.push_str(exponent);
