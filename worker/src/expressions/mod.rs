@@ -3,6 +3,7 @@
 
 mod decimal;
 mod like;
+mod short_ascii;
 mod time;
 mod path;
 mod pick;
@@ -15,11 +16,14 @@ use datafusion::{
 };
 
 pub use self::path::is_path;
-use self::{decimal::DecimalArithmetic, like::PiecesInOrder, pick::Pick, time::TimeArithmetic};
+use self::{
+    decimal::DecimalArithmetic, like::PiecesInOrder, pick::Pick, short_ascii::ShortAscii,
+    time::TimeArithmetic,
+};
 
 /// Returns an expression with the same value for rows of `input`.
 pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExprRef> {
-    let kernels = [DecimalArithmetic::of, PiecesInOrder::of, TimeArithmetic::of, Pick::of];
+    let kernels = [DecimalArithmetic::of, PiecesInOrder::of, ShortAscii::of, TimeArithmetic::of, Pick::of];
     expression
         .transform_up(|node| {
             let faster = kernels.iter().find_map(|of| of(&node, input));
