@@ -25,12 +25,12 @@ pub fn changes_by_rank(old: &[u32], new: &[u32], skip: usize, changes: &mut Vec<
 
 /// Diffs two lists as multisets. From `[a, b]` to `[c, a]`, only `b` is retracted and `c` inserted.
 pub fn changes_of_set(old: &[u32], new: &[u32], changes: &mut Vec<Change>) {
-    if let ([before], [after]) = (old, new)
-        && before != after
-    {
-        changes.push(Change { row: *before, rank: 0, weight: -1 });
-        changes.push(Change { row: *after, rank: 0, weight: 1 });
+    let change = |weight| move |row: &u32| Change { row: *row, rank: 0, weight };
+    if old == new {
         return;
+    }
+    if old.len().max(new.len()) == 1 {
+        return changes.extend(old.iter().map(change(-1)).chain(new.iter().map(change(1))));
     }
     let sorted = |rows: &[u32]| {
         let mut rows = rows.to_vec();
@@ -48,19 +48,11 @@ pub fn changes_of_set(old: &[u32], new: &[u32], changes: &mut Vec<Change>) {
         };
         if order != Ordering::Greater {
             let row = old.next();
-            changes.extend(row.filter(|_| order == Ordering::Less).map(|row| Change {
-                row: *row,
-                rank: 0,
-                weight: -1,
-            }));
+            changes.extend(row.filter(|_| order == Ordering::Less).map(change(-1)));
         }
         if order != Ordering::Less {
             let row = new.next();
-            changes.extend(row.filter(|_| order == Ordering::Greater).map(|row| Change {
-                row: *row,
-                rank: 0,
-                weight: 1,
-            }));
+            changes.extend(row.filter(|_| order == Ordering::Greater).map(change(1)));
         }
     }
 }

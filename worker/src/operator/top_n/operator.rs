@@ -13,6 +13,7 @@ use arrow::{
     row::RowConverter,
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr};
+use smallvec::SmallVec;
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
@@ -39,6 +40,11 @@ const COMPACTION_SLACK: usize = 16 << 10;
 
 /// Maximum rows to materialize in one batch.
 const PART_ROWS: usize = 64 << 10;
+
+/// A deduplication has one row in each list, and briefly two, so it needs no allocation for each key.
+const INLINE_ROWS: usize = 2;
+
+pub(super) type List = SmallVec<[u32; INLINE_ROWS]>;
 
 /// The partitioning, order and rank range of a Top-N.
 pub struct TopNPlan {
@@ -68,7 +74,7 @@ pub struct TopN {
     pub(super) converter: Option<RowConverter>,
     pub(super) partitions: KeyTable,
     /// The row ids of each partition in sort order. A row with weight `n` appears `n` times.
-    pub(super) lists: Vec<Vec<u32>>,
+    pub(super) lists: Vec<List>,
     pub(super) rows: RankedRows,
     /// The total length of `lists`.
     pub(super) live: usize,
@@ -159,7 +165,7 @@ impl TopN {
             .filter(|partition| !is_expired(partition) && !self.lists[*partition].is_empty());
         let unexpired: Vec<usize> = unexpired.collect();
         self.partitions = KeyTable::numbering(Arc::clone(self.partitions.schema()))?;
-        let mut lists = vec![Vec::new(); unexpired.len()];
+        let mut lists = vec![List::new(); unexpired.len()];
         let mut changed_ms = vec![0; unexpired.len()];
         for part in unexpired.chunks(PART_ROWS) {
             // The key table is one-way, so recompute each key from the partition's first row.
@@ -172,7 +178,7 @@ impl TopN {
             }
         }
         (self.lists, self.changed_ms) = (lists, changed_ms);
-        self.live = self.lists.iter().map(Vec::len).sum();
+        self.live = self.lists.iter().map(List::len).sum();
         self.touched.reset();
         self.drop_dead_rows()?;
         self.rewrite_log()
@@ -194,7 +200,7 @@ impl TopN {
         let keys = partition_keys(&self.plan.partition_by, &rows)?;
         let known = self.partitions.count();
         let partitions = self.partitions.intern(&keys, count)?.to_vec();
-        self.lists.resize(self.partitions.count(), Vec::new());
+        self.lists.resize(self.partitions.count(), List::new());
         if let Some(expiry) = &self.expiry {
             self.changed_ms.resize(self.lists.len(), expiry.now_ms());
         }
@@ -439,9 +445,10 @@ impl TopN {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let lists = self.lists.capacity() * size_of::<Vec<u32>>()
-            + self.lists.len() * heap_bytes(size_of::<u32>())
-            + self.live * size_of::<u32>()
+        let are_inline = !self.updating && self.rank_end() < INLINE_ROWS;
+        let allocated = self.lists.len() * heap_bytes(size_of::<u32>()) + self.live * size_of::<u32>();
+        let lists = self.lists.capacity() * size_of::<List>()
+            + if are_inline { 0 } else { allocated }
             + self.changed_ms.capacity() * size_of::<i64>();
         let spilled = self.spilled.as_ref().map_or(0, SpilledPartitions::bytes);
         self.partitions.bytes() + self.rows.bytes() + lists + self.log.unshared_bytes() + spilled
@@ -460,7 +467,7 @@ impl Operator for TopN {
         let plan = &self.plan;
         let keeps_first =
             !self.updating && !self.newest_first && plan.order_by.is_empty() && plan.partition_by.is_empty();
-        keeps_first && self.lists.first().map_or(0, Vec::len) >= self.rank_end()
+        keeps_first && self.lists.first().map_or(0, List::len) >= self.rank_end()
     }
 
     fn snapshot(&mut self) -> Result<Snapshot> {

@@ -11,10 +11,7 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::stream::MATCHES;
 
-use crate::{
-    operator::row_store::RowStore,
-    state::{heap::heap_bytes, key_group::hashes},
-};
+use crate::{operator::row_store::RowStore, state::key_group::hashes};
 
 /// What a retraction removes from its partition.
 #[derive(Clone, Copy)]
@@ -43,10 +40,29 @@ impl Retracts {
 /// Stored rows with their encoded sort keys.
 pub struct RankedRows {
     rows: RowStore,
-    sort_keys: Vec<Box<[u8]>>,
+    sort_keys: SortKeys,
     /// The result of [`Retracts::tags`]; empty for insert-only input.
     tags: Vec<u64>,
-    key_bytes: usize,
+}
+
+/// Encoded sort keys, back to back in one buffer.
+#[derive(Default)]
+struct SortKeys {
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+impl SortKeys {
+    fn push(&mut self, key: &[u8]) {
+        self.bytes.extend_from_slice(key);
+        self.ends.push(self.bytes.len());
+    }
+
+    #[inline]
+    fn get(&self, number: usize) -> Option<&[u8]> {
+        let end = *self.ends.get(number)?;
+        Some(&self.bytes[number.checked_sub(1).map_or(0, |before| self.ends[before])..end])
+    }
 }
 
 /// The current batch. Its rows have provisional ids that follow those of the stored rows.
@@ -60,6 +76,7 @@ pub struct NewRows<'a> {
 
 impl NewRows<'_> {
     /// Returns the encoded sort key of the row at index `row`.
+    #[inline]
     pub fn sort_key(&self, row: usize) -> &[u8] {
         self.sort_keys.as_ref().map_or(&[], |keys| keys.row(row).data())
     }
@@ -68,7 +85,7 @@ impl NewRows<'_> {
 impl RankedRows {
     /// Creates an empty store for rows of `schema`.
     pub fn new(schema: SchemaRef) -> Self {
-        Self { rows: RowStore::new(schema), sort_keys: Vec::new(), tags: Vec::new(), key_bytes: 0 }
+        Self { rows: RowStore::new(schema), sort_keys: SortKeys::default(), tags: Vec::new() }
     }
 
     /// Returns the number of stored rows, including dead ones.
@@ -77,10 +94,11 @@ impl RankedRows {
     }
 
     /// Returns the sort key of a stored or new row.
+    #[inline]
     pub fn sort_key<'a>(&'a self, number: u32, new: &'a NewRows<'_>) -> &'a [u8] {
         match self.sort_keys.get(number as usize) {
             Some(key) => key,
-            None => new.sort_key(number as usize - self.sort_keys.len()),
+            None => new.sort_key(number as usize - self.sort_keys.ends.len()),
         }
     }
 
@@ -110,11 +128,7 @@ impl RankedRows {
     /// Stores the given `rows` of the batch. `columns` must contain exactly those rows.
     pub fn push(&mut self, new: &NewRows<'_>, rows: &[u32], columns: Vec<ArrayRef>) -> Result<()> {
         self.rows.push(columns, rows.len())?;
-        for row in rows {
-            let key: Box<[u8]> = new.sort_key(*row as usize).into();
-            self.key_bytes += heap_bytes(key.len());
-            self.sort_keys.push(key);
-        }
+        rows.iter().for_each(|row| self.sort_keys.push(new.sort_key(*row as usize)));
         if !new.tags.is_empty() {
             self.tags.extend(rows.iter().map(|row| new.tags[*row as usize]));
         }
@@ -129,9 +143,11 @@ impl RankedRows {
     /// Keeps only the given rows, renumbered by their position in the slice.
     pub fn keep(&mut self, numbers: &[u32]) -> Result<()> {
         self.rows.keep(numbers)?;
-        let keys = numbers.iter().map(|number| std::mem::take(&mut self.sort_keys[*number as usize]));
-        self.sort_keys = keys.collect();
-        self.key_bytes = self.sort_keys.iter().map(|key| heap_bytes(key.len())).sum();
+        let old = std::mem::take(&mut self.sort_keys);
+        numbers
+            .iter()
+            .filter_map(|number| old.get(*number as usize))
+            .for_each(|key| self.sort_keys.push(key));
         if !self.tags.is_empty() {
             self.tags = numbers.iter().map(|number| self.tags[*number as usize]).collect();
         }
@@ -140,7 +156,7 @@ impl RankedRows {
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        let sort_keys = self.sort_keys.capacity() * size_of::<Box<[u8]>>() + self.key_bytes;
+        let sort_keys = self.sort_keys.bytes.capacity() + self.sort_keys.ends.capacity() * size_of::<usize>();
         self.rows.bytes() + sort_keys + self.tags.capacity() * size_of::<u64>()
     }
 }

@@ -247,7 +247,7 @@ impl TopN {
         if self.expiry.is_some() {
             self.changed_ms = kept.iter().map(|old| self.changed_ms[*old as usize]).collect();
         }
-        let live = self.lists.iter().map(Vec::len).sum();
+        let live = self.lists.iter().map(|list| list.len()).sum();
         spilled.disk_only_rows += std::mem::replace(&mut self.live, live) - live;
         self.touched.reset();
         self.drop_dead_rows()
