@@ -1,8 +1,10 @@
 //! Generates the fields of Nexmark bid events.
 
+use std::hint::select_unpredictable;
+
 use super::{
     events::{Events, FIRST_ID, HOT_EVERY, ID_LEAD, OPEN_AUCTIONS, Values},
-    run::{Run, each, events},
+    run::{Run, each},
     strings::Strings,
 };
 use crate::random::{Sequence, below};
@@ -91,13 +93,12 @@ fn bidders(bids: &Events, random: Sequence, runs: &[Run]) -> Vec<i64> {
 /// Returns each bid's index into the channel list.
 fn channels(bids: &Events, runs: &[Run]) -> impl Iterator<Item = u32> {
     let random = bids.random("channel");
-    events(runs).map(move |event| {
+    let channel = |event| {
         let (random, hot) = (random.at(event), HOT_CHANNELS.len() as u32);
-        match random >> 63 {
-            0 => below(random as u32, hot),
-            _ => hot + below(random as u32, CHANNELS),
-        }
-    })
+        let (first, count) = select_unpredictable(random >> 63 == 0, (0, hot), (hot, CHANNELS));
+        first + below(random as u32, count)
+    };
+    each(runs, |_| channel).into_iter()
 }
 
 /// Generates a URL such as `https://www.nexmark.com/dir1/dir2/dir3/item.htm?query=1`.

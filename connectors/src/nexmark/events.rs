@@ -104,6 +104,6 @@ impl Events {
     /// Generates the `extra` strings that pad events from `used` bytes to about `average` bytes.
     pub fn extra(&self, field: &str, average: u32, used: u32, runs: &[Run]) -> StringColumn {
         let (random, (min, span)) = (self.random(field), padding_bounds(average, used));
-        self.letters.column(super::run::events(runs).map(|event| random.at(event)), min, span)
+        self.letters.column(each(runs, |_| |event| random.at(event)).into_iter(), min, span)
     }
 }
