@@ -69,19 +69,7 @@ impl Binder<'_> {
     /// watermark.
     pub(crate) fn validate_table(&self, table: &Table) -> Result<(), PlanError> {
         let columns = self.derive_columns(table)?;
-        for key in table.primary_key.iter().flat_map(|key| &key.columns) {
-            check_physical(table, key, "the primary key")?;
-        }
-        for key in &table.partition_keys {
-            check_physical(table, key, "the partitioning")?;
-        }
-        for key in table.distribution.iter().flat_map(|distribution| &distribution.columns) {
-            check_physical(table, key, "the distribution")?;
-        }
-        if !table.partition_keys.is_empty() && table.partition_keys.len() == table.physical_columns().len() {
-            let message = "a partitioned table needs at least one non-partition column";
-            return Err(PlanError::new(SqlErrorCode::Invalid, message));
-        }
+        check_keys(table)?;
         self.check_watermark(table, &columns)
     }
 
@@ -111,6 +99,29 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
+
+/// Validates a table that has no computed column and no watermark. That needs no binder.
+pub(crate) fn validate_plain_table(table: &Table) -> Result<(), PlanError> {
+    base_schema(table)?;
+    check_keys(table)
+}
+
+fn check_keys(table: &Table) -> Result<(), PlanError> {
+    for key in table.primary_key.iter().flat_map(|key| &key.columns) {
+        check_physical(table, key, "the primary key")?;
+    }
+    for key in &table.partition_keys {
+        check_physical(table, key, "the partitioning")?;
+    }
+    for key in table.distribution.iter().flat_map(|distribution| &distribution.columns) {
+        check_physical(table, key, "the distribution")?;
+    }
+    if !table.partition_keys.is_empty() && table.partition_keys.len() == table.physical_columns().len() {
+        let message = "a partitioned table needs at least one non-partition column";
+        return Err(PlanError::new(SqlErrorCode::Invalid, message));
+    }
+    Ok(())
 }
 
 /// Returns the columns that a computed column may refer to, physical and metadata, and their types.

@@ -63,6 +63,7 @@ use crate::{
     sql_type::{self, SqlType},
 };
 
+pub(crate) use columns::validate_plain_table;
 pub(crate) use diagnose::{suggest_function, with_position};
 pub use insert::InsertInto;
 pub use public::{locate, name_function};

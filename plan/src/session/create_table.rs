@@ -15,6 +15,7 @@ use thalweg_graph::{
 
 use super::{DONE, Outcome, Prepared, Session};
 use crate::{
+    bind::validate_plain_table,
     catalog::{ColumnKind, Entry, Name, Table, TableColumn, merge_like},
     error::PlanError,
     planner::Root,
@@ -104,6 +105,11 @@ impl Session {
     /// Validates the declaration. The options are checked when the table is used, because a script may
     /// declare a table only as a base for `LIKE`, or for a connector that it never needs.
     pub(super) fn check(&self, table: &Table) -> Result<(), PlanError> {
+        // A state registers all functions, and a JobManager replays a shell's tables for each of its queries.
+        let is_computed = |column: &TableColumn| matches!(column.kind, ColumnKind::Computed { .. });
+        if table.watermark.is_none() && !table.columns.iter().any(is_computed) {
+            return validate_plain_table(table);
+        }
         self.binder(&self.state(), RuntimeMode::Batch).validate_table(table)
     }
 
