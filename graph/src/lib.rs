@@ -32,7 +32,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. `integration/tests/encoding.rs` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-eb0efa4b");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-05ae38c5");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -43,6 +43,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-e9596221",
     "0.1.0+encoding-9d168407",
     "0.1.0+encoding-106f8966",
+    "0.1.0+encoding-eb0efa4b",
 ];
 
 /// The id of the releases before checkpoint format 4.

@@ -32,7 +32,7 @@ use thalweg_graph::EdgeId;
 
 use super::{
     ConnectorScan, ConnectorSourceExec, ExchangeSourceExec, PartitionwiseUnionExec, RuntimeFilteredScanExec,
-    VerdictExec, ViolationsExec,
+    SharedExec, VerdictExec, ViolationsExec,
     key_filter::KeyFilterExec,
     nesting::{self, encode_decodable},
     splits::{self, Scan, ScanSettings},
@@ -145,6 +145,8 @@ impl PhysicalExtensionCodec for FragmentCodec {
             Node::KeyFilter(KeyFilterMessage {
                 keys_json: serde_json::to_vec(&filter.keys).map_err(invalid)?,
             })
+        } else if let Some(shared) = node.downcast_ref::<SharedExec>() {
+            Node::Shared(shared.id)
         } else {
             return not_impl_err!("operator {} cannot be sent to a worker", node.name());
         };
@@ -180,6 +182,9 @@ impl PhysicalExtensionCodec for FragmentCodec {
                 let keys = serde_json::from_slice(&message.keys_json).map_err(invalid)?;
                 Arc::new(KeyFilterExec::try_new(required(inputs.first().cloned(), "input")?, keys)?)
             }
+            Node::Shared(id) => {
+                Arc::new(SharedExec { id, input: required(inputs.first().cloned(), "input")? })
+            }
         })
     }
 }
@@ -194,7 +199,7 @@ struct FragmentMessage {
 
 #[derive(Clone, PartialEq, Message)]
 struct NodeMessage {
-    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     node: Option<Node>,
 }
 
@@ -214,6 +219,8 @@ enum Node {
     Verdict(VerdictMessage),
     #[prost(message, tag = "7")]
     KeyFilter(KeyFilterMessage),
+    #[prost(uint32, tag = "8")]
+    Shared(u32),
 }
 
 /// Empty, because the wrapped scan is encoded as the node's input.

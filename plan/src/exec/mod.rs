@@ -7,6 +7,7 @@ pub mod connector_source;
 pub mod exchange_source;
 pub mod key_filter;
 pub mod runtime_filtered_scan;
+mod shared;
 pub mod union;
 mod inserted_rows;
 mod violations;
@@ -22,6 +23,7 @@ pub use exchange_source::{Channel, ExchangeReader, ExchangeSourceExec, OpenExcha
 pub(crate) use inserted_rows::{InsertedRows, Tap};
 pub use own_partition::own_partition;
 pub use runtime_filtered_scan::RuntimeFilteredScanExec;
+pub use shared::SharedExec;
 pub use splits::put_splits;
 pub use union::PartitionwiseUnionExec;
 pub use verdict::VerdictExec;

@@ -56,7 +56,8 @@ fn operator_name(plan: &Arc<dyn ExecutionPlan>) -> Option<String> {
         | "BufferExec"
         | "KeyFilterExec"
         | "OutputRequirementExec"
-        | "RuntimeFilteredScanExec" => return None,
+        | "RuntimeFilteredScanExec"
+        | "SharedExec" => return None,
         "ProjectionExec" => "Calc",
         "WindowAggExec" | "BoundedWindowAggExec" => "OverAggregate",
         "SortPreservingMergeExec" => "Merge",

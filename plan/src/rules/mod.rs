@@ -6,6 +6,7 @@ mod join_hints;
 mod join_order;
 mod partitionwise_union;
 mod runtime_filters;
+mod shared_aggregates;
 mod unmatched_build_rows;
 
 use std::sync::Arc;
@@ -26,6 +27,7 @@ pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
 pub use partitionwise_union::PartitionwiseUnions;
 pub use runtime_filters::{RuntimeFilters, add_runtime_filters};
+pub use shared_aggregates::SharedAggregates;
 pub use unmatched_build_rows::{UnmatchedBuildRows, emits_unmatched_build_rows};
 
 type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -80,6 +82,13 @@ pub fn logical_rules() -> Vec<LogicalRule> {
 
 /// Returns the physical rules for a plan that runs in one process.
 pub fn physical_rules() -> Vec<Rule> {
+    let mut rules = common_rules();
+    let last_pushdown = rules.iter().rposition(|rule| rule.name().starts_with("FilterPushdown"));
+    rules.insert(last_pushdown.unwrap_or(rules.len()), Arc::new(SharedAggregates));
+    rules
+}
+
+fn common_rules() -> Vec<Rule> {
     let mut rules = PhysicalOptimizer::new().rules;
     let join_selection =
         rules.iter().position(|rule| rule.name() == "join_selection").unwrap_or(rules.len() - 1);
@@ -94,9 +103,9 @@ pub fn physical_rules() -> Vec<Rule> {
     rules
 }
 
-/// Returns [`physical_rules`] plus the rules that prepare a plan for splitting into distributed fragments.
+/// Returns the physical rules for a plan that is split into distributed fragments.
 pub fn physical_rules_for_cutting() -> Vec<Rule> {
-    let mut rules = physical_rules();
+    let mut rules = common_rules();
     let at = before_requirements(&rules);
     let ours: [Rule; 2] = [Arc::new(PartitionwiseUnions), Arc::new(UnmatchedBuildRows)];
     rules.splice(at..at, ours);

@@ -17,6 +17,7 @@ use super::{
     node::{OperatorExec, Plan},
     project::{lower_arguments, lower_projection},
     scan::Scan,
+    shared::lower_shared,
     sort::Sort,
     window::{TopRows, Window},
 };
@@ -26,10 +27,10 @@ use super::{
 pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
     let plan = plan.transform_down(Scan::lower).data()?.transform_down(TopRows::lower).data()?;
     // From the top, because a join looks for the place of its key filter among DataFusion's nodes.
-    plan.transform_down(|node| {
+    let plan = plan.transform_down(|node| {
         Ok(replacement(&node, is_whole)?.map_or(Transformed::no(node), Transformed::yes))
-    })
-    .data()
+    });
+    lower_shared(plan.data()?)
 }
 
 fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {

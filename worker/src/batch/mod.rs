@@ -12,6 +12,7 @@ mod spill_file;
 mod partitioner;
 mod project;
 mod scan;
+mod shared;
 mod sort;
 mod aggregate;
 mod join;

@@ -5,6 +5,7 @@ mod aggregates;
 mod joins;
 mod received_keys;
 mod scans;
+mod shared;
 mod sorts;
 mod windows;
 
@@ -113,6 +114,7 @@ async fn run(plan: Plan, pool_bytes: usize) -> Result<Answer> {
         rows: batches.iter().flatten().flat_map(lines).collect(),
         spilled_bytes: spilled_bytes(&plan),
     };
+    drop(plan);
     assert_eq!(runtime.disk_manager.spilling_progress().active_files_count, 0, "a spill file is left");
     Ok(answer)
 }

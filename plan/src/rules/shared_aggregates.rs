@@ -1,0 +1,137 @@
+//! Finds aggregates that a plan for one process has several times, as when it reads a view twice, so that they
+//! are computed once. On a cluster, such copies share a vertex instead.
+
+use std::{cmp::Reverse, sync::Arc};
+
+use bytes::Bytes;
+use datafusion::{
+    common::{
+        Result,
+        tree_node::{TreeNode as _, TreeNodeRecursion},
+    },
+    config::ConfigOptions,
+    physical_expr::{PhysicalExprRef, scalar_subquery::ScalarSubqueryExpr},
+    physical_optimizer::PhysicalOptimizerRule,
+    physical_plan::{
+        ExecutionPlan,
+        aggregates::{AggregateExec, AggregateMode},
+        execution_plan::replace_children_if_necessary,
+        joins::HashJoinExec,
+        windows::{BoundedWindowAggExec, WindowAggExec},
+    },
+};
+
+use crate::{
+    exec::{ExchangeSourceExec, SharedExec},
+    fingerprint::fingerprint,
+};
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// Puts a [`SharedExec`] above each copy. Runs before runtime filters are added, which make copies differ.
+#[derive(Debug)]
+pub struct SharedAggregates;
+
+impl PhysicalOptimizerRule for SharedAggregates {
+    fn optimize(&self, mut plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+        let mut marked: Vec<Vec<usize>> = Vec::new();
+        let mut id = 0;
+        for mut copies in groups_of_copies(&plan)? {
+            copies.retain(|copy| !marked.iter().any(|outer| copy.path.starts_with(outer)));
+            // If joins filter every copy by their keys, all copies together may cost less than the whole.
+            if copies.len() < 2 || copies.iter().all(|copy| copy.is_probed) {
+                continue;
+            }
+            for copy in copies {
+                plan = mark(plan, &copy.path, id)?;
+                marked.push(copy.path);
+            }
+            id += 1;
+        }
+        Ok(plan)
+    }
+
+    fn name(&self) -> &str {
+        "shared_aggregates"
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}
+
+struct Candidate {
+    node: Plan,
+    /// The inputs to follow from the root.
+    path: Vec<usize>,
+    /// Whether the keys of a join above may filter its input.
+    is_probed: bool,
+}
+
+/// Returns the candidates that have the same fingerprint. A group comes before those inside its subplans.
+fn groups_of_copies(plan: &Plan) -> Result<Vec<Vec<Candidate>>> {
+    let mut candidates = Vec::new();
+    find_candidates(plan, &mut Vec::new(), false, &mut candidates);
+    let schemas: Vec<_> = candidates.iter().map(|candidate| candidate.node.schema()).collect();
+    let mut groups: Vec<(Bytes, Vec<Candidate>)> = Vec::new();
+    for (candidate, schema) in candidates.into_iter().zip(&schemas) {
+        // A fingerprint lists every file, so only likely copies get one.
+        if schemas.iter().filter(|other| *other == schema).count() < 2
+            || candidate.node.exists(has_outer_input)?
+        {
+            continue;
+        }
+        let Some(fingerprint) = fingerprint(&candidate.node)? else { continue };
+        match groups.iter_mut().find(|(known, _)| *known == fingerprint) {
+            Some((_, copies)) => copies.push(candidate),
+            None => groups.push((fingerprint, vec![candidate])),
+        }
+    }
+    groups.sort_by_key(|(fingerprint, _)| Reverse(fingerprint.len()));
+    Ok(groups.into_iter().map(|(_, copies)| copies).collect())
+}
+
+fn find_candidates(node: &Plan, path: &mut Vec<usize>, is_probed: bool, found: &mut Vec<Candidate>) {
+    if is_final_aggregate(node) || is_window_over_groups(node) {
+        found.push(Candidate { node: Arc::clone(node), path: path.clone(), is_probed });
+    }
+    let has_no_keys = node.downcast_ref::<AggregateExec>().is_some_and(|node| node.group_expr().is_empty());
+    for (index, input) in node.children().into_iter().enumerate() {
+        let is_probe_side = node.is::<HashJoinExec>() && index == 1;
+        path.push(index);
+        find_candidates(input, path, is_probe_side || (is_probed && !has_no_keys), found);
+        path.pop();
+    }
+}
+
+fn is_final_aggregate(node: &Plan) -> bool {
+    use AggregateMode::{Final, FinalPartitioned, Single, SinglePartitioned};
+    let mode = node.downcast_ref::<AggregateExec>().map(AggregateExec::mode);
+    matches!(mode, Some(Final | FinalPartitioned | Single | SinglePartitioned))
+}
+
+/// Other windows have as many rows as a table, which may cost more to keep than to compute again.
+fn is_window_over_groups(node: &Plan) -> bool {
+    let mut below = std::iter::successors(Some(node), |node| match node.children()[..] {
+        [input] => Some(input),
+        _ => None,
+    });
+    (node.is::<WindowAggExec>() || node.is::<BoundedWindowAggExec>()) && below.any(is_final_aggregate)
+}
+
+/// Returns whether the node reads a subquery's value or an exchange, of which a fingerprint has only a number.
+fn has_outer_input(node: &Plan) -> Result<bool> {
+    let mut found = node.is::<ExchangeSourceExec>();
+    node.apply_expressions(&mut |expression: &PhysicalExprRef| {
+        found |= expression.exists(|part| Ok(part.is::<ScalarSubqueryExpr>()))?;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
+}
+
+fn mark(node: Plan, path: &[usize], id: u32) -> Result<Plan> {
+    let [next, rest @ ..] = path else { return Ok(Arc::new(SharedExec { id, input: node })) };
+    let mut inputs: Vec<Plan> = node.children().into_iter().cloned().collect();
+    inputs[*next] = mark(Arc::clone(&inputs[*next]), rest, id)?;
+    replace_children_if_necessary(node, inputs)
+}
