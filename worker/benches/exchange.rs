@@ -1,12 +1,13 @@
 //! Measures exchange throughput in bytes per second of CPU time, sender and receiver together.
 //!
 //! `cargo bench --workspace --profile profiling --bench exchange` prints one line per path: local queues, a
-//! connection between two workers with and without TLS, and shuffle files. CPU time is measured for the whole
-//! process, so it includes I/O threads.
+//! connection between two workers with and without TLS, and shuffle files. A bare socket shows what the kernel
+//! alone costs. CPU time is measured for the whole process, so it includes I/O threads.
 
 use std::{
     fs::Permissions,
-    io::Write as _,
+    io::{Read as _, Write as _},
+    net,
     os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::Arc,
@@ -46,7 +47,7 @@ use tokio::{net::TcpListener, runtime::Handle, task::JoinSet};
 
 const ROWS: usize = 8192;
 const BATCHES: usize = 64;
-const ROUNDS: usize = 20;
+const ROUNDS: usize = 60;
 const CONSUMERS: u32 = 4;
 const EDGE: EdgeId = EdgeId(0);
 const JOB: JobId = JobId(1);
@@ -119,6 +120,7 @@ struct Run {
     consumer: Arc<Exchange>,
     address: String,
     kind: ExchangeKind,
+    is_hashed: bool,
     attempt: u32,
 }
 
@@ -139,7 +141,10 @@ impl Run {
             codec::encode_expr(&col("key", schema).expect("a column")).expect("a column can be encoded");
         let descriptor = ResultPartitionDescriptor {
             id: self.id(),
-            partitioning: Partitioning::Hash { expressions: vec![key], display: "key".to_owned() },
+            partitioning: match self.is_hashed {
+                true => Partitioning::Hash { expressions: vec![key], display: "key".to_owned() },
+                false => Partitioning::RoundRobin,
+            },
             kind: self.kind,
             subpartitions: CONSUMERS,
         };
@@ -198,6 +203,33 @@ impl Run {
     }
 }
 
+/// Sends `bytes` over loopback in writes of a batch's size, and does nothing else with them.
+fn send_bare(bytes: usize) {
+    let listener = net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let mut sender =
+        net::TcpStream::connect(listener.local_addr().expect("it is bound")).expect("it listens");
+    let (mut receiver, _) = listener.accept().expect("the sender has connected");
+    let (sent, mut received) = (vec![1; bytes / ROUNDS / BATCHES], vec![0; bytes / ROUNDS / BATCHES]);
+    std::thread::scope(|scope| {
+        scope.spawn(|| (0..BATCHES * ROUNDS).try_for_each(|_| sender.write_all(&sent)).expect("a receiver"));
+        (0..BATCHES * ROUNDS).try_for_each(|_| receiver.read_exact(&mut received)).expect("a sender");
+    });
+}
+
+/// Runs `work`, which moves `bytes`, and prints its line.
+async fn report(name: &str, bytes: usize, work: impl Future<Output = ()>) {
+    let (start, cpu) = (Instant::now(), cpu_time());
+    work.await;
+    let (wall, cpu) = (start.elapsed().as_secs_f64(), (cpu_time() - cpu).as_secs_f64());
+    let (gigabytes, ns) = (bytes as f64 / 1e9, cpu * 1e9 / (ROWS * BATCHES * ROUNDS) as f64);
+    writeln!(
+        std::io::stdout(),
+        "{name:<28} {gigabytes:>5.2} GB  {wall:>6.2} s  {:>6.2} GB/s per core  {ns:>5.0} ns/row",
+        gigabytes / cpu
+    )
+    .expect("stdout is open");
+}
+
 /// Returns the user and system CPU time that the process has used.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
@@ -235,7 +267,6 @@ fn main() {
 async fn measure() {
     let batches = batches();
     let bytes = batches.iter().map(batch_bytes).sum::<usize>() * ROUNDS;
-    let rows = ROWS * BATCHES * ROUNDS;
     let folder = tempfile::tempdir().expect("a temporary folder");
     let tls = tls_trust(folder.path());
     let here = exchange_of("here", &folder, Trust::default());
@@ -244,31 +275,24 @@ async fn measure() {
     let (_server, address) = start_server(&here, Trust::default()).await;
     let (_tls_server, tls_address) = start_server(&here, tls).await;
     let ways = [
-        ("queues in one worker", &here, &address, ExchangeKind::Pipelined),
-        ("a connection between two", &there, &address, ExchangeKind::Pipelined),
-        ("the same by TLS", &far, &tls_address, ExchangeKind::Pipelined),
-        ("shuffle files in one worker", &here, &address, ExchangeKind::Blocking),
-        ("shuffle files of another", &there, &address, ExchangeKind::Blocking),
-        ("the same by TLS", &far, &tls_address, ExchangeKind::Blocking),
+        ("queues in one worker", &here, &address, ExchangeKind::Pipelined, true),
+        ("a connection between two", &there, &address, ExchangeKind::Pipelined, true),
+        ("the same by TLS", &far, &tls_address, ExchangeKind::Pipelined, true),
+        ("whole batches, not hashed", &there, &address, ExchangeKind::Pipelined, false),
+        ("shuffle files in one worker", &here, &address, ExchangeKind::Blocking, true),
+        ("shuffle files of another", &there, &address, ExchangeKind::Blocking, true),
+        ("the same by TLS", &far, &tls_address, ExchangeKind::Blocking, true),
     ];
-    let mut out = std::io::stdout();
-    for (attempt, (name, consumer, address, kind)) in (0..).zip(ways) {
+    for (attempt, (name, consumer, address, kind, is_hashed)) in (0..).zip(ways) {
         let run = Run {
             producer: Arc::clone(&here),
             consumer: Arc::clone(consumer),
             address: address.clone(),
             kind,
+            is_hashed,
             attempt,
         };
-        let (start, cpu) = (Instant::now(), cpu_time());
-        run.run(&batches).await;
-        let (wall, cpu) = (start.elapsed().as_secs_f64(), (cpu_time() - cpu).as_secs_f64());
-        let (gigabytes, ns) = (bytes as f64 / 1e9, cpu * 1e9 / rows as f64);
-        writeln!(
-            out,
-            "{name:<28} {gigabytes:>5.2} GB  {wall:>6.2} s  {:>6.2} GB/s per core  {ns:>5.0} ns/row",
-            gigabytes / cpu
-        )
-        .expect("stdout is open");
+        report(name, bytes, run.run(&batches)).await;
     }
+    report("a bare socket", bytes, async { send_bare(bytes) }).await;
 }
