@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 from engines import JAVA, SERVICES, Engines, parser
 from measure import Cost, run, typical
@@ -93,8 +94,10 @@ class Bench:
     def flink(self, topic: str) -> Cost:
         classes = run([SERVICES / "flink/local.sh"]).output.strip()
         with tempfile.TemporaryDirectory() as scratch:
-            java = [*JAVA, f"-Djava.io.tmpdir={scratch}", "-cp", classes, "RunLocal"]
-            return run([*java, str(self.engines.threads), *self.statements(topic)])
+            script = Path(scratch, "script.sql")
+            script.write_text("\n;\n".join(self.statements(topic)))
+            java = [*JAVA, f"-Djava.io.tmpdir={scratch}", "-cp", classes, "RunTimed"]
+            return run([*java, f"parallelism.default={self.engines.threads}", script])
 
     def check(self, topic: str) -> None:
         """Exits unless the topic holds each row once."""
