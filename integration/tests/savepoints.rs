@@ -20,7 +20,8 @@ use crate::{
 };
 
 const ROWS: u64 = 60_000;
-const ROWS_PER_SECOND: u64 = 20_000;
+/// So slow that a job still runs when a test stops it, even on a busy machine.
+const ROWS_PER_SECOND: u64 = 2_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s \
@@ -53,7 +54,7 @@ impl Fixture {
         let last = ROWS - 1;
         let tables = format!(
             "CREATE TABLE events (id BIGINT, k BIGINT, v BIGINT, \
-               ts AS CAST(TIMESTAMPADD(SECOND, CAST(id / 1000 AS INT), TIMESTAMP '2026-01-01 00:00:00') AS TIMESTAMP(3)), \
+               ts AS CAST(TIMESTAMPADD(SECOND, CAST(id / 100 AS INT), TIMESTAMP '2026-01-01 00:00:00') AS TIMESTAMP(3)), \
                WATERMARK FOR ts AS ts - INTERVAL '1' SECOND) \
              WITH ('connector' = 'datagen', 'number-of-rows' = '{ROWS}', 'rows-per-second' = '{ROWS_PER_SECOND}', \
                'fields.id.kind' = 'sequence', 'fields.id.start' = '0', 'fields.id.end' = '{last}', \
@@ -64,6 +65,11 @@ impl Fixture {
         );
         client.sql(&tables).await.unwrap();
         Fixture { cluster, client, folder }
+    }
+
+    /// Lets the next job read the rest of the rows at once.
+    async fn unthrottle(&mut self) {
+        self.client.sql("ALTER TABLE events SET ('rows-per-second' = '1000000000')").await.unwrap();
     }
 
     /// Starts the job, restoring from `savepoint` if one is given.
@@ -199,6 +205,7 @@ async fn a_job_is_restored_from_savepoints_at_different_parallelisms() {
     let table = fixture.folder.path().join("sums");
     std::fs::rename(path_of(stopped.as_str().unwrap()), &moved).unwrap();
     std::fs::rename(&table, &archive).unwrap();
+    fixture.unthrottle().await;
     let third = fixture.insert(1, moved.to_str()).await;
     fixture.wait_until_finished(third).await;
     std::fs::create_dir_all(&table).unwrap();
@@ -265,6 +272,7 @@ async fn a_finished_limit_stays_finished_when_restored_at_parallelism_1() {
     fixture.wait_for(&format!("/jobs/{first}"), limit_finished).await;
     let stopped = fixture.trigger(first, "stop", json!({})).await["location"].as_str().unwrap().to_owned();
     fixture.wait_until_finished(first).await;
+    fixture.unthrottle().await;
     let second = fixture.insert_query(&query, 1, Some(&stopped)).await;
     fixture.wait_until_finished(second).await;
     fixture.client.sql("SET 'execution.runtime-mode' = 'BATCH'").await.unwrap();
