@@ -8,9 +8,26 @@ pub const LOWER_HEX: &[u8; 16] = b"0123456789abcdef";
 pub const UPPER_HEX: &[u8; 16] = b"0123456789ABCDEF";
 
 /// Appends an integer.
-#[inline]
-pub fn push_integer(value: impl itoa::Integer, out: &mut String) {
-    out.push_str(itoa::Buffer::new().format(value));
+#[inline(always)]
+pub fn push_integer(value: impl itoa::Integer + TryInto<u32>, out: &mut String) {
+    match value.try_into() {
+        Ok(small @ ..100_000_000) => push_up_to_eight_digits(small.into(), out),
+        _ => out.push_str(itoa::Buffer::new().format(value)),
+    }
+}
+
+/// Has no branch on the number of digits, which is hard to predict.
+#[inline(always)]
+fn push_up_to_eight_digits(value: u64, out: &mut String) {
+    // Each step splits all parts of the word at once: into 4 digits, 2 and 1. The products divide by 100 and 10.
+    let fours = (value / 10_000) | (value % 10_000) << 32;
+    let hundreds = (fours * 10_486) >> 20 & 0x0000_007F_0000_007F;
+    let twos = hundreds | (fours - 100 * hundreds) << 16;
+    let tens = (twos * 103) >> 10 & 0x000F_000F_000F_000F;
+    let digits = tens | (twos - 10 * tens) << 8;
+    let leading_zeros = (digits | 1 << 56).trailing_zeros() as usize / 8;
+    push_ascii(&((digits | u64::from_le_bytes([b'0'; 8])) >> (8 * leading_zeros)).to_le_bytes(), out);
+    out.truncate(out.len() - leading_zeros);
 }
 
 /// Appends an integer with leading zeros. Its sign counts toward `width`.
@@ -104,10 +121,18 @@ mod tests {
         out
     }
 
+    #[test]
+    fn both_halves_of_eight_digits_look_as_with_fmt() {
+        for value in (0..=10_000).flat_map(|half| [half, half * 10_000, half * 10_001]) {
+            assert_eq!(written(|out| push_integer(value, out)), format!("{value}"));
+        }
+    }
+
     proptest! {
         #[test]
         fn integers_look_as_with_fmt(bits: i64, shift in 0..64, width in 0_usize..6) {
             let value = bits >> shift;
+            prop_assert_eq!(written(|out| push_integer(value, out)), format!("{value}"));
             prop_assert_eq!(written(|out| push_padded(value, width, out)), format!("{value:0width$}"));
             prop_assert_eq!(written(|out| push_bits::<1>(value as u64, LOWER_HEX, out)), format!("{value:b}"));
             prop_assert_eq!(written(|out| push_bits::<4>(value as u64, UPPER_HEX, out)), format!("{value:X}"));

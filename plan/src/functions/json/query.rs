@@ -1,6 +1,6 @@
 //! The functions that query JSON: `IS JSON`, `JSON_EXISTS`, `JSON_VALUE` and `JSON_QUERY`.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
     array::{Array, ArrayRef, ListBuilder, StringViewArray, StringViewBuilder},
@@ -135,25 +135,22 @@ pub fn query(call: &Call) -> Result<ArrayRef> {
     let found = texts(call.rows, |row, out| {
         let Some(text) = text.get(row) else { return Ok(None) };
         let strict = paths.is_strict(row);
-        let outcome = match evaluate(text, paths.get(row)) {
-            Outcome::Value(value) => match (wrapper.get(row), value) {
-                (Some("UNCONDITIONAL"), value) => Outcome::Value(Json::Array(vec![value])),
-                (Some("CONDITIONAL"), array @ Json::Array(_)) => Outcome::Value(array),
-                (Some("CONDITIONAL"), value) => Outcome::Value(Json::Array(vec![value])),
-                (_, value) if !value.is_scalar() => Outcome::Value(value),
-                _ if strict => Outcome::Error("the value is a scalar"),
-                _ => Outcome::Empty,
+        let (behaviour, problem) = match Outcome::of(paths.get(row), |path| path.write(text, out)) {
+            Outcome::Value(()) => match (wrapper.get(row), out.as_bytes()) {
+                (Some("CONDITIONAL"), [b'[', ..]) => return Ok(Some(())),
+                (Some("CONDITIONAL" | "UNCONDITIONAL"), _) => {
+                    out.insert(0, '[');
+                    out.push(']');
+                    return Ok(Some(()));
+                }
+                (_, [b'[' | b'{', ..]) => return Ok(Some(())),
+                _ if strict => (&on_error, "the value is a scalar"),
+                _ => (&on_empty, "the result is empty"),
             },
-            other => other,
-        };
-        let (behaviour, problem) = match outcome {
-            Outcome::Value(value) => {
-                value.write(out);
-                return Ok(Some(()));
-            }
             Outcome::Empty => (&on_empty, "the result is empty"),
             Outcome::Error(problem) => (&on_error, problem),
         };
+        out.clear();
         match behaviour.get(row) {
             Some("ERROR") => return exec_err!("JSON_QUERY: {problem} in '{text}'"),
             Some("ARRAY") => out.push_str("[]"),
@@ -188,30 +185,34 @@ fn as_lists(found: &ArrayRef, target: &DataType) -> Result<ArrayRef> {
     Ok(arrow::compute::cast(&(Arc::new(lists.finish()) as ArrayRef), target)?)
 }
 
-enum Outcome<'a> {
-    Value(Json<'a>),
+enum Outcome<T> {
+    Value(T),
     Empty,
     Error(&'static str),
 }
 
-impl Outcome<'_> {
-    fn without_value(self) -> Outcome<'static> {
+impl<T> Outcome<T> {
+    fn of(path: Option<&Path>, evaluate: impl FnOnce(&Path) -> Option<PathResult<T>>) -> Self {
+        let Some(path) = path else { return Outcome::Error("the path is malformed") };
+        match evaluate(path) {
+            Some(PathResult::Value(value)) => Outcome::Value(value),
+            Some(PathResult::Missing) => Outcome::Error("the path matches no value"),
+            None if path.strict => Outcome::Error("invalid JSON"),
+            Some(PathResult::Empty) | None => Outcome::Empty,
+        }
+    }
+
+    fn without_value(self) -> Outcome<()> {
         match self {
-            Outcome::Value(_) => Outcome::Value(Json::String(Cow::Borrowed(""))),
+            Outcome::Value(_) => Outcome::Value(()),
             Outcome::Empty => Outcome::Empty,
             Outcome::Error(problem) => Outcome::Error(problem),
         }
     }
 }
 
-fn evaluate<'a>(text: &'a str, path: Option<&Path>) -> Outcome<'a> {
-    let Some(path) = path else { return Outcome::Error("the path is malformed") };
-    match path.evaluate(text) {
-        Some(PathResult::Value(value)) => Outcome::Value(value),
-        Some(PathResult::Missing) => Outcome::Error("the path matches no value"),
-        None if path.strict => Outcome::Error("invalid JSON"),
-        Some(PathResult::Empty) | None => Outcome::Empty,
-    }
+fn evaluate<'a>(text: &'a str, path: Option<&Path>) -> Outcome<Json<'a>> {
+    Outcome::of(path, |path| path.evaluate(text))
 }
 
 /// The path argument, which is parsed once if it is a constant.

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::value::Json;
+use super::value::{Json, find_special};
 use crate::lanes::Lanes;
 
 /// The nesting limit, which keeps the recursive parser from overflowing the stack.
@@ -36,6 +36,43 @@ impl<'a> Json<'a> {
         let (mut reader, mut found) = (Reader { text, at: 0 }, Json::Null);
         reader.follow(DEPTH_MAX, route, &mut found)?;
         reader.has_ended().then_some(found)
+    }
+
+    /// Like [`parse_at`](Self::parse_at), but replaces `out` with the value as [`write`](Self::write) gives it.
+    pub fn write_at(text: &str, route: &[Child], out: &mut String) -> Option<()> {
+        let mut reader = Reader { text, at: 0 };
+        reader.follow(DEPTH_MAX, route, out)?;
+        if out.is_empty() {
+            Json::Null.write(out);
+        }
+        reader.has_ended().then_some(())
+    }
+}
+
+/// Holds the value at the end of a route, as a tree or as text.
+trait Found<'a> {
+    fn forget(&mut self);
+    fn read(&mut self, reader: &mut Reader<'a>, depth: usize) -> Option<()>;
+}
+
+impl<'a> Found<'a> for Json<'a> {
+    fn forget(&mut self) {
+        *self = Json::Null;
+    }
+
+    fn read(&mut self, reader: &mut Reader<'a>, depth: usize) -> Option<()> {
+        reader.value(depth).map(|value| *self = value)
+    }
+}
+
+impl<'a> Found<'a> for String {
+    fn forget(&mut self) {
+        self.clear();
+    }
+
+    fn read(&mut self, reader: &mut Reader<'a>, depth: usize) -> Option<()> {
+        self.clear();
+        reader.copy(depth, self)
     }
 }
 
@@ -103,6 +140,36 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Appends a value as [`Json::write`] does. Only an object is built first, because its members are sorted.
+    fn copy(&mut self, depth: usize, out: &mut String) -> Option<()> {
+        let below = depth.checked_sub(1)?;
+        self.skip_space();
+        if self.peek()? == b'[' {
+            out.push('[');
+            self.items(|reader, index| {
+                if index > 0 {
+                    out.push(',');
+                }
+                reader.copy(below, out)
+            })?;
+            out.push(']');
+        } else if let Some(quoted) = self.plain_string() {
+            out.push_str(quoted);
+        } else {
+            self.value(depth)?.write(out);
+        }
+        Some(())
+    }
+
+    /// Reads a string with its quotes, unless it has or needs an escape.
+    #[inline(always)]
+    fn plain_string(&mut self) -> Option<&'a str> {
+        let rest = &self.text[self.at..];
+        let quoted = &rest[..find_special(rest.strip_prefix('"')?)? + 2];
+        quoted.ends_with('"').then(|| self.at += quoted.len())?;
+        Some(quoted)
+    }
+
     /// Checks a value without building it.
     #[inline(always)]
     fn skip(&mut self, depth: usize) -> Option<()> {
@@ -127,9 +194,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks a value, and replaces `found` with its part at `route`. So the last duplicate of a name wins.
-    fn follow(&mut self, depth: usize, route: &[Child], found: &mut Json<'a>) -> Option<()> {
-        let [child, rest @ ..] = route else { return self.value(depth).map(|value| *found = value) };
-        *found = Json::Null;
+    fn follow(&mut self, depth: usize, route: &[Child], found: &mut impl Found<'a>) -> Option<()> {
+        let [child, rest @ ..] = route else { return found.read(self, depth) };
+        found.forget();
         let below = depth.checked_sub(1)?;
         let mut visit = |reader: &mut Self, is_wanted: bool| match is_wanted {
             true => reader.follow(below, rest, found),
@@ -321,6 +388,17 @@ mod tests {
             let mut quoted = String::new();
             write_string(&text, &mut quoted);
             prop_assert_eq!(Json::parse(&quoted), Some(Json::String(text.into())));
+        }
+
+        #[test]
+        fn a_string_is_copied_as_serde_writes_it(text in "([a-zé ]{0,20}[\"\\\\\\n\\x01]?){0,3}") {
+            let (expected, mut out) = (serde_json::to_string(&[&text])?, String::new());
+            // The reader also takes control characters that are not escaped.
+            let raw = format!("[ \"{}\" ]", text.replace('\\', "\\\\").replace('"', "\\\""));
+            for document in [&expected, &raw] {
+                prop_assert_eq!(Json::write_at(document, &[], &mut out), Some(()));
+                prop_assert_eq!(&out, &expected);
+            }
         }
 
         #[test]

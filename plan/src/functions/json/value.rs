@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use crate::functions::numerals::{UPPER_HEX, push_hex};
+use crate::{
+    functions::numerals::{UPPER_HEX, push_hex},
+    lanes::Lanes,
+};
 
 /// A parsed JSON value.
 #[derive(Debug, Clone, PartialEq)]
@@ -140,6 +143,15 @@ pub fn write_string(text: &str, out: &mut String) {
 
 /// Finds the first byte that a JSON string must escape.
 #[inline]
-fn find_special(text: &str) -> Option<usize> {
-    text.bytes().position(|byte| byte < b' ' || byte == b'"' || byte == b'\\')
+pub fn find_special(text: &str) -> Option<usize> {
+    let (chunks, rest) = text.as_bytes().as_chunks::<{ Lanes::BYTES }>();
+    for (index, chunk) in chunks.iter().enumerate() {
+        let lanes = Lanes::of(chunk);
+        let found = lanes.between(0, b' ' - 1) | lanes.equal(b'"') | lanes.equal(b'\\');
+        if found != 0 {
+            return Some(index * Lanes::BYTES + found.trailing_zeros() as usize);
+        }
+    }
+    let at = rest.iter().position(|byte| matches!(byte, ..b' ' | b'"' | b'\\'))?;
+    Some(text.len() - rest.len() + at)
 }

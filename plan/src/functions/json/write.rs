@@ -126,12 +126,21 @@ impl JsonWriter {
 
     fn write_list(&self, row: usize, out: &mut String) -> Result<()> {
         let offsets = self.column.as_list::<i32>().value_offsets();
+        let (items, writer) = (offsets[row] as usize..offsets[row + 1] as usize, &self.children[0]);
         out.push('[');
-        for item in offsets[row]..offsets[row + 1] {
-            if item > offsets[row] {
+        if let (Some(integers), None) = (&writer.integers, &writer.nulls) {
+            for value in &integers.values()[items] {
+                push_integer(*value, out);
                 out.push(',');
             }
-            self.children[0].write(item as usize, out)?;
+        } else {
+            for item in items {
+                writer.write(item, out)?;
+                out.push(',');
+            }
+        }
+        if out.ends_with(',') {
+            out.pop();
         }
         out.push(']');
         Ok(())

@@ -23,10 +23,10 @@ pub struct Path {
 
 /// The result of evaluating a path.
 #[derive(Debug, Clone, PartialEq)]
-pub enum PathResult<'a> {
+pub enum PathResult<T> {
     /// A lax path found no value, or found `null`. The `ON EMPTY` clause applies.
     Empty,
-    Value(Json<'a>),
+    Value(T),
     /// A strict path found no value or `null`, or a function failed. The `ON ERROR` clause applies.
     Missing,
 }
@@ -45,7 +45,7 @@ impl Path {
 
     /// Evaluates the path on a document. Returns `None` if that is not JSON. A path that can match several
     /// values returns them as an array.
-    pub fn evaluate<'a>(&self, text: &'a str) -> Option<PathResult<'a>> {
+    pub fn evaluate<'a>(&self, text: &'a str) -> Option<PathResult<Json<'a>>> {
         let selected = match &self.route {
             Some(route) => Some(Json::parse_at(text, route)?),
             None => {
@@ -54,10 +54,31 @@ impl Path {
             }
         };
         Some(match selected {
-            Some(Json::Null) if !self.strict => PathResult::Empty,
-            Some(Json::Null) | None => PathResult::Missing,
+            Some(Json::Null) => self.of_null(),
             Some(value) => PathResult::Value(value),
+            None => PathResult::Missing,
         })
+    }
+
+    /// Like [`evaluate`](Self::evaluate), but writes the value into the empty `out`. If there is no value, `out`
+    /// may hold anything.
+    pub fn write(&self, text: &str, out: &mut String) -> Option<PathResult<()>> {
+        if let Some(route) = &self.route {
+            Json::write_at(text, route, out)?;
+            return Some(if out == "null" { self.of_null() } else { PathResult::Value(()) });
+        }
+        Some(match self.evaluate(text)? {
+            PathResult::Value(value) => {
+                value.write(out);
+                PathResult::Value(())
+            }
+            PathResult::Empty => PathResult::Empty,
+            PathResult::Missing => PathResult::Missing,
+        })
+    }
+
+    fn of_null<T>(&self) -> PathResult<T> {
+        if self.strict { PathResult::Missing } else { PathResult::Empty }
     }
 }
 
@@ -84,14 +105,21 @@ mod tests {
         })
     }
 
+    fn written(path: &Path, text: &str) -> Option<Result<String, PathResult<()>>> {
+        let mut out = String::new();
+        let result = path.write(text, &mut out)?;
+        Some(if result == PathResult::Value(()) { Ok(out) } else { Err(result) })
+    }
+
     fn assert_agrees(text: &str) {
         assert_eq!(Json::is_valid(text), Json::parse_first(text).is_some(), "{text}");
         for steps in ["", ".a", ".a.b", "['b'].a", "[0]", "[1].a", ".a[2]", "[0][0]"] {
             for mode in ["lax", "strict"] {
                 let path = Path::parse(&format!("{mode} ${steps}")).unwrap();
                 assert!(path.route.is_some(), "{steps}");
-                let found = path.evaluate(text);
-                assert_eq!(found, Path { route: None, ..path }.evaluate(text), "{mode} ${steps} in {text}");
+                let found = (path.evaluate(text), written(&path, text));
+                let slow = Path { route: None, ..path };
+                assert_eq!(found, (slow.evaluate(text), written(&slow, text)), "{mode} ${steps} in {text}");
             }
         }
     }
