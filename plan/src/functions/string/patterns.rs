@@ -4,31 +4,73 @@
 //! So each thread keeps its recent ones from batch to batch.
 
 use std::{
-    cell::{OnceCell, RefCell},
+    cell::{Cell, OnceCell, RefCell},
     collections::VecDeque,
+    ops::Deref,
     rc::Rc,
 };
 
 use fancy_regex::Regex;
 
-use super::java_regex::{self, LINE_ENDS, Lines};
+use super::{
+    java_regex::{self, LINE_ENDS, Lines},
+    one_pass::OnePass,
+};
 use crate::functions::{argument::Text, prepared::Prepared};
 
 /// Enough for the regexes of a query. An automaton can grow to a few megabytes.
 const KEPT_MAX: usize = 16;
+/// A regex that is used less often is not worth compiling a second time.
+const SEARCHES_BEFORE_ONE_PASS: u32 = 1000;
 
 thread_local! {
     /// The most recently used come first.
-    static KEPT: RefCell<VecDeque<(String, Lines, Rc<Regex>)>> = const { RefCell::new(VecDeque::new()) };
+    static KEPT: RefCell<VecDeque<(String, Lines, Rc<Compiled>)>> = const { RefCell::new(VecDeque::new()) };
+}
+
+/// A regex, with a faster way to its groups if it has one.
+pub struct Compiled {
+    regex: Regex,
+    searches: Cell<u32>,
+    one_pass: RefCell<Option<OnePass>>,
+}
+
+impl Compiled {
+    fn new(regex: Regex) -> Self {
+        Self { regex, searches: Cell::new(0), one_pass: RefCell::new(None) }
+    }
+
+    /// Returns a group of the first match in `text`.
+    pub fn group<'t>(&self, text: &'t str, group: usize) -> fancy_regex::Result<Option<&'t str>> {
+        if group == 0 {
+            return Ok(self.regex.find(text)?.map(|found| found.as_str()));
+        }
+        let mut one_pass = self.one_pass.borrow_mut();
+        if self.searches.replace(self.searches.get().saturating_add(1)) == SEARCHES_BEFORE_ONE_PASS {
+            *one_pass = OnePass::new(self.regex.as_str());
+        }
+        if let Some(Ok(found)) = one_pass.as_mut().map(|one_pass| one_pass.group(text, group)) {
+            return Ok(found);
+        }
+        Ok(self.regex.captures(text)?.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
+    }
+}
+
+impl Deref for Compiled {
+    type Target = Regex;
+
+    fn deref(&self) -> &Regex {
+        &self.regex
+    }
 }
 
 /// Compiles a regex in Java's syntax, unless this thread has done so recently.
-pub fn compiled(source: &str, lines: Lines) -> fancy_regex::Result<Rc<Regex>> {
+pub fn compiled(source: &str, lines: Lines) -> fancy_regex::Result<Rc<Compiled>> {
     KEPT.with_borrow_mut(|kept| {
         let position = kept.iter().position(|(known, kind, _)| known == source && *kind == lines);
         let (source, _, regex) = match position.and_then(|position| kept.remove(position)) {
             Some(entry) => entry,
-            None => (source.to_owned(), lines, Rc::new(java_regex::compile(source, lines)?)),
+            None => (source.to_owned(), lines, Rc::new(Compiled::new(java_regex::compile(source, lines)?))),
         };
         kept.push_front((source, lines, Rc::clone(&regex)));
         kept.truncate(KEPT_MAX);
@@ -43,7 +85,7 @@ struct Pattern<'a> {
     source: &'a str,
     sees_line_ends: bool,
     /// One entry for each kind of [`Lines`], which holds `None` if the regex is malformed.
-    regexes: [OnceCell<Option<Rc<Regex>>>; 2],
+    regexes: [OnceCell<Option<Rc<Compiled>>>; 2],
 }
 
 impl<'a> Patterns<'a> {
@@ -54,7 +96,7 @@ impl<'a> Patterns<'a> {
 
     /// Returns the fastest regex for `row` that is right for `text`, or `None` if it is NULL or malformed.
     #[inline]
-    pub fn for_text(&mut self, row: usize, text: &str) -> Option<&Regex> {
+    pub fn for_text(&mut self, row: usize, text: &str) -> Option<&Compiled> {
         let pattern = self.0.get(row, |source| Pattern {
             source,
             sees_line_ends: source.contains('$'),
@@ -75,6 +117,18 @@ fn has_line_end(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn groups_stay_the_same_once_one_pass_finds_them() -> fancy_regex::Result<()> {
+        let regex = compiled(r"(&|^)id=(\d+)", Lines::One)?;
+        for _ in 0..SEARCHES_BEFORE_ONE_PASS {
+            for (text, expected) in [("a&id=12&b", Some("12")), ("id=x&id=3", Some("3")), ("id=", None)] {
+                assert_eq!(regex.group(text, 2)?, expected);
+            }
+        }
+        assert!(regex.one_pass.borrow().is_some());
+        Ok(())
+    }
 
     #[test]
     fn a_regex_is_kept_until_others_displace_it() -> fancy_regex::Result<()> {

@@ -56,11 +56,7 @@ pub fn extract(call: &Call) -> Result<ArrayRef> {
             let (Some(regex), Ok(group)) = (patterns.for_text(row, text), usize::try_from(group)) else {
                 return Ok(None);
             };
-            if group == 0 {
-                return Ok(regex.find(text).map_err(failed)?.map(|found| found.as_str()));
-            }
-            let captures = regex.captures(text).map_err(failed)?;
-            Ok(captures.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
+            regex.group(text, group).map_err(failed)
         })
     })
 }

@@ -7,11 +7,10 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef},
 };
 use datafusion::common::Result;
-use fancy_regex::Regex;
 
 use super::{
     java_regex::{self, Lines},
-    patterns::compiled,
+    patterns::{Compiled, compiled},
     regexp::failed,
 };
 use crate::functions::{
@@ -149,7 +148,7 @@ pub fn str_to_map(call: &Call) -> Result<ArrayRef> {
 /// A delimiter of [`str_to_map`]. It is a regex, but seldom more than one plain character.
 enum Separator<'a> {
     Plain(Needle<'a>),
-    Regex(Rc<Regex>),
+    Regex(Rc<Compiled>),
 }
 
 impl<'a> Separator<'a> {
