@@ -1,5 +1,7 @@
 //! Arithmetic on the unscaled values of decimals. Most of them fit 64 bits, in which a processor can divide.
 
+use arrow::array::Decimal128Array;
+
 /// The powers of ten that a decimal's 128 bits can hold.
 pub const POWERS_OF_TEN: [i128; 39] = {
     let (mut powers, mut exponent) = ([1; 39], 1);
@@ -72,13 +74,13 @@ impl Rounding {
 }
 
 /// Returns a number that no magnitude among `values` exceeds, and that is at most twice the largest.
-pub fn magnitude_bound(values: &[i128]) -> u128 {
+fn magnitude_bound(values: &[i128]) -> u128 {
     values.iter().fold(0, |all, value| all | value.unsigned_abs())
 }
 
 /// Divides many values by one number, with a multiplication by its reciprocal.
 #[derive(Debug, Clone, Copy)]
-pub struct Divisor {
+struct Divisor {
     /// What to add to the magnitude of a positive and of a negative value, so that cutting off rounds it.
     leads: [u64; 2],
     reciprocal: u64,
@@ -87,10 +89,10 @@ pub struct Divisor {
 
 impl Divisor {
     /// The magnitudes of the divisor and the values must be below this.
-    pub const LIMIT: u128 = 1 << 62;
+    const LIMIT: u128 = 1 << 62;
 
     /// Returns `None` unless `divisor` is positive and below the limit.
-    pub fn new(divisor: i128, rounding: Rounding) -> Option<Self> {
+    fn new(divisor: i128, rounding: Rounding) -> Option<Self> {
         let divisor = u128::try_from(divisor).ok().filter(|divisor| (1..Self::LIMIT).contains(divisor))?;
         let shift = divisor.next_power_of_two().ilog2();
         // Rounded up, its error is too small to change the quotient of 63 bits (Granlund and Montgomery, 1994).
@@ -101,11 +103,26 @@ impl Divisor {
 
     /// Gives what [`Rounding::divide`] gives.
     #[inline]
-    pub fn divide(&self, value: i64) -> i64 {
+    fn divide(&self, value: i64) -> i64 {
         let dividend = value.unsigned_abs() + self.leads[usize::from(value < 0)];
         let quotient = ((u128::from(dividend * 2) * u128::from(self.reciprocal)) >> 64) as u64 >> self.shift;
         quotient.cast_signed() * value.signum()
     }
+}
+
+/// Divides unscaled values by `unit` and multiplies them by `factor`, without a check for each. Returns `None`
+/// unless all are small, and sure to fit into `precision` digits.
+pub fn rescale_small(
+    values: &Decimal128Array,
+    unit: i128,
+    factor: i64,
+    precision: u8,
+    rounding: Rounding,
+) -> Option<Decimal128Array> {
+    let divisor = Divisor::new(unit, rounding)?;
+    let bound = Some(magnitude_bound(values.values())).filter(|bound| *bound < Divisor::LIMIT)?;
+    let largest = Rounding::Ceiling.divide(bound.cast_signed(), unit) * i128::from(factor);
+    fits(largest, precision).then(|| values.unary(|value| (divisor.divide(value as i64) * factor).into()))
 }
 
 /// Returns the DOUBLE nearest to a decimal. A division gives it if both operands are exact.

@@ -31,7 +31,7 @@ fn push_up_to_eight_digits(value: u64, out: &mut String) {
 }
 
 /// Appends an integer with leading zeros. Its sign counts toward `width`.
-#[inline]
+#[inline(always)]
 pub fn push_padded(value: i64, width: usize, out: &mut String) {
     match (width, value) {
         (2, 0..100) => push_pair(value as u8, out),
@@ -43,10 +43,9 @@ pub fn push_padded(value: i64, width: usize, out: &mut String) {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn push_pair(value: u8, out: &mut String) {
-    out.push(char::from(b'0' + value / 10));
-    out.push(char::from(b'0' + value % 10));
+    push_ascii(&[b'0' + value / 10, b'0' + value % 10], out);
 }
 
 fn push_any_padded(value: i64, width: usize, out: &mut String) {
@@ -101,7 +100,7 @@ pub fn push_bits<const BITS: u32>(value: u64, digits: &[u8; 16], out: &mut Strin
     push_ascii(text, out);
 }
 
-#[inline]
+#[inline(always)]
 fn push_ascii(digits: &[u8], out: &mut String) {
     assert!(digits.is_ascii());
     // SAFETY: ASCII is valid UTF-8. The general check is a call, which costs more than the digits do.

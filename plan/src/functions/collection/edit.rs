@@ -55,8 +55,7 @@ pub fn remove(call: &Call) -> Result<ArrayRef> {
     let (elements, unwanted) = (lists.keys()?, Keys::of(&call.column(1)?)?);
     build(call, &lists.values, |row, picked| {
         let Some(items) = lists.items(0, row) else { return Ok(None) };
-        let kept = items.filter(|index| elements.get(*index) != unwanted.get(row));
-        picked.extend(kept.map(|index| index as u32));
+        elements.pick_others(items, unwanted.get(row), picked);
         Ok(Some(()))
     })
 }

@@ -73,6 +73,19 @@ impl Keys {
             _ => indices.position(|index| self.get(index) == key),
         }
     }
+
+    /// Appends those of `indices` whose values do not have `key`.
+    #[inline]
+    pub fn pick_others(&self, indices: Range<usize>, key: Key<'_>, picked: &mut Vec<u32>) {
+        let indices = indices.start as u32..indices.end as u32;
+        match (self, key) {
+            (Self::Integers(values), Key::Integer(Some(unwanted))) if values.nulls().is_none() => {
+                let values: &[i64] = values.values();
+                picked.extend(indices.filter(|index| values[*index as usize] != unwanted));
+            }
+            _ => picked.extend(indices.filter(|index| self.get(*index as usize) != key)),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -94,7 +107,9 @@ mod tests {
                 let compare = |index| {
                     let orders: Vec<_> =
                         all.clone().map(|other| keys.get(index).cmp(&keys.get(other))).collect();
-                    (orders, keys.position(1..all.end, keys.get(index)))
+                    let mut others = Vec::new();
+                    keys.pick_others(1..all.end, keys.get(index), &mut others);
+                    (orders, keys.position(1..all.end, keys.get(index)), others)
                 };
                 all.clone().map(compare).collect::<Vec<_>>()
             });

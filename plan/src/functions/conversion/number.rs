@@ -11,7 +11,7 @@ use datafusion::common::{Result, plan_err};
 
 use crate::functions::{
     argument::type_name,
-    exact::{POWERS_OF_TEN, Rounding, fits, multiply, to_double},
+    exact::{POWERS_OF_TEN, Rounding, fits, multiply, rescale_small, to_double},
     shortest::{Shortest, round_small},
 };
 
@@ -93,7 +93,8 @@ fn to_decimal(column: &ArrayRef, precision: u8, scale: i8) -> Result<ArrayRef> {
         let unit = POWERS_OF_TEN[up.unsigned_abs() as usize];
         match up {
             0.. => decimals.unary_opt(|value| multiply(value, unit).and_then(fitting)),
-            _ => decimals.unary_opt(|value| fitting(Rounding::HalfUp.divide(value, unit))),
+            _ => rescale_small(&decimals, unit, 1, precision, Rounding::HalfUp)
+                .unwrap_or_else(|| decimals.unary_opt(|value| fitting(Rounding::HalfUp.divide(value, unit)))),
         }
     };
     Ok(Arc::new(result.with_precision_and_scale(precision, scale)?))

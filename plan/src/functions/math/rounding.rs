@@ -15,7 +15,7 @@ use datafusion::{
 use crate::functions::{
     argument::{Call, Numbers, numbers, type_name},
     conversion,
-    exact::{Divisor, POWERS_OF_TEN, Rounding, fits, magnitude_bound, multiply, to_double},
+    exact::{POWERS_OF_TEN, Rounding, fits, multiply, rescale_small, to_double},
     shortest::{Real, Shortest, round_small},
     zone::Zone,
 };
@@ -153,10 +153,7 @@ fn round_narrow(
 ) -> Option<Decimal128Array> {
     let power = |from: i8| POWERS_OF_TEN.get(usize::try_from(i64::from(from).checked_sub(digits)?).ok()?);
     let (unit, factor) = (*power(values.scale())?, i64::try_from(*power(kept)?).ok()?);
-    let divisor = Divisor::new(unit, rounding).filter(|_| kept <= values.scale())?;
-    let bound = Some(magnitude_bound(values.values())).filter(|bound| *bound < Divisor::LIMIT)?;
-    let largest = Rounding::Ceiling.divide(bound.cast_signed(), unit) * i128::from(factor);
-    fits(largest, precision).then(|| values.unary(|value| (divisor.divide(value as i64) * factor).into()))
+    (kept <= values.scale()).then(|| rescale_small(values, unit, factor, precision, rounding))?
 }
 
 fn map_rows<T: ArrowPrimitiveType>(
