@@ -122,7 +122,7 @@ impl AsyncFileReader for ParquetPiece {
         async move {
             let bytes = self.0.len();
             let footer = ParquetMetaDataReader::new().load_and_finish(self, bytes).await?;
-            Ok(int96::as_bytes(Arc::new(footer), None))
+            Ok(int96::as_bytes(Arc::new(footer), Vec::new()))
         }
         .boxed()
     }

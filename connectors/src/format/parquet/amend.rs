@@ -7,27 +7,27 @@ use parquet::{
     schema::types::SchemaDescPtr,
 };
 
-/// Returns the footer with another schema, one more key and the right row count. It is copied only if that
+/// Returns the footer with another schema, more keys and the right row count. It is copied only if that
 /// changes it.
 pub fn footer(
     footer: Arc<ParquetMetaData>,
     schema: Option<SchemaDescPtr>,
-    key: Option<KeyValue>,
+    keys: Vec<KeyValue>,
 ) -> Arc<ParquetMetaData> {
     let file = footer.file_metadata();
-    if schema.is_none() && key.is_none() && file.num_rows() == rows(&footer) {
+    if schema.is_none() && keys.is_empty() && file.num_rows() == rows(&footer) {
         return footer;
     }
-    let file = file_metadata(&footer, schema.unwrap_or_else(|| file.schema_descr_ptr()), key);
+    let file = file_metadata(&footer, schema.unwrap_or_else(|| file.schema_descr_ptr()), keys);
     let mut old = Arc::unwrap_or_clone(footer).into_builder();
     let new = ParquetMetaData::new(file, old.take_row_groups()).into_builder();
     Arc::new(new.set_column_index(old.take_column_index()).set_offset_index(old.take_offset_index()).build())
 }
 
-/// Like [`footer`], without the row groups and page indexes.
-pub fn file_metadata(footer: &ParquetMetaData, schema: SchemaDescPtr, key: Option<KeyValue>) -> FileMetaData {
+/// Like [`footer`], without the row groups and page indexes. Of two keys with one name, the later counts.
+pub fn file_metadata(footer: &ParquetMetaData, schema: SchemaDescPtr, keys: Vec<KeyValue>) -> FileMetaData {
     let file = footer.file_metadata();
-    let keys = file.key_value_metadata().into_iter().flatten().cloned().chain(key).collect();
+    let keys = file.key_value_metadata().into_iter().flatten().cloned().chain(keys).collect();
     let (writer, orders) = (file.created_by().map(str::to_owned), file.column_orders().cloned());
     FileMetaData::new(file.version(), rows(footer), writer, Some(keys), schema, orders)
 }

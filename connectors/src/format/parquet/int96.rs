@@ -41,12 +41,12 @@ pub fn encode(moment: Moment) -> [u8; WIDTH as usize] {
 }
 
 /// Returns an [amended](amend::footer) footer by which INT96 columns are read as [`BYTES`].
-pub fn as_bytes(footer: Arc<ParquetMetaData>, key: Option<KeyValue>) -> Arc<ParquetMetaData> {
+pub fn as_bytes(footer: Arc<ParquetMetaData>, keys: Vec<KeyValue>) -> Arc<ParquetMetaData> {
     let file = footer.file_metadata();
     let has_int96 =
         file.schema_descr().columns().iter().any(|column| column.physical_type() == Physical::INT96);
     let schema = has_int96.then(|| retyped_schema(file, Physical::INT96, Physical::FIXED_LEN_BYTE_ARRAY));
-    amend::footer(footer, schema, key)
+    amend::footer(footer, schema, keys)
 }
 
 /// Returns a footer that declares the columns written as [`BYTES`] to be INT96.
@@ -58,7 +58,7 @@ pub fn from_bytes(footer: &ParquetMetaData) -> Result<ParquetMetaData> {
         group.clone().into_builder().set_column_metadata(chunks).build()
     };
     let groups = footer.row_groups().iter().map(group).collect::<Result<_>>()?;
-    Ok(ParquetMetaData::new(amend::file_metadata(footer, schema, None), groups))
+    Ok(ParquetMetaData::new(amend::file_metadata(footer, schema, Vec::new()), groups))
 }
 
 fn retyped_schema(file: &FileMetaData, from: Physical, to: Physical) -> SchemaDescPtr {

@@ -8,6 +8,7 @@ pub(crate) mod int96;
 mod calendar;
 pub(crate) mod time;
 mod adapter;
+mod nested_views;
 mod statistics;
 mod footer;
 mod cached;

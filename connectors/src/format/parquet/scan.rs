@@ -32,7 +32,7 @@ use super::{
     bounds,
     cached::CachedFile,
     footer::{Columns, read_options},
-    int96,
+    int96, nested_views,
     time::ReadTime,
 };
 use crate::format::schema;
@@ -171,8 +171,9 @@ impl AsyncFileReader for Reader {
             // Planning checks only a sample of the files.
             schema::check_columns(&self.url, &stored, table, wanted)
                 .map_err(|error| ParquetError::External(error.into()))?;
-            let key = adapter::footer_key(time.of_file(&footer));
-            Ok(int96::as_bytes(bounds::vetted(footer)?, key))
+            let views = nested_views::footer_key(&footer, &stored, wanted);
+            let keys = adapter::footer_key(time.of_file(&footer)).into_iter().chain(views).collect();
+            Ok(int96::as_bytes(bounds::vetted(footer)?, keys))
         }
         .boxed()
     }
