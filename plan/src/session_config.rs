@@ -87,6 +87,9 @@ fn session_config(options: &Options, target: Target, memory_bytes: u64) -> Sessi
     settings.execution.time_zone = local_time_zone(options);
     // This rule moves `m['k']` below the projection that computes `m`, which causes a name clash.
     settings.optimizer.enable_leaf_expression_pushdown = false;
+    // The filter of a query with only MIN and MAX ignores the calls that have no bound yet or take an
+    // expression or a FILTER, and skips the row groups that those calls need.
+    settings.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
     // Simplification can make an expression look nullable, such as `COALESCE(b, TRUE)`. The check would then
     // refuse the plan wherever a schema above is not derived again.
     settings.execution.skip_physical_aggregate_schema_check = true;
@@ -138,6 +141,5 @@ fn disable_single_process_optimizations(settings: &mut ConfigOptions) {
     settings.optimizer.enable_dynamic_filter_pushdown = false;
     settings.optimizer.enable_join_dynamic_filter_pushdown = false;
     settings.optimizer.enable_topk_dynamic_filter_pushdown = false;
-    settings.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
     settings.optimizer.enable_physical_uncorrelated_scalar_subquery = false;
 }

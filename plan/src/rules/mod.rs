@@ -17,8 +17,8 @@ use datafusion::{
 };
 
 use guards::{
-    GuardedAggregateStatistics, GuardedPushDownFilter, NotInWithoutNulls, NullSafeKeys, PaddedColumns,
-    RemoveFalseKeys, SeparateInLists, SoundOrderings,
+    GuardedAggregateStatistics, GuardedFilterPushdown, GuardedPushDownFilter, NotInWithoutNulls,
+    NullSafeKeys, PaddedColumns, RemoveFalseKeys, SeparateInLists, SoundOrderings,
 };
 
 pub use filter_constants::FilterConstants;
@@ -98,6 +98,9 @@ fn common_rules() -> Vec<Rule> {
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
     if let Some(rule) = rules.iter_mut().find(|rule| rule.name() == "aggregate_statistics") {
         *rule = Arc::new(GuardedAggregateStatistics::default());
+    }
+    for rule in rules.iter_mut().filter(|rule| rule.name().starts_with("FilterPushdown")) {
+        *rule = Arc::new(GuardedFilterPushdown(Arc::clone(rule)));
     }
     rules.push(Arc::new(RuntimeFilters));
     rules

@@ -14,6 +14,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 
+use super::guards::GuardedFilterPushdown;
 use crate::exec::RuntimeFilteredScanExec;
 
 /// Adds runtime filters to a plan whose partitions all run in this process.
@@ -27,7 +28,8 @@ pub fn add_runtime_filters(
     if has_runtime_filters(&plan)? {
         return Ok(plan);
     }
-    let plan = FilterPushdown::new_post_optimization().optimize(plan, options)?;
+    let plan =
+        GuardedFilterPushdown(Arc::new(FilterPushdown::new_post_optimization())).optimize(plan, options)?;
     RuntimeFilters.optimize(plan, options)
 }
 

@@ -1,6 +1,8 @@
 //! Rules that keep DataFusion's optimizer from rewrites that change a result. Each has a query in
-//! `integration/sql/sets/optimizer.slt`, which shows whether a newer DataFusion still needs it.
+//! `integration/sql/sets/optimizer.slt` or `integration/sql/columnar/pushdown.slt`, which shows whether a
+//! newer DataFusion still needs it.
 
+mod column_names;
 mod filters;
 mod in_lists;
 mod keys;
@@ -10,6 +12,7 @@ mod padded_columns;
 mod orderings;
 mod statistics;
 
+pub use column_names::GuardedFilterPushdown;
 pub use filters::GuardedPushDownFilter;
 pub use in_lists::SeparateInLists;
 pub use keys::{RemoveFalseKeys, remove_false_keys};

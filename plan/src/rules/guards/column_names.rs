@@ -1,0 +1,143 @@
+//! Guards the physical filter pushdown, which looks a filter's columns up by name in each plan node.
+//!
+//! Physical names have no table, so `o.id` and `c.id` are both `id`. DataFusion then filters by the wrong
+//! column. While it runs, a [`PushdownGuardExec`] above each such node holds back the filters on those names.
+
+use std::{collections::HashSet, fmt, sync::Arc};
+
+use datafusion::{
+    arrow::datatypes::Schema,
+    common::{
+        JoinType, Result, internal_err,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+    },
+    config::ConfigOptions,
+    execution::{SendableRecordBatchStream, TaskContext},
+    physical_expr::{PhysicalExprRef, expressions::Column},
+    physical_optimizer::PhysicalOptimizerRule,
+    physical_plan::{
+        DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
+        filter_pushdown::{ChildFilterDescription, FilterDescription, FilterPushdownPhase},
+        joins::HashJoinExec,
+    },
+};
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// Runs one phase of DataFusion's `FilterPushdown`, but not for columns that their name does not identify.
+#[derive(Debug)]
+pub struct GuardedFilterPushdown(pub Arc<dyn PhysicalOptimizerRule + Send + Sync>);
+
+impl PhysicalOptimizerRule for GuardedFilterPushdown {
+    fn optimize(&self, plan: Plan, options: &ConfigOptions) -> Result<Plan> {
+        let guarded = plan.transform_up(|node| Ok(add_guard(node))).data()?;
+        let pushed = self.0.optimize(guarded, options)?;
+        pushed.transform_up(|node| Ok(remove_guard(node))).data()
+    }
+
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn schema_check(&self) -> bool {
+        true
+    }
+}
+
+fn add_guard(node: Plan) -> Transformed<Plan> {
+    let schema = node.schema();
+    let mut ambiguous = repeated_names(&schema);
+    for input in node.children() {
+        ambiguous.extend(repeated_names(&input.schema()));
+    }
+    if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+        ambiguous.extend(unpaired_semi_join_keys(join));
+    }
+    if ambiguous.is_empty() {
+        return Transformed::no(node);
+    }
+    let columns = 0..schema.fields().len();
+    let allowed = columns.filter(|&index| !ambiguous.contains(schema.field(index).name())).collect();
+    Transformed::yes(Arc::new(PushdownGuardExec { input: node, allowed }))
+}
+
+fn remove_guard(node: Plan) -> Transformed<Plan> {
+    match node.downcast_ref::<PushdownGuardExec>() {
+        Some(guard) => Transformed::yes(Arc::clone(&guard.input)),
+        None => Transformed::no(node),
+    }
+}
+
+fn repeated_names(schema: &Schema) -> HashSet<String> {
+    let mut seen = HashSet::new();
+    schema.fields().iter().map(|field| field.name()).filter(|name| !seen.insert(*name)).cloned().collect()
+}
+
+/// A semi join copies a filter on its key to the column of that name in the other input. Returns the keys for
+/// which that column is not the other input's key.
+fn unpaired_semi_join_keys(join: &HashJoinExec) -> Vec<String> {
+    let name = |key: &PhysicalExprRef| key.downcast_ref::<Column>().map(|column| column.name().to_owned());
+    let unpaired = |(left, right): &(PhysicalExprRef, PhysicalExprRef)| {
+        let (key, other_key, other_input) = match join.join_type() {
+            JoinType::LeftSemi => (name(left)?, name(right), join.right()),
+            JoinType::RightSemi => (name(right)?, name(left), join.left()),
+            _ => return None,
+        };
+        let has_name = other_input.schema().column_with_name(&key).is_some();
+        (has_name && other_key.as_ref() != Some(&key)).then_some(key)
+    };
+    join.on().iter().filter_map(unpaired).collect()
+}
+
+/// Passes on only the filters whose columns are all `allowed`. It is removed before the plan runs.
+#[derive(Debug)]
+struct PushdownGuardExec {
+    input: Plan,
+    allowed: HashSet<usize>,
+}
+
+impl DisplayAs for PushdownGuardExec {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl ExecutionPlan for PushdownGuardExec {
+    fn name(&self) -> &str {
+        "PushdownGuardExec"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        self.input.properties()
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        vec![&self.input]
+    }
+
+    fn apply_expressions(
+        &self,
+        _: &mut dyn FnMut(&PhysicalExprRef) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn with_new_children(self: Arc<Self>, mut children: Vec<Plan>) -> Result<Plan> {
+        Ok(Arc::new(Self { input: children.swap_remove(0), allowed: self.allowed.clone() }))
+    }
+
+    fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        internal_err!("{} was left in the plan", self.name())
+    }
+
+    fn gather_filters_for_pushdown(
+        &self,
+        _: FilterPushdownPhase,
+        filters: Vec<PhysicalExprRef>,
+        _: &ConfigOptions,
+    ) -> Result<FilterDescription> {
+        let allowed = self.allowed.clone();
+        let child = ChildFilterDescription::from_child_with_allowed_indices(&filters, allowed, &self.input)?;
+        Ok(FilterDescription::new().with_child(child))
+    }
+}
