@@ -9,15 +9,15 @@ THALWEG_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/thalweg
 CARGO_TARGET_DIR ?= $(THALWEG_CACHE)/target
 export THALWEG_CACHE CARGO_TARGET_DIR
 
-# `dev` shares its build with `make test`. Some targets choose another profile (docs/decisions/0026), and
-# PROFILE=... on the command line overrides all.
+# `dev` shares its build with `make test`. Some targets choose another profile
+# (docs/internals/decisions/0026), and PROFILE=... on the command line overrides all.
 PROFILE ?= dev
 PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench
 
 # CPU=x86-64 builds for all such processors, and CPU=x86-64-v3 for those with AVX2. CPU=both puts the first
-# build inside the second (docs/decisions/0042).
+# build inside the second (docs/internals/decisions/0042).
 HAS_AVX2 := $(shell grep -qsw avx2 /proc/cpuinfo && echo yes)
 CPU ?= $(if $(HAS_AVX2),$(CPU_OF_$(PROFILE)))
 CPU_OF_profiling := x86-64-v3
@@ -163,7 +163,7 @@ TPCDS = "$(PYTHON_TOOLS)/bin/python" -B integration/bench/tpcds_test.py "$(THALW
 RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
 
 .PHONY: test
-test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everything that CI runs (see docs/testing.md).
+test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everything that CI runs (see docs/internals/testing.md).
 	cargo test $(CARGO_FLAGS)
 	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	integration/dist/old_cpu.sh

@@ -1,4 +1,4 @@
-// Lets a build for x86-64-v3 (AVX2) start on older processors (docs/decisions/0042).
+// Lets a build for x86-64-v3 (AVX2) start on older processors (docs/internals/decisions/0042).
 //
 // Before any Rust code runs, this checks the processor. If that is too old, it unpacks the build for all
 // processors that FALLBACK names, and runs that instead. It is C because the Rust compiler may use the new

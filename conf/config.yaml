@@ -1,12 +1,12 @@
 # Options for the processes that the scripts in bin/ start. Keys may be nested or flat.
-# docs/configuration.md lists all options. `-D key=value` overrides this file.
+# docs/operations/configuration.md lists all options. `-D key=value` overrides this file.
 
 rest:
   # Where clients and workers find the JobManager.
   address: 127.0.0.1
   port: 8081
   # Bind address of the control port. Anything but loopback needs `security.cluster.secret-file` and
-  # `security.paths.allow`: see docs/security.md.
+  # `security.paths.allow`: see docs/operations/security.md.
   bind-address: 127.0.0.1
 
 taskmanager:

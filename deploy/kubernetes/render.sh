@@ -5,7 +5,7 @@
 set -euo pipefail
 [ $# = 1 ] || { sed -n '2,4s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 chart=$(dirname "$(readlink -f "$0")")/chart
-header='# Generated from the Helm chart by `make manifests`. See docs/kubernetes-jobs.md.'
+header='# Generated from the Helm chart by `make manifests`. See docs/deployment/kubernetes-jobs.md.'
 
 mkdir -p "$1"
 { echo "$header"; cat "$chart/crds/thalwegjobs.yaml"; } >"$1/resource-definition.yaml"

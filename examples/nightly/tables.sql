@@ -1,5 +1,5 @@
 -- The tables of the nightly pipeline. Run this once; the cluster keeps them.
--- docs/schedules.md goes through the example.
+-- docs/schedules/README.md goes through the example.
 
 USE CATALOG thalweg;
 

@@ -363,7 +363,7 @@ FAMILIES = {
     "Operator": OPERATORS,
 }
 
-# The functions of docs/functions.md that have no case, by reason.
+# The functions of docs/sql/functions.md that have no case, by reason.
 UNMEASURED = {
     "another name": "BTRIM CEILING CHARACTER_LENGTH GROUPING_ID STDDEV SUBSTR TRANSLATE3 VARIANCE",
     "one value for a query": "CURRENT_DATABASE E GROUP_ID PI SOURCE_WATERMARK TYPEOF",

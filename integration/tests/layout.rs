@@ -1,5 +1,5 @@
-//! Checks the layering in `docs/architecture.md`: crates depend only on lower crates, and a module uses only
-//! those that its `lib.rs` lists before it. The compiler checks neither.
+//! Checks the layering in `docs/internals/architecture.md`: crates depend only on lower crates, and a module
+//! uses only those that its `lib.rs` lists before it. The compiler checks neither.
 
 use std::{
     fs,

@@ -1,6 +1,7 @@
 //! Runs the examples of the manual as they are written, and checks what its prose names against the product.
 //!
-//! `integration/manual` has the script that runs a page, and the fixtures. `docs/testing.md` describes both.
+//! `integration/manual` has the script that runs a page, and the fixtures. `docs/internals/testing.md`
+//! describes both.
 
 mod page;
 mod fixture;

@@ -4,7 +4,7 @@
 //!
 //! - An expression is followed by Flink's result, `=> TYPE | value`.
 //! - An optional third line, `!! TYPE | value`, holds our result if it differs on purpose.
-//!   `docs/sql-semantics.md` gives the reasons.
+//!   `docs/sql/semantics.md` gives the reasons.
 //! - A query can replace the expression. Its result lists all column types, then the sorted rows separated by
 //!   ` ; `.
 //! - `VIEW name AS query` defines a view for the queries that follow.

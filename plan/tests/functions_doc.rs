@@ -1,4 +1,4 @@
-//! Checks that the table in `docs/functions.md` matches the registered functions.
+//! Checks that the table in `docs/sql/functions.md` matches the registered functions.
 //!
 //! Run with `UPDATE_DOCS=1` to regenerate the table.
 
@@ -14,8 +14,8 @@ const END: &str = "<!-- end of functions -->\n";
 
 #[test]
 fn the_list_of_functions_is_complete() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/functions.md");
-    let document = fs::read_to_string(&path).expect("docs/functions.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/sql/functions.md");
+    let document = fs::read_to_string(&path).expect("docs/sql/functions.md");
     let start = document.find(START).expect("the start of the list") + START.len();
     let end = document.find(END).expect("the end of the list");
     let list = list();
@@ -23,7 +23,7 @@ fn the_list_of_functions_is_complete() {
         fs::write(&path, format!("{}{list}{}", &document[..start], &document[end..])).expect("written");
         return;
     }
-    assert!(document[start..end] == list, "docs/functions.md is out of date: run with UPDATE_DOCS=1");
+    assert!(document[start..end] == list, "docs/sql/functions.md is out of date: run with UPDATE_DOCS=1");
 }
 
 fn list() -> String {

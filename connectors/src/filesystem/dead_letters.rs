@@ -3,7 +3,7 @@
 //! The writes are idempotent instead of transactional. A file is always read from its start and with all its
 //! columns, so it always gives the same letters. They are divided in the same way each time, and each part is
 //! named by a hash of its content. A retry, a restore or another query finds the name taken, and adds nothing.
-//! See `docs/decisions/0028-dead-letters.md`.
+//! See `docs/internals/decisions/0028-dead-letters.md`.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use chrono::{DateTime, SecondsFormat};

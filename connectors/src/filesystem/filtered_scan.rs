@@ -1,5 +1,5 @@
 //! A Parquet scan that applies conditions while it decodes. A task swaps it for DataFusion's just before it
-//! runs, so plans and their encoding do not know it (docs/decisions/0041).
+//! runs, so plans and their encoding do not know it (docs/internals/decisions/0041).
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Guides the listing of a partitioned table by a query's filters, one level of directories after another.
 //!
 //! A directory is left out only if its name decides a filter. Whatever is in doubt is listed, and the scan
-//! then filters file by file. See `docs/decisions/0032-listing.md`.
+//! then filters file by file. See `docs/internals/decisions/0032-listing.md`.
 
 use std::{collections::HashSet, sync::Arc};
 

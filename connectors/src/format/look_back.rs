@@ -2,7 +2,7 @@
 //!
 //! The text before the place is scanned from every state that a scanner can have. Once they all lead to the
 //! same state, what came earlier cannot matter. The first quoted field usually brings that about. See
-//! `docs/decisions/0030-reading-text.md`.
+//! `docs/internals/decisions/0030-reading-text.md`.
 
 use super::{
     blocks::{CHUNK_BYTES, HEAD_BYTES, REFUSED_RECORD_BYTES, TextRange},

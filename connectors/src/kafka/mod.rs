@@ -1,6 +1,6 @@
 //! The `kafka` and `upsert-kafka` connectors, which read and write topics as tables.
 //!
-//! They use the `krafka` client. See `docs/decisions/0006-kafka-client.md` for the reasons.
+//! They use the `krafka` client. See `docs/internals/decisions/0006-kafka-client.md` for the reasons.
 
 mod properties;
 mod client;

@@ -4,7 +4,8 @@ imagePullPolicy: IfNotPresent
 # As in a pod: [{name: my-registry}].
 imagePullSecrets: []
 
-# Options of the cluster and defaults of its jobs (docs/configuration.md). They also size the workers.
+# Options of the cluster and defaults of its jobs (docs/operations/configuration.md). They also size the
+# workers.
 # Everybody who may read ConfigMaps sees them.
 config:
   # The paths that scripts may read and write.
@@ -37,7 +38,7 @@ jobManager:
   tolerations: []
 
 worker:
-  # A pod that workers are based on (docs/kubernetes.md). Its main container is named `thalweg`.
+  # A pod that workers are based on (docs/deployment/kubernetes.md). Its main container is named `thalweg`.
   podTemplate: {}
 
 # The Service for REST clients, RELEASE-rest.

@@ -1,4 +1,4 @@
-# Generated from the Helm chart by `make manifests`. See docs/kubernetes-jobs.md.
+# Generated from the Helm chart by `make manifests`. See docs/deployment/kubernetes-jobs.md.
 ---
 # A node drain takes one JobManager at a time.
 apiVersion: policy/v1

@@ -1,4 +1,4 @@
-# Generated from the Helm chart by `make manifests`. See docs/kubernetes-jobs.md.
+# Generated from the Helm chart by `make manifests`. See docs/deployment/kubernetes-jobs.md.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,7 +1,7 @@
 //! The code under test, the shared checks and the seed corpus for the targets in `fuzz_targets`.
 //!
 //! The product's decoders of untrusted input are included by `#[path]`, so that the build needs neither
-//! DataFusion nor a server. See `docs/testing/fuzzing.md`.
+//! DataFusion nor a server. See `docs/internals/testing/fuzzing.md`.
 
 pub mod allocation;
 pub mod decoding;

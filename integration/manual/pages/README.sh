@@ -15,8 +15,8 @@ ln -s "$MANUAL_CACHE/hadoop" "$HOME/.cache/thalweg/hadoop"
 TMPDIR=$(dirname "$MANUAL_SCRATCH") run 'make run-yarn'
 prints 'revenue/order_month=2025-06/'
 
-skip 'make run-mesos' 'It builds a second binary. The fixture of docs/mesos.md runs its script.'
-skip 'make run-kubernetes' 'The fixture of docs/kubernetes-jobs.md runs it.'
+skip 'make run-mesos' 'It builds a second binary. The fixture of docs/deployment/mesos.md runs its script.'
+skip 'make run-kubernetes' 'The fixture of docs/deployment/kubernetes-jobs.md runs it.'
 skip 'make test' 'It is what runs this.'
 skip 'make install' 'The optimised build takes more than an hour.'
 skip 'make dist' 'The optimised build takes more than an hour. `make test` checks what its script makes.'

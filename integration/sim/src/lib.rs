@@ -2,7 +2,7 @@
 //! thread, with a simulated network, disks and clock.
 //!
 //! The same seed produces the same trace, byte for byte, and a run that violates an invariant prints its
-//! seed. `docs/testing/simulation.md` lists which parts are real and which are simulated.
+//! seed. `docs/internals/testing/simulation.md` lists which parts are real and which are simulated.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(

@@ -96,10 +96,12 @@ fn check(page: &Page, mention: &Mention, openapi: &Value) -> anyhow::Result<()> 
     commands::check(text, if is_synopsis { Extent::Whole } else { Extent::Part })?;
     options::check(text)?;
     // These pages are about other programs and their flags.
-    if !["docs/testing", "docs/benchmarks", "docs/decisions"].iter().any(|start| page.name.starts_with(start))
+    if !["docs/internals/testing", "docs/benchmarks", "docs/internals/decisions"]
+        .iter()
+        .any(|start| page.name.starts_with(start))
     {
         commands::check_flag(text)?;
     }
     // The scheduler's test `rest_page` checks these tables, which also list operations that are not served.
-    if *is_subject && page.name == "docs/rest.md" { Ok(()) } else { routes::check(text, openapi) }
+    if *is_subject && page.name == "docs/operations/rest.md" { Ok(()) } else { routes::check(text, openapi) }
 }

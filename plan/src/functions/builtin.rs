@@ -23,7 +23,7 @@ use datafusion::{
 
 use super::argument::{Call, Kind};
 
-/// The section of `docs/functions.md` that lists a function.
+/// The section of `docs/sql/functions.md` that lists a function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
     String,
@@ -86,7 +86,7 @@ pub struct Builtin {
     pub name: &'static str,
     /// The call syntax, shown in the docs and in error messages. Empty for an internal function.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
     aliases: Vec<String>,
     takes: ArgumentRule,

@@ -1,5 +1,5 @@
 //! The list of all functions. It is used to register them with DataFusion, for `SHOW FUNCTIONS`, and to
-//! generate `docs/functions.md`.
+//! generate `docs/sql/functions.md`.
 
 use std::{
     collections::HashSet,

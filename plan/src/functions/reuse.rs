@@ -9,9 +9,9 @@ use datafusion::logical_expr::ScalarUDF;
 pub struct Reused {
     /// Flink's name for the function, in lower case.
     pub name: &'static str,
-    /// The call syntax shown in `docs/functions.md`.
+    /// The call syntax shown in `docs/sql/functions.md`.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
     function: Arc<ScalarUDF>,
 }

@@ -1,4 +1,4 @@
-//! Carries runtime filters across exchanges (docs/decisions/0043).
+//! Carries runtime filters across exchanges (docs/internals/decisions/0043).
 //!
 //! For each hash join whose probe rows come from another vertex, the producer of the build side gets one more
 //! edge. It broadcasts the keys to the earliest vertex that can drop probe rows by them.

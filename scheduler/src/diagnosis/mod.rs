@@ -1,7 +1,8 @@
 //! Explains in plain words why a job waits, restarts, is slow or late, or has failed.
 //!
 //! [`diagnose`] applies rules to the [`Facts`] that the dispatcher gathers. It uses no clock and no I/O.
-//! `thalweg why`, an attached client and REST all show its findings. `docs/diagnosis.md` lists their codes.
+//! `thalweg why`, an attached client and REST all show its findings. `docs/operations/diagnosis.md` lists
+//! their codes.
 
 mod facts;
 mod finding;

@@ -8,7 +8,7 @@ use thalweg_graph::JobId;
 use super::{notify::Event, outbox::Notice, run::RunStatus, schedule::Schedule};
 use crate::clock::Timestamp;
 
-/// The content of a notice. Its JSON is a public format, described in `docs/alerts.md`.
+/// The content of a notice. Its JSON is a public format, described in `docs/schedules/alerts.md`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Message {

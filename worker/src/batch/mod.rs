@@ -1,5 +1,5 @@
 //! The batch operators that hold rows: join, aggregate and sort. Each works in memory while its rows fit, and
-//! spills the rest (docs/decisions/0029).
+//! spills the rest (docs/internals/decisions/0029).
 //!
 //! The planner uses DataFusion's nodes. A task calls [`lower`] to swap them for these just before it runs.
 //! That also moves conditions into Parquet scans, and swaps some expressions for faster ones.

@@ -1,7 +1,7 @@
 //! Parts: encoded rows of a streaming job that are durable but not yet committed.
 //!
 //! A part is a byte range of a file in the job's checkpoint directory. Like other state, it lives as long as
-//! a retained checkpoint references it. See `docs/decisions/0009-parts-of-files.md`.
+//! a retained checkpoint references it. See `docs/internals/decisions/0009-parts-of-files.md`.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -3,7 +3,7 @@
 //! Any process can commit a transaction by sending `EndTxn` with its transactional id, producer id and epoch.
 //! A commit may be repeated after a failover, when the id is already in use for a later transaction. The
 //! committer therefore describes the id first, and falls back to reading a witness record. See
-//! `docs/decisions/0006-kafka-client.md`.
+//! `docs/internals/decisions/0006-kafka-client.md`.
 
 use std::time::{Duration, Instant};
 

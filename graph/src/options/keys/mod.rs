@@ -1,4 +1,5 @@
-//! Every option with its type and default. The doc comments become the table in `docs/configuration.md`.
+//! Every option with its type and default. The doc comments become the table in
+//! `docs/operations/configuration.md`.
 
 use super::{Known, Value};
 

@@ -28,7 +28,7 @@ pub struct Declared {
     pub name: &'static str,
     /// The call syntax, shown in the docs and in error messages.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
     aliases: Vec<String>,
     takes: Typing<Vec<DataType>>,

@@ -49,9 +49,9 @@ use super::argument::Kind;
 pub struct Known {
     /// The name in lower case.
     pub name: &'static str,
-    /// The call syntax shown in `docs/functions.md`.
+    /// The call syntax shown in `docs/sql/functions.md`.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
 }
 

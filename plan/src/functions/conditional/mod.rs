@@ -55,7 +55,7 @@ pub struct Choice {
     pub name: &'static str,
     /// The call syntax, shown in the docs and in error messages.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
     kind: Kind,
     signature: Signature,

@@ -26,9 +26,9 @@ use crate::functions::{argument::Call, builtin::Builtin, moment::days_of, zone::
 pub struct QueryTime {
     /// The name in lower case.
     pub name: &'static str,
-    /// The call syntax shown in `docs/functions.md`. Empty for an internal function.
+    /// The call syntax shown in `docs/sql/functions.md`. Empty for an internal function.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
     value: Value,
     signature: Signature,

@@ -35,9 +35,9 @@ pub use shift::{LAG_BY_ROW, shift_by_row};
 pub struct Ranking {
     /// The name in lower case.
     pub name: &'static str,
-    /// The call syntax shown in `docs/functions.md`.
+    /// The call syntax shown in `docs/sql/functions.md`.
     pub usage: &'static str,
-    /// The description shown in `docs/functions.md`.
+    /// The description shown in `docs/sql/functions.md`.
     pub doc: &'static str,
     function: Arc<WindowUDF>,
 }

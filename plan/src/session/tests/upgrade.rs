@@ -79,7 +79,7 @@ fn statement_set(queries: &[&str]) -> String {
 }
 
 /// Stored checkpoints contain these texts. If this test fails for a text that was released, restores of
-/// unchanged queries would be refused: see docs/decisions/0027.
+/// unchanged queries would be refused: see docs/internals/decisions/0027.
 #[tokio::test]
 async fn meanings_are_stable() {
     let filtered = edited(BY_ITEM, "GROUP", "WHERE shop IN (1, 2, 3, 4) AND num - (shop - 1) > 0 GROUP");

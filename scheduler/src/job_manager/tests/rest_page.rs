@@ -1,4 +1,4 @@
-//! Checks `docs/rest.md` and the OpenAPI document against the route table.
+//! Checks `docs/operations/rest.md` and the OpenAPI document against the route table.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -11,7 +11,7 @@ fn served() -> BTreeSet<String> {
 
 #[test]
 fn the_page_lists_every_operation_and_no_other() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/rest.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/rest.md");
     let page = fs::read_to_string(&path).unwrap();
     let quoted = page.split('`').skip(1).step_by(2);
     let is_operation = |text: &&str| {
@@ -24,7 +24,7 @@ fn the_page_lists_every_operation_and_no_other() {
     let extra: Vec<_> = listed.difference(&served).collect();
     assert!(
         missing.is_empty() && extra.is_empty(),
-        "not in docs/rest.md: {missing:#?}, not served: {extra:#?}"
+        "not in docs/operations/rest.md: {missing:#?}, not served: {extra:#?}"
     );
 }
 

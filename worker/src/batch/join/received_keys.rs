@@ -1,4 +1,4 @@
-//! Drops rows before an exchange by the keys of joins in later vertices (docs/decisions/0043).
+//! Drops rows before an exchange by the keys of joins in later vertices (docs/internals/decisions/0043).
 //!
 //! All subtasks of a vertex must drop the same keys, or an aggregate would see a part of a group. So nothing
 //! here depends on time, on the order of arrival or on free memory.

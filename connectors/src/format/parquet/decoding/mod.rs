@@ -1,4 +1,5 @@
-//! Decodes flat Parquet columns, and filters their rows before they become Arrow arrays (docs/decisions/0041).
+//! Decodes flat Parquet columns, and filters their rows before they become Arrow arrays
+//! (docs/internals/decisions/0041).
 //!
 //! A row group is read in windows of one batch. A column turns a window into one code for each row, which is
 //! a position in its dictionary or in a plain page. Conditions narrow the window's rows down, by code if they

@@ -1,4 +1,4 @@
-//! Decompresses raw Snappy, with loops that are fitted to Parquet's pages (docs/decisions/0041).
+//! Decompresses raw Snappy, with loops that are fitted to Parquet's pages (docs/internals/decisions/0041).
 //!
 //! A stream is a sequence of elements: literals, and copies of earlier output. They are a few bytes each, so
 //! the time goes into finding the next element, and into branches that the processor cannot predict.

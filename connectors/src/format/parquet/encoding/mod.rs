@@ -1,5 +1,5 @@
 //! Encodes row groups. Flat columns of numbers and strings are encoded here, an array at a time. The Parquet
-//! library encodes the other columns and the footer (docs/decisions/0031).
+//! library encodes the other columns and the footer (docs/internals/decisions/0031).
 
 mod hybrid;
 mod codec;

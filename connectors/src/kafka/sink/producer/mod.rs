@@ -2,7 +2,7 @@
 //!
 //! The client library's producer takes one record per call, with several allocations and locks for each. This
 //! one builds Kafka's record batches itself, and uses only the library's connections and metadata. See
-//! `docs/decisions/0006-kafka-client.md`.
+//! `docs/internals/decisions/0006-kafka-client.md`.
 
 mod settings;
 mod batch;
