@@ -6,8 +6,15 @@ SHELL := bash
 # Build outputs and downloads stay outside the checkout, so that the next clone on this machine starts warm.
 # THALWEG_CACHE moves the whole cache, CARGO_TARGET_DIR only the build outputs.
 THALWEG_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/thalweg
-CARGO_TARGET_DIR ?= $(THALWEG_CACHE)/target
+CARGO_TARGET_DIR ?= $(if $(filter Linux,$(shell uname)),$(THALWEG_CACHE),$(CURDIR))/target
+override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export THALWEG_CACHE CARGO_TARGET_DIR
+
+# Checkouts can share a target folder only through this script. It reserves the folder until make ends.
+RUN_CARGO := "$(CURDIR)/integration/make/cargo.sh"
+ifndef THALWEG_MAKE_PID
+export THALWEG_MAKE_PID := $(shell echo $$PPID)
+endif
 
 # `dev` shares its build with `make test`. Some targets choose another profile
 # (docs/internals/decisions/0026), and PROFILE=... on the command line overrides all.
@@ -44,13 +51,13 @@ fallback:
 .PHONY: build
 build: fallback ## Builds the thalweg binary (PROFILE=quick|dev|profiling|release).
 	@echo "Building $(THALWEG) (profile $(PROFILE); the first build takes minutes, the next ones seconds)" >&2
-	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg
+	$(FOR_CPU) $(RUN_CARGO) build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg
 
 install: PROFILE = release
 
 .PHONY: install
 install: fallback ## Builds the optimised binary and installs it into ~/.cargo/bin (CPU=x86-64-v3 takes half the time).
-	$(FOR_CPU) cargo install --locked --path cli
+	$(FOR_CPU) $(RUN_CARGO) install --locked --path cli
 
 DIST ?= $(THALWEG_CACHE)/dist
 PACKAGE = deploy/standalone/package.sh "$(THALWEG)" "$(DIST)"
@@ -78,7 +85,7 @@ run-yarn: build ## Starts a real Hadoop, runs the example ETL script as a YARN a
 
 .PHONY: run-mesos
 run-mesos: build ## Starts a Mesos test master, runs the example ETL script as an application there and shows its output.
-	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bin mesos-master
+	$(FOR_CPU) $(RUN_CARGO) build $(CARGO_FLAGS) --profile $(PROFILE) --bin mesos-master
 	@examples/mesos.sh "$(THALWEG)" "$(dir $(THALWEG))mesos-master"
 
 .PHONY: run-kubernetes
@@ -122,9 +129,9 @@ protos: ## Regenerates the checked-in Rust code of Hadoop's messages from the .p
 lint: ## Checks format, lints and documentation, warnings denied.
 	cargo fmt --all -- --check
 	cd integration/fuzz && cargo fmt --all -- --check
-	cargo clippy $(CARGO_FLAGS) --all-targets -- -D warnings
+	$(RUN_CARGO) clippy $(CARGO_FLAGS) --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings --force-warn missing_docs" \
-	  cargo doc $(CARGO_FLAGS) --no-deps --message-format short 2>&1 | awk -f .ci/missing-docs.awk
+	  $(RUN_CARGO) doc $(CARGO_FLAGS) --no-deps --message-format short 2>&1 | awk -f .ci/missing-docs.awk
 
 PYTHON_TOOLS := $(THALWEG_CACHE)/python-tools
 
@@ -160,25 +167,26 @@ deny: ## Checks licences, sources and advisories of all dependencies (installs c
 COMPARE = "$(PYTHON_TOOLS)/bin/python" integration/oracle/compare.py "$(THALWEG)"
 SEARCH = "$(PYTHON_TOOLS)/bin/python" integration/oracle/search.py "$(THALWEG)"
 TPCDS = "$(PYTHON_TOOLS)/bin/python" -B integration/bench/tpcds_test.py "$(THALWEG)"
-RESTORE_TEST := cargo test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
+RESTORE_TEST := $(RUN_CARGO) test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
 
 .PHONY: test
 test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everything that CI runs (see docs/internals/testing.md).
-	cargo test $(CARGO_FLAGS)
+	$(RUN_CARGO) test $(CARGO_FLAGS)
 	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
 	integration/dist/old_cpu.sh
+	integration/make/cargo_test.sh
 	$(COMPARE) --stored
 	"$(PYTHON_TOOLS)/bin/python" integration/oracle/summaries.py "$(THALWEG)"
 	$(TPCDS)
 	$(SEARCH) --restore $(RESTORE_TEST)
 	@# The release check mostly waits for throttled streams, so the simulation runs beside it.
 	trap wait EXIT; integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg" & \
-	  cd integration/sim; CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo test --locked; wait $$!
+	  cd integration/sim; $(RUN_CARGO) test --target-dir "$(SIM_TARGET_DIR)" --locked; wait $$!
 	$(MAKE) --no-print-directory fuzz TIME=5
 
 .PHONY: test-manual
 test-manual: services ## Runs the examples of the README and docs/ as they are written (PAGES="yarn.md joins.md").
-	THALWEG_MANUAL_PAGES="$(PAGES)" cargo test $(CARGO_FLAGS) --test integration manual:: -- --nocapture
+	THALWEG_MANUAL_PAGES="$(PAGES)" $(RUN_CARGO) test $(CARGO_FLAGS) --test integration manual:: -- --nocapture
 
 .PHONY: test-flink
 test-flink: build python-tools ## Compares SQL tests, examples and generated queries with a real Flink (ARGS=--help).
@@ -228,7 +236,7 @@ test-aarch64: peers ## Cross-compiles for aarch64 on Debian, and runs the exampl
 	integration/services/require.sh aarch64-linux-gnu-gcc
 	rustup target add $(AARCH64)
 	CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-	  cargo build $(CARGO_FLAGS) --profile quick --target $(AARCH64) --bin thalweg
+	  $(RUN_CARGO) build $(CARGO_FLAGS) --profile quick --target $(AARCH64) --bin thalweg
 	integration/dist/aarch64.sh "$(CARGO_TARGET_DIR)/$(AARCH64)/quick/thalweg" "$(PEERS)/bin/python"
 
 .PHONY: test-released
@@ -236,31 +244,31 @@ test-released: build ## Checks that this build keeps the interfaces and stored f
 	integration/released/check.sh "$(THALWEG)"
 
 # The simulation is a workspace of its own: other flags (integration/sim/.cargo/config.toml), no DataFusion.
-SIM_TARGET_DIR := $(THALWEG_CACHE)/target-sim
+SIM_TARGET_DIR := $(CARGO_TARGET_DIR)-sim
 
 .PHONY: lint-sim
 lint-sim: ## Checks format and lints of the simulation.
 	cd integration/sim && cargo fmt --all -- --check
-	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo clippy --locked --all-targets -- -D warnings
+	cd integration/sim && $(RUN_CARGO) clippy --target-dir "$(SIM_TARGET_DIR)" --locked --all-targets -- -D warnings
 
 .PHONY: sim
 sim: ## Runs the simulation for SEEDS=2000 (or FROM..TO); ARGS=--trace prints every event.
-	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo run --locked -- $(or $(SEEDS),2000) $(ARGS)
+	cd integration/sim && $(RUN_CARGO) run --target-dir "$(SIM_TARGET_DIR)" --locked -- $(or $(SEEDS),2000) $(ARGS)
 
 .PHONY: sim-schedules
 sim-schedules: ## Simulates two years of 1,000 schedules for SEEDS=200 (or FROM..TO).
-	cd integration/sim && CARGO_TARGET_DIR="$(SIM_TARGET_DIR)" cargo run --locked -- --calendar $(or $(SEEDS),200) $(ARGS)
+	cd integration/sim && $(RUN_CARGO) run --target-dir "$(SIM_TARGET_DIR)" --locked -- --calendar $(or $(SEEDS),200) $(ARGS)
 
 # The fuzz targets are another workspace: built with coverage (integration/fuzz/.cargo/config.toml), no DataFusion.
-FUZZ_TARGET_DIR := $(THALWEG_CACHE)/target-fuzz
+FUZZ_TARGET_DIR := $(CARGO_TARGET_DIR)-fuzz
 
 .PHONY: lint-fuzz
 lint-fuzz: ## Lints the fuzz targets. `make test` only compiles them, which saves three minutes.
-	cd integration/fuzz && CARGO_TARGET_DIR="$(FUZZ_TARGET_DIR)" cargo clippy --locked --lib --bins -- -D warnings
+	cd integration/fuzz && $(RUN_CARGO) clippy --target-dir "$(FUZZ_TARGET_DIR)" --locked --lib --bins -- -D warnings
 
 .PHONY: fuzz
 fuzz: ## Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...").
-	cd integration/fuzz && CARGO_TARGET_DIR="$(FUZZ_TARGET_DIR)" cargo build --locked
+	cd integration/fuzz && $(RUN_CARGO) build --target-dir "$(FUZZ_TARGET_DIR)" --locked
 	integration/fuzz/run.sh "$(FUZZ_TARGET_DIR)/$$(rustc --print host-tuple)/debug" $(or $(TIME),60) $(TARGETS)
 
 .PHONY: services
@@ -277,13 +285,13 @@ drill-%: PROFILE = profiling
 
 .PHONY: bins
 bins: fallback
-	$(FOR_CPU) cargo build $(CARGO_FLAGS) --profile $(PROFILE) --bins
+	$(FOR_CPU) $(RUN_CARGO) build $(CARGO_FLAGS) --profile $(PROFILE) --bins
 
 .PHONY: bench
 bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes to the cache folder.
 	mkdir -p "$(THALWEG_CACHE)/bench"
 	for name in tpch cluster latency startup scheduling nexmark; do $(BENCH) $$name --json "$(THALWEG_CACHE)/bench/$$name.json"; done
-	$(FOR_CPU) cargo bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
+	$(FOR_CPU) $(RUN_CARGO) bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS := $(THALWEG_CACHE)/duckdb
@@ -359,7 +367,7 @@ bench-kubernetes: bins ## Measures an application's first row on a real Kubernet
 .PHONY: test-yarn-versions
 test-yarn-versions: services ## Runs the YARN tests that need no second cluster on VERSIONS="3.2.4 3.3.6 3.5.0".
 	for version in $(or $(VERSIONS),3.2.4 3.3.6 3.5.0); do \
-	  THALWEG_HADOOP_VERSION=$$version cargo test $(CARGO_FLAGS) --test integration -- \
+	  THALWEG_HADOOP_VERSION=$$version $(RUN_CARGO) test $(CARGO_FLAGS) --test integration -- \
 	    yarn::application yarn::session yarn::bad_input yarn::unmanaged --skip label --skip standby; \
 	done
 

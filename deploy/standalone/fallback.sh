@@ -8,7 +8,7 @@ profile=$1 binary=$2 archive=$3
 
 integration/services/require.sh strip zstd
 RUSTFLAGS="${RUSTFLAGS:+$RUSTFLAGS }-C target-cpu=x86-64" \
-  cargo build --workspace --locked --profile "$profile" --bin thalweg
+  integration/make/cargo.sh build --workspace --locked --profile "$profile" --bin thalweg
 # A new archive would have the other build linked again.
 [ "$binary" -nt "$archive" ] || exit 0
 trap 'rm -f "$archive".{stripped,part}' EXIT
