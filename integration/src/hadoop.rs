@@ -5,14 +5,14 @@
 use std::{
     collections::BTreeMap,
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Stdio},
     sync::OnceLock,
 };
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::{namespaces::Namespaces, service, web_hdfs::WebHdfs};
+use crate::{checkout, namespaces::Namespaces, service, web_hdfs::WebHdfs};
 
 /// The user who starts HDFS is its superuser.
 const SUPERUSER_VARIABLE: &str = "USER";
@@ -163,7 +163,7 @@ pub(crate) fn command(arguments: &[&str]) -> Command {
 }
 
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("services/hadoop").join(name)
+    checkout::integration("services/hadoop").join(name)
 }
 
 fn run(command: &mut Command) -> Result<()> {

@@ -6,7 +6,7 @@
 use std::{
     io::{BufRead as _, BufReader},
     os::unix::process::CommandExt as _,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Stdio},
     sync::OnceLock,
     time::{Duration, Instant},
@@ -18,6 +18,8 @@ use krafka::{
     admin::{CreateTopicsOptions, DeleteTopicsOptions, ListTransactionsOptions, NewTopic},
     consumer::{AutoOffsetReset, Consumer, ConsumerRecord, IsolationLevel},
 };
+
+use crate::checkout;
 
 /// The time limit for creating or reading a topic.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -123,7 +125,7 @@ impl Drop for Kafka {
 }
 
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("services/kafka").join(name)
+    checkout::integration("services/kafka").join(name)
 }
 
 fn run(command: &mut Command) -> Result<()> {

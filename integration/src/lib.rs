@@ -3,8 +3,14 @@
 //!
 //! Modules are listed in dependency order. Each may use only those listed before it.
 
+// A panic fails the test.
+#![allow(clippy::unwrap_used)]
+
+pub mod checkout;
 pub mod cache;
+pub mod docs;
 pub mod comparison;
+pub mod expect;
 pub mod nexmark;
 pub mod tpch;
 pub mod tpch_check;
@@ -17,8 +23,11 @@ pub mod kafka;
 pub mod postgres;
 pub mod certificates;
 pub mod receivers;
+pub mod wait;
+pub mod binary;
 pub mod node;
 pub mod processes;
+pub mod deployment;
 pub mod yarn;
 pub mod mesos;
 pub mod kubernetes;

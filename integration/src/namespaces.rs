@@ -7,12 +7,13 @@ use std::{
     collections::BTreeMap,
     io::{BufRead as _, BufReader, Write as _},
     os::unix::process::CommandExt as _,
-    path::Path,
     process::{Child, Command, Stdio},
     sync::atomic::{AtomicU32, Ordering::Relaxed},
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
+
+use crate::checkout;
 
 /// The node name of the test process itself.
 pub const CLIENT: &str = "client";
@@ -54,7 +55,7 @@ pub struct Partition<'a> {
 impl Namespaces {
     /// Creates a namespace for each node. Fails without root privileges or kernel support.
     pub fn start(nodes: &[String]) -> Result<Self> {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("services/network/run.sh");
+        let script = checkout::integration("services/network/run.sh");
         let mut guard = Command::new(script)
             .args(nodes)
             .stdin(Stdio::piped())
@@ -268,7 +269,7 @@ mod tests {
         drop(namespaces);
         assert!(!list().contains(&router));
 
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("services/network/run.sh");
+        let script = checkout::integration("services/network/run.sh");
         let mut guard =
             Command::new(script).arg("a").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();

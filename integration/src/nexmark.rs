@@ -1,11 +1,10 @@
 //! Loads the Nexmark tables and queries from `integration/nexmark` for tests and benchmarks.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::PathBuf};
 
 use anyhow::{Context as _, Result};
+
+use crate::checkout;
 
 const QUERIES: u32 = 24;
 
@@ -61,7 +60,7 @@ impl Events {
     }
 
     fn read_template(&self, name: &str) -> Result<String> {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("nexmark").join(name);
+        let path = checkout::integration("nexmark").join(name);
         let text = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
         Ok(text
             .replace("${EVENTS}", &self.count.to_string())

@@ -9,35 +9,11 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
+
+use crate::checkout;
 
 const LOG_TAIL_LINES: usize = 30;
-
-/// A way to invoke the `thalweg` command line.
-#[derive(Debug, Clone)]
-pub struct Binary {
-    pub path: PathBuf,
-    /// Arguments that precede Thalweg's own, such as `node` for the `bench` binary.
-    pub prefix: Vec<String>,
-}
-
-impl Binary {
-    /// Finds the `thalweg` binary in the directory of the current executable.
-    pub fn beside_this() -> Result<Self> {
-        let path = std::env::current_exe()?.with_file_name("thalweg");
-        if !path.exists() {
-            bail!("there is no `{}`; build it with `cargo build --workspace --bins`", path.display());
-        }
-        Ok(Self { path, prefix: Vec::new() })
-    }
-
-    /// Returns a command with the prefix arguments already added.
-    pub fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
-        command.args(&self.prefix);
-        command
-    }
-}
 
 /// A process supervised by `guard.sh`, which kills it on drop or when the test process ends.
 #[derive(Debug)]
@@ -51,7 +27,7 @@ pub struct Node {
 impl Node {
     /// Starts `command` with its output redirected to `log`.
     pub fn start(command: &Command, log: PathBuf) -> Result<Self> {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("services/guard.sh");
+        let script = checkout::integration("services/guard.sh");
         let mut guarded = Command::new(script);
         guarded.arg(&log).arg(command.get_program()).args(command.get_args());
         for (name, value) in command.get_envs() {

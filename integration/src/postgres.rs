@@ -6,13 +6,15 @@
 use std::{
     io::{BufRead as _, BufReader},
     os::unix::process::CommandExt as _,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Stdio},
     sync::OnceLock,
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
 use tokio_postgres::{NoTls, SimpleQueryMessage};
+
+use crate::checkout;
 
 const START_ATTEMPTS_MAX: u32 = 3;
 
@@ -117,7 +119,7 @@ impl Drop for Postgres {
 }
 
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("services/postgres").join(name)
+    checkout::integration("services/postgres").join(name)
 }
 
 fn run(command: &mut Command) -> Result<()> {

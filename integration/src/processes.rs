@@ -21,8 +21,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use thalweg_graph::{Options, options};
 
-pub use crate::node::{Binary, Node};
-use crate::{certificates, namespaces::Namespaces};
+use crate::{binary::Binary, certificates, namespaces::Namespaces, node::Node};
 
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for one JobManager's response before trying the next.

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
-
 use serde_json::Value;
 
 use crate::{
-    processes::{Cluster, ClusterConfig, Node},
+    node::Node,
+    processes::{Cluster, ClusterConfig},
     stream_drill::{self, Baseline, JobRun, SourceRows},
 };
 

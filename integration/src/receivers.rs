@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeMap,
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command},
 };
 
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use crate::{
     certificates::{Authority, Validity},
-    service,
+    checkout, service,
 };
 
 /// The key that the receivers check signatures with.
@@ -36,7 +36,7 @@ impl Receivers {
         let folder = tempfile::Builder::new().prefix("thalweg-receivers-").tempdir()?;
         let ca = Authority::new()?.issue(folder.path(), Validity::Valid)?.ca;
         fs::write(folder.path().join("secret"), SECRET)?;
-        let mut run = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("services/alerts/run.sh"));
+        let mut run = Command::new(checkout::integration("services/alerts/run.sh"));
         run.arg(folder.path());
         let (_, process) = service::start("the receivers", run)?;
         let ports = serde_json::from_slice(&fs::read(folder.path().join("ports.json"))?)?;

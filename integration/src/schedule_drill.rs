@@ -17,7 +17,7 @@ use serde_json::json;
 
 use crate::{
     processes::{Cluster, ClusterConfig},
-    yarn::until,
+    wait::until,
 };
 
 /// Time for creating the schedules before the first is due.

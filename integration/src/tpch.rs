@@ -1,11 +1,11 @@
 //! Loads the TPC-H queries and reference answers from `integration/tpch`. An independent engine computed the
 //! answers.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use anyhow::{Context as _, Result};
 
-use crate::comparison::Rows;
+use crate::{checkout, comparison::Rows};
 
 pub const TABLES: [&str; 8] =
     ["customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"];
@@ -84,7 +84,7 @@ pub fn create_tables(folder: &str) -> Vec<String> {
 }
 
 fn read(file: &str) -> Result<String> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tpch").join(file);
+    let path = checkout::integration("tpch").join(file);
     fs::read_to_string(&path).with_context(|| path.display().to_string())
 }
 

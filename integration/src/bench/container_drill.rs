@@ -7,13 +7,13 @@ use serde_json::json;
 
 use super::report::{Report, quantile};
 use crate::{
+    binary::Binary,
     container_drill::{
         self, Round,
         kubernetes::{self, OnKubernetes},
         mesos::{self, OnMesos},
     },
     kubernetes::{Kubernetes, Namespace},
-    node::Binary,
 };
 
 /// Several sessions also exercise the cleanup several times.

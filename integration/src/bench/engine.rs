@@ -5,7 +5,7 @@
 use std::{
     fmt,
     io::{self, BufRead as _, BufReader, Write as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
@@ -19,7 +19,7 @@ use thalweg_graph::Options;
 
 use super::usage;
 use crate::{
-    cache,
+    cache, checkout,
     tpch::{self, Scale, TABLES},
     tpch_check::check_rows,
 };
@@ -174,7 +174,7 @@ fn own_command(engine: Engine, workload: &Workload) -> Result<Command> {
 }
 
 fn duckdb_command(workload: &Workload) -> Result<Command> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/duckdb_tpch.py");
+    let script = checkout::integration("bench/duckdb_tpch.py");
     let mut command = Command::new(duckdb_python());
     command.arg(script).arg(&workload.folder).arg(workload.threads.to_string());
     for &number in &workload.queries {

@@ -13,12 +13,7 @@ use serde_json::json;
 use thalweg_test_mesos::TaskReport;
 
 use super::{container_drill::Schedule, report::Report};
-use crate::{
-    container_drill::mesos::Fault,
-    mesos::Mesos,
-    node::{self, Binary},
-    yarn::{stripped, until},
-};
+use crate::{binary::Binary, container_drill::mesos::Fault, mesos::Mesos, node, wait::until, yarn::stripped};
 
 /// An agent's 99 ports are enough for these and a JobManager.
 const WORKERS_PER_AGENT: usize = 40;

@@ -15,9 +15,10 @@ use thalweg_scheduler::{
 
 use super::report::{Report, quantile};
 use crate::{
-    processes::{Binary, Cluster, ClusterConfig},
+    binary::Binary,
+    processes::{Cluster, ClusterConfig},
     schedule_drill::{self, ScheduleDrill, now_ms},
-    yarn::{until, until_some},
+    wait::{until, until_some},
 };
 
 const SCRIPT: &str = "CREATE TABLE t (n INT) WITH ('connector' = 'blackhole'); INSERT INTO t VALUES (1);";

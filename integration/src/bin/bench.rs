@@ -23,11 +23,12 @@ use thalweg_integration::{
         submissions::Submissions,
         window_latency::WindowLatency,
     },
+    binary::binary,
     container_drill,
     exactly_once::{self, ExactlyOnceDrill, Fault},
     network_drill::{self, Fault as NetworkFault, NetworkDrill},
     nexmark,
-    processes::{Binary, ClusterConfig},
+    processes::ClusterConfig,
     quorum_drill::{self, Fault as QuorumFault, QuorumDrill},
     stream_drill::{self, SourceRows, StreamDrill},
     tpch::{QUERIES, Scale},
@@ -248,12 +249,6 @@ enum Command {
     /// Runs one Nexmark query in this process; used by `nexmark`
     #[command(hide = true)]
     NexmarkQuery(NexmarkArgs),
-    /// Acts as the `thalweg` binary; the tests use it to start JobManagers and workers
-    #[command(hide = true, disable_help_flag = true)]
-    Node {
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
 }
 
 #[derive(Debug, Args)]
@@ -319,17 +314,6 @@ fn option(text: &str) -> Result<(String, String), String> {
 }
 
 fn main() -> Result<ExitCode> {
-    let is_named = |name| std::env::args().next().is_some_and(|path| path.rsplit('/').next() == Some(name));
-    // Cargo rebuilds this binary with the tests, and not the test master's own.
-    if is_named("mesos-master") {
-        return Ok(thalweg_test_mesos::main());
-    }
-    // YARN containers and the manual's examples run a copy of this binary under that name, and pass no `node`.
-    if is_named("thalweg") {
-        thalweg::memory::keep_freed_buffers();
-        // SAFETY: no other thread has been started.
-        return Ok(unsafe { thalweg::command::main() });
-    }
     let Cli { json, command } = Cli::parse();
     let report = match command {
         Command::Data { scale } => {
@@ -344,7 +328,6 @@ fn main() -> Result<ExitCode> {
             bench::nexmark::run_in_process(&arguments.workload())?;
             return Ok(ExitCode::SUCCESS);
         }
-        Command::Node { arguments } => return Ok(act_as_thalweg(arguments)),
         Command::Tpch { workload, rounds, engines } => {
             bench::tpch::run(&engines, &workload.workload()?, rounds)?
         }
@@ -355,14 +338,9 @@ fn main() -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn act_as_thalweg(arguments: impl IntoIterator<Item = String>) -> ExitCode {
-    thalweg::memory::keep_freed_buffers();
-    thalweg::command::Cli::parse_from(std::iter::once("thalweg".to_owned()).chain(arguments)).run()
-}
-
 #[tokio::main]
 async fn on_cluster(command: Command) -> Result<Report> {
-    let binary = Binary::beside_this()?;
+    let binary = binary();
     match command {
         Command::Cluster { workload, rounds } => {
             // The two workers together need a slot per subtask, so that all subtasks run at once.

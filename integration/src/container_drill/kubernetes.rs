@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use super::system::{Container, Scene, System, session_options};
 use crate::{
-    kubernetes::{Namespace, until, until_some},
+    kubernetes::Namespace,
     node::signal,
+    wait::{until, until_some},
 };
 
 const NAME: &str = "drill";

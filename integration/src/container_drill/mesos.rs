@@ -8,8 +8,8 @@ use thalweg_test_mesos::{Chunks, Fault as Cause, Report};
 
 use super::system::{Container, Scene, System, session_options};
 use crate::{
+    binary::Binary,
     mesos::{Mesos, Session},
-    node::Binary,
 };
 
 /// What goes wrong on Mesos. A fault of the master's messages also kills a worker, so that there are messages.

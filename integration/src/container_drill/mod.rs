@@ -14,11 +14,12 @@ use anyhow::{Context as _, Result, ensure};
 use chrono::Utc;
 use rand::{Rng as _, rngs::StdRng, seq::IteratorRandom as _};
 use serde_json::Value;
-pub use system::{Container, Scene, System};
 use system::{JOB_MANAGERS, WORKERS};
 use workload::{Batch, Stream};
 
-use crate::yarn::{items, until_some};
+use crate::{wait::until_some, yarn::items};
+
+pub use system::{Container, Scene, System};
 
 /// Spreads faults over the time in which the stream reads, checkpoints and commits a file.
 const DELAY_MS_MAX: u64 = 1_500;

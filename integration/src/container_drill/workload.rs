@@ -12,7 +12,8 @@ use super::system::System;
 use crate::{
     drill_jobs::{StreamInput, batch_output, batch_script, stream_script},
     stream_drill::{RowCounts, compare},
-    yarn::{items, until, until_some},
+    wait::{until, until_some},
+    yarn::items,
 };
 
 pub struct Stream {

@@ -12,7 +12,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use tokio::sync::Semaphore;
 
-use crate::service;
+use crate::{checkout, service};
 
 /// An image with a shell and the usual tools. It has no entry point.
 pub const BUSYBOX: &str = "localhost/busybox:test";
@@ -83,7 +83,7 @@ impl Kubernetes {
         let loaded = self.folder.join(format!("image-{tag}"));
         if !loaded.exists() {
             let archive = self.folder.join("image.tar");
-            let build = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/kubernetes/image/build.sh");
+            let build = checkout::root().join("deploy/kubernetes/image/build.sh");
             run(Command::new(build).arg(binary).arg(&name).arg(&archive))?;
             run(Command::new(script("load.sh")).arg(&self.folder).arg(&archive))?;
             fs::remove_file(archive)?;
@@ -123,7 +123,7 @@ impl Drop for Kubernetes {
 }
 
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("services/kubernetes").join(name)
+    checkout::integration("services/kubernetes").join(name)
 }
 
 fn run(command: &mut Command) -> Result<()> {

@@ -8,4 +8,4 @@ mod namespace;
 pub use cluster::{BUSYBOX, Kubernetes};
 pub use namespace::{Namespace, SMALL_PODS};
 
-pub use crate::yarn::{Output, until, until_some};
+pub use crate::yarn::Output;

@@ -3,7 +3,6 @@
 use std::{
     env, fs,
     net::{Ipv4Addr, SocketAddr, TcpListener},
-    os::unix::fs::symlink,
     path::{Path, PathBuf},
 };
 
@@ -14,8 +13,10 @@ use thalweg_test_mesos::{Fault, Report, TestMaster};
 
 use super::operator::Operator;
 use crate::{
-    node::{Binary, log_tail},
-    yarn::{stripped, until, until_some},
+    binary::{Binary, built},
+    node::log_tail,
+    wait::{until, until_some},
+    yarn::stripped,
 };
 
 /// Holds the `host:port` of a real master, which then serves the tests that inject no fault.
@@ -47,7 +48,7 @@ impl Mesos {
         let mut mesos = Self::new(binary, "thalweg".into())?;
         let defaults = FLAGS.iter().filter(|[flag, _]| !flags.contains(flag)).flatten();
         let flags: Vec<&str> = defaults.chain(flags).copied().collect();
-        let program = master_program(binary, mesos.folder())?;
+        let program = built("mesos-master");
         let master = TestMaster::start(&program, &mesos.folder().join("agents"), &flags).await?;
         (mesos.address, mesos.master) = (master.masters.join(","), Some(master));
         mesos.configure(&mesos.thalweg.to_string_lossy())?;
@@ -172,16 +173,6 @@ impl Mesos {
 pub fn free_address() -> Result<SocketAddr> {
     let [high, low] = [(); 2].map(|()| rand::random_range(1..255));
     Ok(TcpListener::bind((Ipv4Addr::new(127, high, low, 250), 0))?.local_addr()?)
-}
-
-/// `bench`, which has a prefix, is the test master when it runs under that name.
-fn master_program(binary: &Binary, folder: &Path) -> Result<PathBuf> {
-    const NAME: &str = "mesos-master";
-    if binary.prefix.is_empty() {
-        return Ok(binary.path.with_file_name(NAME));
-    }
-    symlink(&binary.path, folder.join(NAME))?;
-    Ok(folder.join(NAME))
 }
 
 fn left_in(report: &Report) -> Vec<String> {

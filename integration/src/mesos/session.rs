@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use super::cluster::{ADMIN_TOKEN, Mesos};
-use crate::{node::Node, yarn::until_some};
+use crate::{node::Node, wait::until_some};
 
 /// A cluster that takes jobs, as its clients see it.
 #[derive(Debug)]

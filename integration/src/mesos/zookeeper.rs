@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::cluster::free_address;
-use crate::{node::Node, yarn::until};
+use crate::{checkout, node::Node, wait::until};
 
 /// A standalone server. It ends on drop, or with the test's process.
 #[derive(Debug)]
@@ -25,8 +25,7 @@ pub struct ZooKeeper {
 impl ZooKeeper {
     /// Starts it with its data in `folder`, and waits until it listens.
     pub async fn start(folder: &Path) -> Result<Self> {
-        let fetched =
-            Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("services/hadoop/fetch.sh")).output()?;
+        let fetched = Command::new(checkout::integration("services/hadoop/fetch.sh")).output()?;
         ensure!(fetched.status.success(), "fetch.sh: {}", String::from_utf8_lossy(&fetched.stderr));
         let class_path = format!("{}/*", String::from_utf8(fetched.stdout)?.trim());
         let free = free_address()?;

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{
     namespaces::{CLIENT, Direction},
-    processes::{Node, job_manager_node},
+    node::Node,
+    processes::job_manager_node,
 };
 
 /// How many times a flapping link goes down. Each down and up phase lasts `FLAP`.

@@ -9,9 +9,11 @@ use tokio::sync::OnceCell;
 use super::{
     cluster::{Yarn, items},
     container::Container,
+};
+use crate::{
+    node,
     wait::{until, until_some},
 };
-use crate::node;
 
 const STAGING: &str = "/user/alice/.thalweg";
 /// How long to wait for one JobManager before trying the next.

@@ -11,8 +11,8 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use tempfile::{NamedTempFile, TempDir};
 
-use super::{application::Application, cluster::Yarn, wait::TIMEOUT};
-use crate::node::Node;
+use super::{application::Application, cluster::Yarn};
+use crate::{node::Node, wait::TIMEOUT};
 
 /// The shell of `alice`, with a temporary home that is also the working directory.
 #[derive(Debug)]

@@ -2,7 +2,6 @@
 //!
 //! Results are checked through Hadoop's web interfaces and `/proc`, never through Thalweg's own YARN client.
 
-mod wait;
 mod container;
 mod cluster;
 mod application;
@@ -12,4 +11,3 @@ pub use application::Application;
 pub use cluster::{REALM, Yarn, items};
 pub use container::Container;
 pub use gateway::{Gateway, Output, application_id, stripped};
-pub use wait::{until, until_some};

@@ -10,13 +10,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use chrono::Utc;
-pub use fault::Fault;
 use fault::WORKERS;
 use rand::{Rng as _, rngs::StdRng};
 use workload::Batch;
-pub use workload::{Stream, new_directory};
 
-use crate::yarn::{Application, Gateway, items, until};
+use crate::{
+    wait::until,
+    yarn::{Application, Gateway, items},
+};
+
+pub use fault::Fault;
+pub use workload::{Stream, new_directory};
 
 const CONTAINERS: usize = 3 + WORKERS;
 /// Spreads faults over the time in which the stream reads, checkpoints and commits a file.

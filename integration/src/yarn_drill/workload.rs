@@ -5,7 +5,8 @@ use anyhow::{Result, ensure};
 use crate::{
     drill_jobs::{StreamInput, batch_output, batch_script, stream_script},
     stream_drill::{RowCounts, compare},
-    yarn::{Application, Gateway, Yarn, items, until, until_some},
+    wait::{until, until_some},
+    yarn::{Application, Gateway, Yarn, items},
 };
 
 /// The job of [`stream_script`].

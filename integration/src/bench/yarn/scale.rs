@@ -11,7 +11,8 @@ use serde_json::json;
 use crate::{
     bench::report::Report,
     node,
-    yarn::{Gateway, Yarn, until},
+    wait::until,
+    yarn::{Gateway, Yarn},
 };
 
 const PROPERTIES: [&str; 3] = [

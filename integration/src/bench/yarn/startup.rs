@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::{
     bench::report::{Report, median},
-    node,
+    checkout, node,
     yarn::{Gateway, Yarn, application_id},
     yarn_drill::new_directory,
 };
@@ -153,7 +153,7 @@ async fn submit_sleep(yarn: &Yarn) -> Result<String> {
 
 /// Returns the script's standard output and standard error.
 async fn flink_script(yarn: &Yarn, name: &str, arguments: &[String]) -> Result<(String, String)> {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("services/flink").join(name);
+    let script = checkout::integration("services/flink").join(name);
     let output = Command::new(script).args(arguments).envs(yarn.environment()).output().await?;
     let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
     ensure!(output.status.success(), "{name}: {stdout}{stderr}");

@@ -1,0 +1,19 @@
+//! Locates the files of the checkout.
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
+
+/// Returns the root of the checkout in which Cargo started this process. Checkouts share build outputs, so the
+/// directory at compile time may be another; it serves only a binary that was started directly.
+pub fn root() -> PathBuf {
+    let package = env::var_os("CARGO_MANIFEST_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR").into());
+    let root = Path::new(&package).ancestors().find(|folder| folder.join("integration/sql").is_dir());
+    root.unwrap_or_else(|| panic!("`{}` is not in a checkout", package.display())).to_owned()
+}
+
+/// Resolves a path in the directory `integration`.
+pub fn integration(path: &str) -> PathBuf {
+    root().join("integration").join(path)
+}

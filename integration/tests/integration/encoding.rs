@@ -1,0 +1,57 @@
+//! Checks that `BUILD_ID` changes whenever one build might not understand another's plans or messages.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use datafusion::{DATAFUSION_VERSION, execution::SessionStateBuilder};
+use thalweg_graph::BUILD_ID;
+use thalweg_integration::checkout;
+
+/// The crates whose types travel between JobManagers and workers.
+const CRATES: [&str; 5] = ["graph", "plan", "rpc", "connectors", "worker"];
+
+/// Raise this for a change that neither a type nor a name shows, such as a new argument of a function.
+const REVISION: u32 = 1;
+
+/// Collects the definitions of the serialized types in a source tree, without comments and spacing.
+fn serialized_types(path: &Path, found: &mut BTreeSet<String>) {
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().for_each(|entry| serialized_types(&entry.unwrap().path(), found));
+    }
+    if path.extension().is_none_or(|extension| extension != "rs") {
+        return;
+    }
+    let source = fs::read_to_string(path).unwrap();
+    let mut lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+    let is_serialized = |line: &str| line.contains("Serialize") || line.contains("Message");
+    while lines.any(|line| line.starts_with("#[derive(") && is_serialized(line)) {
+        let mut definition = String::new();
+        for line in lines.by_ref() {
+            definition.extend(line.split_whitespace());
+            if line == "}" || line.ends_with(';') {
+                break;
+            }
+        }
+        found.insert(definition);
+    }
+}
+
+#[test]
+fn the_build_id_names_the_encoding() {
+    let mut parts = BTreeSet::from([DATAFUSION_VERSION.to_owned(), REVISION.to_string()]);
+    for name in CRATES {
+        serialized_types(&checkout::root().join(format!("{name}/src")), &mut parts);
+    }
+    assert!(parts.iter().any(|part| part.starts_with("pubstructJobGraph{")));
+    let mut session = SessionStateBuilder::new().build();
+    thalweg_plan::functions::register(&mut session).unwrap();
+    parts.extend(session.scalar_functions().keys().cloned());
+    parts.extend(session.aggregate_functions().keys().cloned());
+    parts.extend(session.window_functions().keys().cloned());
+
+    let fingerprint = crc32fast::hash(Vec::from_iter(parts).join("\n").as_bytes());
+    assert_eq!(
+        BUILD_ID,
+        format!("{}+encoding-{fingerprint:08x}", env!("CARGO_PKG_VERSION")),
+        "update `BUILD_ID`, and list the last release's in `EARLIER_BUILD_IDS` if its plans still decode"
+    );
+}

@@ -1,0 +1,36 @@
+//! The tests that need more than one crate, but no service, no further program and no root. They form one
+//! binary, so that it is linked once and the tests share one cluster.
+
+// The nested futures of test, script and client can exceed the compiler's default limit.
+#![recursion_limit = "256"]
+// Test helpers may unwrap: a panic fails the test.
+#![allow(clippy::unwrap_used)]
+
+mod alerts;
+mod bad_input;
+mod catalog;
+mod docs;
+mod encoding;
+mod exactly_once;
+mod garbage;
+mod kill;
+mod late_rows;
+mod layout;
+mod live;
+mod memory;
+mod mesos;
+mod metrics;
+mod nexmark;
+mod partitions;
+mod power_cut;
+mod quorum;
+mod rest;
+mod savepoints;
+mod schedules;
+mod sql;
+mod state_on_disk;
+mod stream_kill;
+mod tls;
+mod tpch;
+mod waiting;
+mod watched_folder;

@@ -1,0 +1,62 @@
+//! Tests `thalweg run -t mesos`.
+
+use thalweg_integration::{mesos::Mesos, wait::until};
+
+use super::{
+    FETCHED, ONE_JOB_MANAGER, SUM, assert_contains, binary, mesos,
+    stream::{Stream, written},
+};
+
+fn run<'a>(options: &[&'a str]) -> Vec<&'a str> {
+    [&["run", "-t", "mesos", "-o", "csv", "job.sql"], options].concat()
+}
+
+fn table(mesos: &Mesos) -> String {
+    let path = mesos.folder().join("out");
+    format!(
+        "CREATE TABLE t (n INT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv');",
+        path.display()
+    )
+}
+
+#[tokio::test]
+async fn an_attached_script_ships_the_binary_and_prints_its_result() {
+    let mesos = Mesos::any(&binary()).await.unwrap();
+    mesos.write("job.sql", SUM).unwrap();
+    let output = mesos.succeed(&run(&[FETCHED, ONE_JOB_MANAGER])).await.unwrap();
+    assert_contains(&output, &["total\n5050\n"]);
+    // The command returns only when nothing is left.
+    assert_eq!(mesos.holdings().await.unwrap(), [""; 0]);
+    mesos.wait_until_empty().await.unwrap();
+}
+
+#[tokio::test]
+async fn a_detached_script_cleans_up_without_its_client() {
+    let mesos = mesos(&[]).await;
+    mesos.write("job.sql", &(table(&mesos) + "INSERT INTO t VALUES (1); INSERT INTO t VALUES (2);")).unwrap();
+    let output = mesos.succeed(&run(&["-d", "-Dmesos.content-type=json"])).await.unwrap();
+    assert_contains(&output, &["Cluster thalweg-", "JobID"]);
+    mesos.wait_until_empty().await.unwrap();
+    assert_eq!(written(&mesos), [1, 2]);
+}
+
+#[tokio::test]
+async fn a_failed_job_fails_the_command_and_leaves_nothing() {
+    let mesos = mesos(&[]).await;
+    std::fs::create_dir(mesos.folder().join("out")).unwrap();
+    mesos.write("out/broken.csv", "1\nseven\n").unwrap();
+    mesos.write("job.sql", &(table(&mesos) + "SELECT SUM(n) FROM t;")).unwrap();
+    assert_contains(&mesos.fail(&run(&[ONE_JOB_MANAGER])).await.unwrap(), &["broken.csv"]);
+    mesos.wait_until_empty().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_interrupt_ends_the_job_and_its_cluster() {
+    let mesos = mesos(&[]).await;
+    let mut stream = Stream::prepare(&mesos);
+    let command = mesos.spawn(&["run", "-t", "mesos", ONE_JOB_MANAGER, "stream.sql"]).unwrap();
+    stream.advance().await;
+    command.signal(libc::SIGINT);
+    mesos.wait_until_empty().await.unwrap();
+    until("the command to end", async || Ok(command.has_ended())).await.unwrap();
+}

@@ -1,0 +1,15 @@
+//! The tests that need a real service, a further program or root. Each module is a suite, named for what it
+//! needs, and the filter `NAME::` selects it.
+
+// The nested futures of test, script and client can exceed the compiler's default limit.
+#![recursion_limit = "256"]
+// Test helpers may unwrap: a panic fails the test.
+#![allow(clippy::unwrap_used)]
+
+mod hdfs;
+mod kafka;
+mod kerberos;
+mod kubernetes;
+mod manual;
+mod postgres;
+mod yarn;

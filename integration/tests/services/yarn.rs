@@ -1,0 +1,28 @@
+//! Tests on real YARN clusters, which they share. `integration/services/README.md` says how to run them on a
+//! cluster that is already up.
+
+mod application;
+mod faults;
+mod session;
+mod unmanaged;
+mod driver;
+mod staging;
+mod bad_input;
+mod manual_pages;
+
+use thalweg_integration::{
+    binary::binary,
+    yarn::{Gateway, Yarn},
+};
+
+/// Makes a worker compute 5050.
+const SUM: &str = "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen',
+      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '100');
+    SELECT SUM(n) AS total FROM numbers;";
+
+/// Saves two containers in tests that are not about the quorum.
+pub const ONE_JOB_MANAGER: &str = "-Dyarn.jobmanager.replicas=1";
+
+pub fn gateway(yarn: &Yarn) -> Gateway<'_> {
+    Gateway::new(yarn, &binary().path).unwrap()
+}

@@ -1,0 +1,164 @@
+//! Tests `thalweg yarn-session` and the commands that take `-yid`.
+
+use anyhow::ensure;
+use thalweg_integration::{
+    wait::until,
+    yarn::{Application, Yarn, items},
+    yarn_drill::{Stream, new_directory},
+};
+
+use super::{ONE_JOB_MANAGER, SUM, gateway};
+
+const TWO_WORKERS: &str = "-Dslotmanager.number-of-slots.min=2";
+
+async fn wait_for_allocation(session: &Application<'_>, containers: u32, memory_mb: u32) {
+    let matches = async || {
+        let report = session.report().await?;
+        let found = [&report["runningContainers"], &report["allocatedMB"]];
+        ensure!(found == [containers, memory_mb], "found {found:?}");
+        Ok(true)
+    };
+    until(&format!("{containers} containers with {memory_mb} MB"), matches).await.unwrap();
+}
+
+async fn assert_two_workers_on(session: &Application<'_>, host: &str) {
+    let workers = session.wait_for("worker", 2).await.unwrap();
+    assert!(workers.iter().all(|worker| worker.host == host), "{workers:?}");
+}
+
+#[tokio::test]
+async fn client_commands_reach_a_quorum_on_two_hosts() {
+    let yarn = Yarn::shared();
+    let gateway = gateway(yarn);
+    let session = gateway.session(&["-nm", "reports"]).await.unwrap();
+    assert_eq!(session.report().await.unwrap()["name"], "reports");
+    session.wait_for_quorum().await.unwrap();
+    let members = session.containers();
+    assert!(members.iter().any(|member| member.host != members[0].host), "{members:?}");
+
+    assert_eq!(gateway.sql(&session, SUM).await.unwrap(), "5050");
+    // Without an id, the command takes the session that was started last.
+    let stream = Stream::start(&gateway, &["-t", "yarn-session", "-p", "1"]).await.unwrap();
+    let list = gateway.succeed(&["list", &format!("-Dyarn.application.id={}", session.id)]).await.unwrap();
+    assert!(list.stdout.contains(&stream.job), "{list:?}");
+
+    let savepoints = format!("{}/savepoints", stream.directory);
+    gateway
+        .succeed(&["stop", "-yid", &session.id, "-p", &yarn.hdfs.url_of(&savepoints), &stream.job])
+        .await
+        .unwrap();
+    assert_eq!(yarn.list(&savepoints).await.unwrap().len(), 1);
+    gateway.stop(&session).await.unwrap();
+    let error = gateway.fail(&["list", "-yid", &session.id]).await.unwrap();
+    assert!(error.contains(&session.id), "{error}");
+}
+
+#[tokio::test]
+async fn a_schedule_gets_workers_for_its_runs() {
+    let (yarn, directory) = (Yarn::shared(), new_directory());
+    let gateway = gateway(yarn);
+    let session = gateway.session(&[ONE_JOB_MANAGER]).await.unwrap();
+    let script = format!(
+        "CREATE TABLE runs (ms BIGINT)
+           WITH ('connector' = 'filesystem', 'path' = 'hdfs://{directory}', 'format' = 'csv');
+         INSERT INTO runs VALUES (${{scheduled.epoch_ms}});"
+    );
+    gateway.write("load.sql", script).unwrap();
+    gateway
+        .succeed(&["schedule", "add", "load", "load.sql", "--every", "2 s", "-yid", &session.id])
+        .await
+        .unwrap();
+    until("two runs", async || Ok(yarn.lines(&directory).await?.len() >= 2)).await.unwrap();
+    gateway.stop(&session).await.unwrap();
+}
+
+#[tokio::test]
+async fn workers_of_two_shapes_come_and_go_with_demand() {
+    let gateway = gateway(Yarn::shared());
+    let options =
+        [ONE_JOB_MANAGER, "-jm", "512m", "-tm", "1024m", "-Dresourcemanager.taskmanager-timeout=2s"];
+    let session = gateway.session(&options).await.unwrap();
+    wait_for_allocation(&session, 1, 512).await;
+
+    let small = Stream::start(&gateway, &["-yid", &session.id, "-p", "2"]).await.unwrap();
+    wait_for_allocation(&session, 3, 512 + 2 * 1024).await;
+    let arguments = ["-yid", &session.id, "-p", "1", "-Dscheduler.slot-memory=3072m"];
+    let mut large = Stream::start(&gateway, &arguments).await.unwrap();
+    wait_for_allocation(&session, 4, 512 + 2 * 1024 + 3072).await;
+
+    gateway.succeed(&["cancel", "-yid", &session.id, &small.job]).await.unwrap();
+    wait_for_allocation(&session, 2, 512 + 3072).await;
+    large.advance().await.unwrap();
+    gateway.succeed(&["cancel", "-yid", &session.id, &large.job]).await.unwrap();
+    wait_for_allocation(&session, 1, 512).await;
+    session.wait_for("worker", 0).await.unwrap();
+}
+
+#[tokio::test]
+async fn workers_run_on_the_node_with_their_label() {
+    let yarn = Yarn::exclusive().await;
+    let (gateway, host) = (gateway(&yarn), yarn.host(1).unwrap());
+    yarn.label_node(Some(host)).await.unwrap();
+    let session =
+        gateway.session(&[ONE_JOB_MANAGER, TWO_WORKERS, "-Dyarn.taskmanager.node-label=fast"]).await.unwrap();
+    assert_two_workers_on(&session, host).await;
+    assert_ne!(session.leader().await.unwrap().host, host);
+}
+
+#[tokio::test]
+async fn workers_reserve_a_custom_resource() {
+    let yarn = Yarn::shared();
+    let options = [
+        ONE_JOB_MANAGER,
+        TWO_WORKERS,
+        "-Dexternal-resources=widget",
+        "-Dexternal-resource.widget.amount=2",
+        "-Dexternal-resource.widget.yarn.config-key=example.com/widget",
+    ];
+    let session = gateway(yarn).session(&options).await.unwrap();
+    assert_two_workers_on(&session, yarn.host(2).unwrap()).await;
+    let nodes = yarn.get("/nodes").await.unwrap();
+    let mut used = items(&nodes["nodes"]["node"])
+        .iter()
+        .flat_map(|node| items(&node["usedResource"]["resourceInformations"]["resourceInformation"]));
+    assert!(
+        used.any(|resource| resource["name"] == "example.com/widget" && resource["value"] == 4),
+        "{nodes}"
+    );
+}
+
+#[tokio::test]
+async fn the_tracking_url_works_through_the_proxy() {
+    let yarn = Yarn::shared();
+    let session = gateway(yarn).session(&[ONE_JOB_MANAGER]).await.unwrap();
+    until("registration", async || Ok(session.report().await?["state"] == "RUNNING")).await.unwrap();
+    let report = session.report().await.unwrap();
+    let url = report["trackingUrl"].as_str().unwrap();
+    assert!(url.contains(&format!("/proxy/{}", session.id)), "{url}");
+    // The ResourceManager's own page, to which the proxy falls back, has another heading.
+    let page = yarn.page(url).await.unwrap();
+    assert!(page.contains(&format!("<h1>Thalweg: {}", session.id)), "{page}");
+}
+
+#[tokio::test]
+async fn logs_are_shown_while_running_and_after_the_end() {
+    let gateway = gateway(Yarn::shared());
+    let session = gateway.session(&[ONE_JOB_MANAGER, "-Dslotmanager.number-of-slots.min=1"]).await.unwrap();
+    gateway.sql(&session, SUM).await.unwrap();
+    let containers = session.containers();
+    let first_line = |index: usize| {
+        let log = std::fs::read_to_string(format!("/proc/{}/fd/2", containers[index].pid)).unwrap();
+        log.lines().next().unwrap().to_owned()
+    };
+    let (of_anchor, of_worker) = (first_line(0), first_line(1));
+    let check = async || {
+        let all = gateway.succeed(&["logs", "-yid", &session.id]).await.unwrap().stdout;
+        assert!(all.contains(&of_anchor) && all.contains(&of_worker), "{all}");
+        let one = gateway.succeed(&["logs", "-yid", &session.id, &containers[1].id]).await.unwrap().stdout;
+        assert!(!one.contains(&of_anchor) && one.contains(&of_worker), "{one}");
+    };
+    check().await;
+    gateway.stop(&session).await.unwrap();
+    session.wait_for_log_aggregation().await.unwrap();
+    check().await;
+}
