@@ -1,4 +1,4 @@
-# Builds, runs, checks and tests Thalweg. `make help` lists the targets.
+# Builds, runs, checks and tests Thalweg. `make help` lists the main targets.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -7,434 +7,311 @@ SHELL := bash
 # THALWEG_CACHE moves the whole cache, CARGO_TARGET_DIR only the build outputs.
 THALWEG_CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/thalweg
 CARGO_TARGET_DIR ?= $(if $(filter Linux,$(shell uname)),$(THALWEG_CACHE),$(CURDIR))/target
+override THALWEG_CACHE := $(abspath $(THALWEG_CACHE))
 override CARGO_TARGET_DIR := $(abspath $(CARGO_TARGET_DIR))
 export THALWEG_CACHE CARGO_TARGET_DIR
 
 # Checkouts can share a target folder only through this script. It reserves the folder until make ends.
-RUN_CARGO := "$(CURDIR)/integration/make/cargo.sh"
+CARGO_SH := integration/make/cargo.sh
 ifndef THALWEG_MAKE_PID
 export THALWEG_MAKE_PID := $(shell echo $$PPID)
 endif
 
-# `dev` shares its build with `make test`. Some targets choose another profile
-# (docs/internals/decisions/0026), and PROFILE=... on the command line overrides all.
+# Fetches missing programs into the cache. With INSTALL_PACKAGES=yes, root gets the system's packages instead.
+REQUIRE := integration/services/require.sh
+export PATH := $(THALWEG_CACHE)/programs/bin:$(PATH)
+export INSTALL_PACKAGES := $(INSTALL_PACKAGES)
+
+# Runs the suites of integration/make/suites.sh.
+RUN := integration/make/run.sh
+export ARGS
+
+# `dev` is shared by `make run` and `make test`, and `release` by `make install` and the benchmarks.
+# PROFILE=... on the command line overrides a target's choice.
 PROFILE ?= dev
-PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
+export PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
-BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench
 
 # CPU=x86-64 builds for all such processors, and CPU=x86-64-v3 for those with AVX2. CPU=both puts the first
-# build inside the second (docs/internals/decisions/0042).
+# build inside the second. An optimised build is for this machine unless it is to be shipped.
 HAS_AVX2 := $(shell grep -qsw avx2 /proc/cpuinfo && echo yes)
-CPU ?= $(if $(HAS_AVX2),$(CPU_OF_$(PROFILE)))
-CPU_OF_profiling := x86-64-v3
-CPU_OF_release := both
-CPU_OF_dist := both
+CPU ?= $(if $(and $(HAS_AVX2),$(filter-out dev,$(PROFILE))),$(if $(PORTABLE),both,x86-64-v3))
 IS_BOTH = $(filter both,$(CPU))
-FALLBACK = $(abspath $(THALWEG))-x86-64.zst
+FALLBACK = $(THALWEG)-x86-64.zst
 target_cpu = RUSTFLAGS="$${RUSTFLAGS:+$$RUSTFLAGS }-C target-cpu=$(1)"
 FOR_CPU = $(if $(IS_BOTH),THALWEG_FALLBACK="$(FALLBACK)" $(call target_cpu,x86-64-v3),$(if $(CPU),$(call target_cpu,$(CPU))))
 
 # `--workspace` everywhere: one set of features, hence one build of each dependency.
 CARGO_FLAGS := --workspace --locked
+# FEATURES="cli kafka" builds only these features of the crate `thalweg`. The default is all of them.
+FEATURE_FLAGS = $(if $(FEATURES),--no-default-features $(FEATURES:%=--features thalweg/%))
+
+# Two hashes describe a main target, and three one of the others.
+MAIN := \#\#
+list_targets = grep -hE '^[a-z0-9-]+:[^\#]* $(1) ' $(2) | sed -E 's/:[^\#]* $(1) /\t/' | expand -t 23
 
 .PHONY: help
-help: ## Lists the targets.
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | sort | expand -t 20
+help:
+	@$(call list_targets,$(MAIN),Makefile)
+	@printf '\n`make help-more` lists the other targets, and `make help-bench` the benchmarks and drills.\n'
 
-## ---- Using it
+.PHONY: help-more
+help-more:
+	@$(call list_targets,$(MAIN)#,Makefile)
 
-.PHONY: fallback
-fallback:
-	@$(if $(IS_BOTH),deploy/standalone/fallback.sh $(PROFILE) "$(THALWEG)" "$(FALLBACK)")
+# ---- Using it
 
-.PHONY: build
-build: fallback ## Builds the thalweg binary (PROFILE=quick|dev|profiling|release).
-	@echo "Building $(THALWEG) (profile $(PROFILE); the first build takes minutes, the next ones seconds)" >&2
-	$(FOR_CPU) $(RUN_CARGO) build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg
-
-install: PROFILE = release
-
-.PHONY: install
-install: fallback ## Builds the optimised binary and installs it into ~/.cargo/bin (CPU=x86-64-v3 takes half the time).
-	$(FOR_CPU) $(RUN_CARGO) install --locked --path cli
-
-DIST ?= $(THALWEG_CACHE)/dist
-PACKAGE = deploy/standalone/package.sh "$(THALWEG)" "$(DIST)"
-
-dist: PROFILE = release
-
-.PHONY: dist
-dist: build ## Builds a tarball and a Debian package into DIST=FOLDER (COMPRESSION=1 is fastest).
-	integration/services/require.sh strip
-	@$(PACKAGE) $(COMPRESSION)
-
-run run-cluster run-yarn run-mesos run-kubernetes run-stream sql: PROFILE = quick
+run run-cluster run-yarn run-mesos run-stream: FEATURES = cli
+run-kubernetes: FEATURES = kubernetes
 
 .PHONY: run
 run: build ## Builds, makes sample data, runs the example ETL script in this process and shows what it wrote.
 	@examples/run.sh "$(THALWEG)"
+
+.PHONY: run-stream
+run-stream: build ## Counts auction bids per second until Ctrl-C.
+	@"$(THALWEG)" sql -f examples/stream.sql
 
 .PHONY: run-cluster
 run-cluster: build ## Starts three JobManagers and two workers, and kills the leader under a running job.
 	@examples/quorum.sh "$(THALWEG)"
 
 .PHONY: run-yarn
-run-yarn: build ## Starts a real Hadoop, runs the example ETL script as a YARN application and shows its output in HDFS.
+run-yarn: build ## Starts a real Hadoop, and runs the example ETL script as a YARN application.
 	@examples/yarn.sh "$(THALWEG)"
 
 .PHONY: run-mesos
-run-mesos: build ## Starts a Mesos test master, runs the example ETL script as an application there and shows its output.
-	$(FOR_CPU) $(RUN_CARGO) build $(CARGO_FLAGS) --profile $(PROFILE) --bin mesos-master
+run-mesos: build ## Starts a Mesos test master, and runs the example ETL script as an application there.
+	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) $(FEATURE_FLAGS) --profile $(PROFILE) --bin mesos-master
 	@examples/mesos.sh "$(THALWEG)" "$(dir $(THALWEG))mesos-master"
 
 .PHONY: run-kubernetes
-run-kubernetes: build ## Starts a real Kubernetes (as root), runs the example ETL script on it, and a stream as a ThalwegJob.
+run-kubernetes: build ## Starts a real Kubernetes (as root), and runs the example ETL script and a stream on it.
 	@examples/kubernetes.sh "$(THALWEG)"
-
-.PHONY: run-stream
-run-stream: build ## Counts auction bids per second until Ctrl-C.
-	@"$(THALWEG)" sql -f examples/stream.sql
 
 .PHONY: sql
 sql: build ## Opens the interactive SQL shell.
 	@"$(THALWEG)" sql
 
+.PHONY: build
+build: fallback ### Builds the thalweg binary (PROFILE=dev|release|dist, FEATURES="cli kafka").
+	@echo "Building $(THALWEG) (profile $(PROFILE); the first build takes minutes, the next ones seconds)" >&2
+	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) $(FEATURE_FLAGS) --profile $(PROFILE) --bin thalweg
+
+.PHONY: fallback
+fallback:
+	@$(if $(IS_BOTH),deploy/standalone/fallback.sh $(PROFILE) "$(THALWEG)" "$(FALLBACK)")
+
+PREFIX ?= $(or $(CARGO_INSTALL_ROOT),$(CARGO_HOME),$(HOME)/.cargo)
+DIST ?= $(THALWEG_CACHE)/dist
 IMAGE ?= localhost/thalweg:$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 ARCHIVE ?= $(THALWEG_CACHE)/thalweg-image.tar
 
+install dist image test-old-cpu: PROFILE = release
+
+# As a prerequisite, `build` would run only once for `make install dist`, which need different builds.
+BUILD = --no-print-directory build PROFILE=$(PROFILE)
+
+# The copy has no symbols, because YARN ships it to every node. The original keeps them for profilers.
+.PHONY: install
+install: ## Builds the optimised binary for this machine, and installs it into ~/.cargo/bin (PREFIX=FOLDER).
+	@$(MAKE) $(BUILD)
+	mkdir -p "$(PREFIX)/bin"
+	install -s "$(THALWEG)" "$(PREFIX)/bin/thalweg"
+
+.PHONY: dist
+dist: ## Builds a tarball and a Debian package for all processors into DIST=FOLDER (COMPRESSION=1 is fastest).
+	$(REQUIRE) strip
+	@$(MAKE) $(BUILD) PORTABLE=yes
+	@deploy/standalone/package.sh "$(THALWEG)" "$(DIST)" $(COMPRESSION)
+
 .PHONY: image
-image: PROFILE = release
-image: build ## Writes the container image as an OCI archive, without Docker or root (IMAGE=NAME:TAG ARCHIVE=FILE).
-	integration/services/require.sh strip openssl
+image: ## Writes the container image as an OCI archive, without Docker or root (IMAGE=NAME:TAG ARCHIVE=FILE).
+	$(REQUIRE) strip openssl
+	@$(MAKE) $(BUILD) PORTABLE=yes
 	deploy/kubernetes/image/build.sh "$(THALWEG)" "$(IMAGE)" "$(ARCHIVE)"
 	@echo "Wrote $(IMAGE) to $(ARCHIVE)"
 
-## ---- Changing it
-
-.PHONY: manifests
-manifests: ## Regenerates the plain Kubernetes manifests from the Helm chart.
-	PATH="$$(integration/services/kubernetes/fetch.sh)/bin:$$PATH" deploy/kubernetes/render.sh deploy/kubernetes/manifests
-
-.PHONY: fmt
-fmt: ## Formats the code.
-	cargo fmt --all
-
-.PHONY: protos
-protos: ## Regenerates the checked-in Rust code of Hadoop's messages from the .proto files.
-	integration/services/require.sh protoc
-	cargo run --locked --manifest-path integration/protos/Cargo.toml --target-dir "$(THALWEG_CACHE)/target-protos"
-
-.PHONY: lint
-lint: ## Checks format, lints and documentation, warnings denied.
-	cargo fmt --all -- --check
-	cd integration/fuzz && cargo fmt --all -- --check
-	$(RUN_CARGO) clippy $(CARGO_FLAGS) --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings --force-warn missing_docs" \
-	  $(RUN_CARGO) doc $(CARGO_FLAGS) --no-deps --message-format short 2>&1 | awk -f .ci/missing-docs.awk
-
-PYTHON_TOOLS := $(THALWEG_CACHE)/python-tools
-
-.PHONY: python-tools
-python-tools:
-	integration/services/require.sh python3
-	test -x "$(PYTHON_TOOLS)/bin/pip" || python3 -m venv "$(PYTHON_TOOLS)"
-	"$(PYTHON_TOOLS)/bin/pip" install --quiet --disable-pip-version-check -r integration/requirements.txt
-
-.PHONY: lint-python
-lint-python: python-tools ## Checks format, lints and types of the Python scripts.
-	"$(PYTHON_TOOLS)/bin/ruff" format --no-cache --check integration deploy/airflow
-	"$(PYTHON_TOOLS)/bin/ruff" check --no-cache integration deploy/airflow
-	"$(PYTHON_TOOLS)/bin/mypy" --strict --cache-dir "$(PYTHON_TOOLS)/cache" integration/{bench,nexmark,oracle,services/alerts}
-
-.PHONY: lint-deploy
-lint-deploy: ## Checks the systemd units, and the scripts of the packages and the clouds.
-	integration/services/require.sh shellcheck systemd-analyze
-	shellcheck $$(find deploy/standalone deploy/clouds integration/dist -name '*.sh' -o -name 'p*inst' -o -name 'p*rm')
-	integration/dist/units.sh
-
-.PHONY: lint-clouds
-lint-clouds: ## Checks the Terraform modules against the real providers, offline (needs micromamba).
-	integration/dist/clouds.sh
-
-.PHONY: deny
-deny: ## Checks licences, sources and advisories of all dependencies (installs cargo-deny if it is missing).
-	command -v cargo-deny >/dev/null || cargo install --locked --target-dir "$(THALWEG_CACHE)/tools" cargo-deny
-	cargo deny check
-
-## ---- Testing it
-
-COMPARE = "$(PYTHON_TOOLS)/bin/python" integration/oracle/compare.py "$(THALWEG)"
-SEARCH = "$(PYTHON_TOOLS)/bin/python" integration/oracle/search.py "$(THALWEG)"
-TPCDS = "$(PYTHON_TOOLS)/bin/python" -B integration/bench/tpcds_test.py "$(THALWEG)"
-RESTORE_TEST := $(RUN_CARGO) test $(CARGO_FLAGS) --quiet --test integration sql::streams_stopped_at_random_barriers
+# ---- Testing it
 
 .PHONY: test
-test: services lint lint-sim lint-python lint-airflow lint-deploy ## Runs everything that CI runs (see docs/internals/testing.md).
-	$(RUN_CARGO) test $(CARGO_FLAGS)
-	integration/dist/quick.sh "$(CARGO_TARGET_DIR)/debug/thalweg"
-	integration/dist/old_cpu.sh
-	integration/make/cargo_test.sh
-	$(COMPARE) --stored
-	"$(PYTHON_TOOLS)/bin/python" integration/oracle/summaries.py "$(THALWEG)"
-	$(TPCDS)
-	$(SEARCH) --restore $(RESTORE_TEST)
-	@# The release check mostly waits for throttled streams, so the simulation runs beside it.
-	trap wait EXIT; integration/released/check.sh "$(CARGO_TARGET_DIR)/debug/thalweg" & \
-	  cd integration/sim; $(RUN_CARGO) test --target-dir "$(SIM_TARGET_DIR)" --locked; wait $$!
-	$(MAKE) --no-print-directory fuzz TIME=5
+test: ## Runs the tests that need only Rust and a C compiler (ARGS="--test integration sql::").
+	@$(RUN) $(if $(ARGS),tests,test)
+
+.PHONY: lint
+lint: ## Runs rustfmt, Clippy, Ruff, mypy and ShellCheck, and installs what is missing into the cache.
+	@$(RUN) lint
+
+.PHONY: test-services
+test-services: ## Tests against real HDFS, YARN, Kafka, PostgreSQL and more (SUITES="yarn kafka" picks some).
+	@$(RUN) $(or $(SUITES),services)
+
+.PHONY: test-all
+test-all: ## Runs every lint and suite; some need root. `make suites` lists them.
+	@$(RUN) $(or $(SUITES),all)
+
+.PHONY: suites
+suites: ### Lists the suites with their tiers, minutes and needs, and whether they have passed with these sources.
+	@$(RUN) --list
+
+.PHONY: test-changed
+test-changed: ### Runs the heavier suites whose inputs have changed since they passed, as far as they fit in MINUTES=600.
+	@$(RUN) --changed $$((60 * $(or $(MINUTES),600))) $$((60 * $(or $(LONGEST),$(MINUTES),600)))
+
+.PHONY: test-yarn-application
+test-yarn-application: ### Runs one application on a real YARN.
+	@$(RUN) yarn-application
 
 .PHONY: test-manual
-test-manual: services ## Runs the examples of the README and docs/ as they are written (PAGES="yarn.md joins.md").
-	THALWEG_MANUAL_PAGES="$(PAGES)" $(RUN_CARGO) test $(CARGO_FLAGS) --test integration manual:: -- --nocapture
+test-manual: ### Runs the examples of the README and docs/ as they are written (PAGES="yarn.md joins.md").
+	@THALWEG_MANUAL_PAGES="$(PAGES)" $(RUN) $(if $(PAGES),--command "" services 2 manual --nocapture,manual manual-clusters)
 
-.PHONY: test-flink
-test-flink: build python-tools ## Compares SQL tests, examples and generated queries with a real Flink (ARGS=--help).
-	$(COMPARE) $(ARGS)
+.PHONY: test-released
+test-released: ### Checks that this build keeps the interfaces and stored formats of every release.
+	@$(RUN) released
 
 .PHONY: test-tpcds
-test-tpcds: build python-tools ## Compares the answers to all TPC-DS queries with DuckDB's (ARGS=--help).
-	$(TPCDS) $(ARGS)
-
-.PHONY: test-generated
-test-generated: build python-tools ## Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
-	$(SEARCH) --seed $(or $(SEED),$$(date +%s)) --time $(or $(TIME),3600) --restore $(RESTORE_TEST)
-
-AIRFLOW := $(THALWEG_CACHE)/airflow
-
-.PHONY: lint-airflow
-lint-airflow: ## Type-checks the Airflow provider against Airflow from PyPI.
-	integration/services/require.sh python3
-	test -x "$(AIRFLOW)/bin/pip" || python3 -m venv "$(AIRFLOW)"
-	"$(AIRFLOW)/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-compile \
-	  -r deploy/airflow/tests/requirements.txt -e deploy/airflow
-	cd deploy/airflow && "$(AIRFLOW)/bin/mypy" --cache-dir "$(AIRFLOW)/cache" thalweg_provider examples tests
+test-tpcds: ### Compares the answers to all TPC-DS queries with DuckDB's (ARGS=--help).
+	@$(RUN) tpcds
 
 .PHONY: test-airflow
-test-airflow: export THALWEG := $(THALWEG)
-test-airflow: export AIRFLOW_HOME := $(AIRFLOW)/home
-test-airflow: build lint-airflow ## Tests the Airflow provider in a real Airflow (ARGS="-k hook").
-	integration/services/require.sh openssl
-	cd deploy/airflow && "$(AIRFLOW)/bin/pytest" -p no:cacheprovider $(ARGS)
+test-airflow: ### Tests the Airflow provider in a real Airflow (ARGS="-k hook").
+	@$(RUN) airflow
 
 .PHONY: test-dist
-test-dist: DIST = $(THALWEG_CACHE)/test-dist
-test-dist: build ## Installs the tarball and the package on a minimal Debian, and runs jobs under systemd (as root).
-	integration/services/require.sh strip
-	files=$$($(PACKAGE) 1); integration/dist/bare.sh $$files
+test-dist: ### Installs the tarball and the package on a minimal Debian, and runs jobs under systemd (as root).
+	@$(RUN) dist
+
+.PHONY: test-flink
+test-flink: ### Compares SQL tests, examples and generated queries with a real Flink (ARGS=--help).
+	@$(RUN) --command "thalweg python-tools" flink "$$ARGS"
+
+.PHONY: test-generated
+test-generated: ### Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
+	@$(RUN) --command "thalweg python-tools" generated --seed $(or $(SEED),$$(date +%s)) --time $(or $(TIME),3600)
+
+.PHONY: test-yarn-versions
+test-yarn-versions: ### Runs the YARN tests that need no second cluster on VERSIONS="3.2.4 3.3.6 3.5.0".
+	for version in $(or $(VERSIONS),3.2.4 3.3.6 3.5.0); do \
+	  THALWEG_HADOOP_VERSION=$$version $(RUN) --command "hadoop jq strip" services 3 \
+	    yarn::application yarn::session yarn::bad_input yarn::unmanaged --skip label --skip standby; \
+	done
 
 .PHONY: test-old-cpu
-test-old-cpu: PROFILE = release
-test-old-cpu: CPU = both
-test-old-cpu: build ## Runs a query with the optimised binary on an emulated processor without AVX2, and on one with it.
+test-old-cpu: ### Runs a query with the optimised binary on emulated processors with and without AVX2.
+	@$(MAKE) $(BUILD) CPU=both
 	integration/dist/old_cpu.sh "$(THALWEG)"
 
 AARCH64 := aarch64-unknown-linux-gnu
 
 .PHONY: test-aarch64
-test-aarch64: peers ## Cross-compiles for aarch64 on Debian, and runs the example and TPC-H in QEMU.
-	integration/services/require.sh aarch64-linux-gnu-gcc
+test-aarch64: peers ### Cross-compiles for aarch64 on Debian, and runs the example and TPC-H in QEMU.
+	$(REQUIRE) aarch64-linux-gnu-gcc
 	rustup target add $(AARCH64)
-	CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-	  $(RUN_CARGO) build $(CARGO_FLAGS) --profile quick --target $(AARCH64) --bin thalweg
-	integration/dist/aarch64.sh "$(CARGO_TARGET_DIR)/$(AARCH64)/quick/thalweg" "$(PEERS)/bin/python"
+	CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc $(CARGO_SH) build $(CARGO_FLAGS) \
+	  --config 'profile.dev.package."*".opt-level=0' --target $(AARCH64) --bin thalweg
+	integration/dist/aarch64.sh "$(CARGO_TARGET_DIR)/$(AARCH64)/debug/thalweg" "$(PEERS)/bin/python"
 
-.PHONY: test-released
-test-released: build ## Checks that this build keeps the interfaces and stored formats of every release.
-	integration/released/check.sh "$(THALWEG)"
-
-# The simulation is a workspace of its own: other flags (integration/sim/.cargo/config.toml), no DataFusion.
-SIM_TARGET_DIR := $(CARGO_TARGET_DIR)-sim
-
-.PHONY: lint-sim
-lint-sim: ## Checks format and lints of the simulation.
-	cd integration/sim && cargo fmt --all -- --check
-	cd integration/sim && $(RUN_CARGO) clippy --target-dir "$(SIM_TARGET_DIR)" --locked --all-targets -- -D warnings
+# Nothing is linked, so the dependencies' C code, which needs Apple's SDK, is not compiled.
+.PHONY: check-macos
+check-macos: ### Checks that the product's Rust code compiles for macOS.
+	rustup target add aarch64-apple-darwin
+	CC_aarch64_apple_darwin=true AR_aarch64_apple_darwin=true \
+	  $(CARGO_SH) check $(CARGO_FLAGS) --target aarch64-apple-darwin --bin thalweg
 
 .PHONY: sim
-sim: ## Runs the simulation for SEEDS=2000 (or FROM..TO); ARGS=--trace prints every event.
-	cd integration/sim && $(RUN_CARGO) run --target-dir "$(SIM_TARGET_DIR)" --locked -- $(or $(SEEDS),2000) $(ARGS)
+sim: ### Runs the simulation for SEEDS=2000 (or FROM..TO); ARGS=--trace prints every event.
+	@$(RUN) --command "" cargo_in sim run -- $(or $(SEEDS),2000) "$$ARGS"
 
 .PHONY: sim-schedules
-sim-schedules: ## Simulates two years of 1,000 schedules for SEEDS=200 (or FROM..TO).
-	cd integration/sim && $(RUN_CARGO) run --target-dir "$(SIM_TARGET_DIR)" --locked -- --calendar $(or $(SEEDS),200) $(ARGS)
-
-# The fuzz targets are another workspace: built with coverage (integration/fuzz/.cargo/config.toml), no DataFusion.
-FUZZ_TARGET_DIR := $(CARGO_TARGET_DIR)-fuzz
-
-.PHONY: lint-fuzz
-lint-fuzz: ## Lints the fuzz targets. `make test` only compiles them, which saves three minutes.
-	cd integration/fuzz && $(RUN_CARGO) clippy --target-dir "$(FUZZ_TARGET_DIR)" --locked --lib --bins -- -D warnings
+sim-schedules: ### Simulates two years of 1,000 schedules for SEEDS=200 (or FROM..TO).
+	@$(RUN) --command "" cargo_in sim run -- --calendar $(or $(SEEDS),200) "$$ARGS"
 
 .PHONY: fuzz
-fuzz: ## Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...").
-	cd integration/fuzz && $(RUN_CARGO) build --target-dir "$(FUZZ_TARGET_DIR)" --locked
-	integration/fuzz/run.sh "$(FUZZ_TARGET_DIR)/$$(rustc --print host-tuple)/debug" $(or $(TIME),60) $(TARGETS)
+fuzz: ### Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...").
+	@$(RUN) --command c++ fuzz $(or $(TIME),60) $(TARGETS)
+
+# Building the tests also builds the binary, so `dev` does not compile it a second time.
+.PHONY: tested-binary
+tested-binary: $(if $(filter dev,$(PROFILE)),,build)
+	$(if $(filter dev,$(PROFILE)),$(CARGO_SH) test $(CARGO_FLAGS) --test integration --no-run)
+
+# ---- Changing it
+
+.PHONY: fmt
+fmt: ## Formats the Rust code.
+	for workspace in . integration/{sim,fuzz}; do (cd $$workspace && cargo fmt --all); done
+
+.PHONY: lint-python
+lint-python: ### Checks format, lints and types of the Python scripts.
+	@$(RUN) ruff mypy
+
+.PHONY: lint-docs
+lint-docs: ### Runs rustdoc, and requires doc comments on public modules, types and functions.
+	@$(RUN) rustdoc
+
+.PHONY: lint-sim
+lint-sim: ### Runs Clippy on the simulation.
+	@$(RUN) lint-sim
+
+.PHONY: lint-fuzz
+lint-fuzz: ### Runs Clippy on the fuzz targets.
+	@$(RUN) lint-fuzz
+
+.PHONY: lint-airflow
+lint-airflow: ### Type-checks the Airflow provider against Airflow from PyPI.
+	@$(RUN) lint-airflow
+
+.PHONY: lint-deploy
+lint-deploy: ### Checks the systemd units.
+	@$(RUN) lint-deploy
+
+.PHONY: lint-clouds
+lint-clouds: ### Checks the Terraform modules against the real providers, offline (needs micromamba).
+	@$(RUN) lint-clouds
+
+.PHONY: deny
+deny: ### Checks licences, sources and advisories of all dependencies (installs cargo-deny if it is missing).
+	command -v cargo-deny >/dev/null || cargo install --locked --target-dir "$(THALWEG_CACHE)/tools" cargo-deny
+	cargo deny check
+
+.PHONY: manifests
+manifests: ### Regenerates the plain Kubernetes manifests from the Helm chart.
+	PATH="$$(integration/services/kubernetes/fetch.sh)/bin:$$PATH" deploy/kubernetes/render.sh deploy/kubernetes/manifests
+
+.PHONY: protos
+protos: ### Regenerates the checked-in Rust code of Hadoop's messages from the .proto files.
+	$(REQUIRE) protoc
+	$(CARGO_SH) run --locked --manifest-path integration/protos/Cargo.toml
+
+# ---- Downloads, which the suites otherwise start when they need them
 
 .PHONY: services
-services: ## Installs the packages and jars that the test services need.
-	integration/services/require.sh c++ java mvn curl jq openssl ss ip pg_ctlcluster strip krb5kdc kadmin.local kinit faketime strace sshd
-	integration/services/hadoop/fetch.sh
-	integration/services/kafka/fetch.sh
-	integration/services/kubernetes/fetch.sh
-
-# Numbers come from optimised builds only.
-bench drill test-tpch-long: PROFILE = profiling
-bench-%: PROFILE = profiling
-drill-%: PROFILE = profiling
-
-.PHONY: bins
-bins: fallback
-	$(FOR_CPU) $(RUN_CARGO) build $(CARGO_FLAGS) --profile $(PROFILE) --bins
-
-.PHONY: bench
-bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes to the cache folder.
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	for name in tpch cluster latency startup scheduling nexmark; do $(BENCH) $$name --json "$(THALWEG_CACHE)/bench/$$name.json"; done
-	$(FOR_CPU) $(RUN_CARGO) bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
-	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
+services: ### Fetches the programs and jars of `make test-services` (SUITES=all: those of every suite).
+	@$(RUN) --provide $(or $(SUITES),services)
 
 PEERS := $(THALWEG_CACHE)/duckdb
-PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions tpch tpch-memory $(if $(NEXMARK),flink) kafka tables state
 
-.PHONY: bench-goals
-bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
-	rm -f "$(THALWEG_CACHE)"/bench/goal-*.json
-	for name in $(GOALS); do $(MAKE) --no-print-directory bench-$$name PROFILE=$(PROFILE) ARGS=; done
-	$(PEERS_PYTHON) integration/bench/report.py
+# $(call venv,FOLDER,PIP_ARGUMENTS)
+define venv
+$(REQUIRE) python3
+test -x "$(1)/bin/pip" || python3 -m venv "$(1)"
+"$(1)/bin/pip" install --quiet --disable-pip-version-check $(2)
+endef
 
-.PHONY: bench-etl
-bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and Polars (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/etl.py "$(THALWEG)" $(ARGS)
+.PHONY: python-tools
+python-tools:
+	$(call venv,$(THALWEG_CACHE)/python-tools,-r integration/requirements.txt)
 
-.PHONY: bench-functions
-bench-functions: bins peers ## Measures every function and cast, and some operators, beside DuckDB (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" $(ARGS)
+.PHONY: airflow-tools
+airflow-tools:
+	$(call venv,$(THALWEG_CACHE)/airflow,--no-deps --no-compile -r deploy/airflow/tests/requirements.txt -e deploy/airflow)
 
-.PHONY: bench-tpch
-bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
-	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
+.PHONY: peers
+peers: ### Installs DuckDB and Polars for comparison into the cache.
+	$(call venv,$(PEERS),-r integration/bench/requirements.txt)
 
-.PHONY: bench-tpcds
-bench-tpcds: bins peers ## Runs TPC-DS at scale factor 1 beside DuckDB, and compares the answers (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" $(ARGS)
+.PHONY: duckdb
+duckdb: peers
 
-.PHONY: bench-quick
-bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
-	$(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)"
-	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" --only Operator
-
-.PHONY: bench-tpch-memory
-bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/tpch_memory.py "$(THALWEG)" $(ARGS)
-
-.PHONY: bench-flink
-bench-flink: bins peers ## Runs the public Nexmark suite, installed in NEXMARK=FOLDER, beside Flink (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
-
-.PHONY: bench-kafka
-bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/kafka.py "$(THALWEG)" $(ARGS)
-
-.PHONY: bench-tables
-bench-tables: bins peers ## Reads one of 30,000 partitions on a real HDFS, and watches 10,000 files (ARGS=--help).
-	integration/services/require.sh java mvn curl ss
-	$(PEERS_PYTHON) integration/bench/tables.py "$(THALWEG)" $(ARGS)
-
-.PHONY: bench-state
-bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and default settings (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/state.py "$(THALWEG)" $(ARGS)
-
-.PHONY: bench-nexmark
-bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 3000000 -D execution.checkpointing.interval=1s").
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	$(BENCH) nexmark --json "$(THALWEG_CACHE)/bench/nexmark.json" $(ARGS)
-
-.PHONY: bench-yarn
-bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startup scale locality"; the last needs root).
-	integration/services/require.sh strip ip
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	for part in $(or $(PARTS),latency startup scale locality); do \
-	  $(BENCH) yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
-	done
-
-.PHONY: bench-kubernetes
-bench-kubernetes: bins ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	$(BENCH) kubernetes --json "$(THALWEG_CACHE)/bench/kubernetes.json"
-
-.PHONY: test-yarn-versions
-test-yarn-versions: services ## Runs the YARN tests that need no second cluster on VERSIONS="3.2.4 3.3.6 3.5.0".
-	for version in $(or $(VERSIONS),3.2.4 3.3.6 3.5.0); do \
-	  THALWEG_HADOOP_VERSION=$$version $(RUN_CARGO) test $(CARGO_FLAGS) --test integration -- \
-	    yarn::application yarn::session yarn::bad_input yarn::unmanaged --skip label --skip standby; \
-	done
-
-.PHONY: drill-yarn
-drill-yarn: bins ## Kills containers and Hadoop daemons under a batch and a stream on YARN (ROUNDS=50, SEED=...).
-	integration/services/require.sh strip
-	$(BENCH) yarn drill --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
-
-.PHONY: bench-mesos
-bench-mesos: bins ## Starts TASKS=1000 workers on the test master's agents, and measures time and the leader's CPU.
-	integration/services/require.sh strip
-	mkdir -p "$(THALWEG_CACHE)/bench"
-	$(BENCH) mesos scale --tasks $(or $(TASKS),1000) --json "$(THALWEG_CACHE)/bench/mesos-scale.json"
-
-.PHONY: drill-mesos
-drill-mesos: bins ## Injects faults of tasks, agents and the test master under a batch and a stream (ROUNDS=20, SEED=...).
-	integration/services/require.sh strip
-	$(BENCH) mesos drill --rounds $(or $(ROUNDS),20) $(if $(SEED),--seed $(SEED))
-
-.PHONY: drill-kubernetes
-drill-kubernetes: bins ## Injects faults of pods and a real Kubernetes under a batch and a stream (as root; ROUNDS=20, SEED=...).
-	integration/services/require.sh strip
-	$(BENCH) kubernetes-drill --rounds $(or $(ROUNDS),20) $(if $(SEED),--seed $(SEED))
-
-.PHONY: peers duckdb
-peers: ## Installs DuckDB and Polars for comparison into the cache folder.
-	integration/services/require.sh python3
-	test -x "$(PEERS)/bin/pip" || python3 -m venv "$(PEERS)"
-	"$(PEERS)/bin/pip" install --quiet --disable-pip-version-check -r integration/bench/requirements.txt
-duckdb: peers ## Another name for `peers`.
-
-.PHONY: test-tpch-long
-test-tpch-long: bins ## Checks all 22 answers at scale factor 1 at parallelism 1, 2 and 4: embedded, on two workers, pipelined, blocking.
-	for threads in 1 2 4; do \
-	  for mode in PIPELINED BLOCKING; do \
-	    $(BENCH) cluster --rounds 1 --threads $$threads -D execution.batch-shuffle-mode=ALL_EXCHANGES_$$mode; \
-	  done; \
-	done
-
-.PHONY: drill-quorum
-drill-quorum: bins ## Injects 100 random faults into a quorum and its workers over 25 streaming jobs (SEED=... repeats one).
-	$(BENCH) quorum --jobs 25 --faults 4 $(if $(SEED),--seed $(SEED))
-
-.PHONY: drill-network
-drill-network: bins ## Injects 100 random network partitions, kills, pauses and restarts (as root; SEED=...).
-	integration/services/require.sh java mvn curl ip
-	$(BENCH) network --faults 100 $(if $(SEED),--seed $(SEED))
-
-.PHONY: bench-schedules
-bench-schedules: bins ## Measures the start delay of scheduled runs, and 50,000 schedules with a million past runs.
-	$(BENCH) schedules delay
-	$(BENCH) schedules delay --waiting 10000
-	$(BENCH) schedules scale
-
-.PHONY: drill-schedules
-drill-schedules: bins ## Kills leaders under 100 scheduled runs a minute, for 10 minutes (SEED=...).
-	$(BENCH) schedules drill $(if $(SEED),--seed $(SEED))
-
-.PHONY: drill-stream
-drill-stream: bins ## Kills workers at 60 random moments of 20 streams with checkpoints (SEED=... repeats one).
-	$(BENCH) stream-kill --jobs 20 --kills 3 $(if $(SEED),--seed $(SEED))
-
-.PHONY: drill-exactly-once
-drill-exactly-once: bins ## Injects 200 random faults into jobs from Kafka to Kafka and files (SEED=...).
-	integration/services/require.sh java mvn curl ss
-	$(BENCH) exactly-once --faults 200 $(if $(SEED),--seed $(SEED))
-
-.PHONY: drill
-drill: bins ## Kills a worker at 20 random moments of running jobs (SEED=... repeats one).
-	$(BENCH) kill --scale 1 --kills 20 $(if $(SEED),--seed $(SEED))
+include integration/make/bench.mk

@@ -1,4 +1,5 @@
 # Sourced by the other scripts: locates the binary, configuration, logs and pid files, and manages daemons.
+# shellcheck shell=bash
 bin=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 home=$(dirname "$bin")
 cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}
@@ -6,7 +7,8 @@ target=${CARGO_TARGET_DIR:-$cache/target}
 
 # THALWEG, else the binary beside these scripts (a release), else the newest build of this checkout.
 if [ -z "${THALWEG:-}" ]; then
-    THALWEG=$(ls -t "$bin/thalweg" "$target"/{dist,release,profiling,debug,quick}/thalweg 2>/dev/null | head -n 1 || true)
+    # shellcheck disable=SC2012
+    THALWEG=$(ls -t "$bin/thalweg" "$target"/{dist,release,debug}/thalweg 2>/dev/null | head -n 1 || true)
     [ -n "$THALWEG" ] || { echo "no thalweg binary: run \`make build\`, or set THALWEG to its path" >&2; exit 1; }
 fi
 export THALWEG
@@ -36,6 +38,7 @@ start() {
     log=$run/$name-$((number)).log
     mark="--- $name.sh start at $(date -u +%FT%TZ) ($$)"
     echo "$mark" >>"$log"
+    # shellcheck disable=SC2094
     nohup "$THALWEG" "$command" --log-file "$log" "$@" >>"$log" 2>&1 &
     pid=$!
     # A JobManager waits up to 30 s for its predecessor to release its directory.

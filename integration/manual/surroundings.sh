@@ -41,7 +41,7 @@ hosts_in() {
 }
 
 export HOME=$MANUAL_SCRATCH/home TMPDIR=$MANUAL_SCRATCH/tmp LANG=C.UTF-8
-built=$HOME/.cache/thalweg/target/quick
+built=$HOME/.cache/thalweg/target/debug
 tools=$MANUAL_SCRATCH/tools
 mkdir -p "$ROOT/tmp" "$TMPDIR" "$built" "$tools" "$MANUAL_SCRATCH/clone"
 cd "$MANUAL_SCRATCH/clone"

@@ -1,66 +1,140 @@
 #!/usr/bin/env bash
-# Checks that commands exist. As root, installs missing ones with apt-get; otherwise names their packages.
-# usage: require.sh COMMAND...    (those that `package_of` lists)
+# Checks that commands exist, and gets the missing ones:
+# - As root with INSTALL_PACKAGES=yes or CI=true, it installs Debian's packages on the machine.
+# - Otherwise it fetches what it can into $THALWEG_CACHE/programs, if that folder's `bin` is on the PATH, as it
+#   is under make. It names the packages of the rest.
+#
+# usage: require.sh COMMAND...    (those in the table below)
 set -euo pipefail
 PATH=$PATH:/usr/sbin
+programs=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/programs
 
-# Hadoop 3.4 runs on Java 11 to 21. These tests use 17.
-package_of() {
-  case $1 in
-    c++) echo g++ ;;
-    java) echo openjdk-17-jre-headless ;;
-    javac) echo openjdk-17-jdk-headless ;;
-    mvn) echo maven ;;
-    curl) echo curl ;;
-    jq) echo jq ;;
-    openssl) echo openssl ;;
-    python3) echo python3-venv ;;
-    ss | ip) echo iproute2 ;;
-    pg_ctlcluster) echo postgresql ;;
-    krb5kdc) echo krb5-kdc ;;
-    kadmin.local) echo krb5-admin-server ;;
-    kinit) echo krb5-user ;;
-    faketime) echo faketime ;;
-    strace) echo strace ;;
-    protoc) echo protobuf-compiler ;;
-    strip) echo binutils ;;
-    sshd) echo openssh-server ;;
-    shellcheck) echo shellcheck ;;
-    systemd-analyze) echo systemd ;;
-    systemd-nspawn) echo systemd-container ;;
-    debootstrap) echo debootstrap ;;
-    qemu-x86_64 | qemu-aarch64) echo qemu-user ;;
-    aarch64-linux-gnu-gcc) echo crossbuild-essential-arm64 ;;
-    zstd) echo zstd ;;
-    *) echo "require.sh: unknown command \`$1\`" >&2; exit 2 ;;
-  esac
+# Commands, Debian's package, and conda-forge's packages. Hadoop 3.4 runs on Java 11 to 21.
+table='
+aarch64-linux-gnu-gcc    | crossbuild-essential-arm64 |
+c++                      | g++                        |
+curl                     | curl                       | curl
+debootstrap              | debootstrap                |
+faketime                 | faketime                   | libfaketime
+ip ss                    | iproute2                   |
+java                     | openjdk-17-jre-headless    | openjdk=17 maven
+javac jar                | openjdk-17-jdk-headless    | openjdk=17 maven
+jq                       | jq                         | jq
+kadmin.local             | krb5-admin-server          | krb5
+kinit                    | krb5-user                  | krb5
+krb5kdc kdb5_util        | krb5-kdc                   | krb5
+mvn                      | maven                      | openjdk=17 maven
+openssl                  | openssl                    | openssl
+postgres                 | postgresql                 | postgresql=15
+protoc                   | protobuf-compiler          |
+python3                  | python3-venv               | python=3.11
+qemu-aarch64 qemu-x86_64 | qemu-user                  |
+shellcheck               | shellcheck                 | shellcheck
+sshd                     | openssh-server             |
+strace                   | strace                     | strace
+strip                    | binutils                   |
+systemd-analyze          | systemd                    |
+systemd-nspawn           | systemd-container          |
+zstd                     | zstd                       | zstd
+'
+
+# Sets `commands`, `debian` and `conda` to the row of a command.
+look_up() {
+  local columns
+  while IFS='|' read -ra columns; do
+    [[ " ${columns[0]:-}" == *" $1 "* ]] || continue
+    read -ra commands <<<"${columns[0]}"
+    read -r debian <<<"${columns[1]}"
+    read -ra conda <<<"${columns[2]:-}"
+    return
+  done <<<"$table"
+  echo "require.sh: unknown command \`$1\`" >&2
+  exit 2
 }
 
 is_installed() {
   case $1 in
     # Debian's python3 cannot create a virtual environment without python3-venv.
     python3) python3 -c 'import ensurepip' 2>/dev/null ;;
+    # Debian keeps the servers outside the PATH.
+    postgres) compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || command -v postgres >/dev/null ;;
     *) command -v "$1" >/dev/null ;;
   esac
 }
 
-packages=()
-for command in "$@"; do
-  is_installed "$command" || packages+=("$(package_of "$command")")
-done
-[ ${#packages[@]} -gt 0 ] || exit 0
-
-if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-  echo "installing ${packages[*]} with apt-get" >&2
+install_packages() {
+  echo "installing $* with apt-get"
   export DEBIAN_FRONTEND=noninteractive
   # The tests start an sshd of their own. Debian would also start one that the whole network can reach.
-  if [[ " ${packages[*]} " == *" openssh-server "* ]]; then
-    echo "the ssh service stays off until you remove /etc/ssh/sshd_not_to_be_run" >&2
+  if [[ " $* " == *" openssh-server "* ]]; then
+    echo "the ssh service stays off until you remove /etc/ssh/sshd_not_to_be_run"
     install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run
   fi
-  apt-get update -qq >&2
-  apt-get install -y -qq --no-install-recommends "${packages[@]}" >&2
+  apt-get update -qq
+  apt-get install -y -qq --no-install-recommends "$@"
+}
+
+# A JDK has its own list of certificate authorities. Maven needs the machine's additions behind a company proxy.
+trust_local_authorities() {
+  local file
+  for file in /usr/local/share/ca-certificates/*.crt /etc/pki/ca-trust/source/anchors/*; do
+    [ ! -r "$file" ] || "$1" -importcert -cacerts -storepass changeit -noprompt -alias "$file" -file "$file"
+  done
+}
+
+# Fetches the row that `look_up` has found. Only its commands are linked, so nothing else hides the machine's.
+fetch() {
+  local prefix command file
+  if [ ${#conda[@]} -gt 0 ] && command -v micromamba >/dev/null; then
+    prefix=$programs/${conda[0]/=/-}
+    # An environment cannot be renamed, so a marker says that it is complete.
+    if [ ! -f "$prefix/complete" ]; then
+      echo "fetching ${conda[*]} from conda-forge into $prefix"
+      rm -rf "$prefix"
+      # Copies, because keytool would write through a hard link into micromamba's own cache.
+      micromamba create -y -q --always-copy -p "$prefix" --override-channels -c conda-forge "${conda[@]}" || return
+      [ ! -x "$prefix/bin/keytool" ] || trust_local_authorities "$prefix/bin/keytool"
+      touch "$prefix/complete"
+    fi
+  elif [ "$debian" = shellcheck ] && command -v apt-get >/dev/null; then
+    # One file that runs wherever it is unpacked, so `make lint` does without micromamba.
+    prefix=$programs/$debian
+    echo "unpacking Debian's $debian into $prefix"
+    mkdir -p "$prefix"
+    (cd "$prefix" && apt-get -qq download "$debian" && dpkg -x ./*.deb . && rm ./*.deb) || return
+  fi
+  [ -n "${prefix:-}" ] || return
+  for command in "${commands[@]}"; do
+    for file in "$prefix"/{bin,sbin,usr/bin}/"$command"; do
+      [ ! -x "$file" ] || ln -sf "$file" "$programs/bin/$command"
+    done
+  done
+}
+
+may_install() { [[ $EUID == 0 && (${INSTALL_PACKAGES:-} == yes || ${CI:-} == true) ]] && command -v apt-get >/dev/null; }
+may_fetch() { [[ :$PATH: == *":$programs/bin:"* ]]; }
+
+missing=() packages=()
+for command in "$@"; do
+  look_up "$command"
+  ! is_installed "$command" || continue
+  if ! may_install && may_fetch; then
+    mkdir -p "$programs/bin"
+    # Tests that run side by side ask for the same commands.
+    { flock 9 && fetch; } 9>"$programs/lock" >&2 </dev/null || true
+    hash -r
+    ! is_installed "$command" || continue
+  fi
+  missing+=("$command") packages+=("$debian")
+done
+[ ${#missing[@]} -gt 0 ] || exit 0
+
+if may_install; then
+  install_packages "${packages[@]}" >&2
 else
-  echo "missing: $*; install the packages \`${packages[*]}\` (names as in Debian) and run this again" >&2
+  echo "missing: ${missing[*]}. Install the packages \`${packages[*]}\` (names as in Debian), or run this as root" \
+    "with INSTALL_PACKAGES=yes." >&2
+  may_fetch && command -v micromamba >/dev/null ||
+    echo "With \`micromamba\` on the PATH, make fetches most programs into its cache, without root." >&2
   exit 1
 fi

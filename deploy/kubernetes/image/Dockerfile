@@ -3,7 +3,7 @@
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN make build PROFILE=release CARGO_TARGET_DIR=target \
+RUN make build PROFILE=release PORTABLE=yes INSTALL_PACKAGES=yes CARGO_TARGET_DIR=target \
  && deploy/kubernetes/image/root.sh target/release/thalweg /image
 
 FROM scratch

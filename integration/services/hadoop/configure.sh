@@ -1,4 +1,5 @@
 # Chooses ports and writes a configuration directory for each role. Sourced by the first run of start.sh.
+# shellcheck shell=bash disable=SC2154
 
 # Claims 100 ports for as long as the data directory exists, so that no other cluster takes those of a daemon
 # that is starting or stopped. They are below the ephemeral range, which outgoing connections use.
@@ -45,7 +46,7 @@ node_name() { # index
 }
 
 configure_namenodes() {
-  local role suffix= service web=web
+  local role suffix='' service web=web
   for role in "${namenodes[@]}"; do
     ! has ha || suffix=.thalweg.nn${role#namenode}
     listen "dfs.namenode.rpc-address$suffix" "$host" hdfs-site "${everyone[@]}"

@@ -1,9 +1,10 @@
 # Creates a private Kerberos realm and turns on Hadoop's protections. Sourced by configure.sh.
+# shellcheck shell=bash disable=SC2154
 "$here/../require.sh" krb5kdc kadmin.local kinit faketime
 realm=THALWEG.TEST
 kdc=127.0.0.1:$((port++))
 keytab=$kerberos/daemons.keytab
-mkdir -p -m 700 "$kerberos"
+install -d -m 700 "$kerberos"
 
 cat >"$KRB5_CONFIG" <<END
 [libdefaults]

@@ -1,4 +1,5 @@
 # Shared by the scripts in this directory. Source it with the data directory in $data.
+# shellcheck shell=bash disable=SC2034,SC2154
 pids=$data/pids
 logs=$data/logs
 conf=$data/conf

@@ -92,7 +92,7 @@ request() { curl -sSf -m 30 --noproxy '*' --negotiate -u : "$@"; }
 shows() { [[ $(request "$1") =~ $2 ]]; } # URL, pattern
 
 for web in $(endpoints 'web|standby'); do
-  bean=$web/jmx?qry=Hadoop:service=NameNode,name
+  bean="$web/jmx?qry=Hadoop:service=NameNode,name"
   await shows "$bean=FSNamesystemState" "\"NumLiveDataNodes\" : $nodes"
   await shows "$bean=NameNodeInfo" '"Safemode" : ""'
 done

@@ -24,7 +24,7 @@ for role in "${roles[@]}"; do
     pid=$(cat "$pids/$role.pid")
     kill -9 "$pid"
     # Ports and locks are released only when the last thread has ended.
-    while alive "$role" || [ "$(ls "/proc/$pid/task" 2>/dev/null | wc -l)" -gt 1 ]; do sleep 0.05; done
+    while alive "$role" || [ "$(compgen -G "/proc/$pid/task/*" | wc -l)" -gt 1 ]; do sleep 0.05; done
   fi
   rm -f "$pids/$role.pid"
 done

@@ -1,4 +1,5 @@
 # Shared by start.sh and stop.sh. Source it with the data directory in $data.
+# shellcheck shell=bash disable=SC2154
 alive() {
   local pid
   pid=$(cat "$data/pid" 2>/dev/null) || return 1

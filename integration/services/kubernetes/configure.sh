@@ -1,8 +1,9 @@
 # Writes the keys and the configuration of a new cluster. Sourced by start.sh, after settings.sh.
+# shellcheck shell=bash disable=SC2154
 
 write_credentials() (
   umask 077
-  cd "$data/certs"
+  cd "$data/certs" || exit
   new_key=(-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes)
   openssl ecparam -name prime256v1 -genkey -noout -out accounts.key
   openssl req -x509 "${new_key[@]}" -days 3650 -subj /CN=thalweg-test-ca -keyout ca.key -out ca.crt 2>/dev/null

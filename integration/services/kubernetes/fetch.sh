@@ -2,7 +2,7 @@
 # Downloads Kubernetes, etcd, CoreDNS and Helm from conda-forge, and the container runtime from Debian, into the
 # cache. Nothing is installed on the machine. Prints the directory; `kubectl` and `helm` are in its `bin`.
 set -euo pipefail
-from_conda=(kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 coredns=1.8.4 kubernetes-helm=4.2.0)
+from_conda=(kubernetes-{server,node,client}'=1.34.3' 'etcd=3.4.16' 'coredns=1.8.4' 'kubernetes-helm=4.2.0')
 from_debian=(containerd runc containernetworking-plugins busybox-static
   nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libedit2)
 cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/kubernetes

@@ -1,6 +1,8 @@
 # Shared by the scripts here. Source it with the data directory in $data.
+# shellcheck shell=bash disable=SC2034,SC2154
 PATH=$PATH:/usr/sbin
 api_port=6443
+net='' shared=''
 
 # `net` is the first half of the cluster's addresses, such as 10.213.
 read_endpoints() {

@@ -12,7 +12,6 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 data=$(cd "$1" && pwd)
 shift
 . "$here/settings.sh"
-net='' shared=''
 [ ! -f "$data/endpoints" ] || read_endpoints
 
 if [ $# -gt 0 ]; then
@@ -34,7 +33,7 @@ fi
 # If the link exists now, it is another cluster's. A cgroup can be removed only when its processes are gone.
 if [ -n "$net" ] && [ ! -e "/sys/class/net/tw-$net" ]; then
   deadline=$((SECONDS + 60))
-  while alive || ! find /sys/fs/cgroup/*/ -depth -type d -path "*/thalweg-$net*" -delete 2>/dev/null; do
+  while alive || ! find /sys/fs/cgroup -depth -type d -path "*/thalweg-$net*" -delete 2>/dev/null; do
     [ $SECONDS -lt $deadline ] || { echo "containers in the cgroup \`thalweg-$net\` do not end" >&2; exit 1; }
     sleep 0.1
   done

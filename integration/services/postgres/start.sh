@@ -16,10 +16,10 @@ shift
 . "$here/settings.sh"
 ready_timeout_s=60
 
-"$here/../require.sh" pg_ctlcluster openssl
+"$here/../require.sh" postgres openssl
 # Debian installs servers in versioned directories outside PATH. Use the newest.
-bin=$(dirname "$(find /usr/lib/postgresql -path '*/bin/postgres' 2>/dev/null | sort -V | tail -n 1)")
-[ -x "$bin/postgres" ] || bin=$(dirname "$(command -v postgres)") || { echo "there is no \`postgres\`: install the package \`postgresql\`" >&2; exit 1; }
+postgres=$(compgen -G '/usr/lib/postgresql/*/bin/postgres' | sort -V | tail -n 1) || postgres=$(command -v postgres)
+bin=$(dirname "$(realpath "$postgres")")
 
 free_port() { # below the ephemeral range, so that no outgoing connection takes it first
   local port

@@ -1,0 +1,153 @@
+# Benchmarks and long fault drills. The Makefile includes this file, and `make help-bench` lists its targets.
+
+BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/bench
+
+# Numbers come from the build that `make install` installs.
+bench drill test-tpch-long: PROFILE = release
+bench-%: PROFILE = release
+drill-%: PROFILE = release
+
+.PHONY: help-bench
+help-bench:
+	@$(call list_targets,$(MAIN),integration/make/bench.mk)
+
+.PHONY: bins
+bins: fallback
+	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) --profile $(PROFILE) --bins
+
+.PHONY: bench
+bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes to the cache folder.
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	for name in tpch cluster latency startup scheduling nexmark; do $(BENCH) $$name --json "$(THALWEG_CACHE)/bench/$$name.json"; done
+	$(FOR_CPU) $(CARGO_SH) bench $(CARGO_FLAGS) --profile $(PROFILE) --bench exchange
+	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
+
+PEERS_PYTHON := "$(PEERS)/bin/python" -B
+GOALS := etl functions tpch tpch-memory $(if $(NEXMARK),flink) kafka tables state
+
+.PHONY: bench-goals
+bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
+	rm -f "$(THALWEG_CACHE)"/bench/goal-*.json
+	for name in $(GOALS); do $(MAKE) --no-print-directory bench-$$name PROFILE=$(PROFILE) ARGS=; done
+	$(PEERS_PYTHON) integration/bench/report.py
+
+.PHONY: bench-etl
+bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and Polars (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/etl.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-functions
+bench-functions: bins peers ## Measures every function and cast, and some operators, beside DuckDB (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-tpch
+bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
+	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
+
+.PHONY: bench-tpcds
+bench-tpcds: bins peers ## Runs TPC-DS at scale factor 1 beside DuckDB, and compares the answers (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-quick
+bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
+	$(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)"
+	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" --only Operator
+
+.PHONY: bench-tpch-memory
+bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/tpch_memory.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-flink
+bench-flink: bins peers ## Runs the public Nexmark suite, installed in NEXMARK=FOLDER, beside Flink (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
+
+.PHONY: bench-kafka
+bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/kafka.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-tables
+bench-tables: bins peers ## Reads one of 30,000 partitions on a real HDFS, and watches 10,000 files (ARGS=--help).
+	$(REQUIRE) java mvn curl ss
+	$(PEERS_PYTHON) integration/bench/tables.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-state
+bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and default settings (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/state.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-nexmark
+bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 3000000 -D execution.checkpointing.interval=1s").
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	$(BENCH) nexmark --json "$(THALWEG_CACHE)/bench/nexmark.json" $(ARGS)
+
+.PHONY: bench-yarn
+bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startup scale locality"; the last needs root).
+	$(REQUIRE) strip ip
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	for part in $(or $(PARTS),latency startup scale locality); do \
+	  $(BENCH) yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
+	done
+
+.PHONY: bench-kubernetes
+bench-kubernetes: bins ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	$(BENCH) kubernetes --json "$(THALWEG_CACHE)/bench/kubernetes.json"
+
+.PHONY: drill-yarn
+drill-yarn: bins ## Kills containers and Hadoop daemons under a batch and a stream on YARN (ROUNDS=50, SEED=...).
+	$(REQUIRE) strip
+	$(BENCH) yarn drill --rounds $(or $(ROUNDS),50) $(if $(SEED),--seed $(SEED))
+
+.PHONY: bench-mesos
+bench-mesos: bins ## Starts TASKS=1000 workers on the test master's agents, and measures time and the leader's CPU.
+	$(REQUIRE) strip
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	$(BENCH) mesos scale --tasks $(or $(TASKS),1000) --json "$(THALWEG_CACHE)/bench/mesos-scale.json"
+
+.PHONY: drill-mesos
+drill-mesos: bins ## Injects faults of tasks, agents and the test master under a batch and a stream (ROUNDS=20, SEED=...).
+	$(REQUIRE) strip
+	$(BENCH) mesos drill --rounds $(or $(ROUNDS),20) $(if $(SEED),--seed $(SEED))
+
+.PHONY: drill-kubernetes
+drill-kubernetes: bins ## Injects faults of pods and a real Kubernetes under a batch and a stream (as root; ROUNDS=20, SEED=...).
+	$(REQUIRE) strip
+	$(BENCH) kubernetes-drill --rounds $(or $(ROUNDS),20) $(if $(SEED),--seed $(SEED))
+
+.PHONY: test-tpch-long
+test-tpch-long: bins ## Checks all 22 answers at scale factor 1 at parallelism 1, 2 and 4: embedded, on two workers, pipelined, blocking.
+	for threads in 1 2 4; do \
+	  for mode in PIPELINED BLOCKING; do \
+	    $(BENCH) cluster --rounds 1 --threads $$threads -D execution.batch-shuffle-mode=ALL_EXCHANGES_$$mode; \
+	  done; \
+	done
+
+.PHONY: drill-quorum
+drill-quorum: bins ## Injects 100 random faults into a quorum and its workers over 25 streaming jobs (SEED=... repeats one).
+	$(BENCH) quorum --jobs 25 --faults 4 $(if $(SEED),--seed $(SEED))
+
+.PHONY: drill-network
+drill-network: bins ## Injects 100 random network partitions, kills, pauses and restarts (as root; SEED=...).
+	$(REQUIRE) java mvn curl ip
+	$(BENCH) network --faults 100 $(if $(SEED),--seed $(SEED))
+
+.PHONY: bench-schedules
+bench-schedules: bins ## Measures the start delay of scheduled runs, and 50,000 schedules with a million past runs.
+	$(BENCH) schedules delay
+	$(BENCH) schedules delay --waiting 10000
+	$(BENCH) schedules scale
+
+.PHONY: drill-schedules
+drill-schedules: bins ## Kills leaders under 100 scheduled runs a minute, for 10 minutes (SEED=...).
+	$(BENCH) schedules drill $(if $(SEED),--seed $(SEED))
+
+.PHONY: drill-stream
+drill-stream: bins ## Kills workers at 60 random moments of 20 streams with checkpoints (SEED=... repeats one).
+	$(BENCH) stream-kill --jobs 20 --kills 3 $(if $(SEED),--seed $(SEED))
+
+.PHONY: drill-exactly-once
+drill-exactly-once: bins ## Injects 200 random faults into jobs from Kafka to Kafka and files (SEED=...).
+	$(REQUIRE) java mvn curl ss
+	$(BENCH) exactly-once --faults 200 $(if $(SEED),--seed $(SEED))
+
+.PHONY: drill
+drill: bins ## Kills a worker at 20 random moments of running jobs (SEED=... repeats one).
+	$(BENCH) kill --scale 1 --kills 20 $(if $(SEED),--seed $(SEED))

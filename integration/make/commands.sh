@@ -1,0 +1,134 @@
+# The commands of the table in suites.sh. Sourced by run.sh, in the environment that the Makefile exports.
+# shellcheck shell=bash
+
+cargo=$PWD/integration/make/cargo.sh
+python_tools=$THALWEG_CACHE/python-tools/bin
+airflow_tools=$THALWEG_CACHE/airflow/bin
+thalweg=$CARGO_TARGET_DIR/$PROFILE_DIR/thalweg
+
+# `--workspace` everywhere: one set of features, hence one build of each dependency.
+in_workspace() { "$cargo" "$1" --workspace --locked "${@:2}"; }
+
+# cargo_in sim|fuzz COMMAND [ARGUMENT...]: these are workspaces of their own, with other compiler flags.
+cargo_in() (
+  cd "integration/$1" && "$cargo" "$2" --locked --target-dir "$CARGO_TARGET_DIR-$1" "${@:3}"
+)
+
+# provide NEED...
+provide() {
+  local need commands=() targets=() services=()
+  for need in "$@"; do
+    case $need in
+      root) ;;
+      thalweg) targets+=(tested-binary) ;;
+      python-tools | airflow-tools) targets+=("$need") ;;
+      hadoop) commands+=(java curl ss) services+=("$need") ;;
+      kafka) commands+=(java) services+=("$need") ;;
+      *) if [ -x "integration/services/$need/fetch.sh" ]; then services+=("$need"); else commands+=("$need"); fi ;;
+    esac
+  done
+  integration/services/require.sh "${commands[@]}"
+  for need in "${services[@]}"; do "integration/services/$need/fetch.sh" >/dev/null; done
+  [ ${#targets[@]} = 0 ] || make --no-print-directory --silent "${targets[@]}"
+}
+
+# --- Lints
+
+check_format() {
+  local workspace
+  for workspace in . integration/{sim,fuzz}; do (cd "$workspace" && cargo fmt --all -- --check); done
+}
+
+clippy() {
+  in_workspace clippy --all-targets -- -D warnings
+  # `--all-targets` leaves out the targets with `test = false`, even if they are named beside it.
+  in_workspace clippy --test '*' -- -D warnings
+}
+
+clippy_without_features() {
+  in_workspace clippy --no-default-features --features thalweg/cli --bin thalweg -- -D warnings
+}
+
+clippy_sim() { cargo_in sim clippy --all-targets -- -D warnings; }
+clippy_fuzz() { cargo_in fuzz clippy --lib --bins -- -D warnings; }
+
+rustdoc() {
+  RUSTDOCFLAGS="-D warnings --force-warn missing_docs" in_workspace doc --no-deps --message-format short 2>&1 |
+    awk -f integration/make/missing-docs.awk
+}
+
+ruff() {
+  "$python_tools/ruff" format --no-cache --check integration deploy/airflow
+  "$python_tools/ruff" check --no-cache integration deploy/airflow
+}
+
+mypy() {
+  "$python_tools/mypy" --strict --cache-dir "$python_tools/../cache" integration/{bench,nexmark,oracle,services/alerts}
+}
+
+mypy_airflow() (
+  cd deploy/airflow && "$airflow_tools/mypy" --cache-dir "$airflow_tools/../cache" thalweg_provider examples tests
+)
+
+check_scripts() {
+  {
+    find . \( -name .git -o -name target \) -prune -o -name '*.sh' -print
+    printf '%s\n' .ci/run bin/flink deploy/standalone/debian/{postinst,prerm,postrm}
+  } | xargs -P "$(getconf _NPROCESSORS_ONLN)" -n 20 shellcheck
+}
+
+# --- Tests
+
+build_tests() { in_workspace test --no-run; }
+
+# About half of the tests wait for processes and timers, so there are more threads than cores.
+run_tests() {
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(getconf _NPROCESSORS_ONLN)))} in_workspace test --no-fail-fast "$@"
+}
+
+# services THREADS FILTER...
+services() {
+  local tests
+  tests=$(in_workspace test --test services -- --list "${@:2}")
+  [[ $tests == *': test'* ]] || { echo "no test matches \`${*:2}\`" >&2; return 1; }
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-$1} in_workspace test --test services -- "${@:2}"
+}
+
+one_yarn_application() {
+  services 1 --exact yarn::application::an_attached_script_writes_to_hdfs_and_prints_its_result
+}
+
+over_ssh() { in_workspace test --test cli-tools -- "$@"; }
+released() { integration/released/check.sh "$thalweg"; }
+tpcds() { "$python_tools/python" -B integration/bench/tpcds_test.py "$thalweg" "$@"; }
+flink() { "$python_tools/python" -B integration/oracle/compare.py "$thalweg" "$@"; }
+
+generated() {
+  "$python_tools/python" -B integration/oracle/search.py "$thalweg" "$@" \
+    --restore "$cargo" test --workspace --locked --quiet --test integration sql::streams_stopped_at_random_barriers
+}
+
+oracle() {
+  flink --stored
+  "$python_tools/python" -B integration/oracle/summaries.py "$thalweg"
+  generated "$@"
+}
+
+airflow() (
+  cd deploy/airflow && THALWEG=$thalweg AIRFLOW_HOME=$THALWEG_CACHE/airflow/home "$airflow_tools/pytest" -p no:cacheprovider "$@"
+)
+
+packages() { integration/dist/quick.sh "$thalweg"; }
+
+dist() {
+  local files
+  files=$(deploy/standalone/package.sh "$thalweg" "$THALWEG_CACHE/test-dist" 1)
+  mapfile -t files <<<"$files"
+  integration/dist/bare.sh "${files[@]}" "$@"
+}
+
+# fuzz SECONDS [TARGET...]
+fuzz() {
+  cargo_in fuzz build
+  integration/fuzz/run.sh "$CARGO_TARGET_DIR-fuzz/$(rustc --print host-tuple)/debug" "$@"
+}

@@ -1,0 +1,67 @@
+# The table of all lints and test suites. Sourced by run.sh.
+# shellcheck shell=bash disable=SC2034
+#
+# Tier     `lint`, `test`, `services` or `all`: the first of `make lint test test-services test-all` that runs it.
+#          `-` runs only by name.
+# Minutes  An estimate for two cores, with the suite's own first build. CI uses it until the suite has passed.
+# Command  A program, or a function of commands.sh. It runs in the repository's root, followed by make's ARGS.
+# Needs    `root`; `thalweg`, the binary under test; `python-tools` or `airflow-tools`, which make installs; a
+#          folder of ../services that has a fetch.sh; or a command that ../services/require.sh knows.
+# Inputs   CI runs the suite again when the content of these paths has changed. It never picks one without any.
+
+control='Cargo.toml Cargo.lock rust-toolchain.toml graph rpc scheduler worker deploy/Cargo.toml deploy/src'
+engine="$control plan sql hadoop connectors cli"
+platforms='deploy/yarn deploy/mesos deploy/kubernetes'
+harness="$engine integration/Cargo.toml integration/src integration/services integration/tests/services"
+manual='README.md docs examples bin conf integration/manual'
+queries='integration/sql integration/tpch integration/nexmark'
+python='integration/requirements.txt'
+packages='bin conf deploy/standalone integration/dist'
+kerberos='krb5kdc kadmin.local kinit faketime'
+
+table="
+rustfmt          | lint     |  1 | check_format                   | |
+clippy           | lint     | 10 | clippy                         | |
+ruff             | lint     |  1 | ruff                           | python-tools |
+mypy             | lint     |  1 | mypy                           | python-tools |
+shellcheck       | lint     |  1 | check_scripts                  | shellcheck |
+
+build            | test     | 30 | build_tests                    | |
+tests            | test     | 12 | run_tests                      | |
+checkouts        | test     |  1 | integration/make/cargo_test.sh | |
+runner           | test     |  1 | integration/make/run_test.sh   | |
+
+hdfs             | services |  5 | services 3 hdfs::              | hadoop | $harness $queries
+yarn             | services | 12 | services 3 yarn::              | hadoop jq strip | $harness deploy/yarn $manual
+kerberos         | services |  6 | services 4 kerberos::          | hadoop jq strip $kerberos | $harness deploy/yarn $manual
+zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $harness deploy/mesos
+kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
+postgres         | services |  1 | services 2 postgres::          | postgres openssl | $harness
+smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
+webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
+tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness
+
+manual           | all      |  8 | services 2 manual::            | hadoop kafka postgres python-tools jq openssl strip | $harness $platforms $manual Makefile
+root             | all      |  2 | services 2 root::              | root hadoop ip | $harness
+kubernetes       | all      | 15 | services 2 kubernetes::        | root kubernetes curl jq openssl ip strip | $harness deploy/kubernetes $manual
+ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf
+released         | all      |  5 | released                       | thalweg python3 | $engine $platforms integration/released
+oracle           | all      |  5 | oracle                         | thalweg python-tools | $harness $queries $python $manual integration/oracle
+tpcds            | all      |  4 | tpcds                          | thalweg python-tools java mvn | $engine $python integration/bench
+airflow          | all      |  5 | airflow                        | thalweg airflow-tools openssl | $engine deploy/airflow
+packages         | all      |  2 | packages                       | thalweg python3 strip | $engine $packages
+dist             | all      | 10 | dist                           | root thalweg strip jq debootstrap systemd-nspawn | $engine $packages deploy/clouds
+cpu-check        | all      |  1 | integration/dist/old_cpu.sh    | | cli/cpu_check.c integration/dist
+sim              | all      |  8 | cargo_in sim test              | | $control integration/sim
+fuzz             | all      |  8 | fuzz 5                         | c++ | $engine integration/fuzz
+rustdoc          | all      |  4 | rustdoc                        | | $harness $platforms integration/benchmarks
+lint-features    | all      |  4 | clippy_without_features        | | $engine $platforms
+lint-sim         | all      |  4 | clippy_sim                     | | $control integration/sim
+lint-fuzz        | all      |  4 | clippy_fuzz                    | c++ | $engine integration/fuzz
+lint-airflow     | all      |  3 | mypy_airflow                   | airflow-tools | deploy/airflow
+lint-deploy      | all      |  1 | integration/dist/units.sh      | systemd-analyze | $packages
+lint-clouds      | all      |  2 | integration/dist/clouds.sh     | | deploy/clouds integration/dist
+
+yarn-application | -        |  2 | one_yarn_application           | hadoop strip |
+manual-clusters  | -        | 10 | services 2 manual_pages        | root hadoop kubernetes curl jq openssl ip strip $kerberos |
+"
