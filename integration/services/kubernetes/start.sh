@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Starts Kubernetes with one real node, and waits until it runs pods. Run it again to restart a stopped cluster
-# or its stopped parts with their original addresses and data. Needs root and cgroup v1.
+# or its stopped parts with their original addresses and data. Needs root.
 #
 # usage: start.sh DATA_DIR
 # writes: DATA_DIR/kubeconfig     for the administrator
@@ -16,8 +16,6 @@ ready_timeout_s=400
 
 fail() { echo "$*" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || fail "the test cluster runs real containers, which needs root. Run this as root."
-[ -d /sys/fs/cgroup/memory ] ||
-  fail "the test cluster needs cgroup v1, and this machine has v2. Boot it with \`systemd.unified_cgroup_hierarchy=0\`."
 
 mkdir -p "$1"
 data=$(cd "$1" && pwd)
@@ -42,15 +40,30 @@ create_cluster() {
   printf '%s\n' "server=$server" "net=$net" "shared=$shared" "programs=$programs" >"$data/endpoints"
 }
 
-start_node() {
-  local controller file
-  is_free "$net" || fail "the addresses $net.0.0/16 are in use. Stop the other cluster, or start this one in a new folder."
-  for controller in /sys/fs/cgroup/*/; do
-    mkdir -p "$controller/thalweg-$net"
-    for file in cpuset.cpus cpuset.mems; do
-      [ ! -f "$controller/$file" ] || cat "$controller/$file" >"$controller/thalweg-$net/$file"
+# The kubelet expects its root cgroup to exist, with all controllers.
+create_cgroup() {
+  local root=/sys/fs/cgroup controller file
+  if [ -f $root/cgroup.controllers ]; then
+    for controller in cpu cpuset memory pids; do
+      grep -qw $controller $root/cgroup.controllers || fail "the test cluster needs the cgroup controller \`$controller\`, which $root lacks."
     done
-  done
+    # In a container, the root is an ordinary cgroup, which passes on no controllers while it holds processes.
+    sed -E 's/[a-z_]+/+&/g' $root/cgroup.controllers >$root/cgroup.subtree_control ||
+      fail "cannot enable the controllers of $root. In a container, first move its processes into a child cgroup."
+    mkdir -p "$root/thalweg-$net"
+  else
+    for controller in "$root"/*/; do
+      mkdir -p "$controller/thalweg-$net"
+      for file in cpuset.cpus cpuset.mems; do
+        [ ! -f "$controller/$file" ] || cat "$controller/$file" >"$controller/thalweg-$net/$file"
+      done
+    done
+  fi
+}
+
+start_node() {
+  is_free "$net" || fail "the addresses $net.0.0/16 are in use. Stop the other cluster, or start this one in a new folder."
+  create_cgroup
   rm -f "$data/pid"
   # setsid lets the cluster outlive the terminal; stop.sh stops it.
   setsid unshare --mount --pid --net --fork --kill-child "$here/node.sh" "$data" >"$data/logs/node.log" 2>&1 </dev/null 9>&- &
