@@ -1,7 +1,37 @@
 # needs: yarn
 
+run 'CREATE TABLE sales'
+shown '| region |'
+
 run 'make run '
 prints '2025-06' '/_SUCCESS'
+skip 'make test' 'It builds and runs the other tests.'
+skip 'make install' 'It needs an optimised build.'
+
+for script in sample_data.sql etl.sql; do
+  write "$script" "$(sed 's#/tmp/thalweg-example#hdfs:///example#' "$repository/examples/$script")"
+done
+thalweg sql -f sample_data.sql
+run 'thalweg run -t yarn-application'
+prints '2025-06'
+
+run 'interactive shell' <<<"SELECT 'typed';"
+table typed
+run '--output csv'
+prints '^1$'
+run 'thalweg sql -f'
+prints '2025-06'
+run 'thalweg jobmanager'
+job_manager=$started
+run 'thalweg worker'
+worker=$started
+run 'thalweg run etl.sql'
+prints '2025-06'
+run 'thalweg schedule add'
+
+# The demonstrations start their own clusters, on the same ports.
+stop "$worker"
+stop "$job_manager"
 
 take 'make run-stream'
 start_until '^\| \+I ' "$example"
@@ -17,25 +47,6 @@ prints 'revenue/order_month=2025-06/'
 
 skip 'make run-mesos' 'It builds a second binary. The fixture of docs/deployment/mesos.md runs its script.'
 skip 'make run-kubernetes' 'The fixture of docs/deployment/kubernetes-jobs.md runs it.'
-skip 'make test' 'It is what runs this.'
-skip 'make install' 'The optimised build takes more than an hour.'
-skip 'make dist' 'The optimised build takes more than an hour. `make test` checks what its script makes.'
-
-for script in sample_data.sql etl.sql; do
-  write "$script" "$(sed 's#/tmp/thalweg-example#hdfs:///example#' "$repository/examples/$script")"
-done
-thalweg sql -f sample_data.sql
-run 'thalweg run -t yarn-application'
-prints '2025-06'
-
-run 'interactive shell' <<<"SELECT 'typed';"
-table typed
-run '--output csv'
-prints '^1$'
-run 'thalweg sql -f'
-prints '2025-06'
-run 'thalweg run etl.sql'
-prints '2025-06'
 
 take 'graph/ '
 for directory in $(cut -d ' ' -f 1 <<<"$example"); do test -d "$repository/$directory"; done

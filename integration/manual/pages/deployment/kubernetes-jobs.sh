@@ -3,7 +3,7 @@
 own make run-kubernetes
 prints '2025-06' 'bids +Running .*/savepoints/savepoint-'
 
-skip 'make image' 'The optimised build takes more than an hour. The tests load what its script makes.'
+skip 'make image' 'It needs an optimised build. The tests load what its script makes.'
 skip 'docker build' 'The tests have no Docker.'
 
 # Saves the example with the folder that all pods share in place of HDFS.

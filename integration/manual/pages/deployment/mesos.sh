@@ -1,7 +1,6 @@
 # needs: hdfs
 
-# The binary under test is the test master when it has this name.
-ln -s "$MANUAL_BINARY" "$tools/mesos-master"
+ln -s "$MANUAL_MESOS_MASTER" "$tools/mesos-master"
 own "$repository/examples/mesos.sh" "$MANUAL_BINARY" "$tools/mesos-master"
 prints 'revenue/order_month=2025-06/'
 

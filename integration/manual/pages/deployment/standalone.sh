@@ -1,6 +1,6 @@
-# Every host is this one, so ssh is not used. cli/tests/cli/standalone.rs has a real sshd.
+# Every host is this one, so ssh is not used. The suite `ssh` has a real sshd.
 
-skip 'make dist' 'It builds a release. `make test` packs the build under test with integration/dist/quick.sh.'
+skip 'make dist' 'It builds a release. The suite `packages` packs the build under test.'
 take 'jm-1:8081'
 write conf/masters "$example"
 take 'node-1'

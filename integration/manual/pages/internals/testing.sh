@@ -1,5 +1,4 @@
-skip 'make test' 'It is what runs this.'
-skip 'cargo test' 'These are parts of `make test`.'
+skip 'make test' 'They build and run other tests.'
 
 take 'query TI'
 sql "$(sed -n 2p <<<"$example");"

@@ -108,7 +108,7 @@ fn check_thalweg(arguments: &[&str], extent: Extent) -> Result<()> {
 }
 
 fn check_make(arguments: &[&str]) -> Result<()> {
-    let makefile = fs::read_to_string(checkout::root().join("Makefile"))?;
+    let makefile = read_makefile("Makefile")?;
     for argument in arguments {
         let needle = match (argument.split_once('='), argument.strip_suffix('*')) {
             (Some((variable, _)), _) => format!("$({variable})"),
@@ -118,6 +118,14 @@ fn check_make(arguments: &[&str]) -> Result<()> {
         ensure!(makefile.contains(&needle), "the Makefile does not know `{argument}`");
     }
     Ok(())
+}
+
+/// Returns the text of a makefile, followed by the texts of the makefiles that it includes.
+fn read_makefile(path: &str) -> Result<String> {
+    let text = fs::read_to_string(checkout::root().join(path))?;
+    let included = text.lines().filter_map(|line| line.strip_prefix("include ")).map(read_makefile);
+    let included: String = included.collect::<Result<_>>()?;
+    Ok(text + &included)
 }
 
 fn check_cargo(arguments: &[&str]) -> Result<()> {

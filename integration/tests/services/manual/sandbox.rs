@@ -13,7 +13,7 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use tempfile::TempDir;
 use thalweg_integration::{
-    binary::binary,
+    binary::{binary, built},
     cache, checkout, docs,
     kubernetes::Namespace,
     wait::until,
@@ -71,7 +71,7 @@ impl Sandbox {
         }
         script.env(SCRATCH_VARIABLE, scratch.path()).env("MANUAL_BINARY", stripped(&binary().path)?);
         script.env("MANUAL_PORT", (claim.local_addr()?.port() + 1).to_string());
-        script.env("MANUAL_CACHE", cache::folder());
+        script.env("MANUAL_CACHE", cache::folder()).env("MANUAL_MESOS_MASTER", built("mesos-master"));
         script.stdin(Stdio::piped()).stdout(report.try_clone()?).stderr(report).process_group(0);
         Ok(Self { scratch, script, yarn: fixture.yarn(), _namespace: namespace, _port_claim: claim })
     }

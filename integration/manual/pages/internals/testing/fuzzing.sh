@@ -1,1 +1,1 @@
-skip 'make fuzz' 'It builds the fuzz targets. `make test` ends with `make fuzz TIME=5`.'
+skip 'make fuzz' 'It builds the fuzz targets. The suite `fuzz` runs them for 5 s each.'

@@ -1,5 +1,5 @@
-skip 'make test-flink' 'It needs a real Flink. `make test` runs the same script on stored answers.'
-skip 'make test-generated' 'It builds the tests. `make test` runs the same script on fixed seeds.'
+skip 'make test-flink' 'It needs a real Flink. The suite `oracle` runs the same script on stored answers.'
+skip 'make test-generated' 'It builds the tests. The suite `oracle` runs the same script on fixed seeds.'
 
 export PYTHONDONTWRITEBYTECODE=1
 run 'thalweg sql -i' <<<'SHOW TABLES;'

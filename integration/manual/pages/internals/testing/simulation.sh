@@ -1,1 +1,1 @@
-skip 'make sim' 'It builds the simulation. `make test` runs 200 of its seeds.'
+skip 'make sim' 'It builds the simulation. The suite `sim` runs 200 of its seeds.'
