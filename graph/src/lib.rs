@@ -30,7 +30,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 
 /// The package version and a fingerprint of how plans and messages are encoded.
 ///
-/// JobManagers reject workers and new graphs with a different id. `integration/tests/encoding.rs` computes
+/// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
 pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-05ae38c5");
 

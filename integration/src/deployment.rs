@@ -1,4 +1,4 @@
-//! Selects where a test runs SQL: embedded, or on a cluster of processes shared by all tests in this binary.
+//! Selects where a test runs SQL: embedded, or on a cluster of processes shared by all tests of a target.
 
 use std::{fmt, sync::Arc};
 
@@ -8,7 +8,6 @@ use tokio::sync::OnceCell;
 
 use crate::{
     binary::binary,
-    hadoop::Hdfs,
     processes::{Cluster, ClusterConfig},
 };
 
@@ -78,19 +77,11 @@ impl Deployment {
     }
 }
 
-/// Configures a cluster that can reach the shared HDFS, which is started if needed.
-pub fn cluster_config(workers: usize, slots: u32) -> ClusterConfig {
-    let mut config = ClusterConfig::new(binary(), workers, slots);
-    let conf_dir = Hdfs::shared().conf_dir().display().to_string();
-    config.environment.push(("HADOOP_CONF_DIR".to_owned(), conf_dir));
-    config
-}
-
 /// Returns the shared cluster, starting it on first use. Tests that kill processes must start their own.
 pub async fn shared_cluster() -> Arc<Cluster> {
     static SHARED: OnceCell<Arc<Cluster>> = OnceCell::const_new();
     let start = || async {
-        let cluster = Cluster::start(cluster_config(WORKERS, SLOTS)).await;
+        let cluster = Cluster::start(ClusterConfig::new(binary(), WORKERS, SLOTS)).await;
         Arc::new(cluster.unwrap_or_else(|error| panic!("the cluster did not start: {error:#}")))
     };
     SHARED.get_or_init(start).await.clone()

@@ -7,6 +7,11 @@ use thalweg::Client;
 
 use crate::comparison::Rows;
 
+/// A script that makes a worker compute 5050.
+pub const SUM: &str = "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen',
+      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '100');
+    SELECT SUM(n) AS total FROM numbers;";
+
 /// How long a script that is expected to fail may run.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -57,4 +62,12 @@ pub async fn failure(client: &mut Client, sql: &str) -> String {
         assert!(!error.contains(word), "`{shown}`: {error}");
     }
     error
+}
+
+/// Asserts that `text` contains all of `parts`.
+#[track_caller]
+pub fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "`{part}` is not in:\n{text}");
+    }
 }

@@ -1,5 +1,5 @@
 //! Support code for integration tests and benchmarks: test data, reference answers, real services, clusters
-//! of processes and fault drills.
+//! of processes, fault drills, and checks that both test targets run.
 //!
 //! Modules are listed in dependency order. Each may use only those listed before it.
 
@@ -9,11 +9,11 @@
 pub mod checkout;
 pub mod cache;
 pub mod docs;
+pub mod statistics;
 pub mod comparison;
 pub mod expect;
 pub mod nexmark;
 pub mod tpch;
-pub mod tpch_check;
 pub mod tpch_data;
 pub mod web_hdfs;
 pub mod namespaces;
@@ -28,6 +28,13 @@ pub mod binary;
 pub mod node;
 pub mod processes;
 pub mod deployment;
+pub mod tpch_check;
+pub mod local_tables;
+pub mod full_disk;
+pub mod catalog;
+pub mod schedule_commands;
+pub mod alerts;
+pub mod tls;
 pub mod yarn;
 pub mod mesos;
 pub mod kubernetes;
@@ -41,4 +48,3 @@ pub mod exactly_once;
 pub mod drill_jobs;
 pub mod yarn_drill;
 pub mod container_drill;
-pub mod bench;

@@ -89,13 +89,15 @@ pub(crate) fn signal(pid: u32, number: i32) {
     unsafe { libc::kill(pid as libc::pid_t, number) };
 }
 
-pub(crate) fn memory_bytes(pid: u32, name: &str) -> Option<u64> {
+/// Reads a field of `/proc/PID/status` in bytes.
+pub fn memory_bytes(pid: u32, name: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
     Some(line.split_whitespace().next()?.parse::<u64>().ok()? * 1024)
 }
 
-pub(crate) fn cpu_time(pid: u32) -> Option<Duration> {
+/// Returns the CPU time that all threads of a process have used so far.
+pub fn cpu_time(pid: u32) -> Option<Duration> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The name in parentheses may contain spaces. User and system time are the 12th and 13th fields after
     // it.

@@ -6,7 +6,8 @@ use thalweg::Client;
 
 use crate::{
     comparison::{Rows, compare},
-    tpch::{self, Scale},
+    deployment::Deployment,
+    tpch::{self, QUERIES, Scale, create_tables},
 };
 
 /// Runs query `number` and checks its result. The client must have declared the tables already.
@@ -21,4 +22,17 @@ pub fn check_rows(batches: &[RecordBatch], number: u32, scale: Scale) -> Result<
     let first = batches.first().context("the result has no batch")?;
     let actual = Rows::from_batches(&first.schema(), batches)?;
     compare(&actual, &tpch::answer(number, scale)?, &tpch::order_by(&tpch::query(number, scale)?))
+}
+
+/// Asserts that all queries give the reference answers on the tables in `folder`.
+pub async fn assert_all(deployment: Deployment, folder: &str, scale: Scale) {
+    let mut client = deployment.client().await;
+    client.sql(&create_tables(folder).join(";\n")).await.unwrap();
+    let mut failures = Vec::new();
+    for number in QUERIES {
+        if let Err(error) = check(&mut client, number, scale).await {
+            failures.push(format!("q{number}: {error:#}"));
+        }
+    }
+    assert!(failures.is_empty(), "{deployment}, {folder}:\n{}", failures.join("\n"));
 }

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::system::{Container, Scene, System, session_options};
+use super::system::{Container, SessionState, System, session_options};
 use crate::{
     kubernetes::Namespace,
     node::signal,
@@ -153,12 +153,12 @@ impl System for OnKubernetes<'_> {
     async fn disturb(
         &self,
         fault: Fault,
-        scene: &Scene,
+        before: &SessionState,
         meanwhile: impl AsyncFnOnce() -> Result<()>,
     ) -> Result<Vec<Container>> {
         let hits_leader = matches!(fault, Fault::Leader | Fault::LeaderPartition | Fault::LeaderEviction);
         let (target, cluster) =
-            (if hits_leader { &scene.leader } else { &scene.worker }, self.namespace.cluster);
+            (if hits_leader { &before.leader } else { &before.worker }, self.namespace.cluster);
         match fault {
             Fault::Leader | Fault::Worker => kill(target)?,
             Fault::ApiServer | Fault::Kubelet => {
@@ -185,7 +185,7 @@ impl System for OnKubernetes<'_> {
         Self::wait_for_end(target).await?;
         meanwhile().await?;
         let is_victim = |one: &&Container| if fault == Fault::Drain { one.is_worker } else { *one == target };
-        Ok(scene.containers.iter().filter(is_victim).cloned().collect())
+        Ok(before.containers.iter().filter(is_victim).cloned().collect())
     }
 
     async fn stop(&self) -> Result<()> {

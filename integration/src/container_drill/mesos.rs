@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use thalweg_test_mesos::{Chunks, Fault as Cause, Report};
 
-use super::system::{Container, Scene, System, session_options};
+use super::system::{Container, SessionState, System, session_options};
 use crate::{
     binary::Binary,
     mesos::{Mesos, Session},
@@ -107,11 +107,11 @@ impl System for OnMesos<'_> {
     async fn disturb(
         &self,
         fault: Fault,
-        scene: &Scene,
+        before: &SessionState,
         meanwhile: impl AsyncFnOnce() -> Result<()>,
     ) -> Result<Vec<Container>> {
         let target =
-            if matches!(fault, Fault::Leader | Fault::LeaderAgent) { &scene.leader } else { &scene.worker };
+            if matches!(fault, Fault::Leader | Fault::LeaderAgent) { &before.leader } else { &before.worker };
         let agents = self.mesos.report().await?.agents;
         let agent = agents.iter().position(|agent| agent.hostname == target.host).context("no such agent")?;
         let kill = Cause::KillTask { task: target.id.clone(), out_of_memory: false };
@@ -145,7 +145,7 @@ impl System for OnMesos<'_> {
         meanwhile().await?;
         // The stream may recover on the other worker's slots, but the fault is meant for the successor too.
         if target.is_worker && fault != Fault::Partition {
-            let is_new = |id: &String| scene.containers.iter().all(|old| old.id != *id);
+            let is_new = |id: &String| before.containers.iter().all(|old| old.id != *id);
             let successor = |report: &Report| {
                 let mut running = report.tasks.iter().filter(|task| task.state == "TASK_RUNNING");
                 running.any(|task| task.name.ends_with("worker") && is_new(&task.id)).then_some(())
@@ -153,7 +153,7 @@ impl System for OnMesos<'_> {
             self.mesos.until("a new worker", successor).await?;
         }
         self.inject(end).await?;
-        Ok(scene.containers.iter().filter(is_victim).cloned().collect())
+        Ok(before.containers.iter().filter(is_victim).cloned().collect())
     }
 
     async fn stop(&self) -> Result<()> {

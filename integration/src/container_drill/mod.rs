@@ -19,7 +19,7 @@ use workload::{Batch, Stream};
 
 use crate::{wait::until_some, yarn::items};
 
-pub use system::{Container, Scene, System};
+pub use system::{Container, SessionState, System};
 
 /// Spreads faults over the time in which the stream reads, checkpoints and commits a file.
 const DELAY_MS_MAX: u64 = 1_500;
@@ -75,7 +75,7 @@ async fn round<S: System>(
     let worker = containers.iter().filter(|one| one.is_worker).choose(random).cloned();
     let (leader, worker) =
         leader.zip(worker).with_context(|| format!("no leader on {host}: {containers:?}"))?;
-    let scene = Scene { containers, leader, worker };
+    let before = SessionState { containers, leader, worker };
 
     let batch = Batch::start(system).await?;
     stream.feed()?;
@@ -83,12 +83,12 @@ async fn round<S: System>(
     let (fault_ms, mut recovered_ms) = (Utc::now().timestamp_millis(), None);
     let meanwhile =
         async || stream.advance().await.map(|()| recovered_ms = Some(Utc::now().timestamp_millis()));
-    let victims = system.disturb(fault, &scene, meanwhile).await?;
+    let victims = system.disturb(fault, &before, meanwhile).await?;
     let recovery_ms = recovered_ms.context("the stream was not checked")? - fault_ms;
     ensure!(batch.finish(system).await? > fault_ms, "the batch job ended before the fault");
     batch.check().await?;
 
-    let (after, mut lost) = (wait_until_whole(system).await?, scene.containers);
+    let (after, mut lost) = (wait_until_whole(system).await?, before.containers);
     lost.retain(|container| !after.contains(container) && !victims.contains(container));
     ensure!(lost.is_empty(), "the fault hit {victims:?}, but the session also lost {lost:?}");
     Ok((Round { fault, recovery_ms }, batch))

@@ -36,7 +36,7 @@ pub trait System {
     async fn disturb(
         &self,
         fault: Self::Fault,
-        scene: &Scene,
+        before: &SessionState,
         meanwhile: impl AsyncFnOnce() -> Result<()>,
     ) -> Result<Vec<Container>>;
 
@@ -59,7 +59,7 @@ pub struct Container {
 
 /// The session just before a fault.
 #[derive(Debug)]
-pub struct Scene {
+pub struct SessionState {
     pub containers: Vec<Container>,
     pub leader: Container,
     /// A random one.

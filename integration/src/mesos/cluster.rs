@@ -16,7 +16,6 @@ use crate::{
     binary::{Binary, built},
     node::log_tail,
     wait::{until, until_some},
-    yarn::stripped,
 };
 
 /// Holds the `host:port` of a real master, which then serves the tests that inject no fault.
@@ -68,14 +67,7 @@ impl Mesos {
         let folder = tempfile::Builder::new().prefix("thalweg-mesos-").tempdir()?;
         let http =
             reqwest::Client::builder().no_proxy().timeout(std::time::Duration::from_secs(10)).build()?;
-        Ok(Self {
-            address: String::new(),
-            role,
-            thalweg: stripped(&binary.path)?,
-            http,
-            master: None,
-            folder,
-        })
+        Ok(Self { address: String::new(), role, thalweg: binary.path.clone(), http, master: None, folder })
     }
 
     fn configure(&self, binary_on_agents: &str) -> Result<()> {

@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use thalweg_graph::JobId;
 
@@ -54,6 +54,8 @@ pub struct NetworkDrill {
     pub kinds: Vec<Fault>,
     /// The maximum duration of a partition or pause. It must exceed the cluster's timeouts to trigger them.
     pub time_max: Duration,
+    /// Runs on loopback and the local disk, which needs neither root nor Java, but allows no partitions.
+    pub loopback: bool,
     /// Determines the order, targets and timing of the faults.
     pub seed: u64,
 }
@@ -85,39 +87,27 @@ pub struct JobReport {
     pub rows: usize,
 }
 
-/// The report of a whole network drill.
-#[derive(Debug, Clone, serde::Serialize)]
-pub struct Outcome {
-    /// The reason why namespaces could not be created, in which case network faults were skipped.
-    pub without_network: Option<String>,
-    pub jobs: Vec<JobReport>,
-}
-
 /// Runs the drill and calls `report` after each streaming job. An error names the seed and the job that
 /// failed.
 pub async fn run(
     config: ClusterConfig,
     drill: NetworkDrill,
     mut report: impl FnMut(&JobReport),
-) -> Result<Outcome> {
-    let (network, without_network) = match testbed::network() {
-        Ok(network) => (Some(Arc::new(network)), None),
-        Err(error) => (None, Some(format!("{error:#}"))),
-    };
-    if let Some(why) = &without_network {
-        eprintln!("no network namespaces; using loopback and local disk, and skipping network faults: {why}");
+) -> Result<Vec<JobReport>> {
+    let possible = Fault::all(!drill.loopback);
+    if let Some(kind) = drill.kinds.iter().find(|kind| !possible.contains(kind)) {
+        bail!("the fault `{kind}` is not possible on loopback");
     }
-    let possible = Fault::all(network.is_some());
-    let kinds: Vec<Fault> = drill.kinds.iter().copied().filter(|kind| possible.contains(kind)).collect();
+    let network = if drill.loopback { None } else { Some(Arc::new(testbed::network()?)) };
     let testbed = Testbed::start(config, network).await?;
     let time = (drill.time_max + TIME_TO_HEAL) * drill.faults_per_job as u32;
     let workload = Workload::prepare(time).await.context("cannot compute the expected results")?;
     let mut random = StdRng::seed_from_u64(drill.seed);
     let (mut jobs, mut deck, mut hit) = (Vec::<JobReport>::new(), Vec::new(), 0);
-    while hit < drill.faults && !kinds.is_empty() {
+    while hit < drill.faults && !drill.kinds.is_empty() {
         let wanted = drill.faults_per_job.min(drill.faults - hit);
         while deck.len() < wanted {
-            let mut more = kinds.clone();
+            let mut more = drill.kinds.clone();
             more.shuffle(&mut random);
             // Faults are drawn from the end of the deck, so refill it at the front.
             deck.splice(0..0, more);
@@ -135,7 +125,7 @@ pub async fn run(
         report(&disturbed);
         jobs.push(disturbed);
     }
-    Ok(Outcome { without_network, jobs })
+    Ok(jobs)
 }
 
 /// One streaming job and the batch jobs that run alongside it.

@@ -43,7 +43,7 @@ pub struct Testbed {
     pub cluster: Cluster,
     /// Holds the tables and checkpoints.
     pub files: folder_drill::Storage,
-    /// `None` if network namespaces are unavailable.
+    /// `None` on loopback.
     pub network: Option<Arc<Namespaces>>,
     // These two are held only to be cleaned up on drop, after the cluster.
     _hdfs: Option<Hdfs>,

@@ -139,7 +139,7 @@ impl Application<'_> {
     }
 
     /// Returns the leader's address and container.
-    pub(crate) async fn find_leader(&self) -> Result<(String, Container)> {
+    pub async fn find_leader(&self) -> Result<(String, Container)> {
         let mut refusals = Vec::new();
         for (address, container) in self.job_managers().await? {
             match self.get_from(&address, "/v1/overview").await {
@@ -151,7 +151,7 @@ impl Application<'_> {
     }
 
     /// Returns the submitter's REST token.
-    pub(crate) async fn token(&self) -> Result<&str> {
+    pub async fn token(&self) -> Result<&str> {
         let read = async || {
             let text = self.yarn.read(&format!("{STAGING}/{}/thalweg-manifest.json", self.id)).await?;
             let manifest: Value = serde_json::from_str(&text)?;

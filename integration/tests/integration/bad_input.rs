@@ -3,7 +3,7 @@
 //! Each case must produce one clear error, without a panic, a hang or partial output.
 
 mod corrupt_parquet;
-mod full_disk;
+mod file_size_limit;
 mod large;
 mod no_permission;
 
@@ -24,6 +24,7 @@ use thalweg_graph::SqlError;
 use thalweg_integration::{
     deployment::{Deployment, Exchange},
     expect::{failure, text},
+    local_tables::{create, files},
 };
 
 const DEPLOYMENTS: [Deployment; 2] = [Deployment::Embedded(2), Deployment::Cluster(2, Exchange::Pipelined)];
@@ -43,33 +44,12 @@ fn good_batch() -> RecordBatch {
     RecordBatch::try_from_iter([("id", ids), ("name", names)]).unwrap()
 }
 
-fn create(table: &str, columns: &str, folder: &Path, format: &str) -> String {
-    let columns = if columns.is_empty() { String::new() } else { format!("({columns}) ") };
-    let path = folder.join(table);
-    let path = path.display();
-    format!(
-        "CREATE TABLE {table} {columns}WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = '{format}')"
-    )
-}
-
 fn write_parquet(path: &Path, batch: &RecordBatch) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     let schema: SchemaRef = batch.schema();
     let mut writer = ArrowWriter::try_new(fs::File::create(path).unwrap(), schema, None).unwrap();
     writer.write(batch).unwrap();
     writer.close().unwrap();
-}
-
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(folder).into_iter().flatten() {
-        let path = entry.unwrap().path();
-        match path.is_dir() {
-            true => found.extend(files(&path)),
-            false => found.push(path),
-        }
-    }
-    found
 }
 
 /// Asserts that `sql` fails with an error that contains all of `words`.

@@ -2,7 +2,8 @@
 
 use thalweg_integration::{
     batch_drill::{self, BatchDrill},
-    deployment::cluster_config,
+    binary::binary,
+    processes::ClusterConfig,
     tpch::Scale,
 };
 
@@ -15,7 +16,7 @@ async fn a_killed_worker_changes_no_outcome() {
     let drill = BatchDrill { scale: Scale::Hundredth, kills: KILLS, seed: rand::random() };
     // The test harness shows the seed if the test fails.
     println!("seed {}", drill.seed);
-    batch_drill::run(cluster_config(batch_drill::WORKERS, batch_drill::SLOTS), drill, |kill| {
+    batch_drill::run(ClusterConfig::new(binary(), batch_drill::WORKERS, batch_drill::SLOTS), drill, |kill| {
         println!("{kill:?}")
     })
     .await

@@ -1,14 +1,18 @@
 //! Checks the layering in `docs/internals/architecture.md`: crates depend only on lower crates, and a module
-//! uses only those that its `lib.rs` lists before it. The compiler checks neither.
+//! uses only those that its `lib.rs` lists before it. The compiler checks neither, nor what each crate must
+//! declare about itself.
 
 use std::{
+    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
 };
 
-use thalweg_integration::checkout;
+use thalweg_integration::{checkout::root, docs};
 
-/// Each crate with the workspace crates that it may depend on.
+use crate::cargo::{self, Package};
+
+/// The directory of each crate of the product, with the `thalweg-*` crates that it may depend on.
 const CRATES: &[(&str, &[&str])] = &[
     ("graph", &[]),
     ("plan", &["graph"]),
@@ -39,23 +43,50 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
 ];
 
-fn root() -> PathBuf {
-    checkout::root()
+#[test]
+fn the_table_names_every_crate_of_the_product() {
+    let members = cargo::members();
+    let product = members.iter().map(Package::folder).filter(|folder| !folder.starts_with("integration"));
+    let named = CRATES.iter().map(|(folder, _)| Path::new(folder));
+    assert_eq!(BTreeSet::from_iter(product), BTreeSet::from_iter(named));
 }
 
 #[test]
 fn crates_depend_downwards_only() {
-    for (name, allowed) in CRATES {
-        let manifest = fs::read_to_string(root().join(name).join("Cargo.toml")).unwrap();
-        let dependencies = manifest.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap();
-        let used =
-            dependencies.lines().filter_map(|line| line.strip_prefix("thalweg-")?.split(['.', ' ']).next());
-        for used in used {
-            assert!(allowed.contains(&used), "`{name}` may not depend on `{used}`");
+    let members = cargo::members();
+    for (folder, allowed) in CRATES {
+        let package = members.iter().find(|package| package.folder() == Path::new(folder)).expect(folder);
+        let needed = package.dependencies.iter().filter(|used| used.kind.as_deref() != Some("dev"));
+        for used in needed.filter_map(|used| used.name.strip_prefix("thalweg-")) {
+            assert!(allowed.contains(&used), "`{folder}` may not depend on `{used}`");
         }
     }
     let scheduler = fs::read_to_string(root().join("scheduler/Cargo.toml")).unwrap();
     assert!(!scheduler.contains("datafusion"), "the control plane does not wait for DataFusion");
+}
+
+#[test]
+fn internal_crates_say_so() {
+    let mut silent = cargo::members();
+    silent.retain(|package| {
+        let description = package.description.as_deref().unwrap_or_default().to_lowercase();
+        package.name.starts_with("thalweg-") && !description.contains("internal")
+    });
+    let names = Vec::from_iter(silent.iter().map(|package| &package.name));
+    assert!(names.is_empty(), "the descriptions of {names:?} do not say that they are internal");
+}
+
+#[test]
+fn crates_without_unsafe_code_forbid_it() {
+    let sources = cargo::members().into_iter().map(|package| root().join(package.folder()).join("src"));
+    let permissive = Vec::from_iter(sources.filter(|src| {
+        let code: String =
+            docs::files(src, "rs").iter().map(|file| fs::read_to_string(file).unwrap()).collect();
+        let declarations =
+            ["#![forbid(unsafe_code)]", "unsafe {", "unsafe fn ", "unsafe impl", "unsafe extern "];
+        !declarations.iter().any(|declaration| code.contains(declaration))
+    }));
+    assert!(permissive.is_empty(), "add `#![forbid(unsafe_code)]` to the crates in {permissive:?}");
 }
 
 #[test]
@@ -78,7 +109,7 @@ fn a_module_that_looks_down_is_found() {
 
 fn violations(src: &Path) -> Vec<String> {
     let order = declared(&fs::read_to_string(src.join("lib.rs")).unwrap());
-    assert!(!order.is_empty(), "{}", src.display());
+    assert!(!order.is_empty() || docs::files(src, "rs").len() == 1, "{}", src.display());
     let mut found = Vec::new();
     for module in &order {
         for file in files(src, module) {

@@ -6,12 +6,13 @@
 // Test helpers may unwrap: a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
-mod alerts;
+mod cargo;
+
+mod alert_commands;
 mod bad_input;
-mod catalog;
 mod docs;
 mod encoding;
-mod exactly_once;
+mod features;
 mod garbage;
 mod kill;
 mod late_rows;
@@ -21,16 +22,15 @@ mod memory;
 mod mesos;
 mod metrics;
 mod nexmark;
-mod partitions;
-mod power_cut;
 mod quorum;
 mod rest;
+mod rolling_restart;
 mod savepoints;
 mod schedules;
 mod sql;
 mod state_on_disk;
 mod stream_kill;
+mod suites;
 mod tls;
 mod tpch;
-mod waiting;
 mod watched_folder;

@@ -9,15 +9,9 @@ mod faults;
 mod drill;
 mod secure;
 mod bad_input;
-mod zookeeper;
 
 use thalweg_integration::{binary::binary, mesos::Mesos};
 use thalweg_test_mesos::{Report, TaskReport};
-
-/// Makes a worker compute 5050.
-const SUM: &str = "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen',
-      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '100');
-    SELECT SUM(n) AS total FROM numbers;";
 
 /// Saves two processes in tests that are not about the quorum.
 const ONE_JOB_MANAGER: &str = "-Dmesos.jobmanager.replicas=1";
@@ -40,11 +34,4 @@ fn running(report: &Report, kind: &str) -> Vec<TaskReport> {
 async fn wait_for(mesos: &Mesos, count: usize, kind: &str) -> Vec<TaskReport> {
     let find = |report: &Report| Some(running(report, kind)).filter(|tasks| tasks.len() == count);
     mesos.until(&format!("{count} of `{kind}`"), find).await.unwrap()
-}
-
-#[track_caller]
-fn assert_contains(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "`{part}` is not in:\n{text}");
-    }
 }

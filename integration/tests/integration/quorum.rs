@@ -3,9 +3,9 @@
 use std::process::Command;
 
 use thalweg_integration::{
-    deployment::cluster_config,
+    binary::binary,
     node::Node,
-    processes::Cluster,
+    processes::{Cluster, ClusterConfig},
     quorum_drill::{self, Fault, JobReport, QuorumDrill},
 };
 
@@ -14,7 +14,7 @@ async fn drill(kinds: &[Fault], faults: u32) -> Vec<JobReport> {
     let drill = QuorumDrill { rows: 3_000_000.into(), jobs: 1, faults, kinds, seed: rand::random() };
     // The test harness shows the seed if the test fails.
     eprintln!("seed {}", drill.seed);
-    let config = cluster_config(quorum_drill::WORKERS, quorum_drill::SLOTS);
+    let config = ClusterConfig::new(binary(), quorum_drill::WORKERS, quorum_drill::SLOTS);
     quorum_drill::run(config, drill, |job| eprintln!("{job:?}")).await.unwrap()
 }
 
@@ -47,7 +47,7 @@ async fn killing_a_worker_and_the_leader_together_loses_no_rows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_quorum_of_one_grows_to_three_and_loses_its_first_member() {
-    let mut config = cluster_config(1, 1);
+    let mut config = ClusterConfig::new(binary(), 1, 1);
     config.members = 1;
     let binary = config.binary.clone();
     let cluster = Cluster::start(config).await.unwrap();

@@ -5,7 +5,8 @@
 //! state on disk, with mini-batches, with restores from savepoints and with killed workers. Files in `nested`
 //! and `sets` also run as plain streams. `onlyif batch` or `onlyif streaming` limits a record to one mode.
 //!
-//! If `THALWEG_SQL_DIR` is set, every test runs the files in that directory instead.
+//! If `THALWEG_SQL_DIR` is set, every test runs the files in that directory instead. `THALWEG_SQL_FILES`
+//! limits a test to the files whose paths contain one of its words.
 //!
 //! `$__TEST_DIR__` is a temporary directory for each file. Strings print verbatim, NULL prints as `NULL`, and
 //! an empty string as `(empty)`.
@@ -270,11 +271,11 @@ async fn run_crashed_streams() {
 /// Runs the streaming files until more than `min` jobs were restored. That takes several passes on a busy
 /// machine, where many jobs end before their first checkpoint.
 ///
-/// The minimum fits only the suite's own files. Others run once, and their caller gets the count.
+/// The minimum fits only the whole suite. Other sets of files run once, and their caller gets the count.
 async fn run_interrupted(run: impl Fn(u64) -> Run, restored: &AtomicUsize, min: usize) {
     for _ in 0..PASSES_MAX {
         run_folders(&run(rand::random()), STREAMING_DIRS, [STREAMING]).await;
-        if env::var_os(SQL_DIR).is_some() {
+        if [SQL_DIR, SQL_FILES].iter().any(|name| env::var_os(name).is_some()) {
             eprintln!("restored jobs: {restored:?}");
             return;
         }
@@ -286,6 +287,7 @@ async fn run_interrupted(run: impl Fn(u64) -> Run, restored: &AtomicUsize, min: 
 }
 
 const SQL_DIR: &str = "THALWEG_SQL_DIR";
+const SQL_FILES: &str = "THALWEG_SQL_FILES";
 const PASSES_MAX: usize = 4;
 const STREAMING: (&str, &str) = ("execution.runtime-mode", "STREAMING");
 const LATE_TABLE: &str = "late_rows";
@@ -329,11 +331,14 @@ async fn run_folders<const N: usize>(run: &Run, folders: &[&str], options: [(&st
 }
 
 fn files(folders: &[&str]) -> Vec<PathBuf> {
-    let root = checkout::integration("");
     let mut files = Vec::new();
     match env::var_os(SQL_DIR) {
         Some(folder) => find(Path::new(&folder), &mut files),
-        None => folders.iter().for_each(|folder| find(&root.join(folder), &mut files)),
+        None => folders.iter().for_each(|folder| find(&checkout::integration(folder), &mut files)),
+    }
+    if let Ok(words) = env::var(SQL_FILES) {
+        files.retain(|file| words.split_whitespace().any(|word| file.to_string_lossy().contains(word)));
+        assert!(!files.is_empty(), "no file of this test matches `{SQL_FILES}={words}`");
     }
     files.sort();
     assert!(!files.is_empty(), "there are no .slt files");

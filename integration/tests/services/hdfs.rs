@@ -6,8 +6,19 @@ mod file_system;
 mod name_service;
 mod sql;
 mod table;
+mod tpch;
+mod drills;
+mod waiting;
 
-use thalweg_integration::hadoop::Hdfs;
+use thalweg_integration::{binary::binary, hadoop::Hdfs, processes::ClusterConfig};
+
+/// Configures a cluster that can reach the shared HDFS, which is started if needed.
+fn cluster_config(workers: usize, slots: u32) -> ClusterConfig {
+    let mut config = ClusterConfig::new(binary(), workers, slots);
+    let conf_dir = Hdfs::shared().conf_dir().display().to_string();
+    config.environment.push(("HADOOP_CONF_DIR".to_owned(), conf_dir));
+    config
+}
 
 #[tokio::test]
 async fn a_file_is_split_into_blocks_and_survives_a_namenode_restart() {

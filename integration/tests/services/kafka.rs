@@ -9,3 +9,6 @@ mod producer;
 mod transactions;
 mod expiry;
 mod sql;
+mod catalog;
+mod waiting;
+mod exactly_once;

@@ -8,6 +8,7 @@ mod failover;
 mod lookup;
 mod restarted;
 mod errors;
+mod catalog;
 
 use thalweg_integration::postgres::Postgres;
 

@@ -15,11 +15,6 @@ use thalweg_integration::{
     yarn::{Gateway, Yarn},
 };
 
-/// Makes a worker compute 5050.
-const SUM: &str = "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen',
-      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '100');
-    SELECT SUM(n) AS total FROM numbers;";
-
 /// Saves two containers in tests that are not about the quorum.
 pub const ONE_JOB_MANAGER: &str = "-Dyarn.jobmanager.replicas=1";
 

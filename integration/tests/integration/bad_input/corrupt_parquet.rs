@@ -4,9 +4,9 @@ use std::{fs, sync::Arc};
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
-use thalweg_integration::expect::text;
+use thalweg_integration::{expect::text, local_tables::create};
 
-use super::{DEPLOYMENTS, assert_fails, create, good_batch, session, write_parquet};
+use super::{DEPLOYMENTS, assert_fails, good_batch, session, write_parquet};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreadable_and_truncated_files_are_named() {

@@ -11,31 +11,39 @@ use thalweg_graph::Options;
 use thalweg_integration::{
     binary::{Binary, binary},
     expect::{failure, text},
+    local_tables::{create, files},
     processes::{Cluster, ClusterConfig},
 };
-
-use super::{create, files};
 
 /// The id of the user `nobody`. Tests running as root switch to it, because root bypasses permissions.
 const NOBODY: u32 = 65_534;
 
-/// Copies the binary to `folder`, because the build directory may be inaccessible to other users.
-fn copy_executable(folder: &Path) -> PathBuf {
-    fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
-    let executable = folder.join("bench");
-    fs::copy(binary().path, &executable).unwrap();
-    fs::set_permissions(&executable, Permissions::from_mode(0o755)).unwrap();
-    executable
+fn is_root() -> bool {
+    // SAFETY: geteuid has no preconditions and cannot fail.
+    unsafe { libc::geteuid() == 0 }
+}
+
+/// Returns the binary. Root copies it to `folder`, because `nobody` may have no access to the build directory.
+fn executable(folder: &Path) -> PathBuf {
+    if !is_root() {
+        return binary().path;
+    }
+    let copy = folder.join("thalweg");
+    if !copy.exists() {
+        fs::copy(binary().path, &copy).unwrap();
+        for path in [folder, &copy] {
+            fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+        }
+    }
+    copy
 }
 
 /// Runs a script as an unprivileged user, asserts that it fails and returns the error.
 fn unprivileged_failure(folder: &Path, script: &str) -> String {
-    let executable = copy_executable(folder);
-    let mut command = std::process::Command::new(executable);
-    command.args(binary().prefix).args(["sql", "-e", script]).current_dir("/");
+    let mut command = std::process::Command::new(executable(folder));
+    command.args(["sql", "-e", script]).current_dir("/");
     command.env_remove("USER").env_remove("LOGNAME");
-    // SAFETY: geteuid has no preconditions and cannot fail.
-    if unsafe { libc::geteuid() } == 0 {
+    if is_root() {
         command.uid(NOBODY).gid(NOBODY).env("HOME", "/");
     }
     let output = command.output().unwrap();
@@ -77,13 +85,11 @@ fn permission_errors_name_the_path_and_action() {
 /// Returns a command line that runs `thalweg` as an unprivileged user.
 fn unprivileged_binary(folder: &Path) -> Binary {
     let mut words = ["-u", "USER", "-u", "LOGNAME", "-u", "HOME"].map(str::to_owned).to_vec();
-    // SAFETY: geteuid has no preconditions and cannot fail.
-    if unsafe { libc::geteuid() } == 0 {
+    if is_root() {
         let user = [format!("--reuid={NOBODY}"), format!("--regid={NOBODY}"), "--clear-groups".to_owned()];
         words.extend(["setpriv".to_owned()].into_iter().chain(user));
     }
-    words.push(copy_executable(folder).display().to_string());
-    words.extend(binary().prefix);
+    words.push(executable(folder).display().to_string());
     Binary { path: "env".into(), prefix: words }
 }
 

@@ -18,10 +18,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The seed corpus: all statements, valid or not, from the SQL tests, Nexmark and the examples.
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| {
-    let root = checkout::integration("");
     let mut files = Vec::new();
     for folder in ["sql", "nexmark", "../examples"] {
-        find(&root.join(folder), &mut files);
+        find(&checkout::integration(folder), &mut files);
     }
     let mut statements: Vec<String> = files.iter().flat_map(|file| read(file)).collect();
     statements.sort();

@@ -1,9 +1,14 @@
 //! Tests `thalweg run -t mesos`.
 
-use thalweg_integration::{mesos::Mesos, wait::until};
+use thalweg_integration::{
+    binary::binary,
+    expect::{SUM, assert_contains},
+    mesos::Mesos,
+    wait::until,
+};
 
 use super::{
-    FETCHED, ONE_JOB_MANAGER, SUM, assert_contains, binary, mesos,
+    FETCHED, ONE_JOB_MANAGER, mesos,
     stream::{Stream, written},
 };
 

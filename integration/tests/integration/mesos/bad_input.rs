@@ -2,11 +2,12 @@
 
 use anyhow::ensure;
 use thalweg_integration::{
+    expect::{SUM, assert_contains},
     mesos::{Mesos, free_address},
     wait::until,
 };
 
-use super::{ONE_JOB_MANAGER, SUM, assert_contains, mesos, standing::job_manager};
+use super::{ONE_JOB_MANAGER, mesos, standing::job_manager};
 
 async fn assert_refused(mesos: &Mesos, options: &[&str], expected: &[&str]) {
     let error = mesos.fail(&[&["mesos", "start", ONE_JOB_MANAGER], options].concat()).await.unwrap();

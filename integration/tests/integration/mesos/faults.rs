@@ -1,9 +1,13 @@
 //! One fault at a time, under a running job. The drill mixes them at random.
 
-use thalweg_integration::{mesos::Mesos, wait::until};
+use thalweg_integration::{
+    expect::{SUM, assert_contains},
+    mesos::Mesos,
+    wait::until,
+};
 use thalweg_test_mesos::{Chunks, Fault, Report, TaskReport};
 
-use super::{ONE_JOB_MANAGER, SUM, assert_contains, mesos, running, stream::Stream, wait_for};
+use super::{ONE_JOB_MANAGER, mesos, running, stream::Stream, wait_for};
 
 async fn kill(mesos: &Mesos, task: &TaskReport) {
     mesos.inject(Fault::KillTask { task: task.id.clone(), out_of_memory: false }).await.unwrap();

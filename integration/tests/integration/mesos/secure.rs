@@ -2,9 +2,12 @@
 
 use std::fs;
 
-use thalweg_integration::mesos::TlsProxy;
+use thalweg_integration::{
+    expect::{SUM, assert_contains},
+    mesos::TlsProxy,
+};
 
-use super::{KEEP_WORKERS, ONE_JOB_MANAGER, SUM, assert_contains, mesos, wait_for};
+use super::{KEEP_WORKERS, ONE_JOB_MANAGER, mesos, wait_for};
 
 const SECRET: &str = "hunter2-of-mesos";
 

@@ -2,10 +2,14 @@
 
 use std::{collections::BTreeSet, fs};
 
-use thalweg_integration::mesos::Mesos;
+use thalweg_integration::{
+    binary::binary,
+    expect::{SUM, assert_contains},
+    mesos::Mesos,
+};
 use thalweg_test_mesos::Report;
 
-use super::{KEEP_WORKERS, ONE_JOB_MANAGER, SUM, assert_contains, binary, mesos, stream::Stream, wait_for};
+use super::{KEEP_WORKERS, ONE_JOB_MANAGER, mesos, stream::Stream, wait_for};
 
 #[tokio::test]
 async fn a_session_takes_jobs_until_it_is_stopped() {

@@ -3,13 +3,14 @@
 use std::net::SocketAddr;
 
 use thalweg_integration::{
+    expect::{SUM, assert_contains},
     mesos::{Mesos, free_address},
     node::Node,
     wait::until,
 };
 use thalweg_test_mesos::{Fault, Report};
 
-use super::{FETCHED, KEEP_WORKERS, SUM, assert_contains, mesos, stream::Stream, wait_for};
+use super::{FETCHED, KEEP_WORKERS, mesos, stream::Stream, wait_for};
 
 /// Starts a JobManager, and waits until it leads. By default it keeps its state in the home directory.
 pub(super) async fn job_manager(mesos: &Mesos, address: SocketAddr, options: &[&str]) -> Node {

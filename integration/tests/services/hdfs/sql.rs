@@ -8,13 +8,15 @@ use thalweg::{Client, Execution};
 use thalweg_graph::Options;
 use thalweg_integration::{
     binary::binary,
-    deployment::{Deployment, Exchange, cluster_config},
+    deployment::{Deployment, Exchange},
     expect::{failure, text},
     hadoop::Hdfs,
     processes::{Cluster, ClusterConfig},
     web_hdfs::WebHdfs,
 };
 use thalweg_plan::Session;
+
+use super::cluster_config;
 
 /// The time limit for three failing statements. Each retries HDFS for 3 s and its cleanup for 10 s.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(60);

@@ -2,7 +2,8 @@
 //! committed, even if the writer or committer dies.
 
 use std::{
-    io::{BufRead as _, BufReader},
+    env,
+    io::{self, BufRead as _, BufReader},
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
@@ -125,25 +126,50 @@ async fn checkpoints_may_be_committed_late_and_out_of_order() {
     assert_eq!(topics.values("late").await.unwrap().len(), 6);
 }
 
+/// Holds the broker, the topic and the number of rows in a child process that stands in for a sink task.
+const CHILD: &str = "THALWEG_TEST_KAFKA_WRITER";
+/// Precedes the committable in the child's output.
+const PREPARED: &str = "prepared: ";
+
 /// Runs a process that writes rows and prepares a transaction, kills it and returns its committable.
 fn prepare_in_killed_process(topic: &str, rows: &str) -> Committable {
-    let program = std::env::current_exe().unwrap();
-    let program = program.parent().unwrap().parent().unwrap().join("prepare-transaction");
-    let mut child = Command::new(&program)
-        .args([Kafka::shared().bootstrap.as_str(), topic, rows])
+    let test = "kafka::transactions::a_transaction_prepared_by_a_dead_process_can_be_committed";
+    let mut child = Command::new(env::current_exe().unwrap())
+        .args(["--exact", test, "--nocapture"])
+        .env(CHILD, [Kafka::shared().bootstrap.as_str(), topic, rows].join(" "))
         .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .stdout(Stdio::null())
         .spawn()
-        .unwrap_or_else(|error| panic!("{}: {error}", program.display()));
-    let mut line = String::new();
-    BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        .unwrap();
+    let mut output = Vec::new();
+    let committable = BufReader::new(child.stderr.take().unwrap()).lines().find_map(|line| {
+        output.push(line.unwrap());
+        output.last()?.strip_prefix(PREPARED).map(str::to_owned)
+    });
     child.kill().unwrap();
     child.wait().unwrap();
-    Committable(line.trim().to_owned().into())
+    Committable(committable.unwrap_or_else(|| panic!("the writer failed: {output:#?}")).into())
+}
+
+async fn prepare_and_wait_to_be_killed(arguments: &str) {
+    let [bootstrap, topic, rows] = arguments.split(' ').collect::<Vec<_>>()[..] else {
+        panic!("{arguments}")
+    };
+    let options = [("sink.delivery-guarantee", "exactly-once"), ("sink.transactional-id-prefix", topic)];
+    let table = Table::new(bootstrap, topic, &["id INT", "name STRING"], &options);
+    let mut writer = table.writer(schema(), 0).await.unwrap();
+    write(writer.as_mut(), &Vec::from_iter(0..rows.parse::<i32>().unwrap())).await.unwrap();
+    let committable = writer.prepare(CheckpointId(1)).await.unwrap().unwrap();
+    eprintln!("{PREPARED}{}", String::from_utf8_lossy(&committable.0));
+    io::stdin().read_line(&mut String::new()).unwrap();
 }
 
 #[tokio::test]
 async fn a_transaction_prepared_by_a_dead_process_can_be_committed() {
+    if let Ok(arguments) = env::var(CHILD) {
+        return prepare_and_wait_to_be_killed(&arguments).await;
+    }
     let topics = topic("dead").await;
     let prepared = prepare_in_killed_process("dead", "3");
     assert_eq!(topics.values("dead").await.unwrap(), Vec::<String>::new());

@@ -3,11 +3,12 @@
 use std::{fs, process::Command};
 
 use thalweg_integration::{
+    expect::SUM,
     yarn::{Yarn, items},
     yarn_drill::{Stream, new_directory},
 };
 
-use super::{ONE_JOB_MANAGER, SUM, gateway};
+use super::{ONE_JOB_MANAGER, gateway};
 
 fn run<'a>(options: &[&'a str]) -> Vec<&'a str> {
     [&["run", "-t", "yarn-application", "-o", "csv", "job.sql"], options].concat()

@@ -2,12 +2,13 @@
 
 use rand::{SeedableRng as _, rngs::StdRng};
 use thalweg_integration::{
+    expect::SUM,
     wait::until,
     yarn::Yarn,
     yarn_drill::{self, Fault, Stream},
 };
 
-use super::{ONE_JOB_MANAGER, SUM, gateway};
+use super::{ONE_JOB_MANAGER, gateway};
 
 async fn drill(faults: &[Fault]) {
     let (yarn, seed) = (Yarn::exclusive().await, rand::random());

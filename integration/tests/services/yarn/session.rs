@@ -2,12 +2,13 @@
 
 use anyhow::ensure;
 use thalweg_integration::{
+    expect::SUM,
     wait::until,
     yarn::{Application, Yarn, items},
     yarn_drill::{Stream, new_directory},
 };
 
-use super::{ONE_JOB_MANAGER, SUM, gateway};
+use super::{ONE_JOB_MANAGER, gateway};
 
 const TWO_WORKERS: &str = "-Dslotmanager.number-of-slots.min=2";
 

@@ -64,7 +64,7 @@ async fn every_response_matches_its_openapi_schema() {
         if path == "/quorum" {
             continue;
         }
-        // The fake worker serves no log. `integration/tests/rest.rs` checks this route with a real one.
+        // The fake worker serves no log. The integration test `rest` checks this route with a real one.
         if path == "/jobs/{jobid}/logs" {
             continue;
         }
