@@ -18,6 +18,8 @@ pub mod counters;
 pub mod leader;
 pub mod attempts;
 mod packed_keys;
+pub mod evaluate;
+pub mod late_rows;
 pub mod state;
 mod expressions;
 pub mod operator;

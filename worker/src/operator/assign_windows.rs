@@ -10,10 +10,8 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::panes::{Panes, WindowBound};
 
-use super::{
-    link::{Next, Operator},
-    times::times,
-};
+use super::link::{Next, Operator};
+use crate::evaluate::times::times;
 
 /// Emits each row once for every window that contains it, with that window's bounds appended. Rows with a
 /// NULL time are dropped.

@@ -6,11 +6,9 @@ use std::{collections::BTreeSet, ops::Range};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::error::Result;
 
-use super::{
-    late_rows::LateOutput,
-    link::{Element, Next, Operator, PairOperator, Side, SplitChange},
-};
+use super::link::{Element, Next, Operator, PairOperator, Side, SplitChange};
 use crate::{
+    late_rows::LateOutput,
     state::{Restored, Snapshot, key_group::KeyGroup},
     watermark::Watermark,
 };

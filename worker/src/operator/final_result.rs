@@ -13,15 +13,14 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight};
 
 use super::{
     changelog,
-    key_table::KeyTable,
     link::{Next, Operator},
-    marks::Marks,
-    row_store::RowStore,
-    sort_order::SortOrder,
-    state_log::StateLog,
 };
 use crate::{
-    state::{Restored, Snapshot, check_schema},
+    evaluate::sort_order::SortOrder,
+    state::{
+        Restored, Snapshot, check_schema, id_set::Marks, key_table::KeyTable, row_store::RowStore,
+        state_log::StateLog,
+    },
     watermark::Watermark,
 };
 

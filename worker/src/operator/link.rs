@@ -6,8 +6,8 @@ use std::ops::Range;
 use arrow::array::RecordBatch;
 use datafusion::error::Result;
 
-use super::late_rows::LateRows;
 use crate::{
+    late_rows::LateRows,
     state::{Restored, Snapshot, key_group::KeyGroup},
     watermark::Watermark,
 };

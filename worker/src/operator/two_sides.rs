@@ -13,13 +13,13 @@ use datafusion::{
     },
 };
 
-use super::{
-    cold_runs::{Order, Place},
-    held_rows::HeldRows,
-    link::Side,
-    sub_plan::SubPlan,
+use super::{link::Side, sub_plan::SubPlan};
+use crate::state::{
+    Snapshot, StateChunk, check_schema,
+    event_time_buffer::HeldRows,
+    local_disk::LocalDisk,
+    sorted_runs::{Order, Place},
 };
-use crate::state::{Snapshot, StateChunk, check_schema, local_disk::LocalDisk};
 
 /// The state table id of a join's left side.
 pub const LEFT: u16 = 0;

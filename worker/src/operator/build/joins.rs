@@ -17,17 +17,19 @@ use thalweg_plan::{
 };
 
 use super::{Building, PairSpec};
-use crate::operator::{
-    calc::Calc,
-    interval_join::{Bounds, IntervalJoin},
-    join::{Join, JoinPlan},
-    link::{Operator, PairOperator},
-    lookup_join::{AskedBy, FoundRows, LookupJoin, LookupJoinByKey, LookupPlan},
-    sort_order::SortOrder,
-    temporal_join::{TemporalJoin, TemporalPlan, Versions},
-    top_n::{TopN, TopNPlan},
-    two_sides::{self, BatchJoin, TwoSides},
-    window_join::WindowJoin,
+use crate::{
+    evaluate::sort_order::SortOrder,
+    operator::{
+        calc::Calc,
+        interval_join::{Bounds, IntervalJoin},
+        join::{Join, JoinPlan},
+        link::{Operator, PairOperator},
+        lookup_join::{AskedBy, FoundRows, LookupJoin, LookupJoinByKey, LookupPlan},
+        temporal_join::{TemporalJoin, TemporalPlan, Versions},
+        top_n::{TopN, TopNPlan},
+        two_sides::{self, BatchJoin, TwoSides},
+        window_join::WindowJoin,
+    },
 };
 
 impl Building<'_> {

@@ -35,8 +35,11 @@ use thalweg_plan::{
 use tokio::sync::{Notify, watch};
 
 use self::windows::first_panes;
+use super::watermarks::interval::WatermarkPace;
 use crate::{
     counters::TaskCounters,
+    evaluate::sort_order::SortOrder,
+    late_rows::{LateOutput, LateRows},
     operator::{
         assign_windows::AssignWindows,
         calc::Calc,
@@ -46,23 +49,18 @@ use crate::{
         clock_time::{LocalTime, ProcessingTime, ShiftWatermarks},
         current_watermark::CurrentWatermark,
         expand::{self, Expand},
-        expiry::Expiry,
         final_result::FinalResult,
         group_aggregate::{Arriving, GroupAggregate, LocalGroupAggregate},
-        held_rows::HeldRows,
-        late_rows::{LateOutput, LateRows},
         link::Operator,
         lookup_join::{line::Line, table::LookupTable},
-        sort_order::SortOrder,
         sub_plan::SubPlan,
         top_n::{TopN, TopNPlan},
         unnest::Unnest,
-        watermark_pace::WatermarkPace,
         watermarks::{Ahead, Watermarks},
         window_aggregate::Kernel,
         within_windows::WithinWindows,
     },
-    state::{key_group::KeyGroup, local_disk::LocalDisk},
+    state::{event_time_buffer::HeldRows, key_group::KeyGroup, local_disk::LocalDisk, ttl::Expiry},
     wall_clock::now_ms,
 };
 

@@ -14,8 +14,8 @@ use datafusion::{
 };
 
 use crate::{
+    evaluate::{keys::evaluated, predicate::mask},
     expressions::lower,
-    operator::{keys::evaluated, predicate::mask},
 };
 
 /// Keeps the rows for which the predicate is true, or computes new columns.

@@ -8,14 +8,13 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use crate::{
-    operator::{hot_keys::HotKeys, marks::Marks},
-    state::{
-        ChunkId, StateChunk, StoredRows,
-        heap::{heap_bytes, table_bytes},
-        local_disk::LocalDisk,
-        lsm::LsmTable,
-    },
+use crate::state::{
+    ChunkId, StateChunk, StoredRows,
+    eviction::HotKeys,
+    heap::{heap_bytes, table_bytes},
+    id_set::Marks,
+    local_disk::LocalDisk,
+    lsm::LsmTable,
 };
 
 /// The LSM table, and the in-memory changes that have not been flushed to it.

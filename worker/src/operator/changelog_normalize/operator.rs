@@ -23,14 +23,14 @@ use crate::{
     operator::{
         changelog,
         link::{Next, Operator},
-        overflow::Overflow,
-        row_store::RowStore,
-        state_log::StateLog,
     },
     state::{
         Restored, Snapshot, check_schema,
         heap::{heap_bytes, table_bytes},
         key_group::hashes,
+        overflow::Overflow,
+        row_store::RowStore,
+        state_log::StateLog,
     },
 };
 

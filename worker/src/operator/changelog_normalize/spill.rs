@@ -19,15 +19,13 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{disk_state::SpilledRows, operator::ChangelogNormalize};
-use crate::{
-    operator::overflow::part_length,
-    state::{
-        Snapshot,
-        heap::heap_bytes,
-        key_group::hashes,
-        local_disk::LocalDisk,
-        lsm::{Known, LsmTable},
-    },
+use crate::state::{
+    Snapshot,
+    heap::heap_bytes,
+    key_group::hashes,
+    local_disk::LocalDisk,
+    lsm::{Known, LsmTable},
+    overflow::part_length,
 };
 
 impl ChangelogNormalize {

@@ -8,10 +8,12 @@ use proptest::prelude::*;
 use super::{ChangelogNormalize, operator::COMPACTION_SLACK};
 use crate::operator::{
     link::{Next, Operator as _, Side},
-    testing::{disk, overflowing_disk},
-    zset::{
-        Any, Event, KEY_GROUPS, Row, Run, SpillComparison, ZSet, assert_memory_within_shares, batch, memory,
-        memory_of, pool, random, schema,
+    testing::{
+        disk, overflowing_disk,
+        zset::{
+            Any, Event, KEY_GROUPS, Row, Run, SpillComparison, ZSet, assert_memory_within_shares, batch,
+            memory, memory_of, pool, random, schema,
+        },
     },
 };
 

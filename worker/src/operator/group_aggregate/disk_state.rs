@@ -3,10 +3,7 @@
 use arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
 
-use crate::{
-    operator::{hot_keys::HotKeys, marks::Marks},
-    state::lsm::LsmTable,
-};
+use crate::state::{eviction::HotKeys, id_set::Marks, lsm::LsmTable};
 
 /// The LSM table, and the recency and flush status of the groups in memory.
 pub struct SpilledGroups {

@@ -11,9 +11,8 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{accumulators::Rows, spilled_entries::SpilledEntries};
-use crate::{
-    operator::{key_table::KeyTable, marks::Marks, state_log::StateLog},
-    state::{Snapshot, StateChunk, check_schema},
+use crate::state::{
+    Snapshot, StateChunk, check_schema, id_set::Marks, key_table::KeyTable, state_log::StateLog,
 };
 
 /// The table is compacted when dead entries outnumber live entries by more than this.

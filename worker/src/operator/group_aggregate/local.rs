@@ -17,10 +17,10 @@ use super::{
 use crate::{
     operator::{
         changelog,
-        key_table::KeyTable,
         link::{Next, Operator},
         window_aggregate::Kernel,
     },
+    state::key_table::KeyTable,
     wall_clock::now_ms,
     watermark::Watermark,
 };

@@ -21,15 +21,13 @@ use super::{
 use crate::{
     operator::{
         changelog::{self, Weights},
-        expiry::Expiry,
-        key_table::KeyTable,
         link::{Next, Operator},
-        marks::Marks,
-        overflow::Overflow,
-        state_log::StateLog,
         window_aggregate::Kernel,
     },
-    state::{Restored, Snapshot, check_schema},
+    state::{
+        Restored, Snapshot, check_schema, id_set::Marks, key_table::KeyTable, overflow::Overflow,
+        state_log::StateLog, ttl::Expiry,
+    },
     watermark::Watermark,
 };
 

@@ -17,13 +17,13 @@ use super::{
     disk_state::SpilledGroups,
     operator::GroupAggregate,
 };
-use crate::{
-    operator::{expiry::Expiry, hot_keys::HotKeys, overflow::part_length},
-    state::{
-        StateChunk,
-        local_disk::LocalDisk,
-        lsm::{Known, LsmTable},
-    },
+use crate::state::{
+    StateChunk,
+    eviction::HotKeys,
+    local_disk::LocalDisk,
+    lsm::{Known, LsmTable},
+    overflow::part_length,
+    ttl::Expiry,
 };
 
 /// While spilling, the size of the state log is checked after each batch of this many groups.

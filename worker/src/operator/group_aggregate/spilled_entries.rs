@@ -16,15 +16,15 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::entries::{Changes, Entries, group_numbers};
-use crate::{
-    operator::{
-        cold_rows::{ChunkColumns, ColdRows, Heads, Kept},
-        hot_keys::HotKeys,
-        key_table::KeyTable,
-        marks::Marks,
-        overflow::part_length,
-    },
-    state::{Snapshot, StateChunk, check_schema, key_group::hashes, local_disk::LocalDisk},
+use crate::state::{
+    Snapshot, StateChunk, check_schema,
+    disk_multimap::{ChunkColumns, ColdRows, Heads, Kept},
+    eviction::HotKeys,
+    id_set::Marks,
+    key_group::hashes,
+    key_table::KeyTable,
+    local_disk::LocalDisk,
+    overflow::part_length,
 };
 
 /// The spilled entries, and the flush status of those in memory.

@@ -29,16 +29,17 @@ use thalweg_plan::stream::MiniBatch;
 use super::{Arriving, GroupAggregate, LocalGroupAggregate};
 use crate::{
     operator::{
-        expiry::Expiry,
         link::{Element, Next, Operator, Side},
-        testing::{disk, overflowing_disk, with_overflows},
-        window_aggregate::Kernel,
-        zset::{
-            Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
-            batch, memory, memory_of, pool, random, schema,
+        testing::{
+            disk, overflowing_disk, with_overflows,
+            zset::{
+                Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
+                batch, memory, memory_of, pool, random, schema,
+            },
         },
+        window_aggregate::Kernel,
     },
-    state::Snapshot,
+    state::{Snapshot, ttl::Expiry},
     watermark::Watermark,
 };
 

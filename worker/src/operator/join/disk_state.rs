@@ -3,7 +3,7 @@
 //! Keys and rows are identified by their dense in-memory ids. A row's weight is its multiplicity, and zero
 //! means deleted. A flush writes changes to disk and keeps them in memory.
 
-use crate::operator::{cold_rows::ColdRows, marks::Marks};
+use crate::state::{disk_multimap::ColdRows, id_set::Marks};
 
 /// A side's spilled rows, with the load and flush status of the keys and rows in memory.
 pub struct SpilledSide {

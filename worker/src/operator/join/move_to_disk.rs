@@ -13,14 +13,12 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{disk_state::SpilledSide, operator::Join, side::SideRows};
-use crate::{
-    operator::{
-        cold_rows::{ColdRows, Heads, Kept},
-        hot_keys::HotKeys,
-        key_table::KeyTable,
-        overflow::part_length,
-    },
-    state::local_disk::LocalDisk,
+use crate::state::{
+    disk_multimap::{ColdRows, Heads, Kept},
+    eviction::HotKeys,
+    key_table::KeyTable,
+    local_disk::LocalDisk,
+    overflow::part_length,
 };
 
 impl Join {

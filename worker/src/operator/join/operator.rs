@@ -26,14 +26,12 @@ use super::side::{Incoming, SideRows};
 use crate::{
     operator::{
         changelog::{self, Weights},
-        expiry::Expiry,
-        hot_keys::HotKeys,
-        key_table::KeyTable,
         link::{Next, PairOperator, Side},
-        marks::Marks,
-        overflow::Overflow,
     },
-    state::{Restored, Snapshot, check_schema, key_group::KeyGroup},
+    state::{
+        Restored, Snapshot, check_schema, eviction::HotKeys, id_set::Marks, key_group::KeyGroup,
+        key_table::KeyTable, overflow::Overflow, ttl::Expiry,
+    },
     watermark::Watermark,
 };
 

@@ -16,17 +16,15 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::disk_state::SpilledSide;
 use crate::{
-    operator::{
-        changelog::{self, Weights},
-        cold_rows::Kept,
-        expiry::Expiry,
+    operator::changelog::{self, Weights},
+    state::{
+        StateChunk,
+        disk_multimap::Kept,
+        key_group::{KeyGroup, hashes, key_groups},
         key_table::KeyTable,
         row_store::RowStore,
         state_log::StateLog,
-    },
-    state::{
-        StateChunk,
-        key_group::{KeyGroup, hashes, key_groups},
+        ttl::Expiry,
     },
 };
 

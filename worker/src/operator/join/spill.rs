@@ -19,13 +19,12 @@ use super::{
     operator::Join,
     side::{Incoming, SideRows, keys_of},
 };
-use crate::{
-    operator::{
-        cold_rows::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
-        expiry::Expiry,
-        key_table::KeyTable,
-    },
-    state::{Snapshot, local_disk::LocalDisk},
+use crate::state::{
+    Snapshot,
+    disk_multimap::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
+    key_table::KeyTable,
+    local_disk::LocalDisk,
+    ttl::Expiry,
 };
 
 impl Join {

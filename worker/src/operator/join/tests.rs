@@ -18,15 +18,16 @@ use thalweg_plan::stream::{JoinKind, changelog::with_weight};
 use super::{Join, JoinPlan};
 use crate::{
     operator::{
-        expiry::Expiry,
         link::{Next, PairOperator as _, Side},
-        testing::{disk, overflowing_disk, with_overflows},
-        zset::{
-            Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
-            batch, memory, memory_of, pool, random, schema,
+        testing::{
+            disk, overflowing_disk, with_overflows,
+            zset::{
+                Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
+                batch, memory, memory_of, pool, random, schema,
+            },
         },
     },
-    state::{Restored, StateChunk},
+    state::{Restored, StateChunk, ttl::Expiry},
 };
 
 const KINDS: [JoinKind; 9] = [

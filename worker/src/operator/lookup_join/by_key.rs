@@ -33,9 +33,9 @@ use super::{
 };
 use crate::{
     counters::TaskCounters,
+    evaluate::keys::evaluated,
     operator::{
         calc::Calc,
-        keys::evaluated,
         link::{Next, Operator},
     },
     state::{

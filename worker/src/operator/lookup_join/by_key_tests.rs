@@ -22,7 +22,7 @@ use crate::{
     operator::{
         calc::Calc,
         link::{Element, Next, Operator},
-        zset::{Row, batch, memory, schema},
+        testing::zset::{Row, batch, memory, schema},
     },
     state::Restored,
     watermark::Watermark,

@@ -7,9 +7,9 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use tokio::sync::watch;
 
 use super::{plan::LookupPlan, table::LookupTable};
-use crate::operator::{
-    keys::evaluated,
-    link::{Next, Operator},
+use crate::{
+    evaluate::keys::evaluated,
+    operator::link::{Next, Operator},
 };
 
 /// Joins each batch with the most recently loaded copy of the table.

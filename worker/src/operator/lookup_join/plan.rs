@@ -9,7 +9,7 @@ use arrow::{
 };
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
 
-use crate::operator::{changelog, predicate::mask};
+use crate::{evaluate::predicate::mask, operator::changelog};
 
 /// Pairs of an input row and a matching table row, sorted by input row.
 #[derive(Debug, Default, PartialEq, Eq)]

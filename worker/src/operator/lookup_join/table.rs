@@ -14,7 +14,7 @@ use datafusion::{
 use std::{cmp::Ordering, sync::Arc};
 
 use super::plan::Pairs;
-use crate::{operator::keys::evaluated, state::key_group::hashes};
+use crate::{evaluate::keys::evaluated, state::key_group::hashes};
 
 /// Ends a bucket's chain.
 const NONE: u32 = u32::MAX;

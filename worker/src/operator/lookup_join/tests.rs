@@ -15,12 +15,16 @@ use thalweg_plan::stream::{MATCHES, changelog::with_weight};
 use tokio::sync::watch;
 
 use super::{LookupJoin, LookupPlan, table::LookupTable};
-use crate::operator::{
-    link::{Element, Next, Operator, Side},
-    sort_order::SortOrder,
-    testing::{KEY_GROUPS, rows_of},
-    top_n::{TopN, TopNPlan},
-    zset::{Any, Row, Run, batch, memory, schema},
+use crate::{
+    evaluate::sort_order::SortOrder,
+    operator::{
+        link::{Element, Next, Operator, Side},
+        testing::{
+            KEY_GROUPS, rows_of,
+            zset::{Any, Row, Run, batch, memory, schema},
+        },
+        top_n::{TopN, TopNPlan},
+    },
 };
 
 fn key() -> Vec<Arc<dyn PhysicalExpr>> {

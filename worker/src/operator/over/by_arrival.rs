@@ -11,10 +11,8 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 
 use super::{Over, Shape, operator::FRAMES};
 use crate::{
-    operator::{
-        link::{Element, Next, Operator},
-        times::times,
-    },
+    evaluate::times::times,
+    operator::link::{Element, Next, Operator},
     state::{Restored, Snapshot, check_schema, local_disk::LocalDisk},
 };
 

@@ -7,9 +7,9 @@ use datafusion::error::Result;
 
 use super::frame::Frame;
 use crate::{
-    operator::{row_store::RowStore, times::times},
+    evaluate::times::times,
     own_bytes::compacted,
-    state::heap::heap_bytes,
+    state::{heap::heap_bytes, row_store::RowStore},
 };
 
 /// No compaction runs with fewer rows than this.

@@ -11,15 +11,13 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 
 use super::{frame::Function, partitions::Partitions, spill::SpilledFrames};
 use crate::{
-    operator::{
-        cold_runs::Place,
-        held_rows::HeldRows,
-        late_rows::LateRows,
-        link::{Next, Operator},
-        progress::Progress,
-        times::sorted_by_time,
+    evaluate::times::sorted_by_time,
+    late_rows::LateRows,
+    operator::link::{Next, Operator},
+    state::{
+        Restored, Snapshot, StateChunk, check_schema, encode_value, event_time_buffer::HeldRows,
+        key_group::key_groups, progress::Progress, sorted_runs::Place,
     },
-    state::{Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups},
     watermark::Watermark,
 };
 

@@ -20,7 +20,7 @@ use super::{
     running::{Accumulators, Running, Slide},
     totals::{Counts, Sums},
 };
-use crate::operator::{session::Keys, times::times};
+use crate::{evaluate::times::times, operator::session::Keys};
 
 /// Computes all functions for rows that arrive in order of time.
 pub struct Partitions {

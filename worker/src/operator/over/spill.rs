@@ -13,8 +13,8 @@ use datafusion::{
 
 use super::{Frame, Over, operator::FRAMES};
 use crate::{
-    operator::{cold_runs::Order, keyed_runs::KeyedRuns, times::times},
-    state::local_disk::LocalDisk,
+    evaluate::times::times,
+    state::{keyed_runs::KeyedRuns, local_disk::LocalDisk, sorted_runs::Order},
 };
 
 /// One batch may load at most the operator's memory share divided by this.

@@ -19,15 +19,13 @@ use thalweg_plan::stream::changelog::without_weight;
 
 use super::partitions::Partitions;
 use crate::{
+    evaluate::sort_order::is_newest_first,
     operator::{
         changelog,
         link::{Next, Operator},
-        marks::Marks,
-        sort_order::is_newest_first,
-        state_log::StateLog,
         sub_plan::SubPlan,
     },
-    state::{Restored, Snapshot, check_schema, key_group::hashes},
+    state::{Restored, Snapshot, check_schema, id_set::Marks, key_group::hashes, state_log::StateLog},
 };
 
 /// The configuration of an [`OverPartitions`] operator.

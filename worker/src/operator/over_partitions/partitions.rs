@@ -14,8 +14,9 @@ use datafusion::{error::Result, physical_expr::PhysicalExpr};
 use thalweg_plan::stream::changelog::with_weight;
 
 use crate::{
-    operator::{changelog, keys::evaluated, row_store::RowStore},
-    state::key_group::hashes,
+    evaluate::keys::evaluated,
+    operator::changelog,
+    state::{key_group::hashes, row_store::RowStore},
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.

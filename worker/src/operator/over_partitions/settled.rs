@@ -12,17 +12,16 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 
 use super::partitions::Partitions;
 use crate::{
+    evaluate::times::sorted_by_time,
+    late_rows::LateRows,
     operator::{
-        cold_runs::Place,
-        held_rows::HeldRows,
-        late_rows::LateRows,
         link::{Next, Operator},
-        progress::Progress,
-        state_log::StateLog,
         sub_plan::SubPlan,
-        times::sorted_by_time,
     },
-    state::{Restored, Snapshot, check_schema, encode_value, local_disk::LocalDisk},
+    state::{
+        Restored, Snapshot, check_schema, encode_value, event_time_buffer::HeldRows, local_disk::LocalDisk,
+        progress::Progress, sorted_runs::Place, state_log::StateLog,
+    },
     watermark::Watermark,
 };
 

@@ -22,7 +22,7 @@ use super::{OverPartitions, Shape};
 use crate::operator::{
     link::Side,
     sub_plan::SubPlan,
-    zset::{Any, Event, KEY_GROUPS, Row, Run, Table, ZSet, batch, memory, schema},
+    testing::zset::{Any, Event, KEY_GROUPS, Row, Run, Table, ZSet, batch, memory, schema},
 };
 
 /// `SUM(v) OVER (PARTITION BY k ORDER BY v ROWS BETWEEN 1 PRECEDING AND CURRENT ROW)`

@@ -27,14 +27,15 @@ use super::{
     sessions::{Payload, Session, Sessions},
 };
 use crate::{
+    evaluate::times::times,
+    late_rows::LateRows,
     operator::{
-        late_rows::LateRows,
         link::{Next, Operator},
-        progress::Progress,
-        times::times,
         window_aggregate::{Input, Kernel},
     },
-    state::{Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups},
+    state::{
+        Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups, progress::Progress,
+    },
     watermark::Watermark,
 };
 

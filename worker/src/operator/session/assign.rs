@@ -19,14 +19,13 @@ use super::{
     sessions::{Payload, Session, Sessions},
 };
 use crate::{
-    operator::{
-        late_rows::LateRows,
-        link::{Next, Operator},
-        progress::Progress,
-        times::times,
-    },
+    evaluate::times::times,
+    late_rows::LateRows,
+    operator::link::{Next, Operator},
     own_bytes::batch_bytes,
-    state::{Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups},
+    state::{
+        Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups, progress::Progress,
+    },
     watermark::Watermark,
 };
 

@@ -14,19 +14,17 @@ use thalweg_plan::stream::changelog::is_updating;
 
 use super::Versions;
 use crate::{
+    evaluate::{keys::evaluated, predicate::mask, times::times},
+    late_rows::LateRows,
     operator::{
         changelog,
-        cold_runs::Place,
-        held_rows::HeldRows,
-        keys::evaluated,
-        late_rows::LateRows,
         link::{Next, PairOperator, Side},
-        predicate::mask,
-        progress::Progress,
-        times::times,
         two_sides::LEFT,
     },
-    state::{Restored, Snapshot, check_schema, encode_value, local_disk::LocalDisk},
+    state::{
+        Restored, Snapshot, check_schema, encode_value, event_time_buffer::HeldRows, local_disk::LocalDisk,
+        progress::Progress, sorted_runs::Place,
+    },
     watermark::Watermark,
 };
 

@@ -21,19 +21,16 @@ use thalweg_plan::stream::changelog::with_weight;
 
 use super::versions::{Version, Versions};
 use crate::{
-    operator::{
-        cold_rows::{ChunkColumns, ColdRows, Heads, Kept},
-        hot_keys::HotKeys,
-        keys::evaluated,
-        overflow::part_length,
-        row_store::RowStore,
-        times::times,
-    },
+    evaluate::{keys::evaluated, times::times},
     state::{
         Snapshot,
+        disk_multimap::{ChunkColumns, ColdRows, Heads, Kept},
+        eviction::HotKeys,
         heap::{heap_bytes, table_bytes},
         key_group::hashes,
         local_disk::LocalDisk,
+        overflow::part_length,
+        row_store::RowStore,
     },
 };
 

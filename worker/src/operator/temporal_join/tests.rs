@@ -18,12 +18,11 @@ use super::{TemporalJoin, TemporalPlan, Versions};
 use crate::{
     operator::{
         changelog,
-        held_rows::HeldRows,
         link::Side,
         testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
         two_sides::{LEFT, RIGHT},
     },
-    state::{key_group::key_groups, local_disk::LocalDisk},
+    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
 };
 
 /// A key, a value and an event time.

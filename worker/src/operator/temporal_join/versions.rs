@@ -12,14 +12,15 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::spill::SpilledVersions;
 use crate::{
-    operator::{
-        changelog, keys::evaluated, overflow::Overflow, row_store::RowStore, state_log::StateLog,
-        times::times,
-    },
+    evaluate::{keys::evaluated, times::times},
+    operator::changelog,
     state::{
         Snapshot, StateChunk, check_schema,
         heap::{heap_bytes, table_bytes},
         key_group::hashes,
+        overflow::Overflow,
+        row_store::RowStore,
+        state_log::StateLog,
     },
 };
 

@@ -1,6 +1,6 @@
 //! The on-disk state of Top-N, and how it relates to the rows in memory.
 
-use crate::operator::{cold_rows::ColdRows, hot_keys::HotKeys, marks::Marks};
+use crate::state::{disk_multimap::ColdRows, eviction::HotKeys, id_set::Marks};
 
 /// The spilled partitions, with the load and flush status of the partitions and rows in memory.
 pub struct SpilledPartitions {

@@ -22,17 +22,15 @@ use super::{
     rows::{NewRows, RankedRows, Retracts},
 };
 use crate::{
+    evaluate::sort_order::SortOrder,
     operator::{
         changelog,
-        expiry::Expiry,
-        key_table::KeyTable,
         link::{Next, Operator},
-        marks::Marks,
-        overflow::Overflow,
-        sort_order::SortOrder,
-        state_log::StateLog,
     },
-    state::{Restored, Snapshot, check_schema, heap::heap_bytes},
+    state::{
+        Restored, Snapshot, check_schema, heap::heap_bytes, id_set::Marks, key_table::KeyTable,
+        overflow::Overflow, state_log::StateLog, ttl::Expiry,
+    },
 };
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.

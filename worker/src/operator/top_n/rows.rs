@@ -11,7 +11,7 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::stream::MATCHES;
 
-use crate::{operator::row_store::RowStore, state::key_group::hashes};
+use crate::state::{key_group::hashes, row_store::RowStore};
 
 /// What a retraction removes from its partition.
 #[derive(Clone, Copy)]

@@ -19,15 +19,14 @@ use super::{
     operator::{TopN, partition_keys},
     rows::{NewRows, RankedRows},
 };
-use crate::{
-    operator::{
-        cold_rows::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
-        expiry::Expiry,
-        hot_keys::HotKeys,
-        key_table::KeyTable,
-        overflow::part_length,
-    },
-    state::{Snapshot, local_disk::LocalDisk},
+use crate::state::{
+    Snapshot,
+    disk_multimap::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
+    eviction::HotKeys,
+    key_table::KeyTable,
+    local_disk::LocalDisk,
+    overflow::part_length,
+    ttl::Expiry,
 };
 
 impl TopN {

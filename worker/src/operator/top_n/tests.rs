@@ -10,15 +10,19 @@ use datafusion::{
 use proptest::prelude::*;
 
 use super::{TopN, TopNPlan};
-use crate::operator::{
-    expiry::Expiry,
-    link::{Next, Operator as _, Side},
-    sort_order::SortOrder,
-    testing::{disk, overflowing_disk, with_overflows},
-    zset::{
-        Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares, batch,
-        memory, memory_of, pool, random, schema,
+use crate::{
+    evaluate::sort_order::SortOrder,
+    operator::{
+        link::{Next, Operator as _, Side},
+        testing::{
+            disk, overflowing_disk, with_overflows,
+            zset::{
+                Any, Event, KEY_GROUPS, Row, Run, SpillComparison, Table, ZSet, assert_memory_within_shares,
+                batch, memory, memory_of, pool, random, schema,
+            },
+        },
     },
+    state::ttl::Expiry,
 };
 
 #[derive(Debug, Clone, Copy)]

@@ -28,15 +28,18 @@ use super::{
     table::{InputKind, Table},
 };
 use crate::{
+    evaluate::times::times,
+    late_rows::LateRows,
     operator::{
         assign_windows::border_column,
-        cold_runs::{ColdRuns, Order},
-        late_rows::LateRows,
         link::{Next, Operator},
-        progress::Progress,
-        times::times,
     },
-    state::{Restored, Snapshot, check_schema, encode_value, local_disk::LocalDisk},
+    state::{
+        Restored, Snapshot, check_schema, encode_value,
+        local_disk::LocalDisk,
+        progress::Progress,
+        sorted_runs::{ColdRuns, Order},
+    },
     watermark::Watermark,
 };
 

@@ -17,10 +17,8 @@ use super::{
     table::{InputKind, Table},
 };
 use crate::{
-    operator::{
-        link::{Next, Operator},
-        times::times,
-    },
+    evaluate::times::times,
+    operator::link::{Next, Operator},
     watermark::Watermark,
 };
 

@@ -19,8 +19,8 @@ use arrow::{
 };
 use datafusion::{error::Result, physical_expr::PhysicalExpr};
 
-use super::{keys::evaluated, times::times};
 use crate::{
+    evaluate::{keys::evaluated, times::times},
     own_bytes::batch_bytes,
     state::{
         Snapshot, StateChunk,

@@ -1,5 +1,7 @@
 //! Generates a source's watermarks from its `WATERMARK FOR t AS expression` clause.
 
+pub mod interval;
+
 use std::{
     collections::BTreeMap,
     sync::Arc,
@@ -19,13 +21,11 @@ use datafusion::{
     },
 };
 
-use super::{
-    link::{Next, Operator, SplitChange},
-    times::times,
-    watermark_pace::WatermarkPace,
-};
+use self::interval::WatermarkPace;
+use super::link::{Next, Operator, SplitChange};
 use crate::{
     counters::TaskCounters,
+    evaluate::times::times,
     wall_clock::now_ms,
     watermark::{AlignedWatermark, TimeChange, Watermark},
 };

@@ -18,15 +18,14 @@ use datafusion::{
 };
 use proptest::prelude::*;
 
-use super::{
-    held_rows::HeldRows,
-    link::Side,
-    sub_plan::SubPlan,
-    testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
-    within_windows::WithinWindows,
-};
+use super::WithinWindows;
 use crate::{
-    state::{key_group::key_groups, local_disk::LocalDisk},
+    operator::{
+        link::Side,
+        sub_plan::SubPlan,
+        testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
+    },
+    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
     watermark::Watermark,
 };
 

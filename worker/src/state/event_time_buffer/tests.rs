@@ -6,11 +6,11 @@ use arrow::{array::AsArray as _, datatypes::Int64Type};
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use proptest::prelude::*;
 
-use super::{
-    held_rows::HeldRows,
-    testing::{KEY_GROUPS, batch, disk, schema},
+use super::HeldRows;
+use crate::{
+    operator::testing::{KEY_GROUPS, batch, disk, schema},
+    state::{Snapshot, local_disk::LocalDisk},
 };
-use crate::state::{Snapshot, local_disk::LocalDisk};
 
 /// Makes a block on disk hold about four rows.
 const MEMORY_BYTES: usize = 16 << 10;

@@ -7,16 +7,16 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
     changelog,
-    cold_runs::Place,
-    held_rows::HeldRows,
-    late_rows::LateRows,
     link::{Next, Operator},
-    progress::Progress,
     sub_plan::SubPlan,
 };
 use crate::{
+    late_rows::LateRows,
     own_bytes::batch_bytes,
-    state::{Restored, Snapshot, check_schema, encode_value, local_disk::LocalDisk},
+    state::{
+        Restored, Snapshot, check_schema, encode_value, event_time_buffer::HeldRows, local_disk::LocalDisk,
+        progress::Progress, sorted_runs::Place,
+    },
     watermark::Watermark,
 };
 
@@ -140,3 +140,6 @@ impl Operator for WithinWindows {
         self.rows.fit(&self.memory, 0)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -19,12 +19,11 @@ use datafusion::{
 };
 
 use super::{
-    cold_runs::{ColdRuns, Order, Place},
-    keys::evaluated,
     progress::Progress,
-    times::times,
+    sorted_runs::{ColdRuns, Order, Place},
 };
 use crate::{
+    evaluate::{keys::evaluated, times::times},
     own_bytes::batch_bytes,
     state::{Snapshot, StateChunk, key_group::key_groups, local_disk::LocalDisk},
 };
@@ -291,3 +290,6 @@ impl HeldRows {
         self.parts.push(part);
     }
 }
+
+#[cfg(test)]
+mod tests;

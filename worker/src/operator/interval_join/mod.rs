@@ -6,17 +6,16 @@ use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    held_rows::HeldRows,
-    keyed_runs::KeyedRuns,
-    keys::evaluated,
-    late_rows::LateRows,
     link::{Next, PairOperator, Side},
-    progress::Progress,
-    times::times,
     two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
 };
 use crate::{
-    state::{Restored, Snapshot, encode_value, local_disk::LocalDisk},
+    evaluate::{keys::evaluated, times::times},
+    late_rows::LateRows,
+    state::{
+        Restored, Snapshot, encode_value, event_time_buffer::HeldRows, keyed_runs::KeyedRuns,
+        local_disk::LocalDisk, progress::Progress,
+    },
     watermark::Watermark,
 };
 
@@ -181,3 +180,6 @@ impl PairOperator for IntervalJoin {
         self.reserve_or_spill()
     }
 }
+
+#[cfg(test)]
+mod tests;

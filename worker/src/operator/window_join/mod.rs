@@ -4,15 +4,15 @@ use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    cold_runs::Place,
-    late_rows::LateRows,
     link::{Next, PairOperator, Side},
-    progress::Progress,
     two_sides::{BatchJoin, TwoSides},
 };
 use crate::{
+    late_rows::LateRows,
     own_bytes::batch_bytes,
-    state::{Restored, Snapshot, encode_value, local_disk::LocalDisk},
+    state::{
+        Restored, Snapshot, encode_value, local_disk::LocalDisk, progress::Progress, sorted_runs::Place,
+    },
     watermark::Watermark,
 };
 
@@ -106,3 +106,6 @@ impl PairOperator for WindowJoin {
         self.sides.fit(&self.memory)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -17,13 +17,12 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{
-    cold_rows::{ChunkColumns, ColdRows, Heads, Kept, bytes_about},
-    cold_runs::{Order, in_parts},
+    disk_multimap::{ChunkColumns, ColdRows, Heads, Kept, bytes_about},
     key_table::KeyTable,
-    keys::evaluated,
-    times::times,
+    sorted_runs::{Order, in_parts},
 };
 use crate::{
+    evaluate::{keys::evaluated, times::times},
     own_bytes::batch_bytes,
     state::{Snapshot, StoredRows, local_disk::LocalDisk},
 };

@@ -5,8 +5,7 @@ use bytes::Bytes;
 use datafusion::error::Result;
 use serde::{Deserialize, Serialize};
 
-use super::late_rows::LateRows;
-use crate::{state::decode_value, watermark::Watermark};
+use crate::{late_rows::LateRows, state::decode_value, watermark::Watermark};
 
 /// The time up to which an operator has emitted its results, and its late-row count. Both are checkpointed.
 #[derive(Debug, Serialize, Deserialize)]

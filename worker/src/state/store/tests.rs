@@ -14,11 +14,8 @@ use thalweg_graph::{
     checkpoint::{Manifest, OperatorState, SubtaskSnapshot},
 };
 
-use super::{
-    ChunkId, Restored, Snapshot, StateChunk, StoredRows,
-    key_group::KeyGroup,
-    store::{Error, SnapshotStore, StoredBytes},
-};
+use super::{Error, SnapshotStore, StoredBytes};
+use crate::state::{ChunkId, Restored, Snapshot, StateChunk, StoredRows, key_group::KeyGroup};
 
 const GROUPS: Range<KeyGroup> = 0..128;
 

@@ -15,15 +15,16 @@ use datafusion::{
 };
 use proptest::prelude::*;
 
-use super::{
-    held_rows::HeldRows,
-    link::Side,
-    sub_plan::SubPlan,
-    testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
-    two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
-    window_join::WindowJoin,
+use super::WindowJoin;
+use crate::{
+    operator::{
+        link::Side,
+        sub_plan::SubPlan,
+        testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
+        two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
+    },
+    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
 };
-use crate::state::{key_group::key_groups, local_disk::LocalDisk};
 
 /// A key, a value and a window end.
 type Row = [i64; 3];

@@ -352,3 +352,6 @@ impl StateFile<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use thalweg_connectors::format::record::{EncodeRecords as _, JsonRecordEncoder};
 use thalweg_plan::{functions::zone::Zone, stream::late_columns};
 
-use super::times::times;
+use crate::evaluate::times::times;
 
 /// The name prefix of planner-internal columns, which are omitted from the JSON.
 const INTERNAL_PREFIX: &str = "__";

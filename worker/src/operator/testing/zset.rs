@@ -18,11 +18,11 @@ use datafusion::execution::memory_pool::{
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use thalweg_plan::stream::changelog::{is_updating, with_weight};
 
-use super::{
-    changelog,
-    link::{Element, Next, Operator, PairOperator, Side},
-};
 use crate::{
+    operator::{
+        changelog,
+        link::{Element, Next, Operator, PairOperator, Side},
+    },
     state::{
         ChunkId, Restored, StateChunk,
         key_group::{KeyGroup, key_groups},

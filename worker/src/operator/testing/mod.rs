@@ -1,6 +1,8 @@
 //! A test harness for event-time operators. It runs an operator with and without spilling, and restores it
 //! into two subtasks at every point of its input.
 
+pub mod zset;
+
 use std::{
     collections::BTreeMap,
     fmt,

@@ -25,15 +25,16 @@ use datafusion::{
 };
 use proptest::prelude::*;
 
-use super::{
-    held_rows::HeldRows,
-    interval_join::{Bounds, IntervalJoin},
-    link::Side,
-    sub_plan::SubPlan,
-    testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, run, run_restored, schema},
-    two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
+use super::{Bounds, IntervalJoin};
+use crate::{
+    operator::{
+        link::Side,
+        sub_plan::SubPlan,
+        testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, run, run_restored, schema},
+        two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
+    },
+    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
 };
-use crate::state::{key_group::key_groups, local_disk::LocalDisk};
 
 /// A key, a value and an event time.
 type Row = [i64; 3];
