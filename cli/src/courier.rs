@@ -15,7 +15,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use thalweg_graph::Options;
 use thalweg_scheduler::{
-    Courier,
+    Notifier,
     schedules::{Message, Target, Undelivered},
 };
 
@@ -38,7 +38,7 @@ impl ListedCourier {
 }
 
 #[async_trait]
-impl Courier for ListedCourier {
+impl Notifier for ListedCourier {
     fn admit(&self, target: &Target) -> Result<(), String> {
         match target {
             Target::Webhook(url) => self.webhooks.find(url).map(drop),

@@ -17,7 +17,7 @@ use thalweg_scheduler::{
     Sensor,
     catalogs::CatalogAccess,
     clock::Timestamp,
-    schedules::{Condition, Known, Look, Match, Probe, Seen, partition_values},
+    schedules::{Condition, KnownMatches, Look, Match, Probe, ProbeResult, partition_values},
 };
 use tokio::task::spawn_blocking;
 
@@ -56,7 +56,12 @@ impl DataSensor {
         Self { tables: Tables::new(connectors.clone(), cluster), connectors }
     }
 
-    async fn see(&self, probe: &Probe, known: Option<&Known>, now: Timestamp) -> Result<Seen, Blind> {
+    async fn see(
+        &self,
+        probe: &Probe,
+        known: Option<&KnownMatches>,
+        now: Timestamp,
+    ) -> Result<ProbeResult, Blind> {
         let file_systems = self.connectors.file_systems();
         let is_known = |path: &str, partition: &[(String, String)]| {
             known.is_some_and(|known| known.contains(path, partition))
@@ -82,7 +87,7 @@ impl DataSensor {
         };
         let matches = found.into_iter().map(as_match).collect();
         Ok(if known.is_some() {
-            Seen::Found(matches)
+            ProbeResult::Found(matches)
         } else {
             verdict::of_matches(&probe.condition, &matches, now)
         })
@@ -106,8 +111,10 @@ impl Sensor for DataSensor {
         self.tables.use_catalogs(catalogs);
     }
 
-    async fn look(&self, look: &Look, now: Timestamp) -> Seen {
-        self.see(&look.probe, look.known.as_ref(), now).await.unwrap_or_else(|blind| Seen::Failed(blind.why))
+    async fn look(&self, look: &Look, now: Timestamp) -> ProbeResult {
+        self.see(&look.probe, look.known.as_ref(), now)
+            .await
+            .unwrap_or_else(|blind| ProbeResult::Failed(blind.why))
     }
 
     async fn check(&self, probe: &Probe) -> Result<(), String> {

@@ -16,7 +16,7 @@ use thalweg_graph::{
 use thalweg_plan::{Outcome, Session, Statement, Target, session::ParsedTables};
 use thalweg_rpc::Session as RpcSession;
 use thalweg_scheduler::{
-    DispatcherHandle, JobManager, JobManagerConfig, JobSummary, SavepointOrder, SavepointStatus,
+    DispatcherHandle, JobManager, JobManagerConfig, JobSummary, SavepointRequest, SavepointStatus,
     diagnosis::Diagnosis, savepoint_folder, view::VertexEventTime,
 };
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
@@ -211,7 +211,7 @@ impl Jobs for LocalJobs {
             .with_context(|| format!("a savepoint needs a folder: set `{}`", options::SAVEPOINT_DIR.name))?;
         let trigger = job_id::random().to_string();
         let then = if drain { AfterBarrier::Drain } else { AfterBarrier::Stop };
-        let order = SavepointOrder { trigger: trigger.clone(), folder: Some(folder), then };
+        let order = SavepointRequest { trigger: trigger.clone(), folder: Some(folder), then };
         self.0.savepoint(job, order).await?;
         loop {
             match self.0.savepoint_status(job, &trigger).await? {

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use thalweg_graph::{Options, WorkerId, options};
-use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, Sensing};
+use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, OptionalSensor};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
 use crate::{
@@ -28,9 +28,9 @@ pub async fn start_lone_job_manager(config: JobManagerConfig) -> Result<JobManag
 }
 
 async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManager> {
-    config.courier = Some(Arc::new(ListedCourier::new(&config.options)?));
+    config.notifier = Some(Arc::new(ListedCourier::new(&config.options)?));
     let connectors = connectors::open(&config.options)?;
-    config.sensing = Sensing(Some(Arc::new(DataSensor::new(connectors.clone(), &config.options))));
+    config.sensing = OptionalSensor(Some(Arc::new(DataSensor::new(connectors.clone(), &config.options))));
     config.history = shared_files::history(&config.options, &connectors)?;
     if config.quorum.is_some() && !is_alone {
         (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();
@@ -48,7 +48,7 @@ async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManage
 pub fn worker_config(options: &Options) -> Result<WorkerConfig> {
     let id = Some(options.get(&options::WORKER_ID)?).filter(|id| !id.is_empty()).map(WorkerId);
     let config = WorkerConfig { id, ..WorkerConfig::from_options(options, &host_name())? };
-    config.trust.check_serves()?;
+    config.security.check_serves()?;
     Ok(config)
 }
 

@@ -52,7 +52,7 @@ impl Committer for TableCommitter {
         Ok(())
     }
 
-    async fn withdraw(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
+    async fn roll_back(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
         let withdrawn = commit::withdraw(&self.connectors, sink, committables).await;
         withdrawn.map_err(|error| failure("cannot roll back the output", sink, &error))
     }

@@ -20,7 +20,7 @@ pub trait HostedCluster: fmt::Debug + Send + Sync {
 
     /// Starts the JobManagers, and returns once they can be reached. Says through `progress` what it waits
     /// for. If it fails, it removes what it has created, and nothing else.
-    async fn create(&self, blueprint: &Blueprint, progress: Progress) -> Result<Endpoints, Error>;
+    async fn create(&self, spec: &ClusterSpec, progress: Progress) -> Result<Endpoints, Error>;
 
     /// Looks up how to reach it. Fails with [`Error::Absent`] if it does not exist or is being deleted.
     async fn locate(&self) -> Result<Endpoints, Error>;
@@ -48,7 +48,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Tunnel for T {}
 
 /// What a new cluster is made from. It contains secrets.
 #[derive(Clone)]
-pub struct Blueprint {
+pub struct ClusterSpec {
     /// The options of all its processes, with the cluster secret and `security.admin-token`. The system adds
     /// addresses, ports and folders.
     pub options: Options,

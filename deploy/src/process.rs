@@ -155,7 +155,9 @@ mod tests {
     }
 
     fn is_alive(container: &Container) -> bool {
-        std::path::Path::new(&format!("/proc/{}", container.id)).exists()
+        let pid = container.id.parse().unwrap();
+        // SAFETY: `kill` takes no pointers, and signal 0 only checks that the process exists.
+        unsafe { libc::kill(pid, 0) == 0 }
     }
 
     #[tokio::test]

@@ -47,7 +47,7 @@ pub trait ContainerSystem: fmt::Debug + Send + Sync {
 
     /// Carries out orders while this JobManager leads. The future is dropped when leadership ends, and must
     /// leave no task behind that still talks to the system.
-    async fn lead(&self, link: Link) -> Deposed;
+    async fn lead(&self, link: Link) -> LeadershipLost;
 
     /// Answers a call from another authenticated process of the cluster. Followers get calls too.
     async fn answer(&self, call: &str, _body: Bytes) -> Result<Bytes, String> {
@@ -62,7 +62,7 @@ pub trait ContainerSystem: fmt::Debug + Send + Sync {
 
     /// Ends the whole cluster, because its script has ended or a user has asked for it. Called on the leader,
     /// and again on a new one. If the system runs this JobManager, it stops it instead of returning.
-    async fn finish(&self, _outcome: Outcome) -> Result<(), Deposed> {
+    async fn finish(&self, _outcome: Outcome) -> Result<(), LeadershipLost> {
         Ok(())
     }
 
@@ -89,7 +89,7 @@ pub type Notes = BTreeMap<String, Bytes>;
 #[async_trait]
 pub trait Journal: Send + Sync {
     /// Commits a report as one log entry. On return, the orders that follow from it are in [`Link::orders`].
-    async fn commit(&self, report: Report) -> Result<(), Deposed>;
+    async fn commit(&self, report: Report) -> Result<(), LeadershipLost>;
 
     /// Says why asks are not being granted, for users whose jobs wait. This is not replicated.
     fn explain_wait(&self, reason: Option<String>);
@@ -98,7 +98,7 @@ pub trait Journal: Send + Sync {
 /// The leadership that a [`Link`] belongs to has ended. The last report may or may not be committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("this JobManager no longer leads")]
-pub struct Deposed;
+pub struct LeadershipLost;
 
 /// Events and changes to the notes, which are committed together.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

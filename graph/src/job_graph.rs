@@ -215,7 +215,7 @@ impl JobGraph {
     }
 
     /// Returns a copy without encoded plans and splits. It is enough to track tasks, but not to deploy them.
-    pub fn outline(&self) -> JobGraph {
+    pub fn topology(&self) -> JobGraph {
         let vertices = self.vertices.iter().map(|vertex| JobVertex {
             id: vertex.id,
             name: vertex.name.clone(),

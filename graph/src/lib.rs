@@ -3,6 +3,8 @@
 //! Every other crate depends on this one. It does no I/O, reads no clock and does not depend on DataFusion (a
 //! fragment holds its plan as bytes), so the control plane builds and runs without DataFusion.
 
+#![forbid(unsafe_code)]
+
 pub mod change_kind;
 pub mod id;
 pub mod failure;

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use serde_json::Value;
 use thalweg_graph::{Options, options};
-use thalweg_rpc::{Trust, call};
+use thalweg_rpc::{Security, call};
 
 /// A certificate authority (CA) for the processes of a test cluster.
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -80,8 +80,8 @@ impl TlsFiles {
 
 /// Sends a GET request to the REST API with the TLS settings in `options`. A redirect is an error.
 pub async fn get(options: &Options, address: &str, path: &str) -> Result<Value> {
-    let trust = Trust::from_options(options)?;
-    let response = call::call(address, &trust, reqwest::Method::GET, path, Default::default()).await?;
+    let security = Security::from_options(options)?;
+    let response = call::call(address, &security, reqwest::Method::GET, path, Default::default()).await?;
     ensure!(response.status.is_success(), "`{address}{path}` answered {}", response.status);
     serde_json::from_slice(&response.body).with_context(|| format!("invalid JSON from `{address}{path}`"))
 }

@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 
 use crate::{
     LEADER_PATH,
-    trust::Trust,
+    security::Security,
     upgrade::{Error, authority},
 };
 
@@ -18,13 +18,13 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// An HTTP response whose body has been read completely.
 #[derive(Debug, Clone)]
-pub struct Answer {
+pub struct BufferedResponse {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Bytes,
 }
 
-impl Answer {
+impl BufferedResponse {
     /// Returns the target `host:port` if the response is a 307 redirect.
     pub fn elsewhere(&self) -> Option<String> {
         let sends = self.status == StatusCode::TEMPORARY_REDIRECT;
@@ -36,14 +36,14 @@ impl Answer {
 /// called inside a tokio runtime.
 pub async fn call(
     address: &str,
-    trust: &Trust,
+    security: &Security,
     method: Method,
     path: &str,
     body: Bytes,
-) -> Result<Answer, Error> {
+) -> Result<BufferedResponse, Error> {
     let http_error = |source| Error::http(address, source);
     let calling = async {
-        let stream = trust.connect(address).await;
+        let stream = security.connect(address).await;
         let stream = stream.map_err(|source| Error::Connect { address: address.to_owned(), source })?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http_error)?;
@@ -54,7 +54,7 @@ pub async fn call(
         let (head, body) = sender.send_request(request).await.map_err(http_error)?.into_parts();
         let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
         let body = body.map_err(|_| Error::Answer { address: address.to_owned() })?.to_bytes();
-        Ok(Answer { status: head.status, headers: head.headers, body })
+        Ok(BufferedResponse { status: head.status, headers: head.headers, body })
     };
     let answer = tokio::time::timeout(CALL_TIMEOUT, calling).await;
     answer.unwrap_or_else(|_| Err(Error::Timeout { address: address.to_owned() }))
@@ -62,8 +62,8 @@ pub async fn call(
 
 /// Asks a JobManager for the newest term that it knows and the address of that term's leader. Returns `None`
 /// if it knows no leader or is not part of a quorum.
-pub async fn leader(address: &str, trust: &Trust) -> Result<Option<(u64, String)>, Error> {
-    let answer = call(address, trust, Method::GET, LEADER_PATH, Bytes::new()).await?;
+pub async fn leader(address: &str, security: &Security) -> Result<Option<(u64, String)>, Error> {
+    let answer = call(address, security, Method::GET, LEADER_PATH, Bytes::new()).await?;
     if answer.status != StatusCode::OK {
         return Ok(None);
     }

@@ -5,26 +5,28 @@
 //! session is a pair of channels.
 //!
 //! If the cluster has a secret, every connection starts with mutual authentication, inside TLS if that is
-//! enabled. See [`trust`].
+//! enabled. See [`security`].
+
+#![forbid(unsafe_code)]
 
 pub mod message;
 pub mod session;
 pub mod network;
-pub mod unread;
-pub mod farewell;
+pub mod prefixed;
+pub mod linger;
 pub mod secret;
 pub mod handshake;
 pub mod plain;
 pub mod tls;
-pub mod trust;
+pub mod security;
 pub mod upgrade;
 pub mod call;
 
 pub use message::{JobLog, LIVE_CHUNKS_MAX, Registration, RunningTask, TaskUpdate, ToLeader, ToWorker};
 pub use network::{Network, Tcp};
+pub use security::Security;
 pub use session::Session;
 pub use tls::Tls;
-pub use trust::Trust;
 
 /// The HTTP path at which a worker opens its session.
 pub const WORKER_SESSION_PATH: &str = "/internal/v1/workers/session";

@@ -6,8 +6,8 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::{
-    farewell,
     handshake::{self, OPENING},
+    linger,
 };
 
 /// The response body for an HTTP client.
@@ -30,5 +30,5 @@ where
     let length = BODY.len();
     let head = "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\nconnection: close\r\n";
     stream.write_all(format!("{head}content-length: {length}\r\n\r\n{BODY}").as_bytes()).await?;
-    farewell::end(stream).await
+    linger::end(stream).await
 }

@@ -23,13 +23,13 @@ mod configs;
 mod failed;
 mod settings;
 
-pub use failed::Failed;
+pub use failed::TlsFailure;
 pub use settings::Error;
 
 use configs::Configs;
 use settings::{Settings, Versions};
 
-use crate::{farewell, handshake::Binding};
+use crate::{handshake::Binding, linger};
 
 /// The time allowed for a TLS handshake.
 pub const TLS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -84,19 +84,19 @@ impl Tls {
     }
 
     /// Performs the client handshake on `stream`, which is already connected to `address` (`host:port`).
-    pub async fn connect<S>(&self, address: &str, stream: S) -> Result<TlsStream<S>, Failed>
+    pub async fn connect<S>(&self, address: &str, stream: S) -> Result<TlsStream<S>, TlsFailure>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned());
-        let name = name.map_err(|_| Failed::Name { host: host.to_owned() })?;
+        let name = name.map_err(|_| TlsFailure::Name { host: host.to_owned() })?;
         let connector = TlsConnector::from(self.configs().client);
         with_timeout(async { Ok(TlsStream::Client(connector.connect(name, stream).await?)) }).await
     }
 
     /// Performs the server handshake for the control port.
-    pub async fn accept_control<S>(&self, stream: S) -> Result<TlsStream<S>, Failed>
+    pub async fn accept_control<S>(&self, stream: S) -> Result<TlsStream<S>, TlsFailure>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -104,7 +104,7 @@ impl Tls {
     }
 
     /// Performs the server handshake for a data port.
-    pub async fn accept_data<S>(&self, stream: S) -> Result<TlsStream<S>, Failed>
+    pub async fn accept_data<S>(&self, stream: S) -> Result<TlsStream<S>, TlsFailure>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -144,17 +144,17 @@ impl Current {
     }
 }
 
-async fn accept<S>(config: Option<Arc<ServerConfig>>, stream: S) -> Result<TlsStream<S>, Failed>
+async fn accept<S>(config: Option<Arc<ServerConfig>>, stream: S) -> Result<TlsStream<S>, TlsFailure>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let acceptor = TlsAcceptor::from(config.ok_or(Failed::NoCertificate)?);
+    let acceptor = TlsAcceptor::from(config.ok_or(TlsFailure::NoCertificate)?);
     let accepting = async {
         match acceptor.accept(stream).into_fallible().await {
             Ok(accepted) => Ok(TlsStream::Server(accepted)),
             Err((error, mut stream)) => {
                 // The peer may already be sending data. Linger, so that it still receives the TLS alert.
-                let _ = farewell::end(&mut stream).await;
+                let _ = linger::end(&mut stream).await;
                 Err(error)
             }
         }
@@ -162,20 +162,20 @@ where
     with_timeout(accepting).await
 }
 
-async fn with_timeout<T>(opening: impl Future<Output = io::Result<T>>) -> Result<T, Failed> {
+async fn with_timeout<T>(opening: impl Future<Output = io::Result<T>>) -> Result<T, TlsFailure> {
     match timeout(TLS_TIMEOUT, opening).await {
-        Ok(opened) => opened.map_err(Failed::from),
-        Err(_) => Err(Failed::Silent),
+        Ok(opened) => opened.map_err(TlsFailure::from),
+        Err(_) => Err(TlsFailure::Silent),
     }
 }
 
 /// Returns the channel binding: keying material known only to the two ends of this connection.
-pub fn binding<S>(stream: &TlsStream<S>) -> Result<Binding, Failed> {
+pub fn binding<S>(stream: &TlsStream<S>) -> Result<Binding, TlsFailure> {
     let bytes = match stream {
         TlsStream::Client(stream) => stream.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None),
         TlsStream::Server(stream) => stream.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None),
     };
-    Ok(Some(bytes.map_err(Failed::Tls)?))
+    Ok(Some(bytes.map_err(TlsFailure::Tls)?))
 }
 
 /// Returns whether the peer presented a certificate. If it did, the handshake has verified it.

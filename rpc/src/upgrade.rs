@@ -7,8 +7,9 @@ use http_body_util::{BodyExt as _, Empty};
 use hyper_util::rt::TokioIo;
 
 use crate::{
-    Session, ToLeader, ToWorker, WORKER_SESSION_PATH, WORKER_SESSION_PROTOCOL, tls,
-    trust::{self, Trust},
+    Session, ToLeader, ToWorker, WORKER_SESSION_PATH, WORKER_SESSION_PROTOCOL,
+    security::{self, Security},
+    tls,
 };
 
 /// The largest error response body that is read.
@@ -20,7 +21,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot connect to the JobManager at `{address}`")]
-    Connect { address: String, source: trust::Error },
+    Connect { address: String, source: security::Error },
     #[error("the JobManager at `{address}` did not answer within {} s", OPEN_TIMEOUT.as_secs())]
     Timeout { address: String },
     #[error("the connection to the JobManager at `{address}` broke")]
@@ -42,7 +43,7 @@ impl Error {
     /// Wraps a hyper error, and reports it as a TLS failure if that is the underlying cause.
     pub(crate) fn http(address: &str, source: hyper::Error) -> Self {
         let address = address.to_owned();
-        match tls::Failed::in_chain(&source) {
+        match tls::TlsFailure::in_chain(&source) {
             Some(failed) => Error::Connect { address, source: failed.into() },
             None => Error::Http { address, source },
         }
@@ -59,16 +60,16 @@ impl Error {
 }
 
 /// Connects to `address` (`host:port`) and opens a worker session. Must be called inside a tokio runtime.
-pub async fn connect(address: &str, trust: &Trust) -> Result<Session<ToLeader, ToWorker>, Error> {
-    match tokio::time::timeout(OPEN_TIMEOUT, open(address, trust)).await {
+pub async fn connect(address: &str, security: &Security) -> Result<Session<ToLeader, ToWorker>, Error> {
+    match tokio::time::timeout(OPEN_TIMEOUT, open(address, security)).await {
         Ok(result) => result,
         Err(_) => Err(Error::Timeout { address: address.to_owned() }),
     }
 }
 
-async fn open(address: &str, trust: &Trust) -> Result<Session<ToLeader, ToWorker>, Error> {
+async fn open(address: &str, security: &Security) -> Result<Session<ToLeader, ToWorker>, Error> {
     let http_error = |source| Error::http(address, source);
-    let stream = trust
+    let stream = security
         .connect(address)
         .await
         .map_err(|source| Error::Connect { address: address.to_owned(), source })?;

@@ -200,7 +200,7 @@ impl Committer for NoCommitter {
         Ok(())
     }
 
-    async fn withdraw(&self, _: &SinkDescriptor, _: &[Committable]) -> Result<bool, Failure> {
+    async fn roll_back(&self, _: &SinkDescriptor, _: &[Committable]) -> Result<bool, Failure> {
         Ok(true)
     }
 

@@ -31,7 +31,7 @@ pub trait Committer: Send + Sync {
     ) -> Result<(), Failure>;
 
     /// Rolls back an earlier `commit_checkpoint`. Returns `false` if the external system cannot do that.
-    async fn withdraw(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure>;
+    async fn roll_back(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure>;
 
     /// Discards all uncommitted output that the job staged for the sink.
     async fn abort(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure>;

@@ -9,7 +9,7 @@ use thalweg_graph::{
     Options,
     options::{self, InvalidValue},
 };
-use thalweg_rpc::{Session, ToLeader, ToWorker, Trust};
+use thalweg_rpc::{Security, Session, ToLeader, ToWorker};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -27,17 +27,17 @@ use crate::{
     checkpoint_storage::CheckpointStorage,
     clock::Clock,
     committer::Committer,
-    courier::{Courier, NoCourier},
     dispatcher::{
         DispatcherHandle,
         cluster::{Cluster, WorkerSettings},
         driver::{self, Driver},
         input::Input,
     },
+    environment::Environment,
     graph_store::GraphStore,
-    ground::Ground,
     history::History,
     log_ring::LogRing,
+    notifier::{NoNotifier, Notifier},
     planner::Planner,
     quorum::{self, MemberConfig, MemberId, Proposals, Proposer, Quorum, QuorumMember},
     rest::{
@@ -47,7 +47,7 @@ use crate::{
         serve::{Connections, Listener},
     },
     result_store::ResultStore,
-    sensor::Sensing,
+    sensor::OptionalSensor,
     worker_gateway::WorkerGateway,
 };
 
@@ -68,13 +68,13 @@ pub struct JobManagerConfig {
     /// Its quorum membership. With `None` it runs standalone and loses its jobs when it stops.
     pub quorum: Option<MemberConfig>,
     /// How it and the cluster's other processes authenticate each other.
-    pub trust: Trust,
+    pub security: Security,
     /// Which callers must log in on the control port.
     pub login: Login,
     /// The most recent log lines, which are served over REST.
     pub log: LogRing,
     /// The local disk and the wall clock.
-    pub ground: Ground,
+    pub environment: Environment,
     /// The archive of ended jobs, if one is configured.
     pub history: Option<History>,
     /// Quorum only: stores job graphs that are too large for the log.
@@ -82,9 +82,9 @@ pub struct JobManagerConfig {
     /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
     /// Looks for the data that schedules wait for.
-    pub sensing: Sensing,
+    pub sensing: OptionalSensor,
     /// Delivers the notices of schedules. With `None`, a schedule that names a target is refused.
-    pub courier: Option<Arc<dyn Courier>>,
+    pub notifier: Option<Arc<dyn Notifier>>,
 }
 
 /// Why a JobManager could not start.
@@ -149,17 +149,17 @@ impl JobManager {
         let JobManagerConfig {
             options,
             quorum,
-            trust,
+            security,
             login,
             log,
             history,
             graphs,
             artifacts,
-            courier,
-            ground,
+            notifier,
+            environment,
             sensing,
         } = config;
-        let courier = courier.unwrap_or_else(|| Arc::new(NoCourier));
+        let notifier = notifier.unwrap_or_else(|| Arc::new(NoNotifier));
         let workers = WorkerSettings {
             heartbeat_interval: options.get(&options::HEARTBEAT_INTERVAL)?,
             heartbeat_timeout: options.get(&options::HEARTBEAT_TIMEOUT)?,
@@ -169,7 +169,7 @@ impl JobManager {
         let ended_max = options.get(&options::JOB_STORE_MAX)?;
         let audit = AuditLog::open(&options)?.map(Arc::new);
         let artifacts = Arc::new(ArtifactStore::open(&options, artifacts)?);
-        let clock = Clock::start_at((ground.wall_clock)());
+        let clock = Clock::start_at((environment.wall_clock)());
         let results =
             Arc::new(ResultStore::new(clock, options.get(&options::RESULT_TTL)?, tmp_dir(&options)?));
         let (inputs, inbox) = mpsc::channel(INBOX_CAPACITY);
@@ -187,13 +187,13 @@ impl JobManager {
             options: options.clone(),
             open_jobs_max: options.get(&options::OPEN_JOBS_MAX)? as usize,
             clock,
-            wall_clock: ground.wall_clock,
+            wall_clock: environment.wall_clock,
         };
         let services = driver::Services {
             planner: planner.clone(),
             committer,
             sensing: sensing.clone(),
-            courier: courier.clone(),
+            notifier: notifier.clone(),
             storage: storage.clone(),
             graphs,
             history: history.clone(),
@@ -203,9 +203,10 @@ impl JobManager {
         tokio::spawn(Driver::new(cluster, settings, services, channels).run(inbox));
         let quorum = match quorum.zip(proposals) {
             None => None,
-            Some((config, proposals)) => {
-                Some(join_quorum(config, is_alone, trust.clone(), &ground, proposals, inputs.clone()).await?)
-            }
+            Some((config, proposals)) => Some(
+                join_quorum(config, is_alone, security.clone(), &environment, proposals, inputs.clone())
+                    .await?,
+            ),
         };
         let gateway = WorkerGateway::new(inputs.clone(), results.clone());
         let dispatcher = DispatcherHandle { inputs, results, history, container_system: Arc::default() };
@@ -215,7 +216,7 @@ impl JobManager {
         let api = Api {
             dispatcher,
             quorum,
-            trust,
+            security,
             access: Arc::new(Access { login, tokens }),
             audit,
             gateway,
@@ -223,11 +224,11 @@ impl JobManager {
             planner,
             sensing,
             storage,
-            courier,
+            notifier,
             disposals: Disposals::default(),
             artifacts,
             log,
-            wall_clock: ground.wall_clock,
+            wall_clock: environment.wall_clock,
             stop: CancellationToken::new(),
         };
         Ok(JobManager { api, deployments: Mutex::default(), is_alone })
@@ -280,8 +281,8 @@ impl JobManager {
         times: Times,
     ) -> io::Result<()> {
         let routes = rest::routes(self.api.clone(), times);
-        let trust = self.api.trust.clone();
-        let serving = rest::serve::serve(listener, routes, connections, trust, self.api.stop.clone());
+        let security = self.api.security.clone();
+        let serving = rest::serve::serve(listener, routes, connections, security, self.api.stop.clone());
         match &self.api.quorum {
             None => serving.await,
             Some(quorum) => tokio::select! {
@@ -373,8 +374,8 @@ impl JobManager {
 async fn join_quorum(
     config: MemberConfig,
     is_alone: bool,
-    trust: Trust,
-    ground: &Ground,
+    security: Security,
+    environment: &Environment,
     proposals: Proposals,
     inputs: mpsc::Sender<Input>,
 ) -> Result<QuorumMember, quorum::member::Error> {
@@ -387,7 +388,7 @@ async fn join_quorum(
             }
         }
     });
-    let member = QuorumMember::start(config, trust, ground, to_state, proposals).await?;
+    let member = QuorumMember::start(config, security, environment, to_state, proposals).await?;
     let mut leadership = member.leadership();
     tokio::spawn(async move {
         loop {

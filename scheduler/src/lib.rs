@@ -8,12 +8,14 @@
 //!
 //! Planning and committing are supplied as traits, so this crate depends on neither SQL nor connectors.
 
+#![forbid(unsafe_code)]
+
 #[cfg(test)]
 mod testing;
 pub mod clock;
-pub mod beside;
+pub mod blocking;
 pub mod disk;
-pub mod ground;
+pub mod environment;
 pub mod digest;
 pub mod access;
 pub mod audit;
@@ -31,7 +33,7 @@ pub mod job_master;
 pub mod diagnosis;
 pub mod schedules;
 pub mod sensor;
-pub mod courier;
+pub mod notifier;
 pub mod quorum;
 pub mod result_store;
 pub mod dispatcher;
@@ -45,17 +47,17 @@ pub use access::{Login, Role};
 pub use artifact_store::SharedArtifacts;
 pub use checkpoint_storage::CheckpointStorage;
 pub use committer::Committer;
-pub use courier::Courier;
 pub use disk::{Disk, Files};
 pub use dispatcher::{DispatcherHandle, ResultStream, ScriptAccepted, ScriptJob, ScriptRequest};
+pub use environment::Environment;
 pub use graph_store::GraphStore;
-pub use ground::Ground;
 pub use history::History;
 pub use job_manager::{JobManager, JobManagerConfig};
-pub use job_master::{SavepointOrder, savepoint_folder};
+pub use job_master::{SavepointRequest, savepoint_folder};
 pub use log_ring::LogRing;
+pub use notifier::Notifier;
 pub use planner::{Planner, Script, ScriptStatement, StatementOutcome};
 pub use quorum::{LogLimits, MemberAddress, MemberConfig, QuorumMember, QuorumStatus};
-pub use sensor::{Sensing, Sensor};
+pub use sensor::{OptionalSensor, Sensor};
 pub use shared_folder::SharedFolder;
 pub use view::{JobDetails, JobEnd, JobProgress, JobSummary, SavepointStatus};

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use crate::{
     catalogs::CatalogAccess,
     clock::Timestamp,
-    schedules::{Condition, Look, Probe, Refused, Schedule, Seen, Timing},
+    schedules::{Condition, Look, Probe, ProbeResult, Refused, Schedule, Timing},
 };
 
 /// How long a new schedule waits for its stores. One that is down now may be up when a run needs it.
@@ -23,7 +23,7 @@ pub trait Sensor: Debug + Send + Sync {
     fn use_catalogs(&self, _catalogs: Arc<dyn CatalogAccess>) {}
 
     /// Evaluates a look at the wall-clock time `now`. It must change nothing.
-    async fn look(&self, look: &Look, now: Timestamp) -> Seen;
+    async fn look(&self, look: &Look, now: Timestamp) -> ProbeResult;
 
     /// Fails if a look would fail until somebody acts, for example on an unknown table or a forbidden path.
     /// Data that is missing and a store that is down are no errors.
@@ -32,9 +32,9 @@ pub trait Sensor: Debug + Send + Sync {
 
 /// A JobManager's sensor. Without one, only watermarks can be waited for.
 #[derive(Debug, Clone, Default)]
-pub struct Sensing(pub Option<Arc<dyn Sensor>>);
+pub struct OptionalSensor(pub Option<Arc<dyn Sensor>>);
 
-impl Sensing {
+impl OptionalSensor {
     /// Validates the conditions of a schedule that is about to be stored, and tries each once.
     pub async fn check(&self, schedule: &Schedule, timing: &Timing, now: Timestamp) -> Result<(), Refused> {
         let probes = Probe::samples(schedule, timing, timing.next(now).unwrap_or(now))?;
@@ -53,10 +53,10 @@ impl Sensing {
         join_all(checks).await.into_iter().collect()
     }
 
-    pub(crate) async fn look(&self, look: &Look, now: Timestamp) -> Seen {
+    pub(crate) async fn look(&self, look: &Look, now: Timestamp) -> ProbeResult {
         match self.sensor() {
             Ok(sensor) => sensor.look(look, now).await,
-            Err(why) => Seen::Failed(why),
+            Err(why) => ProbeResult::Failed(why),
         }
     }
 

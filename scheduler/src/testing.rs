@@ -1,4 +1,6 @@
-//! Job graphs and registrations for tests.
+//! Job graphs, registrations and paths for tests.
+
+use std::{env, path::PathBuf};
 
 use bytes::Bytes;
 use thalweg_graph::{
@@ -9,6 +11,11 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor, TableDescriptor, TablePath},
 };
 use thalweg_rpc::Registration;
+
+/// Resolves a path against this crate's folder. That is read at run time, because checkouts share builds.
+pub(crate) fn in_crate(path: &str) -> PathBuf {
+    PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("Cargo runs the test")).join(path)
+}
 
 /// Returns a batch job with one vertex per entry of `parallelisms`. The last vertex is a sink.
 pub(crate) fn graph(

@@ -34,7 +34,7 @@ use thalweg_graph::{
     },
 };
 use thalweg_plan::exec::{Channel, OpenExchange as _, codec};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use thalweg_worker::{
     counters::TaskCounters,
     exchange::{
@@ -74,7 +74,7 @@ fn batches() -> Vec<RecordBatch> {
 }
 
 /// Sets up TLS with a self-signed certificate.
-fn tls_trust(folder: &Path) -> Trust {
+fn tls_security(folder: &Path) -> Security {
     let generated = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a name");
     let file = |name: &str, text: String| {
         let path = folder.join(name);
@@ -90,17 +90,17 @@ fn tls_trust(folder: &Path) -> Trust {
         ("security.ssl.certificate", &certificate),
         ("security.ssl.key", &key),
     ];
-    Trust::from_options(&options.into_iter().collect()).expect("a certificate and its key")
+    Security::from_options(&options.into_iter().collect()).expect("a certificate and its key")
 }
 
 /// Starts a data server for the exchange and returns it with its address.
-async fn start_server(exchange: &Exchange, trust: Trust) -> (DataServer, String) {
+async fn start_server(exchange: &Exchange, security: Security) -> (DataServer, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
-    (DataServer::start(listener, Arc::clone(&exchange.store), Handle::current(), trust), address)
+    (DataServer::start(listener, Arc::clone(&exchange.store), Handle::current(), security), address)
 }
 
-fn exchange_of(name: &str, folder: &tempfile::TempDir, trust: Trust) -> Arc<Exchange> {
+fn exchange_of(name: &str, folder: &tempfile::TempDir, security: Security) -> Arc<Exchange> {
     let pool: Arc<dyn MemoryPool> = Arc::new(UnboundedMemoryPool::default());
     let memory = exchange::reservation(&pool);
     let store = Arc::new(PartitionStore::default());
@@ -108,7 +108,7 @@ fn exchange_of(name: &str, folder: &tempfile::TempDir, trust: Trust) -> Arc<Exch
     Arc::new(Exchange {
         worker: WorkerId(name.to_owned()),
         store,
-        client: DataClient::new(Handle::current(), memory.new_empty(), trust),
+        client: DataClient::new(Handle::current(), memory.new_empty(), security),
         shuffle_dirs: vec![folder.path().to_owned()],
         memory,
         queued_bytes: exchange::queued_bytes(&pool),
@@ -268,11 +268,11 @@ async fn measure() {
     let batches = batches();
     let bytes = batches.iter().map(batch_bytes).sum::<usize>() * ROUNDS;
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let tls = tls_trust(folder.path());
-    let here = exchange_of("here", &folder, Trust::default());
-    let there = exchange_of("there", &folder, Trust::default());
+    let tls = tls_security(folder.path());
+    let here = exchange_of("here", &folder, Security::default());
+    let there = exchange_of("there", &folder, Security::default());
     let far = exchange_of("far", &folder, tls.clone());
-    let (_server, address) = start_server(&here, Trust::default()).await;
+    let (_server, address) = start_server(&here, Security::default()).await;
     let (_tls_server, tls_address) = start_server(&here, tls).await;
     let ways = [
         ("queues in one worker", &here, &address, ExchangeKind::Pipelined, true),

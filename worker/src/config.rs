@@ -6,7 +6,7 @@ use thalweg_graph::{
     Options, WorkerId,
     options::{self, InvalidValue},
 };
-use thalweg_rpc::{Trust, trust};
+use thalweg_rpc::{Security, security};
 
 /// The settings with which a worker is started.
 #[derive(Debug, Clone)]
@@ -26,7 +26,7 @@ pub struct WorkerConfig {
     /// Directories for spilled data and shuffle files. If empty, the system's temporary directory is used.
     pub tmp_dirs: Vec<PathBuf>,
     /// The credentials for connections to JobManagers and other workers.
-    pub trust: Trust,
+    pub security: Security,
 }
 
 /// An invalid worker option.
@@ -39,7 +39,7 @@ pub enum Error {
     #[error("option `{}` cannot be `{value}`: expected a port from 0 to 65535", options::WORKER_DATA_PORT.name)]
     DataPort { value: u32 },
     #[error(transparent)]
-    Trust(#[from] trust::OptionsError),
+    Security(#[from] security::OptionsError),
     #[error("option `{}` cannot be 0: a worker without slots runs nothing", options::TASK_SLOTS.name)]
     NoSlots,
 }
@@ -68,7 +68,7 @@ impl WorkerConfig {
             slots,
             memory_bytes: options.get(&options::PROCESS_MEMORY)?.0,
             tmp_dirs: options.tmp_dirs()?,
-            trust: Trust::from_options(options)?,
+            security: Security::from_options(options)?,
         })
     }
 }

@@ -9,14 +9,14 @@ use tokio_util::sync::CancellationToken;
 
 /// Shared between a worker's handle, which makes the requests, and its link to the leader.
 #[derive(Debug, Clone, Default)]
-pub struct Ending {
+pub struct ShutdownSignals {
     /// Cancelled when the worker must stop now.
     pub stop: CancellationToken,
     /// Cancelled when the worker starts to drain.
     pub drain: CancellationToken,
 }
 
-impl Ending {
+impl ShutdownSignals {
     /// Starts to drain, and stops after `timeout` at the latest.
     pub fn drain_for(&self, timeout: Duration) {
         self.drain.cancel();

@@ -48,7 +48,7 @@ pub struct LateRows {
 impl LateRows {
     /// Emits late rows. `time` is the index of the column that made them late, and `complete_ms` is the
     /// event time up to which the operator has emitted its results (`Progress::fired_ms`).
-    pub fn hand_on(&self, rows: &RecordBatch, time: usize, complete_ms: i64) -> Result<()> {
+    pub fn emit(&self, rows: &RecordBatch, time: usize, complete_ms: i64) -> Result<()> {
         let count = rows.num_rows();
         if count == 0 {
             return Ok(());
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn a_late_row_is_reported_with_its_time_watermark_and_columns() {
         let late = late("Europe/Berlin");
-        late.hand_on(&rows(DataType::Timestamp(TimeUnit::Millisecond, None)), 2, 10_000).unwrap();
+        late.emit(&rows(DataType::Timestamp(TimeUnit::Millisecond, None)), 2, 10_000).unwrap();
         let taken = late.output.take();
         assert_eq!((taken.len(), taken[0].num_rows(), late.output.take().len()), (1, 2, 0));
         let times =
@@ -181,7 +181,7 @@ mod tests {
     fn instants_are_reported_in_the_session_time_zone() {
         let late = late("Europe/Berlin");
         let instants = DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()));
-        late.hand_on(&rows(instants), 2, i64::MAX).unwrap();
+        late.emit(&rows(instants), 2, i64::MAX).unwrap();
         let taken = late.output.take();
         let event_times = taken[0].column(1).as_primitive::<TimestampMillisecondType>();
         assert_eq!(event_times.values(), &[3_601_000, 3_602_500], "an hour ahead of UTC");

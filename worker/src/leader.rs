@@ -31,7 +31,7 @@ impl Leader {
     }
 
     /// Sends a message on a best-effort basis. It is dropped if there is no session or the queue stays full.
-    pub async fn tell(&self, message: ToLeader) {
+    pub async fn send(&self, message: ToLeader) {
         let Some(session) = self.session() else { return };
         if session.send_timeout(message, SEND_TIMEOUT).await.is_err() {
             tracing::debug!("dropped a message: the session with the leader is closed or stalled");

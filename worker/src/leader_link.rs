@@ -8,14 +8,14 @@
 use std::{sync::Arc, time::Duration};
 
 use thalweg_graph::{Term, WorkerId};
-use thalweg_rpc::{Registration, Session, ToLeader, ToWorker, Trust, call, upgrade};
+use thalweg_rpc::{Registration, Security, Session, ToLeader, ToWorker, call, upgrade};
 use tokio::{
     sync::mpsc::{OwnedPermit, Sender},
     time::{Instant, MissedTickBehavior, interval, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{ending::Ending, task_table::TaskTable};
+use crate::{ending::ShutdownSignals, task_table::TaskTable};
 
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -63,21 +63,22 @@ enum SessionEnd {
 /// worker.
 pub async fn run(
     link: LeaderLink,
-    trust: Trust,
+    security: Security,
     registration: Registration,
     tasks: Arc<TaskTable>,
     stop: CancellationToken,
 ) -> Stopped {
-    run_until(link, trust, registration, tasks, Ending { stop, ..Ending::default() }).await
+    run_until(link, security, registration, tasks, ShutdownSignals { stop, ..ShutdownSignals::default() })
+        .await
 }
 
 /// Like [`run`], for a worker that may also be asked to drain.
 pub async fn run_until(
     link: LeaderLink,
-    trust: Trust,
+    security: Security,
     registration: Registration,
     tasks: Arc<TaskTable>,
-    ending: Ending,
+    ending: ShutdownSignals,
 ) -> Stopped {
     match link {
         LeaderLink::InProcess(session) => {
@@ -87,7 +88,7 @@ pub async fn run_until(
             }
         }
         LeaderLink::Remote { addresses } => {
-            stay_connected(Members::new(addresses, trust), registration, &tasks, &ending).await
+            stay_connected(Members::new(addresses, security), registration, &tasks, &ending).await
         }
     }
 }
@@ -96,7 +97,7 @@ async fn stay_connected(
     mut members: Members,
     registration: Registration,
     tasks: &Arc<TaskTable>,
-    ending: &Ending,
+    ending: &ShutdownSignals,
 ) -> Stopped {
     let mut backoff = BACKOFF_MIN;
     let mut lost = Instant::now();
@@ -104,7 +105,7 @@ async fn stay_connected(
         let address = members.next();
         let mut refused = false;
         let connecting = tokio::select! {
-            connecting = timeout(OPEN_TIMEOUT, upgrade::connect(&address, &members.trust)) => connecting,
+            connecting = timeout(OPEN_TIMEOUT, upgrade::connect(&address, &members.security)) => connecting,
             () = ending.stop.cancelled() => return stopped_locally(),
         };
         let why = match connecting {
@@ -162,12 +163,20 @@ struct Members {
     leader: String,
     /// Whether the leader has named another member, which could succeed it.
     is_quorum: bool,
-    trust: Trust,
+    security: Security,
 }
 
 impl Members {
-    fn new(known: Vec<String>, trust: Trust) -> Self {
-        Self { known, turn: 0, redirect: None, redirects: 0, leader: String::new(), is_quorum: false, trust }
+    fn new(known: Vec<String>, security: Security) -> Self {
+        Self {
+            known,
+            turn: 0,
+            redirect: None,
+            redirects: 0,
+            leader: String::new(),
+            is_quorum: false,
+            security,
+        }
     }
 
     fn set_leader(&mut self, address: &str) {
@@ -215,7 +224,7 @@ async fn run_session(
     mut session: Session<ToLeader, ToWorker>,
     registration: &Registration,
     tasks: &Arc<TaskTable>,
-    ending: &Ending,
+    ending: &ShutdownSignals,
     mut members: Option<&mut Members>,
 ) -> SessionEnd {
     let running = tasks.running_tasks();
@@ -292,7 +301,7 @@ impl LeaderWatch<'_> {
     async fn is_replaced(&self) -> bool {
         let Some(members) = &self.members else { return false };
         let probes =
-            members.others().map(|other| timeout(PROBE_TIMEOUT, call::leader(other, &members.trust)));
+            members.others().map(|other| timeout(PROBE_TIMEOUT, call::leader(other, &members.security)));
         let responses = futures::future::join_all(probes).await;
         responses
             .into_iter()
@@ -304,7 +313,7 @@ impl LeaderWatch<'_> {
 async fn serve_commands(
     session: &mut Session<ToLeader, ToWorker>,
     tasks: &Arc<TaskTable>,
-    ending: &Ending,
+    ending: &ShutdownSignals,
     heartbeat_interval: Duration,
     watch: &mut LeaderWatch<'_>,
 ) -> SessionEnd {
@@ -353,7 +362,10 @@ async fn serve_commands(
 }
 
 /// Waits until the worker drains and the queue has room to say so. A full queue must not hold up a stop.
-async fn room_to_announce(ending: &Ending, sender: &Sender<ToLeader>) -> Option<OwnedPermit<ToLeader>> {
+async fn room_to_announce(
+    ending: &ShutdownSignals,
+    sender: &Sender<ToLeader>,
+) -> Option<OwnedPermit<ToLeader>> {
     ending.drain.cancelled().await;
     sender.clone().reserve_owned().await.ok()
 }

@@ -34,7 +34,7 @@ use crate::{
     leftovers::Leftovers,
     task::{
         attempt::{Outcome, TaskAttempt, TaskEnvironment},
-        ended::Ended,
+        ended::TaskError,
     },
 };
 
@@ -182,8 +182,8 @@ impl TaskTable {
                 let last = task.last_snapshot().map(Box::new);
                 TaskUpdate::Finished { metrics: task.metrics(), committables: committables.clone(), last }
             }
-            Err(Ended::Canceled) => TaskUpdate::Canceled,
-            Err(Ended::Failed { kind, message }) => {
+            Err(TaskError::Canceled) => TaskUpdate::Canceled,
+            Err(TaskError::Failed { kind, message }) => {
                 let name = &task.descriptor.name;
                 tracing::info!(task = %name, kind = kind.code(), reason = %message, "task failed");
                 let failure = Failure::new(kind.clone(), message).of(attempt, self.exchange.worker.clone());
@@ -196,8 +196,8 @@ impl TaskTable {
         self.ended(&task, update).await;
         let why = match result {
             Ok(_) => return,
-            Err(Ended::Canceled) => "its task was cancelled".to_owned(),
-            Err(Ended::Failed { message, .. }) => format!("its task failed: {message}"),
+            Err(TaskError::Canceled) => "its task was cancelled".to_owned(),
+            Err(TaskError::Failed { message, .. }) => format!("its task failed: {message}"),
         };
         given_up.iter().for_each(|output| output.fail(&why));
     }
@@ -221,7 +221,7 @@ impl TaskTable {
     }
 
     async fn report(&self, attempt: Attempt, update: TaskUpdate) {
-        self.leader.tell(ToLeader::Task { attempt, update }).await;
+        self.leader.send(ToLeader::Task { attempt, update }).await;
     }
 
     /// Injects a barrier into those of the given source tasks that are still running.

@@ -17,7 +17,7 @@ use tokio::{net::TcpListener, runtime::Handle, task::JoinHandle};
 
 use crate::{
     config::{self, WorkerConfig},
-    ending::Ending,
+    ending::ShutdownSignals,
     exchange::{
         self, Exchange, data_client::DataClient, data_server::DataServer, partition_store::PartitionStore,
     },
@@ -35,7 +35,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A running worker. It stops on request, when the leader rejects it, or when this handle is dropped.
 pub struct Worker {
     id: WorkerId,
-    ending: Ending,
+    ending: ShutdownSignals,
     tasks: Arc<TaskTable>,
     data_address: Option<SocketAddr>,
     running: JoinHandle<Stopped>,
@@ -85,7 +85,7 @@ impl Worker {
                     listener,
                     Arc::clone(&store),
                     compute.handle().clone(),
-                    config.trust.clone(),
+                    config.security.clone(),
                 );
                 (Some(server), Some(address))
             }
@@ -95,7 +95,7 @@ impl Worker {
         let exchange = Arc::new(Exchange {
             worker: id.clone(),
             store,
-            client: DataClient::new(Handle::current(), reservation.new_empty(), config.trust.clone()),
+            client: DataClient::new(Handle::current(), reservation.new_empty(), config.security.clone()),
             shuffle_dirs: tmp_dirs.paths(),
             memory: reservation,
             queued_bytes: exchange::queued_bytes(&pool),
@@ -111,13 +111,13 @@ impl Worker {
             data_address.map_or(String::new(), |address| advertised_address(&config.host, address));
         let registration =
             leader_link::introduction(id.clone(), config.host, advertised, config.slots, config.memory_bytes);
-        let ending = Ending::default();
+        let ending = ShutdownSignals::default();
         let resources = (server, compute, tmp_dirs);
         let running = tokio::spawn({
             let (tasks, ending) = (Arc::clone(&tasks), ending.clone());
             async move {
                 let stopped =
-                    leader_link::run_until(link, config.trust, registration, Arc::clone(&tasks), ending)
+                    leader_link::run_until(link, config.security, registration, Arc::clone(&tasks), ending)
                         .await;
                 tasks.stop(STOP_TIMEOUT).await;
                 // Drop the data server, threads and directories only after the tasks have stopped.

@@ -5,7 +5,7 @@ use std::{future, time::Duration};
 
 use thalweg_deploy::{
     application::{FinalStatus, Outcome, Script},
-    system::{ContainerSystem, Deposed},
+    system::{ContainerSystem, LeadershipLost},
 };
 use thalweg_graph::{Options, options};
 use thalweg_scheduler::{
@@ -91,7 +91,10 @@ impl Leader<'_> {
         tracing::info!(status = ?outcome.status, diagnostics = outcome.diagnostics, "the script has ended");
         sleep(self.linger(script, &jobs, outcome.status == FinalStatus::Killed).await?).await;
         sleep_until(earliest_end).await;
-        self.system.finish(outcome.clone()).await.map_err(|Deposed| Error::NotLeader { leader: None })?;
+        self.system
+            .finish(outcome.clone())
+            .await
+            .map_err(|LeadershipLost| Error::NotLeader { leader: None })?;
         Ok(Some(outcome))
     }
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, bail};
 use thalweg_graph::{Options, options};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use thalweg_scheduler::MemberAddress;
 
 use super::warn;
@@ -71,8 +71,8 @@ pub fn split(addresses: &str) -> Vec<String> {
 }
 
 /// Rejects a non-loopback bind address unless the cluster has a secret or `--insecure` is set.
-pub fn check_bind(option: &str, ip: IpAddr, trust: &Trust, insecure: bool) -> Result<()> {
-    if ip.is_loopback() || insecure || trust.secret.is_some() {
+pub fn check_bind(option: &str, ip: IpAddr, security: &Security, insecure: bool) -> Result<()> {
+    if ip.is_loopback() || insecure || security.secret.is_some() {
         return Ok(());
     }
     bail!(
@@ -83,8 +83,8 @@ pub fn check_bind(option: &str, ip: IpAddr, trust: &Trust, insecure: bool) -> Re
 }
 
 /// Logs a warning if a non-loopback port has no TLS.
-pub fn warn_if_unencrypted(option: &str, ip: IpAddr, trust: &Trust) {
-    if !ip.is_loopback() && trust.tls.is_none() {
+pub fn warn_if_unencrypted(option: &str, ip: IpAddr, security: &Security) {
+    if !ip.is_loopback() && security.tls.is_none() {
         tracing::warn!(
             "`{option}` is `{ip}`, and `{}` is off: tokens, statements and rows cross the network in the clear",
             options::SSL_ENABLED.name

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use thalweg_deploy::scaler::Policy;
 use thalweg_graph::{Options, options};
-use thalweg_rpc::{Tls, Trust};
+use thalweg_rpc::{Security, Tls};
 
 use crate::container::Ports;
 
@@ -61,7 +61,7 @@ impl ApplicationArgs {
         options.0.extend(flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
         Policy::from_options(options)?;
         Ports::from_options(options)?;
-        Trust { tls: Tls::from_options(options)?, ..Trust::default() }.check_serves()?;
+        Security { tls: Tls::from_options(options)?, ..Security::default() }.check_serves()?;
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use thalweg_graph::{
     Options,
     options::{self, HighAvailability},
 };
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use thalweg_scheduler::{
     JobManager, JobManagerConfig, LogLimits, LogRing, Login, MemberAddress, MemberConfig,
 };
@@ -55,9 +55,9 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     let Config { options, warnings } = config::load(&args.config)?;
     warn(&warnings);
     let options = args.containers.adapt(options, args.workers)?;
-    let trust = Trust::from_options(&options)?;
-    let listener = bind(&options, &trust, args.insecure).await?;
-    let (bound, scheme) = (listener.local_addr()?, trust.scheme());
+    let security = Security::from_options(&options)?;
+    let listener = bind(&options, &security, args.insecure).await?;
+    let (bound, scheme) = (listener.local_addr()?, security.scheme());
     // The workers must not share an id from the configuration.
     let no_id = Options::from_iter([(options::WORKER_ID.name, "")]);
     let of_workers =
@@ -71,7 +71,7 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
         (false, false) => Login::Others,
         (true, false) => Login::Nobody,
     };
-    let config = JobManagerConfig { options, quorum, trust, login, log, ..JobManagerConfig::default() };
+    let config = JobManagerConfig { options, quorum, security, login, log, ..JobManagerConfig::default() };
     let mut shutdown = Shutdown::listen()?;
     let member = match args.containers.system() {
         Some(system) => {
@@ -111,12 +111,12 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
 }
 
 /// Binds the control port, unless that would open it to callers who are not authenticated.
-async fn bind(options: &Options, trust: &Trust, insecure: bool) -> Result<TcpListener> {
-    trust.check_serves()?;
+async fn bind(options: &Options, security: &Security, insecure: bool) -> Result<TcpListener> {
+    security.check_serves()?;
     let address = bind_address(options)?;
-    address::check_bind(options::REST_BIND_ADDRESS.name, address.ip(), trust, insecure)?;
+    address::check_bind(options::REST_BIND_ADDRESS.name, address.ip(), security, insecure)?;
     check_paths(options, address.ip(), insecure)?;
-    address::warn_if_unencrypted(options::REST_BIND_ADDRESS.name, address.ip(), trust);
+    address::warn_if_unencrypted(options::REST_BIND_ADDRESS.name, address.ip(), security);
     TcpListener::bind(address).await.with_context(|| format!("cannot bind the control port {address}"))
 }
 
@@ -147,8 +147,9 @@ async fn start_with_yarn(config: JobManagerConfig, bound: SocketAddr) -> Result<
     let policy = Policy::from_options(&config.options)?;
     let address = container_address(&config, bound)?;
     // YARN does not put its web proxy in front of an unmanaged application.
-    let tracking_url = format!("{}://{address}/overview", config.trust.scheme());
-    let setup = Setup { options: config.options.clone(), trust: config.trust.clone(), address, tracking_url };
+    let tracking_url = format!("{}://{address}/overview", config.security.scheme());
+    let setup =
+        Setup { options: config.options.clone(), security: config.security.clone(), address, tracking_url };
     let driver = YarnDriver::unmanaged(setup, this_binary()?).await?;
     let job_manager = server::start_job_manager(config).await?;
     job_manager.manage_containers(driver, policy).await;
@@ -276,7 +277,12 @@ mod tests {
                 [("rest.bind-address", host), ("rest.port", "0"), ("security.cluster.secret", secret)];
             let options = options.into_iter().collect();
             let address = bind_address(&options)?;
-            address::check_bind("rest.bind-address", address.ip(), &Trust::from_options(&options)?, insecure)
+            address::check_bind(
+                "rest.bind-address",
+                address.ip(),
+                &Security::from_options(&options)?,
+                insecure,
+            )
         };
         assert!(bind("127.0.0.1", false, "").is_ok() && bind("::1", false, "").is_ok());
         assert!(bind("0.0.0.0", false, "").unwrap_err().to_string().contains("--insecure"));

@@ -38,8 +38,8 @@ pub async fn run(args: Args) -> Result<()> {
     }
     let config = server::worker_config(&options)?;
     if let Some(bind) = config.bind {
-        address::check_bind(options::WORKER_BIND_HOST.name, bind, &config.trust, args.insecure)?;
-        address::warn_if_unencrypted(options::WORKER_BIND_HOST.name, bind, &config.trust);
+        address::check_bind(options::WORKER_BIND_HOST.name, bind, &config.security, args.insecure)?;
+        address::warn_if_unencrypted(options::WORKER_BIND_HOST.name, bind, &config.security);
     }
     server::run_worker(&options, config, job_managers).await
 }

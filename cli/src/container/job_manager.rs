@@ -8,7 +8,7 @@ use std::{future, sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use thalweg_deploy::scaler::Policy;
 use thalweg_graph::{Options, options};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use thalweg_scheduler::{
     JobManager, JobManagerConfig, LogLimits, LogRing, Login, MemberAddress, MemberConfig, QuorumMember,
 };
@@ -41,7 +41,7 @@ pub async fn run(container: Container, peers: Vec<String>, log: LogRing) -> Resu
     let (control, page) = bind(&container, &site).await?;
     let setup = Setup {
         options: cluster_options(&container)?,
-        trust: Trust::from_options(&container.options)?,
+        security: Security::from_options(&container.options)?,
         address: container.address(control.local_addr()?.port()),
         tracking_url: format!("http://{}/", container.address(page.local_addr()?.port())),
     };
@@ -68,15 +68,16 @@ struct Member {
     container: Container,
     is_anchor: bool,
     address: String,
-    trust: Trust,
+    security: Security,
     driver: Arc<YarnDriver>,
     job_manager: JobManager,
 }
 
 impl Member {
     async fn start(container: Container, setup: Setup, peers: Vec<String>, log: LogRing) -> Result<Self> {
-        setup.trust.check_serves()?;
-        let (options, trust, address) = (setup.options.clone(), setup.trust.clone(), setup.address.clone());
+        setup.security.check_serves()?;
+        let (options, security, address) =
+            (setup.options.clone(), setup.security.clone(), setup.address.clone());
         let job_managers = options.get(&options::YARN_JOB_MANAGERS)?.saturating_sub(1);
         let policy = Policy { job_managers, ..Policy::from_options(&options)? };
         let is_anchor = peers.is_empty();
@@ -84,7 +85,7 @@ impl Member {
         let config = JobManagerConfig {
             quorum: Some(member_config(&driver, &address, &options)?),
             options,
-            trust: trust.clone(),
+            security: security.clone(),
             // Other users' containers run on the same node.
             login: Login::Everybody,
             log,
@@ -93,7 +94,7 @@ impl Member {
         let job_manager = server::start_job_manager(config).await?;
         job_manager.manage_containers(driver.clone(), policy).await;
         tracing::info!(address, member = driver.member(), is_anchor, "started a JobManager");
-        Ok(Self { container, is_anchor, address, trust, driver, job_manager })
+        Ok(Self { container, is_anchor, address, security, driver, job_manager })
     }
 
     /// Serves the control port until `DELETE /cluster`, and then ends the application.
@@ -102,7 +103,7 @@ impl Member {
         let outcome = script::outcome_of_stop(self.container.manifest.script.is_some());
         if self.driver.finish(outcome.clone()).await.is_err() {
             let members = self.quorum().leadership().borrow().members.clone();
-            calls::finish(&self.trust, &members, outcome).await?;
+            calls::finish(&self.security, &members, outcome).await?;
         }
         Ok(())
     }
@@ -110,7 +111,7 @@ impl Member {
     /// Runs the anchor's worker and the leader's duties. Returns only if the worker cannot start.
     async fn work(&self) -> Result<()> {
         let dispatcher = self.job_manager.dispatcher();
-        let founder = self.driver.founds().then(|| dispatcher.clone());
+        let founder = self.driver.bootstraps().then(|| dispatcher.clone());
         let worker = match self.is_anchor {
             true => worker::start_beside_anchor(&self.container.options, &self.address, founder).await?,
             false => None,
@@ -183,7 +184,7 @@ fn member_config(driver: &YarnDriver, address: &str, options: &Options) -> Resul
     let itself = MemberAddress { member: driver.member(), address: address.to_owned() };
     Ok(MemberConfig {
         member: itself.member,
-        members: if driver.founds() { vec![itself] } else { Vec::new() },
+        members: if driver.bootstraps() { vec![itself] } else { Vec::new() },
         folder: std::path::absolute(RAFT_DIR)?,
         election_timeout: options.get(&options::HA_ELECTION_TIMEOUT)?,
         log: LogLimits::default(),

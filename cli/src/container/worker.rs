@@ -12,7 +12,7 @@ use crate::{application::leader::wait_for_workers, server};
 /// Runs a worker's container until it is released.
 pub async fn run(container: Container, job_managers: Vec<String>) -> Result<()> {
     let config = server::worker_config(&container.options)?;
-    tokio::spawn(master::follow_tokens(container.manifest, config.trust.clone(), job_managers.clone()));
+    tokio::spawn(master::follow_tokens(container.manifest, config.security.clone(), job_managers.clone()));
     server::run_worker(&container.options, config, job_managers).await
 }
 

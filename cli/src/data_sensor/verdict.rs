@@ -5,13 +5,13 @@
 use thalweg_connectors::kafka::Progress;
 use thalweg_scheduler::{
     clock::Timestamp,
-    schedules::{Condition, Match, Seen, quiet_period},
+    schedules::{Condition, Match, ProbeResult, quiet_period},
     sensor::shown_in_utc,
 };
 
-pub(super) fn of_matches(condition: &Condition, matches: &[Match], now: Timestamp) -> Seen {
+pub(super) fn of_matches(condition: &Condition, matches: &[Match], now: Timestamp) -> ProbeResult {
     let newest = matches.iter().max_by_key(|found| found.modified);
-    Seen::NotYet(match (condition, newest) {
+    ProbeResult::NotYet(match (condition, newest) {
         (Condition::Exists { path }, None) => format!("`{path}` does not exist"),
         (Condition::Files { path, .. } | Condition::Quiet { path, .. }, None) => {
             format!("there is no file under `{path}`")
@@ -21,26 +21,26 @@ pub(super) fn of_matches(condition: &Condition, matches: &[Match], now: Timestam
             format!("`{path}` has {} of {at_least} files", matches.len())
         }
         (Condition::Quiet { period, .. }, Some(Match { path, modified, .. })) => match quiet_period(period) {
-            Ok(quiet) if modified.after(quiet) <= now => return Seen::Holds,
+            Ok(quiet) if modified.after(quiet) <= now => return ProbeResult::Holds,
             Ok(_) => {
                 let (path, time) = (path.escape_debug(), shown_in_utc(modified.0 as i64));
                 format!("`{path}` changed at {time}, less than {period} ago")
             }
-            Err(why) => return Seen::Failed(why),
+            Err(why) => return ProbeResult::Failed(why),
         },
-        _ => return Seen::Holds,
+        _ => return ProbeResult::Holds,
     })
 }
 
-pub(super) fn of_topic(progress: &Progress, time: Timestamp) -> Seen {
+pub(super) fn of_topic(progress: &Progress, time: Timestamp) -> ProbeResult {
     let Some((topic, partition)) = progress.behind.first() else {
         return match progress.partitions {
-            0 => Seen::NotYet("no topic matches the table's `topic-pattern`".to_owned()),
-            _ => Seen::Holds,
+            0 => ProbeResult::NotYet("no topic matches the table's `topic-pattern`".to_owned()),
+            _ => ProbeResult::Holds,
         };
     };
     let (time, behind, all) = (shown_in_utc(time.0 as i64), progress.behind.len(), progress.partitions);
-    Seen::NotYet(format!(
+    ProbeResult::NotYet(format!(
         "partition {partition} of topic `{topic}` has no record at or after {time} ({behind} of {all} partitions behind)"
     ))
 }

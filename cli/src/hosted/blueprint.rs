@@ -1,14 +1,14 @@
 //! Turns the client's options into those of a new cluster.
 
 use anyhow::{Context as _, Result};
-use thalweg_deploy::{application::Script, hosted::Blueprint, launch, scaler::Policy};
+use thalweg_deploy::{application::Script, hosted::ClusterSpec, launch, scaler::Policy};
 use thalweg_graph::{Options, options};
 
 /// The rest of a container's disk holds credentials, and output written there is lost with the container.
 const ALLOWED_PATHS: &str = "hdfs://";
 
 /// Describes a new cluster with credentials of its own. Rejects values on which its processes would fail.
-pub fn new(submitted: &Options, script: Option<Script>) -> Result<Blueprint> {
+pub fn new(submitted: &Options, script: Option<Script>) -> Result<ClusterSpec> {
     Policy::from_options(submitted)?;
     let binary = thalweg_deploy::own_binary().context("cannot find this program's file")?;
     let mut options = launch::inherited_options(submitted);
@@ -19,7 +19,7 @@ pub fn new(submitted: &Options, script: Option<Script>) -> Result<Blueprint> {
     if options.get(&options::ADMIN_TOKEN)?.is_empty() {
         options.0.insert(options::ADMIN_TOKEN.name.to_owned(), launch::random_secret());
     }
-    Ok(Blueprint { options, script, binary })
+    Ok(ClusterSpec { options, script, binary })
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper_util::{client::legacy, rt::TokioExecutor};
 use serde_json::Value;
-use thalweg_rpc::{Trust, trust::Connector};
+use thalweg_rpc::{Security, security::Connector};
 use tokio::time::timeout;
 
 /// Covers the TCP connect and the handshake.
@@ -42,9 +42,9 @@ impl Error {
 }
 
 impl Http {
-    /// Creates a client that uses the TLS settings of `trust` and ignores its secret.
-    pub fn new(trust: Trust) -> Self {
-        let connector = Connector { trust: trust.without_secret(), timeout: CONNECT_TIMEOUT };
+    /// Creates a client that uses the TLS settings of `security` and ignores its secret.
+    pub fn new(security: Security) -> Self {
+        let connector = Connector { security: security.without_secret(), timeout: CONNECT_TIMEOUT };
         Self { client: legacy::Client::builder(TokioExecutor::new()).build(connector) }
     }
 

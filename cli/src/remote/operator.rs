@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::Value;
 use thalweg_graph::Options;
-use thalweg_rpc::{Trust, call::call};
+use thalweg_rpc::{Security, call::call};
 
 use super::rest::{REDIRECTS_MAX, Rest, token};
 
@@ -15,23 +15,23 @@ pub struct Operator {
     rest: Rest,
     /// Set if the options have the secret but no token. A token takes precedence because it identifies the
     /// caller.
-    trust: Option<Trust>,
+    security: Option<Security>,
 }
 
 /// Uses the client's token.
 impl From<Rest> for Operator {
     fn from(rest: Rest) -> Self {
-        Self { rest, trust: None }
+        Self { rest, security: None }
     }
 }
 
 impl Operator {
     /// Creates a client for comma-separated `host:port` addresses, without connecting.
     pub fn new(addresses: &str, options: &Options) -> Result<Self> {
-        let trust = Trust::from_options(options)?;
-        let by_secret = trust.secret.is_some() && token(options)?.is_none();
+        let security = Security::from_options(options)?;
+        let by_secret = security.secret.is_some() && token(options)?.is_none();
         let rest = Rest::new(addresses, options)?;
-        Ok(Self { rest, trust: by_secret.then_some(trust) })
+        Ok(Self { rest, security: by_secret.then_some(security) })
     }
 
     /// Sends a `GET` to a path under `/v1`.
@@ -50,16 +50,16 @@ impl Operator {
     }
 
     async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
-        match &self.trust {
+        match &self.security {
             None => self.rest.ask(method, path, body).await,
-            Some(trust) => self.send_with_secret(trust, &method, &format!("/v1{path}"), body).await,
+            Some(security) => self.send_with_secret(security, &method, &format!("/v1{path}"), body).await,
         }
     }
 
     /// Tries each JobManager in turn, following redirects, until the leader responds.
     async fn send_with_secret(
         &self,
-        trust: &Trust,
+        security: &Security,
         method: &Method,
         path: &str,
         body: Option<&Value>,
@@ -68,7 +68,7 @@ impl Operator {
         let mut problem = None;
         for mut address in self.rest.job_managers() {
             for _ in 0..REDIRECTS_MAX {
-                let answer = match call(&address, trust, method.clone(), path, body.clone()).await {
+                let answer = match call(&address, security, method.clone(), path, body.clone()).await {
                     Ok(answer) => answer,
                     Err(error) => {
                         problem = Some(anyhow::Error::from(error));

@@ -14,7 +14,7 @@ use thalweg_graph::{
     sql_error::{Position, SqlErrorCode},
 };
 
-use thalweg_rpc::{Network, Tcp, Tls, Trust, trust};
+use thalweg_rpc::{Network, Security, Tcp, Tls, security};
 use thalweg_scheduler::{
     MemberAddress, QuorumStatus, ScriptRequest, diagnosis::Diagnosis, log_ring::MergedLog,
     view::VertexEventTime,
@@ -127,7 +127,7 @@ impl Rest {
         network: Arc<dyn Network>,
     ) -> Result<Rest> {
         // Skip the cluster secret: a client with a token may not be able to read its file.
-        let http = Http::new(Trust { secret: None, tls: Tls::from_options(options)?, network });
+        let http = Http::new(Security { secret: None, tls: Tls::from_options(options)?, network });
         Ok(Rest { job_managers: Arc::new(job_managers), http, token: token.map(Arc::from) })
     }
 
@@ -337,9 +337,9 @@ impl Rest {
 
     fn unreachable(&self, error: &calls::Error) -> anyhow::Error {
         let mut causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-        let trust = causes.clone().find_map(|cause| cause.downcast_ref::<trust::Error>());
-        let cause = match trust {
-            Some(trust) if trust.is_refusal() => chain(trust),
+        let security = causes.clone().find_map(|cause| cause.downcast_ref::<security::Error>());
+        let cause = match security {
+            Some(security) if security.is_refusal() => chain(security),
             // hyper's own message is generic; the root cause says what happened.
             _ => causes.by_ref().last().map(ToString::to_string).unwrap_or_default(),
         };

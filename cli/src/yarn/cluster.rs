@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use anyhow::Result;
 use async_trait::async_trait;
 use thalweg_graph::{Options, options};
-use thalweg_rpc::{Tcp, Tls, Trust};
+use thalweg_rpc::{Security, Tcp, Tls};
 use thalweg_yarn::{
     application::Application,
     calls::{self, Outcome},
@@ -20,7 +20,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// The cluster of one application, with the rights of its submitter.
 pub struct Cluster {
     pub rest: Rest,
-    trust: Trust,
+    security: Security,
 }
 
 impl Cluster {
@@ -32,12 +32,12 @@ impl Cluster {
         let staging = Arc::new(Staging { application: application.clone(), quorum_timeout });
         let rest =
             Rest::following(staging, &endpoints.job_managers, &endpoints.token, options, Arc::new(Tcp))?;
-        Ok(Self { rest, trust: Trust { secret: Some(endpoints.secret), tls, ..Trust::default() } })
+        Ok(Self { rest, security: Security { secret: Some(endpoints.secret), tls, ..Security::default() } })
     }
 
     /// Tells the leader to end the application, and returns once that is committed.
     pub async fn finish(&self, outcome: Outcome) -> Result<()> {
-        Ok(calls::finish(&self.trust, &self.rest.job_managers(), outcome).await?)
+        Ok(calls::finish(&self.security, &self.rest.job_managers(), outcome).await?)
     }
 }
 

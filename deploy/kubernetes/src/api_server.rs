@@ -21,7 +21,7 @@ use thalweg_graph::Options;
 
 use crate::{
     error::Error,
-    kubeconfig::{self, Standpoint},
+    kubeconfig::{self, ClientLocation},
 };
 
 /// Admission webhooks may take 10 s each by default.
@@ -54,17 +54,17 @@ impl<K> Object for K where
 #[derive(Clone)]
 pub struct ApiServer {
     pub client: Client,
-    pub standpoint: Standpoint,
+    pub location: ClientLocation,
     url: String,
 }
 
 impl ApiServer {
     /// Loads the credentials. It sends nothing yet.
     pub async fn from_options(options: &Options) -> Result<Self, Error> {
-        let (config, standpoint) = kubeconfig::load(options).await?;
+        let (config, location) = kubeconfig::load(options).await?;
         let url = config.cluster_url.to_string().trim_end_matches('/').to_owned();
         match Client::try_from(config) {
-            Ok(client) => Ok(Self { client, standpoint, url }),
+            Ok(client) => Ok(Self { client, location, url }),
             Err(error) => Err(Error::Login { server: url, cause: error.to_string() }),
         }
     }

@@ -12,7 +12,7 @@ use crate::error::Error;
 
 /// Where a process stands in relation to the Kubernetes cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standpoint {
+pub enum ClientLocation {
     /// It uses its pod's service account, and reaches other pods directly.
     Inside,
     /// It uses a kubeconfig, and may reach nothing but the API server.
@@ -20,11 +20,13 @@ pub enum Standpoint {
 }
 
 /// Loads the configuration that the options select.
-pub async fn load(options: &Options) -> Result<(Config, Standpoint), Error> {
+pub async fn load(options: &Options) -> Result<(Config, ClientLocation), Error> {
     let files = files(options)?;
-    let (mut config, standpoint) = match files.is_empty() {
-        true => (of_pod()?, Standpoint::Inside),
-        false => (of_files(&files, options.get(&options::KUBERNETES_CONTEXT)?).await?, Standpoint::Outside),
+    let (mut config, location) = match files.is_empty() {
+        true => (of_pod()?, ClientLocation::Inside),
+        false => {
+            (of_files(&files, options.get(&options::KUBERNETES_CONTEXT)?).await?, ClientLocation::Outside)
+        }
     };
     let namespace = options.get(&options::KUBERNETES_NAMESPACE)?;
     if !namespace.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
@@ -34,7 +36,7 @@ pub async fn load(options: &Options) -> Result<(Config, Standpoint), Error> {
     if !namespace.is_empty() {
         config.default_namespace = namespace;
     }
-    Ok((config, standpoint))
+    Ok((config, location))
 }
 
 fn files(options: &Options) -> Result<Vec<PathBuf>, Error> {

@@ -4,6 +4,8 @@
 //! it makes the pods of its workers. `pod` describes both kinds of pods, and `job` runs the `ThalwegJob`
 //! resources of a session.
 
+#![forbid(unsafe_code)]
+
 mod error;
 mod names;
 mod kubeconfig;

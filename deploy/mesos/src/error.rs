@@ -21,7 +21,7 @@ pub enum Error {
     #[error("there is no home directory in which to note the cluster. Set `HOME`")]
     NoHome,
     #[error("{place} does not describe a cluster on Mesos. Remove it")]
-    Charter { place: String, source: serde_json::Error },
+    Descriptor { place: String, source: serde_json::Error },
     #[error(
         "the script and the options take {bytes} bytes, but Mesos can pass only {bytes_max} to a task. \
          Run the script in a session instead"

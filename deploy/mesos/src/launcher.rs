@@ -6,12 +6,12 @@ use thalweg_deploy::{launch, system::Grant};
 use thalweg_graph::{Options, options};
 
 use crate::{
+    allocation::TaskResources,
     protocol::{
         CommandInfo, Environment, HealthCheck, HealthCheckType, KillPolicy, Offer, TaskId, TaskInfo,
         TcpCheck, Uri, Variable,
     },
     settings::Settings,
-    stock::Share,
 };
 
 /// The binary's name in a sandbox.
@@ -66,7 +66,7 @@ impl Launcher {
         [self.program.clone()].into_iter().chain(words).chain(options).collect()
     }
 
-    pub fn task(&self, process: Process, offer: &Offer, share: Share) -> TaskInfo {
+    pub fn task(&self, process: Process, offer: &Offer, share: TaskResources) -> TaskInfo {
         let Process { id, name, arguments, variables, bind_host } = process;
         TaskInfo {
             name: format!("{}-{name}", self.settings.name),
@@ -99,7 +99,7 @@ pub struct Workers {
 }
 
 impl Workers {
-    pub fn task(&self, grant: &Grant, offer: &Offer, share: Share) -> TaskInfo {
+    pub fn task(&self, grant: &Grant, offer: &Offer, share: TaskResources) -> TaskInfo {
         let configured = |key: options::Key<String>| self.options.0.get(key.name).cloned();
         let bind_host = configured(options::WORKER_BIND_HOST).unwrap_or_else(|| bind_host(&offer.hostname));
         let own = launch::own_options(grant).overridden_by(&Options::from_iter([

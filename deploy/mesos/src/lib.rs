@@ -1,18 +1,18 @@
 //! Runs Thalweg on Apache Mesos, through the v1 HTTP API.
 //!
 //! [`driver()`] makes a JobManager the scheduler of a framework whose tasks are its workers. [`cluster()`] also
-//! runs the JobManagers as tasks, each in a *seat*: reserved resources and a persistent volume on one agent.
+//! runs the JobManagers as tasks, each on its own reserved resources and a persistent volume on one agent.
 
 pub mod protocol;
 pub mod client;
 mod error;
 mod constraints;
-mod stock;
+mod allocation;
 mod settings;
 mod launcher;
-mod seat;
-mod charter;
-mod roster;
+mod member_reservation;
+mod descriptor;
+mod member_tasks;
 mod session;
 mod artifact;
 #[cfg(test)]

@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use crate::{
-    client::{self, Backoff, Calls, Client, Events, Remedy, Subscription},
+    client::{self, Backoff, Calls, Client, Events, Recovery, Subscription},
     protocol::{Call, Event, FrameworkId, FrameworkInfo},
 };
 
@@ -101,7 +101,7 @@ pub async fn retry<T, F: Future<Output = Result<T, client::Error>>>(
     let (start, mut backoff) = (Instant::now(), Backoff::default());
     loop {
         match request().await {
-            Err(error) if error.remedy() != Remedy::Fatal && start.elapsed() < timeout => {
+            Err(error) if error.recovery() != Recovery::Fatal && start.elapsed() < timeout => {
                 sleep(backoff.next_delay().min(timeout.saturating_sub(start.elapsed()))).await;
             }
             result => return result,

@@ -6,11 +6,11 @@ use thalweg_deploy::system::Shape;
 use thalweg_graph::{Options, options};
 
 use crate::{
+    allocation::TaskRequirements,
     client::{self, Client, Credential},
     constraints::Constraints,
     error::Error,
     protocol::{CapabilityType, Encoding, FrameworkId, FrameworkInfo, Variable},
-    stock::Needs,
 };
 
 /// The smallest share of a CPU that Mesos grants.
@@ -36,7 +36,7 @@ pub struct Settings {
     pub worker_disk_mb: u32,
     pub worker_variables: Vec<Variable>,
     pub job_managers: u32,
-    pub job_manager: Needs,
+    pub job_manager: TaskRequirements,
     pub job_manager_variables: Vec<Variable>,
     /// The fetcher's URI of the binary, or its path on the agents.
     pub binary: Option<String>,
@@ -111,9 +111,9 @@ impl Settings {
         }
     }
 
-    pub fn worker(&self, shape: Shape) -> Needs {
+    pub fn worker(&self, shape: Shape) -> TaskRequirements {
         let cpus = self.worker_cpus.unwrap_or(shape.slots.max(1).into());
-        Needs::new(cpus, shape.memory_bytes, self.worker_disk_mb)
+        TaskRequirements::new(cpus, shape.memory_bytes, self.worker_disk_mb)
     }
 }
 
@@ -150,13 +150,13 @@ fn job_managers(options: &Options) -> Result<u32, Error> {
     }
 }
 
-fn job_manager(options: &Options) -> Result<Needs, Error> {
+fn job_manager(options: &Options) -> Result<TaskRequirements, Error> {
     let disk_mb = options.get(&options::MESOS_JOB_MANAGER_DISK_MB)?;
     if disk_mb == 0 {
         return Err(Error::invalid(options::MESOS_JOB_MANAGER_DISK_MB.name, 0, "at least 1"));
     }
     let memory = options.get(&options::JOB_MANAGER_MEMORY)?;
-    Ok(Needs::new(cpus(options, &options::MESOS_JOB_MANAGER_CPUS)?, memory.0, disk_mb))
+    Ok(TaskRequirements::new(cpus(options, &options::MESOS_JOB_MANAGER_CPUS)?, memory.0, disk_mb))
 }
 
 /// Marks them all as secrets, since nothing says which of them are.

@@ -5,12 +5,12 @@ use std::{sync::Arc, time::Duration};
 use thalweg_graph::Options;
 
 use crate::{
-    charter::Charter,
+    allocation::RemainingOffer,
+    descriptor::ClusterDescriptor,
     launcher::Launcher,
+    member_reservation::MemberReservation,
     protocol::{Blob, Call, Event, Offer, Operation, Resource, TaskInfo, TaskState, TaskStatus},
-    seat::Seat,
     settings::Settings,
-    stock::Stock,
 };
 
 pub const BINARY_URL: &str = "http://leader:1/thalweg-1";
@@ -46,25 +46,26 @@ pub fn update(task: &str, state: TaskState) -> Event {
     Event::Update(status(task, state))
 }
 
-pub fn empty_charter() -> Charter {
+pub fn empty_descriptor() -> ClusterDescriptor {
     let options = Options::from_iter([("mesos.master", "m"), ("security.cluster.secret", "s3cret")]);
-    Charter { framework: "F".into(), seats: Vec::new(), options, ca_pem: None, script: None }
+    ClusterDescriptor { framework: "F".into(), reservations: Vec::new(), options, ca_pem: None, script: None }
 }
 
-/// Returns a charter with a seat on each host, and each seat's resources.
-pub fn charter(hosts: &[&str]) -> (Charter, Vec<Vec<Resource>>) {
-    let (mut charter, settings, mut reserved) = (empty_charter(), launcher(&[]).settings, Vec::new());
+/// Returns a descriptor with a reservation on each host, and each reservation's resources.
+pub fn descriptor(hosts: &[&str]) -> (ClusterDescriptor, Vec<Vec<Resource>>) {
+    let (mut descriptor, settings, mut reserved) = (empty_descriptor(), launcher(&[]).settings, Vec::new());
     for (host, member) in hosts.iter().zip(1..) {
         let offer = offer(host, host, 4.0);
-        let share = Stock::unreserved(&offer).take(settings.job_manager).unwrap();
-        let (seat, operations) = Seat::reserve(member, &offer, share, &charter.framework, &settings);
-        charter.seats.push(seat);
+        let share = RemainingOffer::unreserved(&offer).take(settings.job_manager).unwrap();
+        let (reservation, operations) =
+            MemberReservation::reserve(member, &offer, share, &descriptor.framework, &settings);
+        descriptor.reservations.push(reservation);
         reserved.push(reserved_by(&operations));
     }
-    (charter, reserved)
+    (descriptor, reserved)
 }
 
-/// Returns what a master offers after it has applied the operations for whole seats.
+/// Returns what a master offers after it has applied the operations for whole reservations.
 pub fn reserved_by(operations: &[Operation]) -> Vec<Resource> {
     let reserved = operations.iter().flat_map(|it| &it.reserve).flat_map(|it| &it.resources);
     let volumes = operations.iter().flat_map(|it| &it.create).flat_map(|it| &it.volumes);

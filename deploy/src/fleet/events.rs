@@ -1,7 +1,7 @@
 //! How the fleet reacts to a driver's report. Any event may arrive twice, or after its container has ended.
 
 use super::{
-    Effect, Fleet, Held, Phase,
+    BoundContainer, Effect, Fleet, Phase,
     placement::{fill, placement},
 };
 use crate::system::{Ask, Cause, ContainerId, Event, Grant, IntentId, Offer, Order, Report};
@@ -91,7 +91,8 @@ impl Fleet {
 
     fn bind(&mut self, intent: IntentId, grant: Grant) {
         self.asks.remove(&intent);
-        self.containers.insert(grant.container.clone(), Held { intent, grant, phase: Phase::Launching });
+        self.containers
+            .insert(grant.container.clone(), BoundContainer { intent, grant, phase: Phase::Launching });
     }
 
     fn release_surplus(&mut self, container: ContainerId, effects: &mut Vec<Effect>) {

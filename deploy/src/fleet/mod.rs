@@ -16,12 +16,12 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use self::recent::Recent;
+use self::recent::RecentIds;
 pub use self::{
     change::{Change, Decision, Effect, Tenure},
     placement::fill,
 };
-use crate::system::{Ask, Cause, ContainerId, Deposed, Grant, IntentId, Notes, Order};
+use crate::system::{Ask, Cause, ContainerId, Grant, IntentId, LeadershipLost, Notes, Order};
 
 /// The containers that a cluster wants, has and is giving back.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,18 +29,18 @@ pub struct Fleet {
     tenure: Tenure,
     intents_made: u64,
     asks: BTreeMap<IntentId, Ask>,
-    containers: BTreeMap<ContainerId, Held>,
+    containers: BTreeMap<ContainerId, BoundContainer>,
     /// Containers that match no intent and are being released.
     surplus: BTreeSet<ContainerId>,
-    ended: Recent,
-    answered_offers: Recent,
+    ended: RecentIds,
+    answered_offers: RecentIds,
     excluded_hosts: BTreeSet<String>,
     notes: Notes,
 }
 
 /// A container that is bound to an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct BoundContainer {
     pub intent: IntentId,
     pub grant: Grant,
     pub phase: Phase,
@@ -58,13 +58,13 @@ pub enum Phase {
 
 impl Fleet {
     /// Applies a committed change, unless another tenure has begun since it was proposed.
-    pub fn apply(&mut self, tenure: Tenure, change: Change) -> Result<Vec<Effect>, Deposed> {
+    pub fn apply(&mut self, tenure: Tenure, change: Change) -> Result<Vec<Effect>, LeadershipLost> {
         let mut effects = Vec::new();
         match change {
             Change::TakeOver if tenure >= self.tenure => self.take_over(tenure, &mut effects),
             Change::Decide(decision) if tenure == self.tenure => self.decide(decision, &mut effects),
             Change::Report(report) if tenure == self.tenure => self.report(report, &mut effects),
-            _ => return Err(Deposed),
+            _ => return Err(LeadershipLost),
         }
         Ok(effects)
     }
@@ -85,7 +85,7 @@ impl Fleet {
     }
 
     /// Returns the containers that are bound to an intent and have not ended.
-    pub fn containers(&self) -> &BTreeMap<ContainerId, Held> {
+    pub fn containers(&self) -> &BTreeMap<ContainerId, BoundContainer> {
         &self.containers
     }
 
@@ -147,7 +147,7 @@ impl Fleet {
     }
 
     /// Moves a container to `phase`. Returns `None` if it is unknown or has already come that far.
-    fn advance(&mut self, container: &ContainerId, phase: Phase) -> Option<&Held> {
+    fn advance(&mut self, container: &ContainerId, phase: Phase) -> Option<&BoundContainer> {
         let held = self.containers.get_mut(container).filter(|held| held.phase < phase)?;
         held.phase = phase;
         Some(held)

@@ -9,9 +9,9 @@ pub(super) const CAPACITY: usize = 2048;
 
 /// The ids that were inserted last.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Recent(VecDeque<String>);
+pub(super) struct RecentIds(VecDeque<String>);
 
-impl Recent {
+impl RecentIds {
     pub(super) fn contains(&self, id: &str) -> bool {
         self.0.iter().any(|known| known == id)
     }

@@ -84,7 +84,7 @@ fn an_earlier_tenure_changes_nothing() {
     let before = fleet.clone();
     for stale in [tenure(1, 9), tenure(2, 1)] {
         for change in [Change::TakeOver, ask(&[(SMALL, "")]), failed("a")] {
-            assert_eq!(fleet.apply(stale, change), Err(Deposed));
+            assert_eq!(fleet.apply(stale, change), Err(LeadershipLost));
         }
     }
     assert_eq!(fleet, before);

@@ -16,7 +16,7 @@ pub use self::workers::{InvalidWorkers, Workers};
 use crate::{
     child::{self, Orphans},
     process::ProcessConfig,
-    system::{Ask, Cause, ContainerId, ContainerSystem, Deposed, Event, Grant, Link, Order, Report},
+    system::{Ask, Cause, ContainerId, ContainerSystem, Event, Grant, LeadershipLost, Link, Order, Report},
 };
 
 /// Runs workers on this host as the fleet orders them.
@@ -50,17 +50,17 @@ impl ContainerSystem for LocalProcesses {
         "process"
     }
 
-    async fn lead(&self, mut link: Link) -> Deposed {
+    async fn lead(&self, mut link: Link) -> LeadershipLost {
         let mut children = self.children.subscribe();
         // Another leader may have given up on a process that still runs here.
         let mut events: Vec<_> = children.borrow().states.keys().cloned().map(Event::Found).collect();
         loop {
-            if let Err(deposed) = self.commit(&link, events).await {
-                return deposed;
+            if let Err(leadership_lost) = self.commit(&link, events).await {
+                return leadership_lost;
             }
             let mut orders = Vec::new();
             tokio::select! {
-                count = link.orders.recv_many(&mut orders, usize::MAX) => if count == 0 { return Deposed },
+                count = link.orders.recv_many(&mut orders, usize::MAX) => if count == 0 { return LeadershipLost },
                 _ = children.changed() => {}
             }
             // With the other members' addresses, a worker finds a leader even if this one dies first.
@@ -86,7 +86,7 @@ impl LocalProcesses {
     }
 
     /// Commits `events` together with the ends of all processes that have exited.
-    async fn commit(&self, link: &Link, mut events: Vec<Event>) -> Result<(), Deposed> {
+    async fn commit(&self, link: &Link, mut events: Vec<Event>) -> Result<(), LeadershipLost> {
         let mut ended = Vec::new();
         for (container, state) in &self.children.borrow().states {
             if let State::Ended(event) = state {

@@ -63,7 +63,7 @@ impl Leader {
 
 #[async_trait]
 impl Journal for Leader {
-    async fn commit(&self, report: Report) -> Result<(), Deposed> {
+    async fn commit(&self, report: Report) -> Result<(), LeadershipLost> {
         self.apply(Change::Report(report));
         Ok(())
     }

@@ -17,21 +17,21 @@ const STREAK_GAP: Duration = Duration::from_secs(120);
 /// Recent failures, by shape and by host.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
-    by_shape: BTreeMap<Shape, Streak>,
+    by_shape: BTreeMap<Shape, FailureStreak>,
     /// Shapes that were asked for since their last failure. Containers that fail together count once.
     retried: BTreeSet<Shape>,
-    by_host: BTreeMap<String, Streak>,
+    by_host: BTreeMap<String, FailureStreak>,
     /// The last failure of a worker, until another one starts.
     pub(super) reason: Option<String>,
 }
 
 #[derive(Debug, Default)]
-struct Streak {
+struct FailureStreak {
     count: u32,
     last: Duration,
 }
 
-impl Streak {
+impl FailureStreak {
     fn extend(&mut self, now: Duration) {
         *self = Self { count: self.count.saturating_add(1), last: now };
     }
@@ -40,7 +40,7 @@ impl Streak {
 impl Failures {
     /// Continues an earlier leader's exclusions. Their time starts again, because its clock was another.
     pub(super) fn inherit(excluded: &BTreeSet<String>, now: Duration) -> Self {
-        let by_host = excluded.iter().map(|host| (host.clone(), Streak { count: STRIKES, last: now }));
+        let by_host = excluded.iter().map(|host| (host.clone(), FailureStreak { count: STRIKES, last: now }));
         Self { by_host: by_host.collect(), ..Self::default() }
     }
 

@@ -15,7 +15,7 @@ use thalweg_graph::WorkerId;
 use self::{failures::Failures, supply::Supply};
 pub use self::{policy::Policy, supply::Demand};
 use crate::{
-    fleet::{Decision, Effect, Fleet, Held, Phase},
+    fleet::{BoundContainer, Decision, Effect, Fleet, Phase},
     system::{Cause, Grant, IntentId, Role},
 };
 
@@ -39,19 +39,19 @@ pub struct Scaler {
     /// Whether a decision is on its way through the log. Until it arrives, the fleet does not show its asks.
     is_deciding: bool,
     asked: BTreeMap<IntentId, Duration>,
-    workers: BTreeMap<WorkerId, Seen>,
+    workers: BTreeMap<WorkerId, WorkerStage>,
     failures: Failures,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Seen {
+enum WorkerStage {
     Starting { since: Duration },
     Registered { last_used: Duration },
 }
 
 /// The containers that stay in service, as of one round.
 #[derive(Default)]
-struct Census<'a> {
+struct ContainerCounts<'a> {
     slots: u32,
     job_managers: u32,
     starting: Vec<&'a Grant>,
@@ -71,15 +71,16 @@ impl Scaler {
     /// Records that a container's worker has registered, with this leader or an earlier one. From now on it
     /// is replaced as soon as it is unregistered.
     pub fn registered(&mut self, grant: &Grant, now: Duration) {
-        let before = self.workers.insert(grant.container.worker(), Seen::Registered { last_used: now });
-        if let Some(Seen::Starting { .. }) = before {
+        let before =
+            self.workers.insert(grant.container.worker(), WorkerStage::Registered { last_used: now });
+        if let Some(WorkerStage::Starting { .. }) = before {
             self.failures.started(grant);
         }
     }
 
     /// Restarts a worker's idle time. Rounds alone would miss the jobs that run between two of them.
     pub fn used(&mut self, worker: &WorkerId, now: Duration) {
-        if let Some(Seen::Registered { last_used }) = self.workers.get_mut(worker) {
+        if let Some(WorkerStage::Registered { last_used }) = self.workers.get_mut(worker) {
             *last_used = now;
         }
     }
@@ -90,13 +91,15 @@ impl Scaler {
             Effect::Decided => self.is_deciding = false,
             Effect::Order(order) => {
                 for grant in order.launches().filter(|grant| grant.shape.role == Role::Worker) {
-                    self.workers.entry(grant.container.worker()).or_insert(Seen::Starting { since: now });
+                    self.workers
+                        .entry(grant.container.worker())
+                        .or_insert(WorkerStage::Starting { since: now });
                 }
             }
             Effect::Retired { grant, cause, reason } => {
                 // A worker that fails after registering may be the fault of a job, not of its host.
                 let seen = self.workers.remove(&grant.container.worker());
-                if *cause == Cause::Failed && !matches!(seen, Some(Seen::Registered { .. })) {
+                if *cause == Cause::Failed && !matches!(seen, Some(WorkerStage::Registered { .. })) {
                     self.failures.container_failed(grant, reason, now);
                 }
             }
@@ -123,21 +126,21 @@ impl Scaler {
             return None;
         }
         let mut decision = Decision { relax: self.overdue_asks(fleet, now), ..Decision::default() };
-        let census = self.review_containers(fleet, activity, &mut decision, now);
+        let counts = self.review_containers(fleet, activity, &mut decision, now);
 
         self.failures.expire(self.policy.host_exclusion, now);
-        if !census.has_good_host && self.asked.values().any(|since| now - *since >= STARVED_AFTER) {
+        if !counts.has_good_host && self.asked.values().any(|since| now - *since >= STARVED_AFTER) {
             self.failures.lift_exclusions();
         }
         let excluded = self.failures.excluded_hosts();
 
         let policy = &self.policy;
-        let mut supply = Supply::new(census.slots, &census.starting, fleet.asks().values());
-        let job_managers = policy.job_managers.saturating_sub(census.job_managers);
+        let mut supply = Supply::new(counts.slots, &counts.starting, fleet.asks().values());
+        let job_managers = policy.job_managers.saturating_sub(counts.job_managers);
         supply.cover_containers(policy.job_manager, job_managers, policy);
         let blocked = supply.cover(demand, policy, &excluded);
         supply.cover_minimum(policy);
-        self.release_idle(census, blocked, &mut decision, now);
+        self.release_idle(counts, blocked, &mut decision, now);
 
         decision.withdraw = supply.unneeded.into_keys().collect();
         decision.ask = supply.new;
@@ -168,54 +171,55 @@ impl Scaler {
         activity: impl Fn(&WorkerId) -> Activity,
         decision: &mut Decision,
         now: Duration,
-    ) -> Census<'a> {
-        let mut census = Census::default();
-        for Held { grant, phase, .. } in fleet.containers().values() {
+    ) -> ContainerCounts<'a> {
+        let mut counts = ContainerCounts::default();
+        for BoundContainer { grant, phase, .. } in fleet.containers().values() {
             let release = match (grant.shape.role, phase) {
                 (_, Phase::Releasing) | (Role::JobManager, Phase::Draining) => None,
                 (Role::JobManager, _) => {
-                    census.job_managers += 1;
+                    counts.job_managers += 1;
                     None
                 }
                 (Role::Worker, Phase::Draining) => (activity(&grant.container.worker()) != Activity::Busy)
                     .then(|| "it was drained".to_owned()),
                 (Role::Worker, _) => {
                     let activity = activity(&grant.container.worker());
-                    census.has_good_host |=
+                    counts.has_good_host |=
                         activity != Activity::Unregistered && !fleet.excluded_hosts().contains(&grant.host);
-                    self.review_worker(grant, activity, &mut census, now)
+                    self.review_worker(grant, activity, &mut counts, now)
                 }
             };
             decision.release.extend(release.map(|reason| (grant.container.clone(), reason)));
         }
-        census
+        counts
     }
 
-    /// Adds a worker to the census, or returns why its container must be replaced.
+    /// Adds a worker to the counts, or returns why its container must be replaced.
     fn review_worker<'a>(
         &mut self,
         grant: &'a Grant,
         activity: Activity,
-        census: &mut Census<'a>,
+        counts: &mut ContainerCounts<'a>,
         now: Duration,
     ) -> Option<String> {
-        let seen = self.workers.entry(grant.container.worker()).or_insert(Seen::Starting { since: now });
+        let seen =
+            self.workers.entry(grant.container.worker()).or_insert(WorkerStage::Starting { since: now });
         match (activity, *seen) {
-            (Activity::Unregistered, Seen::Registered { .. }) => {
+            (Activity::Unregistered, WorkerStage::Registered { .. }) => {
                 return Some("its worker was lost".to_owned());
             }
-            (Activity::Unregistered, Seen::Starting { since })
+            (Activity::Unregistered, WorkerStage::Starting { since })
                 if now - since >= self.policy.start_timeout =>
             {
                 let reason = format!("it did not register within {:?}", self.policy.start_timeout);
                 self.failures.container_failed(grant, &reason, now);
                 return Some(reason);
             }
-            (Activity::Unregistered, Seen::Starting { .. }) => census.starting.push(grant),
-            (Activity::Idle, Seen::Registered { last_used }) => census.idle.push((last_used, grant)),
-            (Activity::Idle | Activity::Busy, _) => *seen = Seen::Registered { last_used: now },
+            (Activity::Unregistered, WorkerStage::Starting { .. }) => counts.starting.push(grant),
+            (Activity::Idle, WorkerStage::Registered { last_used }) => counts.idle.push((last_used, grant)),
+            (Activity::Idle | Activity::Busy, _) => *seen = WorkerStage::Registered { last_used: now },
         }
-        census.slots = census.slots.saturating_add(grant.shape.slots);
+        counts.slots = counts.slots.saturating_add(grant.shape.slots);
         None
     }
 
@@ -223,16 +227,16 @@ impl Scaler {
     /// `slots_max` has `blocked`.
     fn release_idle(
         &self,
-        mut census: Census,
+        mut counts: ContainerCounts,
         blocked: Option<Demand>,
         decision: &mut Decision,
         now: Duration,
     ) {
         let (mut missing, needed_bytes) =
             blocked.map_or((0, 0), |demand| (demand.slots, demand.slot_memory_bytes));
-        census.idle.sort_by_key(|(last_used, _)| *last_used);
-        for (last_used, Grant { container, shape, .. }) in census.idle {
-            let slots_left = census.slots.saturating_sub(shape.slots);
+        counts.idle.sort_by_key(|(last_used, _)| *last_used);
+        for (last_used, Grant { container, shape, .. }) in counts.idle {
+            let slots_left = counts.slots.saturating_sub(shape.slots);
             let reason = if missing > 0 && shape.slot_memory_bytes() < needed_bytes {
                 "it makes room for a larger worker"
             } else if now - last_used >= self.policy.idle_timeout && slots_left >= self.policy.slots_min {
@@ -241,7 +245,7 @@ impl Scaler {
                 continue;
             };
             missing = missing.saturating_sub(shape.slots);
-            census.slots = slots_left;
+            counts.slots = slots_left;
             decision.release.push((container.clone(), reason.to_owned()));
         }
     }

@@ -23,7 +23,7 @@ pub struct Demand {
 /// The slots that are on their way, during one round of the scaler.
 #[derive(Default)]
 pub(super) struct Supply {
-    coming: Vec<Coming>,
+    coming: Vec<PendingWorker>,
     /// Indexes into `coming`, oldest first. Entries without free slots are dropped when they are met.
     pools: BTreeMap<(Shape, Pool), VecDeque<usize>>,
     asks_open: usize,
@@ -34,7 +34,7 @@ pub(super) struct Supply {
     pub(super) new: Vec<(Shape, Vec<String>)>,
 }
 
-struct Coming {
+struct PendingWorker {
     free: u32,
     ask: Option<IntentId>,
 }
@@ -140,7 +140,7 @@ impl Supply {
         for pool in pools.into_iter().chain([Pool::All]) {
             self.pools.entry((shape, pool)).or_default().push_back(self.coming.len());
         }
-        self.coming.push(Coming { free: shape.slots, ask });
+        self.coming.push(PendingWorker { free: shape.slots, ask });
     }
 
     fn take_local(&mut self, shape: Shape, demand: &mut Demand) {

@@ -4,6 +4,8 @@
 //! application to the ResourceManager's [`rest`] API. [`application`] and [`logs`] find it again. Inside the
 //! cluster, the leading JobManager acts as the ApplicationMaster and launches containers from the manifest.
 
+#![forbid(unsafe_code)]
+
 pub mod proto;
 pub mod login;
 pub mod hdfs_tokens;

@@ -108,7 +108,7 @@ fn invalid<T: Value>(key: &str, value: &str) -> InvalidValue {
 
 /// A known option with its type erased, for validation, listing and docs.
 #[derive(Debug, Clone, Copy)]
-pub struct Known {
+pub struct KnownOption {
     pub name: &'static str,
     /// Empty if the option has no default.
     pub default: &'static str,
@@ -116,7 +116,7 @@ pub struct Known {
     check: fn(&str) -> Option<&'static str>,
 }
 
-impl Known {
+impl KnownOption {
     /// Returns values to offer: all of an option that takes a few words, otherwise its default.
     pub fn examples(&self) -> Vec<&'static str> {
         // No choice accepts this, and the answer quotes those that it does.

@@ -17,7 +17,7 @@ use thalweg_integration::{
 };
 use thalweg_scheduler::{
     clock::Timestamp,
-    schedules::{Agenda, Command, Schedule, Schedules, Todo},
+    schedules::{Command, DueQueue, Schedule, ScheduleAction, Schedules},
 };
 
 use crate::report::Report;
@@ -203,20 +203,20 @@ async fn scale(cluster: &Cluster, count: usize) -> Result<Report> {
     Ok(report)
 }
 
-/// Times the leader's agenda in this process: from the wake-up to the proposal for the schedule that is due.
+/// Times the leader's due_queue in this process: from the wake-up to the proposal for the schedule that is due.
 fn next_run_searches(definitions: &[Value]) -> Result<Vec<f64>> {
     let save: Vec<Schedule> = serde_json::from_value(definitions.into())?;
-    let (mut schedules, mut agenda, now) = (Schedules::default(), Agenda::default(), Timestamp::wall());
+    let (mut schedules, mut due_queue, now) = (Schedules::default(), DueQueue::default(), Timestamp::wall());
     let apply = Command::Apply { save, remove: Vec::new(), by: String::new(), paused: false, at: now };
-    schedules.apply(apply)?.schedules.iter().for_each(|name| agenda.look_at(name));
+    schedules.apply(apply)?.schedules.iter().for_each(|name| due_queue.look_at(name));
     let mut searches = Vec::new();
     while searches.len() < SAMPLES.min(definitions.len()) {
         let began = Instant::now();
-        let due = agenda.deadline().context("nothing is due")?.max(now);
-        let todo = agenda.due(&schedules, due);
+        let due = due_queue.deadline().context("nothing is due")?.max(now);
+        let todo = due_queue.due(&schedules, due);
         let took_ms = began.elapsed().as_secs_f64() * 1e3;
         let fires = todo.into_iter().filter_map(|todo| match todo {
-            Todo::Propose(fire @ Command::Fire { .. }) => Some(fire),
+            ScheduleAction::Propose(fire @ Command::Fire { .. }) => Some(fire),
             _ => None,
         });
         for fire in fires {

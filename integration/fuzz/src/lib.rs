@@ -80,7 +80,7 @@ pub mod graph_store {
 pub mod job_master {
     //! Only the job master's checkpoint bookkeeping.
     pub mod checkpoints;
-    pub use self::checkpoints::{SavepointOrder, removable_checkpoints};
+    pub use self::checkpoints::{SavepointRequest, removable_checkpoints};
 }
 #[path = "../../../scheduler/src/catalogs/mod.rs"]
 pub mod catalogs;

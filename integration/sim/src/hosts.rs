@@ -9,16 +9,17 @@ use thalweg_deploy::{
     system::{Role, Shape},
 };
 use thalweg_graph::{Options, Term, WorkerId};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use thalweg_scheduler::{
-    Ground, JobManager, JobManagerConfig, LogLimits, Login, MemberAddress, MemberConfig, clock::Timestamp,
+    Environment, JobManager, JobManagerConfig, LogLimits, Login, MemberAddress, MemberConfig,
+    clock::Timestamp,
 };
 use turmoil::net::TcpListener;
 
 use crate::{
     containers::Pool,
     disk::SimDisk,
-    ending::Ending,
+    ending::ShutdownSignals,
     event::Event,
     leader_link::{self, LeaderLink},
     network::{SimListener, SimNetwork},
@@ -124,9 +125,9 @@ async fn serve(
     let config = JobManagerConfig {
         options: OPTIONS.iter().copied().collect::<Options>(),
         quorum: Some(quorum),
-        trust: Trust { network: Arc::new(SimNetwork::default()), ..Trust::default() },
+        security: Security { network: Arc::new(SimNetwork::default()), ..Security::default() },
         login: Login::Nobody,
-        ground: Ground { disk: Arc::new(disk), wall_clock },
+        environment: Environment { disk: Arc::new(disk), wall_clock },
         ..JobManagerConfig::default()
     };
     let policy =
@@ -211,13 +212,13 @@ async fn work(world: &World, host: &str, worker: WorkerId) -> String {
     let turn = world.generator(&format!("addresses of {worker}")).random_range(0..MEMBERS);
     let addresses = (0..MEMBERS).map(|next| address((turn + next) % MEMBERS + 1)).collect();
     let link = LeaderLink::Remote { addresses };
-    let ending = Ending::default();
+    let ending = ShutdownSignals::default();
     let on_sigterm = ending.clone();
     tokio::spawn(async move {
         sigterm.cancelled().await;
         on_sigterm.drain_for(DRAIN_TIMEOUT);
     });
-    let trust = Trust { network, ..Trust::default() };
-    let stopped = leader_link::run_until(link, trust, registration, tasks, ending).await;
+    let security = Security { network, ..Security::default() };
+    let stopped = leader_link::run_until(link, security, registration, tasks, ending).await;
     format!("{stopped:?}")
 }

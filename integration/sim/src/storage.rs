@@ -72,7 +72,7 @@ impl Storage {
 
     async fn commit_rows(&self, job: JobId, committables: &[Committable]) -> Result<(), Failure> {
         let member = self.member;
-        // Rolled-back rows are not staged any more, so a deposed leader that repeats its commit finds nothing
+        // Rolled-back rows are not staged any more, so a former leader that repeats its commit finds nothing
         // to commit.
         let rolled_back = |rows: &Rows| self.world.rolled_back(|known| known.contains(rows));
         let rows = committables.iter().filter_map(Rows::decode).filter(|rows| !rolled_back(rows)).collect();
@@ -99,7 +99,7 @@ impl Committer for Storage {
         self.commit_rows(job, prepared).await
     }
 
-    async fn withdraw(&self, _: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
+    async fn roll_back(&self, _: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
         let (member, rows) = (self.member, committables.iter().filter_map(Rows::decode).collect::<Vec<_>>());
         self.call(|| {
             self.world.rolled_back(|known| known.extend(&rows));

@@ -361,6 +361,6 @@ async fn store(mut kept: mpsc::UnboundedReceiver<ToLeader>, leader: Arc<Leader>,
         let wait =
             if random.random_bool(0.1) { random.random_range(100..600) } else { random.random_range(1..40) };
         tokio::time::sleep(Duration::from_millis(wait)).await;
-        leader.tell(snapshot).await;
+        leader.send(snapshot).await;
     }
 }

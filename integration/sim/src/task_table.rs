@@ -111,7 +111,7 @@ impl TaskTable {
         };
         let begun = async {
             self.attempts.lock().begun(attempt);
-            self.leader.tell(ToLeader::Task { attempt, update: TaskUpdate::Running }).await;
+            self.leader.send(ToLeader::Task { attempt, update: TaskUpdate::Running }).await;
         };
         let metrics = TaskMetrics::default();
         let (how, update) = match task.run(environment, begun).await {
@@ -126,7 +126,7 @@ impl TaskTable {
         };
         self.world.record(Event::TaskEnded { worker: self.worker.clone(), attempt, how });
         if self.attempts.lock().ended(task.descriptor(), &update) {
-            self.leader.tell(ToLeader::Task { attempt, update }).await;
+            self.leader.send(ToLeader::Task { attempt, update }).await;
         }
     }
 

@@ -9,7 +9,7 @@ use super::TLS_TIMEOUT;
 
 /// A failure to establish a TLS connection.
 #[derive(Debug, thiserror::Error)]
-pub enum Failed {
+pub enum TlsFailure {
     /// One side rejected the other's certificate or protocol.
     #[error("cannot establish TLS with the other side: {}", hint(.0))]
     Tls(#[source] rustls::Error),
@@ -27,11 +27,14 @@ pub enum Failed {
     NoCertificate,
 }
 
-impl Failed {
+impl TlsFailure {
     /// Returns whether the cause is a rejection or a misconfiguration, as opposed to a timeout or an I/O
     /// error.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Failed::Tls(_) | Failed::Plain | Failed::Name { .. } | Failed::NoCertificate)
+        matches!(
+            self,
+            TlsFailure::Tls(_) | TlsFailure::Plain | TlsFailure::Name { .. } | TlsFailure::NoCertificate
+        )
     }
 
     /// Finds a TLS error in the source chain of `error`. With TLS 1.3, a client learns that its certificate
@@ -40,14 +43,14 @@ impl Failed {
         std::iter::successors(Some(error), |error| error.source()).find_map(|error| {
             let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
             let found = inner.and_then(|inner| inner.downcast_ref::<rustls::Error>());
-            found.or_else(|| error.downcast_ref()).cloned().map(Failed::Tls)
+            found.or_else(|| error.downcast_ref()).cloned().map(TlsFailure::Tls)
         })
     }
 }
 
-impl From<io::Error> for Failed {
+impl From<io::Error> for TlsFailure {
     fn from(error: io::Error) -> Self {
-        Failed::in_chain(&error).unwrap_or(Failed::Broken(error))
+        TlsFailure::in_chain(&error).unwrap_or(TlsFailure::Broken(error))
     }
 }
 

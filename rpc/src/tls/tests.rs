@@ -11,7 +11,7 @@ use crate::{
     handshake,
     network::Stream,
     secret::ClusterSecret,
-    trust::{self, Accepted, DataStream, Trust},
+    security::{self, Accepted, DataStream, Security},
 };
 
 use super::*;
@@ -53,38 +53,39 @@ fn options(dir: &Path, more: &[(&str, &str)]) -> Options {
     files.into_iter().chain(more.iter().copied()).collect()
 }
 
-fn process(authority: &Authority, names: &[&str], more: &[(&str, &str)]) -> (TempDir, Trust) {
+fn process(authority: &Authority, names: &[&str], more: &[(&str, &str)]) -> (TempDir, Security) {
     let dir = tempfile::tempdir().unwrap();
     authority.issue(dir.path(), names);
-    let trust = trust(dir.path(), more);
-    (dir, trust)
+    let security = security(dir.path(), more);
+    (dir, security)
 }
 
-fn trust(dir: &Path, more: &[(&str, &str)]) -> Trust {
-    Trust::from_options(&options(dir, more)).unwrap()
+fn security(dir: &Path, more: &[(&str, &str)]) -> Security {
+    Security::from_options(&options(dir, more)).unwrap()
 }
 
 /// Connects to a control port. Returns the client's outcome and the server's.
-async fn connect_pair(client: &Trust, server: &Trust, host: &str) -> [Result<Accepted, String>; 2] {
+async fn connect_pair(client: &Security, server: &Security, host: &str) -> [Result<Accepted, String>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let dialling = async {
         let mut stream = client.connect(&format!("{host}:{port}")).await?;
         // The client learns that its certificate was rejected only on its first read.
-        stream.write_all(b"GET").await.map_err(trust::Error::Connect)?;
+        stream.write_all(b"GET").await.map_err(security::Error::Connect)?;
         let read = stream.read_u8().await.map_err(|error| {
-            Failed::in_chain(&error).map_or(trust::Error::Connect(error), trust::Error::Tls)
+            TlsFailure::in_chain(&error).map_or(security::Error::Connect(error), security::Error::Tls)
         });
         read.map(|_| Accepted { stream, is_certified: false, binding: None })
     };
     let accepting = async {
         let (stream, _) = listener.accept().await.unwrap();
         let mut accepted = server.accept(Box::new(stream)).await?;
-        accepted.stream.write_all(b"!").await.map_err(Failed::Broken)?;
-        accepted.stream.flush().await.map_err(Failed::Broken)?;
+        accepted.stream.write_all(b"!").await.map_err(TlsFailure::Broken)?;
+        accepted.stream.flush().await.map_err(TlsFailure::Broken)?;
         Ok(accepted)
     };
-    let (dialled, accepted): (Result<_, trust::Error>, Result<_, Failed>) = tokio::join!(dialling, accepting);
+    let (dialled, accepted): (Result<_, security::Error>, Result<_, TlsFailure>) =
+        tokio::join!(dialling, accepting);
     [dialled.map_err(|error| error.to_string()), accepted.map_err(|error| error.to_string())]
 }
 
@@ -121,9 +122,9 @@ async fn client_certificates_are_checked_as_configured() {
     let all = [("security.ssl.client-authentication", "all")];
     let dir = tempfile::tempdir().unwrap();
     ours.issue(dir.path(), &["127.0.0.1"]);
-    let (asks_processes, asks_all) = (trust(dir.path(), &cluster), trust(dir.path(), &all));
+    let (asks_processes, asks_all) = (security(dir.path(), &cluster), security(dir.path(), &all));
     let anonymous = [("security.ssl.certificate", ""), ("security.ssl.key", "")];
-    let anonymous = trust(dir.path(), &anonymous);
+    let anonymous = security(dir.path(), &anonymous);
     let outcome = connect_pair(&asks_all, &asks_processes, "127.0.0.1").await;
     assert!(matches!(&outcome, [Ok(_), Ok(accepted)] if accepted.is_certified), "{}", message(&outcome[0]));
     let outcome = connect_pair(&anonymous, &asks_processes, "127.0.0.1").await;
@@ -135,7 +136,7 @@ async fn client_certificates_are_checked_as_configured() {
     let other = tempfile::tempdir().unwrap();
     theirs.issue(other.path(), &["127.0.0.1"]);
     fs::write(other.path().join("ca.pem"), ours.issuer.pem()).unwrap();
-    let [dialled, accepted] = connect_pair(&trust(other.path(), &[]), &asks_processes, "127.0.0.1").await;
+    let [dialled, accepted] = connect_pair(&security(other.path(), &[]), &asks_processes, "127.0.0.1").await;
     assert!(message(&accepted).contains("`security.ssl.ca` here"), "{}", message(&accepted));
     assert!(dialled.is_err());
     assert!(anonymous.check_serves().is_err() && asks_all.check_serves().is_ok());
@@ -145,7 +146,7 @@ async fn client_certificates_are_checked_as_configured() {
 async fn a_tls_mismatch_is_reported_on_both_sides() {
     let (_a, tls) = process(&Authority::new(), &["127.0.0.1"], &[]);
     let secret = Some(ClusterSecret::new("0123456789abcdef").unwrap());
-    let plain = Trust { secret: secret.clone(), ..Trust::default() };
+    let plain = Security { secret: secret.clone(), ..Security::default() };
     let [dialled, accepted] = connect_pair(&plain, &tls, "127.0.0.1").await;
     assert!(message(&dialled).contains("speaks TLS and this one does not"), "{}", message(&dialled));
     assert!(message(&accepted).contains("does not speak TLS"), "{}", message(&accepted));
@@ -162,10 +163,10 @@ async fn a_tls_mismatch_is_reported_on_both_sides() {
     let accepting = async { tls.accept(Box::new(listener.accept().await.unwrap().0)).await };
     let (answer, accepted) = tokio::join!(asking, accepting);
     assert!(answer.starts_with("HTTP/1.1 400 ") && answer.contains("speaks HTTPS"), "{answer}");
-    assert!(matches!(accepted, Err(Failed::Plain)));
+    assert!(matches!(accepted, Err(TlsFailure::Plain)));
 }
 
-async fn connect_data_pair(client: &Trust, server: &Trust) -> [Result<DataStream, trust::Error>; 2] {
+async fn connect_data_pair(client: &Security, server: &Security) -> [Result<DataStream, security::Error>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address: SocketAddr = listener.local_addr().unwrap();
     let accepting = async { server.accept_data(listener.accept().await.unwrap().0).await };
@@ -185,16 +186,16 @@ async fn data_ports_enforce_the_same_rules() {
         [Ok(DataStream::Tls(_)), Ok(DataStream::Tls(_))]
     ));
     let anonymous = [more[1], ("security.ssl.certificate", ""), ("security.ssl.key", "")];
-    let [dialled, accepted] = connect_data_pair(&trust(dir.path(), &anonymous), &with_secret).await;
-    assert!(dialled.is_err() && matches!(accepted, Err(trust::Error::Tls(Failed::Tls(_)))));
+    let [dialled, accepted] = connect_data_pair(&security(dir.path(), &anonymous), &with_secret).await;
+    assert!(dialled.is_err() && matches!(accepted, Err(security::Error::Tls(TlsFailure::Tls(_)))));
     let other = [more[0], ("security.cluster.secret", "another than that one")];
-    let [dialled, accepted] = connect_data_pair(&trust(dir.path(), &other), &with_secret).await;
-    let wrong = |outcome| matches!(outcome, Err(trust::Error::Handshake(handshake::Error::WrongSecret)));
+    let [dialled, accepted] = connect_data_pair(&security(dir.path(), &other), &with_secret).await;
+    let wrong = |outcome| matches!(outcome, Err(security::Error::Handshake(handshake::Error::WrongSecret)));
     assert!(wrong(dialled) && wrong(accepted));
-    let plain = Trust { secret: with_secret.secret.clone(), ..Trust::default() };
+    let plain = Security { secret: with_secret.secret.clone(), ..Security::default() };
     let [dialled, accepted] = connect_data_pair(&plain, &with_secret).await;
-    assert!(matches!(dialled, Err(trust::Error::Handshake(handshake::Error::NoTlsHere))));
-    assert!(matches!(accepted, Err(trust::Error::Tls(Failed::Plain))));
+    assert!(matches!(dialled, Err(security::Error::Handshake(handshake::Error::NoTlsHere))));
+    assert!(matches!(accepted, Err(security::Error::Tls(TlsFailure::Plain))));
 }
 
 #[tokio::test]
@@ -222,14 +223,14 @@ async fn proofs_of_the_secret_cannot_be_carried_from_one_connection_to_another()
     };
     let (dialled, accepted, ()) = tokio::join!(with_secret.connect(&outer_address), accepting, carrying);
     assert!(matches!(accepted, Err(handshake::Error::WrongSecret)), "{accepted:?}");
-    assert!(matches!(dialled, Err(trust::Error::Handshake(handshake::Error::WrongSecret))));
+    assert!(matches!(dialled, Err(security::Error::Handshake(handshake::Error::WrongSecret))));
 }
 
 #[tokio::test]
 async fn files_that_have_changed_are_read_again_and_broken_ones_change_nothing() {
     let authority = Authority::new();
-    let (dir, trust) = process(&authority, &["127.0.0.1"], &[]);
-    let tls = trust.tls.unwrap();
+    let (dir, security) = process(&authority, &["127.0.0.1"], &[]);
+    let tls = security.tls.unwrap();
     let reload_if_changed = || {
         let mut current = tls.0.current.lock().unwrap();
         current.reload_if_changed(&tls.0.settings);

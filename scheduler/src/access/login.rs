@@ -30,13 +30,13 @@ pub struct Access {
 /// An authenticated caller and its role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    pub who: Who,
+    pub who: Identity,
     pub role: Role,
 }
 
 /// The identity of a caller, as shown in the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Who {
+pub enum Identity {
     /// The holder of the token with this name.
     Token(String),
     /// A caller that has proved it knows the cluster secret.
@@ -47,13 +47,13 @@ pub enum Who {
     Anybody,
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Who::Token(name) => write!(f, "token {name}"),
-            Who::Cluster => f.write_str("cluster secret"),
-            Who::Loopback => f.write_str("loopback"),
-            Who::Anybody => f.write_str("anybody"),
+            Identity::Token(name) => write!(f, "token {name}"),
+            Identity::Cluster => f.write_str("cluster secret"),
+            Identity::Loopback => f.write_str("loopback"),
+            Identity::Anybody => f.write_str("anybody"),
         }
     }
 }
@@ -105,18 +105,18 @@ impl Access {
     pub fn identify(&self, call: Credentials<'_>, now: Timestamp) -> Result<Caller, Refused> {
         let admin = |who| Ok(Caller { who, role: Role::Admin });
         if call.of_cluster {
-            return admin(Who::Cluster);
+            return admin(Identity::Cluster);
         }
         if let Some(authorization) = call.authorization {
             return self.bearer(authorization, now);
         }
         let is_local = call.address.to_canonical().is_loopback();
         match self.login {
-            Login::Nobody => admin(Who::Anybody),
+            Login::Nobody => admin(Identity::Anybody),
             Login::Others if is_local && call.origin.is_some_and(|origin| !is_loopback_origin(origin)) => {
                 Err(Refused::OtherSite)
             }
-            Login::Others if is_local => admin(Who::Loopback),
+            Login::Others if is_local => admin(Identity::Loopback),
             Login::Others | Login::Everybody => Err(Refused::NoToken),
         }
     }
@@ -132,7 +132,7 @@ impl Access {
         if token.has_expired(now) {
             return Err(Refused::ExpiredToken);
         }
-        Ok(Caller { who: Who::Token(token.name.clone()), role: token.role })
+        Ok(Caller { who: Identity::Token(token.name.clone()), role: token.role })
     }
 }
 
@@ -192,7 +192,7 @@ mod tests {
         let now = Timestamp(1);
         let (others, _) = access(Login::Others, None);
         for here in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1"] {
-            assert_eq!(others.identify(call(here, None), now).unwrap().who, Who::Loopback);
+            assert_eq!(others.identify(call(here, None), now).unwrap().who, Identity::Loopback);
         }
         assert_eq!(others.identify(call("10.0.0.1", None), now), Err(Refused::NoToken));
         for (origin, is_allowed) in [
@@ -209,8 +209,8 @@ mod tests {
         let (everybody, _) = access(Login::Everybody, None);
         assert_eq!(everybody.identify(call("127.0.0.1", None), now), Err(Refused::NoToken));
         let of_cluster = Credentials { of_cluster: true, ..call("10.0.0.1", None) };
-        assert_eq!(everybody.identify(of_cluster, now).unwrap().who, Who::Cluster);
+        assert_eq!(everybody.identify(of_cluster, now).unwrap().who, Identity::Cluster);
         let (nobody, _) = access(Login::Nobody, None);
-        assert_eq!(nobody.identify(call("10.0.0.1", None), now).unwrap().who, Who::Anybody);
+        assert_eq!(nobody.identify(call("10.0.0.1", None), now).unwrap().who, Identity::Anybody);
     }
 }

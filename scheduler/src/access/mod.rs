@@ -7,6 +7,6 @@ pub mod role;
 pub mod token;
 pub mod login;
 
-pub use login::{Access, Caller, Login, Refused, Who};
+pub use login::{Access, Caller, Identity, Login, Refused};
 pub use role::Role;
 pub use token::{TokenDigest, TokenRecord, Tokens};

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use super::{Error, NoCommitter, NoStorage, graph};
 use crate::{
     Disk as _, Files, History, JobManager, JobManagerConfig, MemberConfig, Planner, Script, ScriptStatement,
-    SharedFolder, StatementOutcome, beside::beside,
+    SharedFolder, StatementOutcome, blocking::run_blocking,
 };
 
 /// Size of each job's dummy plan.
@@ -70,7 +70,7 @@ impl Folder {
         call: impl FnOnce(PathBuf) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Failure> {
         let folder = self.0.clone();
-        let outcome = beside(move || call(folder)).await.map_err(io::Error::other).flatten();
+        let outcome = run_blocking(move || call(folder)).await.map_err(io::Error::other).flatten();
         outcome.map_err(|error| Failure::new(FailureKind::Io, error.to_string()))
     }
 }

@@ -43,10 +43,10 @@ use super::Error;
 use crate::{
     clock::Timestamp,
     graph_store::StoredGraph,
-    job_master::{self, Event, ExecutionGraph, JobMaster, SavepointOrder},
+    job_master::{self, Event, ExecutionGraph, JobMaster, SavepointRequest},
     quorum::{self, AcceptedScript, Command, KeyRecord, MemberId, Refusal},
     resource_manager::{self, ResourceManager},
-    schedules::{Agenda, Delivery, Look, Poller, Rounds, Start},
+    schedules::{Delivery, DeliveryQueue, DueQueue, Look, Poller, Start},
     view::{EndedJob, JobEnd, SavepointStatus},
 };
 
@@ -71,8 +71,8 @@ pub enum Effect {
     StoreCheckpoint(JobId, String, Box<Manifest>),
     /// Commit a checkpoint's output, then call [`Cluster::checkpoint_committed`].
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
-    /// Roll back the output of a corrupt checkpoint, then call [`Cluster::output_withdrawn`].
-    WithdrawOutput(JobId, CompletedCheckpoint),
+    /// Roll back the output of a corrupt checkpoint, then call [`Cluster::output_rolled_back`].
+    RollBackOutput(JobId, CompletedCheckpoint),
     /// Commit the output of the checkpoint that a job starts from, then call [`Cluster::output_recovered`].
     /// Holds the starting job, the checkpoint's URL, the job's sinks and all running jobs. Fails if the
     /// checkpoint belongs to another job that is still running.
@@ -139,12 +139,12 @@ pub struct Cluster {
     pub(super) plans: BTreeMap<JobId, Arc<serde_json::Value>>,
     sessions: BTreeMap<WorkerId, SessionId>,
     /// When each schedule next needs attention.
-    agenda: Agenda,
+    due_queue: DueQueue,
     poller: Poller,
     /// The schedules that have changed since the poller was last told.
     unfollowed: BTreeSet<String>,
     /// When each schedule's outbox next needs attention.
-    rounds: Rounds,
+    delivery_queue: DeliveryQueue,
     /// Task deployments, buffered per worker so that they go out in few messages.
     deployments: BTreeMap<WorkerId, Vec<Arc<TaskDescriptor>>>,
     /// Manifest writes that may outlive their job and then need cleaning up. Kept after a loss of leadership,
@@ -174,10 +174,10 @@ impl Cluster {
             archive: BTreeMap::new(),
             plans: BTreeMap::new(),
             sessions: BTreeMap::new(),
-            agenda: Agenda::default(),
+            due_queue: DueQueue::default(),
             poller: Poller::default(),
             unfollowed: BTreeSet::new(),
-            rounds: Rounds::default(),
+            delivery_queue: DeliveryQueue::default(),
             deployments: BTreeMap::new(),
             manifests: LateManifests::default(),
             failed_checkpoints: FailedCheckpoints::default(),
@@ -325,15 +325,15 @@ impl Cluster {
         self.grant_slots(now);
     }
 
-    /// Handles the completion of [`Effect::WithdrawOutput`], which is best effort. Deletes the corrupt
+    /// Handles the completion of [`Effect::RollBackOutput`], which is best effort. Deletes the corrupt
     /// checkpoint, so that no job can restore from it.
-    pub fn output_withdrawn(&mut self, job: JobId, damaged: &CompletedCheckpoint, now: Timestamp) {
+    pub fn output_rolled_back(&mut self, job: JobId, damaged: &CompletedCheckpoint, now: Timestamp) {
         let checkpoint = damaged.checkpoint;
-        self.propose(Command::OutputWithdrawn { job, checkpoint });
+        self.propose(Command::OutputRolledBack { job, checkpoint });
         let kept = self.state.job(job).into_iter().flat_map(|record| &record.checkpoints);
         let kept = kept.map(|kept| kept.manifest.clone()).collect();
         self.effects.push(Effect::RemoveCheckpoint(job, damaged.manifest.clone(), kept));
-        self.dispatch_event(job, Event::OutputWithdrawn(checkpoint), now);
+        self.dispatch_event(job, Event::OutputRolledBack(checkpoint), now);
         self.grant_slots(now);
     }
 
@@ -344,9 +344,9 @@ impl Cluster {
     }
 
     /// Validates a savepoint request and returns the command that records it.
-    pub fn savepoint_order(&self, job: JobId, order: SavepointOrder) -> Result<Command, Error> {
+    pub fn savepoint_command(&self, job: JobId, request: SavepointRequest) -> Result<Command, Error> {
         self.streaming_master(job)?;
-        Ok(Command::OrderSavepoint { job, order })
+        Ok(Command::RequestSavepoint { job, request })
     }
 
     /// Returns the status of the savepoint request with this trigger id.
@@ -355,12 +355,12 @@ impl Cluster {
         let archived = self.archive.get(&job).and_then(|archived| archived.savepoints.get(trigger).cloned());
         let record = self.state.job(job).ok_or(Error::UnknownJob(job))?;
         // A request that a previous leader handled is only in the replicated state.
-        let remembered = record.savepoints.get(trigger).map(|savepoint| match &savepoint.outcome {
+        let recovered = record.savepoints.get(trigger).map(|savepoint| match &savepoint.outcome {
             None => SavepointStatus::InProgress,
             Some(Ok(folder)) => SavepointStatus::Completed(folder.clone()),
             Some(Err(why)) => SavepointStatus::Failed(why.clone()),
         });
-        let known = running.or(archived).or(remembered);
+        let known = running.or(archived).or(recovered);
         known.ok_or_else(|| Error::UnknownTrigger { job, trigger: trigger.to_owned() })
     }
 
@@ -426,15 +426,15 @@ impl Cluster {
                 self.dispatch_event(job, Event::Rescaled { graph, stored, generation }, now);
             }
             quorum::Effect::EndDecided(job) => self.dispatch_event(job, Event::EndDecided, now),
-            quorum::Effect::TakeSavepoint(job, order) => {
-                self.dispatch_event(job, Event::Savepoint(order), now)
+            quorum::Effect::TakeSavepoint(job, request) => {
+                self.dispatch_event(job, Event::Savepoint(request), now)
             }
             quorum::Effect::Commit(job, sinks) => self.effects.push(Effect::Commit(job, sinks)),
             quorum::Effect::CommitCheckpoint(job, checkpoint, sinks) => {
                 self.effects.push(Effect::CommitCheckpoint(job, checkpoint, sinks));
             }
-            quorum::Effect::WithdrawOutput(job, damaged) => {
-                self.effects.push(Effect::WithdrawOutput(job, damaged));
+            quorum::Effect::RollBackOutput(job, damaged) => {
+                self.effects.push(Effect::RollBackOutput(job, damaged));
             }
             quorum::Effect::Ended(job) => self.ended(job),
             quorum::Effect::LookAtSchedule(schedule, reach) => self.look_at_schedule(&schedule, reach),
@@ -496,8 +496,8 @@ impl Cluster {
         use job_master::Action;
         let term = self.state.term();
         match action {
-            Action::RequestSlots { region, wishes, may_shrink } => {
-                self.request_slots(job, region, wishes, may_shrink, now);
+            Action::RequestSlots { region, preferences, may_shrink } => {
+                self.request_slots(job, region, preferences, may_shrink, now);
             }
             Action::LoadGraph(stored) => self.effects.push(Effect::LoadGraph(job, stored)),
             Action::CancelRequest(region) => self.resources.cancel_request(job, region),

@@ -1,4 +1,4 @@
-//! Hands the notices of schedules to the courier, each in a background task that reports to the driver.
+//! Hands the notices of schedules to the notifier, each in a background task that reports to the driver.
 
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
@@ -7,28 +7,28 @@ use tokio::{sync::mpsc, task::JoinSet};
 
 use super::input::Input;
 use crate::{
-    courier::Courier,
+    notifier::Notifier,
     schedules::{Delivery, Message, Target, Undelivered},
 };
 
 /// The attempts that are in progress. Dropping it ends them.
 pub(super) struct Deliveries {
-    courier: Arc<dyn Courier>,
+    notifier: Arc<dyn Notifier>,
     tasks: JoinSet<()>,
 }
 
 impl Deliveries {
-    pub(super) fn new(courier: Arc<dyn Courier>) -> Self {
-        Self { courier, tasks: JoinSet::new() }
+    pub(super) fn new(notifier: Arc<dyn Notifier>) -> Self {
+        Self { notifier, tasks: JoinSet::new() }
     }
 
     /// Starts an attempt, whose outcome arrives as `Input::Attempted`.
     pub(super) fn start(&mut self, delivery: Box<Delivery>, inbox: mpsc::WeakSender<Input>) {
         while self.tasks.try_join_next().is_some() {}
-        let courier = self.courier.clone();
+        let notifier = self.notifier.clone();
         self.tasks.spawn(async move {
             // Without an outcome, the target's queue would stand still until the next failover.
-            let attempt = AssertUnwindSafe(attempt(courier.as_ref(), &delivery)).catch_unwind().await;
+            let attempt = AssertUnwindSafe(attempt(notifier.as_ref(), &delivery)).catch_unwind().await;
             let panicked = |_| Err(Undelivered::for_now("an internal error; see the JobManager's log"));
             let failure = attempt.unwrap_or_else(panicked).err();
             log(&delivery, failure.as_ref());
@@ -44,9 +44,9 @@ impl Deliveries {
     }
 }
 
-async fn attempt(courier: &dyn Courier, delivery: &Delivery) -> Result<(), Undelivered> {
+async fn attempt(notifier: &dyn Notifier, delivery: &Delivery) -> Result<(), Undelivered> {
     let target = Target::parse(&delivery.notice.to).map_err(Undelivered::for_good)?;
-    courier.deliver(&target, &Message::new(&delivery.schedule, &delivery.notice)).await
+    notifier.deliver(&target, &Message::new(&delivery.schedule, &delivery.notice)).await
 }
 
 fn log(Delivery { schedule, notice }: &Delivery, failure: Option<&Undelivered>) {

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use thalweg_deploy::{fleet::Change, system::Deposed};
+use thalweg_deploy::{fleet::Change, system::LeadershipLost};
 use thalweg_graph::{JobId, JobStatus, Options, Term};
 use tokio::{
     sync::{Semaphore, mpsc, watch},
@@ -34,13 +34,13 @@ use crate::{
     checkpoint_storage::CheckpointStorage,
     clock::{Clock, Timestamp},
     committer::Committer,
-    courier::Courier,
     graph_store::GraphStore,
     history::History,
+    notifier::Notifier,
     planner::Planner,
-    quorum::{Command, Decided, Leadership, MemberId, Quorum, ToState, Undecided},
+    quorum::{Command, Leadership, MemberId, ProposalCallback, ProposalError, Quorum, ToState},
     result_store::ResultStore,
-    sensor::Sensing,
+    sensor::OptionalSensor,
     view::{JobEnd, JobProgress},
 };
 
@@ -74,7 +74,7 @@ pub(crate) struct Driver {
     tokens: watch::Sender<Arc<Tokens>>,
     leadership: Leadership,
     committer: Arc<dyn Committer>,
-    sensing: Sensing,
+    sensing: OptionalSensor,
     storage: Arc<dyn CheckpointStorage>,
     /// Stores graphs that are too large for the quorum's log.
     graphs: Option<Arc<GraphStore>>,
@@ -103,8 +103,8 @@ pub(crate) struct Settings {
 pub(crate) struct Services {
     pub(crate) planner: Arc<dyn Planner>,
     pub(crate) committer: Arc<dyn Committer>,
-    pub(crate) sensing: Sensing,
-    pub(crate) courier: Arc<dyn Courier>,
+    pub(crate) sensing: OptionalSensor,
+    pub(crate) notifier: Arc<dyn Notifier>,
     pub(crate) storage: Arc<dyn CheckpointStorage>,
     pub(crate) graphs: Option<Arc<GraphStore>>,
     pub(crate) history: Option<History>,
@@ -121,7 +121,7 @@ pub(crate) struct Channels {
 impl Driver {
     pub(crate) fn new(cluster: Cluster, settings: Settings, services: Services, channels: Channels) -> Self {
         let Settings { options, open_jobs_max, clock, wall_clock } = settings;
-        let Services { planner, committer, sensing, courier, storage, graphs, history, results } = services;
+        let Services { planner, committer, sensing, notifier, storage, graphs, history, results } = services;
         let Channels { inbox, quorum, tokens } = channels;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         Self {
@@ -143,7 +143,7 @@ impl Driver {
             graphs,
             history,
             system_task: None,
-            deliveries: Deliveries::new(courier),
+            deliveries: Deliveries::new(notifier),
             outboxes: BTreeMap::new(),
             watchers: BTreeMap::new(),
             changed: BTreeSet::new(),
@@ -208,13 +208,13 @@ impl Driver {
     }
 
     /// Proposes a command to the quorum. `decided` is called once it has been applied or has failed.
-    pub(super) fn propose(&mut self, command: Command, decided: Decided, now: Timestamp) {
+    pub(super) fn propose(&mut self, command: Command, decided: ProposalCallback, now: Timestamp) {
         match &self.quorum {
             Quorum::Alone => {
                 let outcome = self.cluster.apply(command, STANDALONE_TERM, now);
                 self.publish_tokens();
                 self.instruct_container_system();
-                decided(outcome.map_err(Undecided::Refused));
+                decided(outcome.map_err(ProposalError::Refused));
             }
             Quorum::Member(proposer) => {
                 let term = self.cluster.state.term();
@@ -302,8 +302,8 @@ impl Driver {
             Input::GraphLoaded(job, stored, loaded) => self.cluster.graph_loaded(job, stored, loaded, now),
             Input::OutputRecovered(job, outcome) => self.cluster.output_recovered(job, outcome, now),
             // The next leader repeats the rollback.
-            Input::OutputWithdrawn(..) if !self.cluster.leads() => {}
-            Input::OutputWithdrawn(job, damaged) => self.cluster.output_withdrawn(job, &damaged, now),
+            Input::OutputRolledBack(..) if !self.cluster.leads() => {}
+            Input::OutputRolledBack(job, damaged) => self.cluster.output_rolled_back(job, &damaged, now),
             Input::ResultAbandoned(job) => self.cancel_unread(job, now),
             Input::ManageContainers(system, policy) => {
                 self.cluster.manage_containers(system.name(), policy);
@@ -311,7 +311,8 @@ impl Driver {
                 self.system_task = Some(SystemTask::spawn(system, job_managers, self.inbox.clone()));
             }
             Input::ContainerReport { tenure, report, reply } => {
-                let decided = |outcome: Result<(), Undecided>| _ = reply.send(outcome.map_err(|_| Deposed));
+                let decided =
+                    |outcome: Result<(), ProposalError>| _ = reply.send(outcome.map_err(|_| LeadershipLost));
                 self.propose(
                     Command::Fleet { tenure, change: Change::Report(report) },
                     Box::new(decided),
@@ -357,7 +358,7 @@ impl Driver {
                 let job = graph.job;
                 match self.cluster.submission(*graph, now) {
                     Ok(command) => {
-                        let decided = move |outcome: Result<(), Undecided>| {
+                        let decided = move |outcome: Result<(), ProposalError>| {
                             drop(reply.send(outcome.map(|()| job).map_err(Error::from)));
                         };
                         self.propose(command, Box::new(decided), now);
@@ -367,28 +368,33 @@ impl Driver {
             }
             Request::Script(request, reply) => script::open(self, request, reply),
             Request::Cancel(job, reply) => {
-                let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                let decided =
+                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
                 self.propose(Command::CancelJob { job }, Box::new(decided), now);
             }
-            Request::Savepoint(job, order, reply) => match self.cluster.savepoint_order(job, order) {
+            Request::Savepoint(job, savepoint, reply) => match self.cluster.savepoint_command(job, savepoint)
+            {
                 Ok(command) => {
                     let decided =
-                        |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                        |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
                     self.propose(command, Box::new(decided), now);
                 }
                 Err(error) => drop(reply.send(Err(error))),
             },
             Request::Rescale(job, parallelism, reply) => rescale::start(self, job, parallelism, reply),
             Request::CreateToken(token, reply) => {
-                let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                let decided =
+                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
                 self.propose(Command::CreateToken { token }, Box::new(decided), now);
             }
             Request::RevokeToken(name, reply) => {
-                let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                let decided =
+                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
                 self.propose(Command::RevokeToken { name }, Box::new(decided), now);
             }
             Request::ChangeSchedule(command, reply) => {
-                let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                let decided =
+                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
                 let extension = self.cluster.state.schedules().extension_for(&command);
                 if let Some(extension) = extension {
                     self.propose(Command::Schedule(extension), Box::new(|_| {}), now);
@@ -414,7 +420,8 @@ impl Driver {
             Request::Containers(reply) => drop(reply.send(Ok(self.cluster.container_overview()))),
             Request::Catalogs(look) => look(Ok(self.cluster.state.catalogs())),
             Request::ChangeCatalog(command, reply) => {
-                let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+                let decided =
+                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
                 self.propose(Command::Catalog(*command), Box::new(decided), now);
             }
         }
@@ -490,7 +497,7 @@ impl Driver {
                         job, checkpoint, savepoint, sinks, committer, storage, inbox,
                     );
                 }
-                Effect::WithdrawOutput(job, damaged) => {
+                Effect::RollBackOutput(job, damaged) => {
                     let (committer, storage) = (self.committer.clone(), self.storage.clone());
                     rollback::spawn(job, damaged, committer, storage, self.inbox.clone());
                 }

@@ -4,7 +4,7 @@ use thalweg_graph::{Failure, JobId, SqlError, VertexId, job_graph, options};
 
 use crate::{
     catalogs,
-    quorum::{Refusal, Undecided},
+    quorum::{ProposalError, Refusal},
     schedules,
 };
 
@@ -113,12 +113,12 @@ fn leader_hint(leader: Option<&str>) -> String {
     }
 }
 
-impl From<Undecided> for Error {
-    fn from(undecided: Undecided) -> Self {
+impl From<ProposalError> for Error {
+    fn from(undecided: ProposalError) -> Self {
         match undecided {
-            Undecided::Refused(refusal) => refusal.into(),
-            Undecided::NotLeader { leader } => Error::NotLeader { leader },
-            Undecided::Stopped => Error::Stopped,
+            ProposalError::Refused(refusal) => refusal.into(),
+            ProposalError::NotLeader { leader } => Error::NotLeader { leader },
+            ProposalError::Stopped => Error::Stopped,
         }
     }
 }
@@ -135,7 +135,7 @@ impl From<Refusal> for Error {
             Refusal::TooManyTokens(max) => Error::TooManyTokens(max),
             Refusal::Schedule(refusal) => Error::Schedule(refusal),
             Refusal::Catalog(refusal) => Error::Catalog(refusal),
-            Refusal::Deposed => Error::NotLeader { leader: None },
+            Refusal::LeadershipLost => Error::NotLeader { leader: None },
         }
     }
 }

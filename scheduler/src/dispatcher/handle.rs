@@ -28,7 +28,7 @@ use crate::{
     access::TokenRecord,
     diagnosis::{Diagnosis, Facts, diagnose},
     history::History,
-    job_master::SavepointOrder,
+    job_master::SavepointRequest,
     result_store::{Finished, JobResult, Live, ResultStore, live::End, live_pages::NoPage, page::Page},
     schedules::{self, ScheduleRecord, Schedules},
     view::{
@@ -78,8 +78,8 @@ impl DispatcherHandle {
 
     /// Requests a savepoint of a streaming job. Poll [`savepoint_status`](Self::savepoint_status) for the
     /// result.
-    pub async fn savepoint(&self, job: JobId, order: SavepointOrder) -> Result<(), Error> {
-        self.call(|reply| Request::Savepoint(job, order, reply)).await
+    pub async fn savepoint(&self, job: JobId, request: SavepointRequest) -> Result<(), Error> {
+        self.call(|reply| Request::Savepoint(job, request, reply)).await
     }
 
     /// Returns the status of the savepoint request with this trigger id.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use thalweg_deploy::{
     fleet::Tenure,
     scaler::Policy,
-    system::{ContainerSystem, Deposed, Report},
+    system::{ContainerSystem, LeadershipLost, Report},
 };
 use thalweg_graph::{CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint};
 use thalweg_rpc::{Registration, ToLeader, ToWorker};
@@ -21,7 +21,7 @@ use crate::{
     graph_store::StoredGraph,
     planner::Script,
     quorum::{Leadership, ToState},
-    schedules::{Delivery, LookId, Seen, Start, Undelivered},
+    schedules::{Delivery, LookId, ProbeResult, Start, Undelivered},
     view::JobEnd,
 };
 
@@ -45,7 +45,7 @@ pub(crate) enum Input {
         failure: Option<Undelivered>,
     },
     /// The answer to `Effect::Look`.
-    Looked(LookId, Seen),
+    Looked(LookId, ProbeResult),
     /// A job was replanned for a new parallelism.
     Replanned {
         graph: Box<JobGraph>,
@@ -73,8 +73,8 @@ pub(crate) enum Input {
     CheckpointStored(JobId, CheckpointId, Result<(), Failure>),
     /// The result of `Effect::CommitCheckpoint`.
     CheckpointCommitted(JobId, CheckpointId, Result<(), Failure>),
-    /// The rollback of a corrupt checkpoint's output (`Effect::WithdrawOutput`) ended, successfully or not.
-    OutputWithdrawn(JobId, CompletedCheckpoint),
+    /// The rollback of a corrupt checkpoint's output (`Effect::RollBackOutput`) ended, successfully or not.
+    OutputRolledBack(JobId, CompletedCheckpoint),
     /// The result of `Effect::RecoverOutput`.
     OutputRecovered(JobId, Result<(), Failure>),
     /// The result of `Effect::LoadGraph`.
@@ -88,7 +88,7 @@ pub(crate) enum Input {
     ContainerReport {
         tenure: Tenure,
         report: Report,
-        reply: oneshot::Sender<Result<(), Deposed>>,
+        reply: oneshot::Sender<Result<(), LeadershipLost>>,
     },
     /// That driver says why asks are not being granted.
     ContainersWait(Tenure, Option<String>),

@@ -12,20 +12,20 @@ use super::{
 };
 use crate::{
     graph_store::{GraphStore, StoredGraph},
-    quorum::{Command, Decided, Proposer, Undecided},
+    quorum::{Command, ProposalCallback, ProposalError, Proposer},
 };
 
 /// If the write takes longer, the graph goes into the log, so that a storage outage does not block the job.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Proposes a command. If it carries a large graph, stores the graph first and proposes only its outline: the
-/// graph without plans and splits.
+/// Proposes a command. If it carries a large graph, stores the graph first and proposes only its topology:
+/// the graph without plans and splits.
 pub(super) fn propose(
     graphs: Option<&Arc<GraphStore>>,
     proposer: &Proposer,
     command: Command,
     term: Term,
-    decided: Decided,
+    decided: ProposalCallback,
 ) {
     let graph = command.graph().filter(|graph| GraphStore::takes(graph)).cloned();
     let Some((graphs, graph)) = graphs.cloned().zip(graph) else { return proposer.propose(command, decided) };
@@ -38,13 +38,13 @@ pub(super) fn propose(
         });
         match kept {
             Ok(stored) => {
-                let decided = Box::new(move |outcome: Result<(), Undecided>| {
-                    if let Err(Undecided::Refused(_)) = &outcome {
+                let decided = Box::new(move |outcome: Result<(), ProposalError>| {
+                    if let Err(ProposalError::Refused(_)) = &outcome {
                         spawn_removal(graphs, job, stored);
                     }
                     decided(outcome);
                 });
-                proposer.propose(command.with_outline(stored), decided);
+                proposer.propose(command.with_topology(stored), decided);
             }
             Err(failure) => {
                 tracing::warn!(%job, %failure, "cannot store a large graph; putting it in the quorum's log");

@@ -7,8 +7,8 @@ use tokio::sync::mpsc;
 use super::input::Input;
 use crate::{
     clock::Timestamp,
-    schedules::{Look, Seen},
-    sensor::Sensing,
+    schedules::{Look, ProbeResult},
+    sensor::OptionalSensor,
 };
 
 /// When a look is given up. Connectors give up sooner by themselves. This is long because a call to a disk
@@ -16,7 +16,7 @@ use crate::{
 const LOOK_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Always answers, since a look takes up a place at its store until then.
-pub(super) fn spawn(look: Look, now: Timestamp, sensing: Sensing, inbox: mpsc::WeakSender<Input>) {
+pub(super) fn spawn(look: Look, now: Timestamp, sensing: OptionalSensor, inbox: mpsc::WeakSender<Input>) {
     let id = look.id;
     let looking =
         tokio::spawn(async move { tokio::time::timeout(LOOK_TIMEOUT, sensing.look(&look, now)).await });
@@ -24,9 +24,9 @@ pub(super) fn spawn(look: Look, now: Timestamp, sensing: Sensing, inbox: mpsc::W
         let seen = match looking.await {
             Ok(Ok(seen)) => seen,
             Ok(Err(_)) => {
-                Seen::Failed(format!("the store has not answered for {} s", LOOK_TIMEOUT.as_secs()))
+                ProbeResult::Failed(format!("the store has not answered for {} s", LOOK_TIMEOUT.as_secs()))
             }
-            Err(error) => Seen::Failed(format!("the look has failed: {error}")),
+            Err(error) => ProbeResult::Failed(format!("the look has failed: {error}")),
         };
         if let Some(inbox) = inbox.upgrade() {
             drop(inbox.send(Input::Looked(id, seen)).await);

@@ -135,7 +135,7 @@ mod tests {
             Ok(())
         }
 
-        async fn withdraw(&self, _: &SinkDescriptor, _: &[Committable]) -> Result<bool, Failure> {
+        async fn roll_back(&self, _: &SinkDescriptor, _: &[Committable]) -> Result<bool, Failure> {
             Err(Failure::new(FailureKind::Internal, "no checkpoint is damaged"))
         }
 
@@ -205,8 +205,8 @@ mod tests {
         let commit = |name: &str| Call::Commit(name.to_owned());
         let abort = |name: &str| Call::Abort(name.to_owned());
         let committed = [commit("a"), commit("c")];
-        let withdrawn = [abort("a"), abort("b"), abort("c")];
-        assert_eq!(calls(false, &[], 2).await.unwrap(), [&committed[..], &withdrawn[..]].concat());
+        let rolled_back = [abort("a"), abort("b"), abort("c")];
+        assert_eq!(calls(false, &[], 2).await.unwrap(), [&committed[..], &rolled_back[..]].concat());
         assert_eq!(calls(true, &[1], 2).await.unwrap(), committed, "a savepoint's job may go on");
     }
 

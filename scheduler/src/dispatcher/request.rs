@@ -13,7 +13,7 @@ use super::{ContainerOverview, Error};
 use crate::access::TokenRecord;
 use crate::catalogs::{self, Catalogs};
 use crate::diagnosis::Facts;
-use crate::job_master::SavepointOrder;
+use crate::job_master::SavepointRequest;
 use crate::schedules::{self, Schedule, Schedules};
 use crate::view::{
     JobDetails, JobProgress, JobSummary, Overview, SavepointStatus, SubtaskDetails, VertexDetails,
@@ -92,14 +92,14 @@ pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 pub(crate) type ScheduleReader = Box<dyn FnOnce(Result<&Schedules, Error>) + Send>;
 
 /// Reads the lasting catalogs and replies to its caller.
-pub(crate) type CatalogsLook = Box<dyn FnOnce(Result<&Catalogs, Error>) + Send>;
+pub(crate) type CatalogsReader = Box<dyn FnOnce(Result<&Catalogs, Error>) + Send>;
 
 /// A request from a [`DispatcherHandle`](super::DispatcherHandle), with the channel for its reply.
 pub(crate) enum Request {
     Submit(Box<JobGraph>, Reply<JobId>),
     Script(Box<ScriptRequest>, Reply<ScriptAccepted>),
     Cancel(JobId, Reply<()>),
-    Savepoint(JobId, SavepointOrder, Reply<()>),
+    Savepoint(JobId, SavepointRequest, Reply<()>),
     SavepointStatus(JobId, String, Reply<SavepointStatus>),
     RestorePoint(JobId, Reply<Option<String>>),
     Rescale(JobId, u32, Reply<()>),
@@ -117,7 +117,7 @@ pub(crate) enum Request {
     Overview(Reply<Overview>),
     Workers(Reply<Vec<WorkerDetails>>),
     Containers(Reply<ContainerOverview>),
-    Catalogs(CatalogsLook),
+    Catalogs(CatalogsReader),
     ChangeCatalog(Box<catalogs::Command>, Reply<()>),
 }
 

@@ -17,7 +17,7 @@ use crate::{
     catalogs::Author,
     clock::Timestamp,
     planner::{Planner, StatementOutcome},
-    quorum::{AcceptedScript, Undecided},
+    quorum::{AcceptedScript, ProposalError},
 };
 
 /// Starts replanning the job, unless it already has this parallelism.
@@ -57,7 +57,7 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
 pub(super) fn propose_graph(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now: Timestamp) {
     match driver.cluster.rescaling(graph) {
         Ok(command) => {
-            let decided = |outcome: Result<(), Undecided>| drop(reply.send(outcome.map_err(Error::from)));
+            let decided = |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
             driver.propose(command, Box::new(decided), now);
         }
         Err(error) => drop(reply.send(Err(error))),

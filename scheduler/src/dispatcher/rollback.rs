@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
 
-/// Runs the rollback in the background. Reports `Input::OutputWithdrawn` even if it fails.
+/// Runs the rollback in the background. Reports `Input::OutputRolledBack` even if it fails.
 pub(super) fn spawn(
     job: JobId,
     damaged: CompletedCheckpoint,
@@ -27,7 +27,7 @@ pub(super) fn spawn(
             let manifest = &damaged.manifest;
             tracing::warn!(%job, manifest, %failure, "cannot roll back the output of a corrupt checkpoint; its rows will be duplicated");
         }
-        report(&inbox, Input::OutputWithdrawn(job, damaged)).await;
+        report(&inbox, Input::OutputRolledBack(job, damaged)).await;
     });
 }
 
@@ -43,7 +43,7 @@ async fn roll_back(
         if committables.is_empty() {
             continue;
         }
-        if !retry(job, "rollback", || committer.withdraw(sink, committables)).await? {
+        if !retry(job, "rollback", || committer.roll_back(sink, committables)).await? {
             let (table, connector) = (&sink.table.path, sink.table.connector());
             tracing::warn!(%job, %table, connector, "this sink cannot roll back committed rows; they will be duplicated");
         }

@@ -18,7 +18,7 @@ use crate::{
     catalogs::Author,
     clock::Timestamp,
     planner::{Script, verify_checks},
-    quorum::{AcceptedScript, Command, PlannedLater, Refusal, ScriptRecord, Undecided},
+    quorum::{AcceptedScript, Command, ProposalError, Refusal, ScriptRecord, UnplannedJob},
 };
 
 /// Characters of a statement that are used as the default job name.
@@ -78,7 +78,7 @@ fn fingerprint(request: &ScriptRequest) -> u64 {
     xxhash_rust::xxh3::xxh3_64(&text.unwrap_or_default())
 }
 
-fn accepted(jobs: &[PlannedLater]) -> ScriptAccepted {
+fn accepted(jobs: &[UnplannedJob]) -> ScriptAccepted {
     let jobs: Vec<_> = jobs
         .iter()
         .map(|entry| ScriptJob {
@@ -126,7 +126,7 @@ pub(super) fn start(
             runner.start(AcceptedScript { script: record, jobs }, Some(script));
         }
         // A concurrent request with the same key won. Resubmit this one, so that it gets the stored response.
-        Err(Undecided::Refused(Refusal::KeyUsed(_))) => {
+        Err(ProposalError::Refused(Refusal::KeyUsed(_))) => {
             let again = Input::Request(Request::Script(Box::new(request), reply));
             tokio::spawn(async move { drop(runner.dispatcher.inputs.send(again).await) });
         }
@@ -136,9 +136,9 @@ pub(super) fn start(
 }
 
 /// Lists the script's jobs, each with a new random id.
-pub(super) fn jobs_of(script: &dyn Script, name: Option<&str>) -> Vec<PlannedLater> {
+pub(super) fn jobs_of(script: &dyn Script, name: Option<&str>) -> Vec<UnplannedJob> {
     let statements = script.statements().iter().filter(|statement| statement.makes_job);
-    let jobs = statements.map(|statement| PlannedLater {
+    let jobs = statements.map(|statement| UnplannedJob {
         job: JobId(rand::random()),
         name: name.map_or_else(|| shortened(&statement.text), str::to_owned),
         statement: statement.text.clone(),

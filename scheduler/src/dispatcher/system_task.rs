@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use futures::FutureExt as _;
 use thalweg_deploy::{
     fleet::Tenure,
-    system::{ContainerSystem, Deposed, Journal, Link, Order, Report},
+    system::{ContainerSystem, Journal, LeadershipLost, Link, Order, Report},
 };
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -111,10 +111,10 @@ impl TenureJournal {
 
 #[async_trait]
 impl Journal for TenureJournal {
-    async fn commit(&self, report: Report) -> Result<(), Deposed> {
+    async fn commit(&self, report: Report) -> Result<(), LeadershipLost> {
         let (reply, committed) = oneshot::channel();
         self.send(Input::ContainerReport { tenure: self.tenure, report, reply }).await;
-        committed.await.unwrap_or(Err(Deposed))
+        committed.await.unwrap_or(Err(LeadershipLost))
     }
 
     fn explain_wait(&self, reason: Option<String>) {

@@ -1,5 +1,5 @@
 //! Stores job graphs that are too large for the quorum's log in a directory that all members share. The log
-//! holds only an *outline* (the graph without plans and splits) and a [`StoredGraph`].
+//! holds only a *topology* (the graph without plans and splits) and a [`StoredGraph`].
 //!
 //! A graph is written before its job is proposed, and read when a leader must deploy tasks. It is deleted
 //! when the job ends or is rescaled. A new leader deletes the files that earlier leaders left behind.
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use thalweg_graph::{Failure, FailureKind, JobGraph, JobId, Term, failure::chain};
 
 pub use self::sealed::StoredGraph;
-use crate::{beside::beside, shared_folder::SharedFolder};
+use crate::{blocking::run_blocking, shared_folder::SharedFolder};
 
 /// Largest size of a graph's plans and splits that still goes into the log. A log entry must reach each
 /// member within one heartbeat interval.
@@ -51,8 +51,9 @@ impl GraphStore {
     /// Encrypts and writes a graph. `term` is the current leader's. Returns the reference to put in the log.
     pub async fn keep(&self, graph: Arc<JobGraph>, term: Term) -> Result<StoredGraph, Failure> {
         let (job, whole) = (graph.job, graph.clone());
-        let sealed =
-            beside(move || sealed::seal(&whole, term)).await.map_err(|error| unwritable(job, &error))?;
+        let sealed = run_blocking(move || sealed::seal(&whole, term))
+            .await
+            .map_err(|error| unwritable(job, &error))?;
         let (stored, file) = sealed.map_err(|error| unwritable(job, &error))?;
         self.folder.write(&stored.file(job), file).await?;
         let mut cache = self.cache.lock();
@@ -71,7 +72,8 @@ impl GraphStore {
             return Err(lost(&format!("there is no file `{name}`")));
         };
         let damaged = |error: &dyn Error| lost(&format!("the file `{name}` is damaged: {}", chain(error)));
-        let opened = beside(move || sealed::open(stored, file)).await.map_err(|error| damaged(&error))?;
+        let opened =
+            run_blocking(move || sealed::open(stored, file)).await.map_err(|error| damaged(&error))?;
         opened.map(Arc::new).map_err(|error| damaged(&error))
     }
 
@@ -136,7 +138,7 @@ mod tests {
         let (one, other) = (GraphStore::new(folder.clone()), GraphStore::new(folder.clone()));
         let graph = large(1, LOGGED_BYTES_MAX + 1);
         assert!(GraphStore::takes(&graph) && !GraphStore::takes(&large(1, LOGGED_BYTES_MAX)));
-        assert!(!GraphStore::takes(&graph.outline()));
+        assert!(!GraphStore::takes(&graph.topology()));
         let stored = one.keep(graph.clone(), Term(1)).await.unwrap();
         assert_eq!(other.load(JobId(1), stored).await.unwrap(), graph);
         other.remove(JobId(1), stored).await.unwrap();

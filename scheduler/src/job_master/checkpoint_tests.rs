@@ -5,7 +5,7 @@ use thalweg_graph::{CheckpointId, FailureKind, VertexOutput, checkpoint::AfterBa
 
 use super::{
     stream_testing::{INTERVAL_MS, StreamingJob},
-    take_over::Remembered,
+    take_over::RecoveredJob,
     *,
 };
 use crate::view::{CheckpointStatus, SavepointStatus};
@@ -150,7 +150,7 @@ fn a_committed_savepoint_becomes_the_restore_point() {
     let mut stream = StreamingJob::start(&[]);
     stream.checkpoint(1, None);
     let (trigger, folder) = ("t".to_owned(), Some("hdfs://nn/s/savepoint-1".to_owned()));
-    stream.send(Event::Savepoint(SavepointOrder { trigger, folder, then: AfterBarrier::GoOn }));
+    stream.send(Event::Savepoint(SavepointRequest { trigger, folder, then: AfterBarrier::GoOn }));
     stream.all_snapshots(2, Some("a"));
     stream.store(2);
     assert_eq!(stream.completed(), [(2, vec!["a".to_owned()])]);
@@ -248,7 +248,7 @@ fn an_abort_waits_for_the_pending_commit() {
 fn stopping_with_a_savepoint_ends_the_job_when_it_is_complete() {
     let mut stream = StreamingJob::start(&[]);
     let (trigger, folder) = ("t".to_owned(), Some("hdfs://nn/s/savepoint-1".to_owned()));
-    stream.send(Event::Savepoint(SavepointOrder { trigger, folder, then: AfterBarrier::Stop }));
+    stream.send(Event::Savepoint(SavepointRequest { trigger, folder, then: AfterBarrier::Stop }));
     let (_, barrier) = stream.barriers().remove(0);
     assert_eq!(barrier.savepoint.as_deref(), Some("hdfs://nn/s/savepoint-1"));
     stream.all_snapshots(1, Some("a"));
@@ -284,7 +284,7 @@ fn a_corrupt_checkpoint_falls_back_to_the_previous_one() {
     });
     assert_eq!(damaged, [(CheckpointId(3), true)]);
     assert_eq!(stream.attempt(0, 0), before, "the restart waits for the rollback");
-    stream.send(Event::OutputWithdrawn(CheckpointId(3)));
+    stream.send(Event::OutputRolledBack(CheckpointId(3)));
     assert_ne!(stream.attempt(0, 0), before);
     assert!(stream.restored().iter().all(|restored| restored.as_ref().unwrap().contains("chk-2/")));
     stream.fail(stream.attempt(0, 0), FailureKind::StateLost);
@@ -368,12 +368,12 @@ fn the_next_leader_checkpoints_right_after_the_inherited_commit() {
     let graph = stream.master.execution.graph.clone();
     let settings = Settings::read(&graph.options).unwrap();
     let newest = CheckpointId(1);
-    let remembered = Remembered {
+    let recovered = RecoveredJob {
         complete_upto: Some(newest),
         open_commit: Some((newest, Vec::new())),
-        ..Remembered::default()
+        ..RecoveredJob::default()
     };
-    let mut master = JobMaster::take_over(graph, JobEpoch(0), settings, remembered, Timestamp(0));
+    let mut master = JobMaster::take_over(graph, JobEpoch(0), settings, recovered, Timestamp(0));
     let running = stream.tasks.values().map(|task| thalweg_rpc::RunningTask {
         attempt: task.attempt,
         epoch: task.epoch,
@@ -401,9 +401,9 @@ fn two_leaders_that_find_no_tasks_do_not_use_the_same_checkpoint_ids() {
     let graph = StreamingJob::start(&[]).master.execution.graph.clone();
     let first_id = |generation| {
         let settings = Settings::read(&graph.options).unwrap();
-        let remembered =
-            Remembered { generation, complete_upto: Some(CheckpointId(3)), ..Remembered::default() };
-        let mut master = JobMaster::take_over(graph.clone(), JobEpoch(0), settings, remembered, Timestamp(0));
+        let recovered =
+            RecoveredJob { generation, complete_upto: Some(CheckpointId(3)), ..RecoveredJob::default() };
+        let mut master = JobMaster::take_over(graph.clone(), JobEpoch(0), settings, recovered, Timestamp(0));
         master.handle(Event::Reconciled, Timestamp(0));
         master.checkpoints.unwrap().next_id().0
     };

@@ -20,7 +20,7 @@ use thalweg_graph::{
 
 use super::{
     Action, ExecutionGraph, JobMaster, Stage,
-    checkpoints::{Checkpoints, Pending, SavepointOrder, Step, removable_checkpoints},
+    checkpoints::{Checkpoints, Pending, SavepointRequest, Step, removable_checkpoints},
 };
 use crate::{
     clock::Timestamp,
@@ -112,13 +112,13 @@ impl JobMaster {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if ready
             && checkpoints.pending.is_none()
-            && let Some(order) = checkpoints.queued_savepoints.pop_front()
+            && let Some(request) = checkpoints.queued_savepoints.pop_front()
         {
-            self.trigger_checkpoint(Some(order), now);
+            self.trigger_checkpoint(Some(request), now);
         }
     }
 
-    fn trigger_checkpoint(&mut self, order: Option<SavepointOrder>, now: Timestamp) {
+    fn trigger_checkpoint(&mut self, request: Option<SavepointRequest>, now: Timestamp) {
         if !self.is_fully_running() {
             if let Some(checkpoints) = &mut self.checkpoints {
                 checkpoints.next_at = None;
@@ -128,8 +128,8 @@ impl JobMaster {
         let (sources, all) = (self.live_sources(), self.execution.subtask_ids().collect::<Vec<_>>());
         let live = all.into_iter().filter(|id| self.execution.subtask(*id).is_live()).collect();
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        let (trigger, savepoint, then) = match order {
-            Some(order) => (Some(order.trigger), order.folder, order.then),
+        let (trigger, savepoint, then) = match request {
+            Some(request) => (Some(request.trigger), request.folder, request.then),
             None => (None, None, AfterBarrier::GoOn),
         };
         let barrier = Barrier { checkpoint: checkpoints.next_id(), savepoint, then };
@@ -189,10 +189,10 @@ impl JobMaster {
     }
 
     /// Queues a savepoint or a manually triggered checkpoint, and starts it if possible.
-    pub(super) fn request_savepoint(&mut self, order: SavepointOrder, now: Timestamp) {
+    pub(super) fn request_savepoint(&mut self, request: SavepointRequest, now: Timestamp) {
         let ended = !matches!(self.stage, Stage::Executing | Stage::Reconciling);
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        checkpoints.queue_savepoint(order);
+        checkpoints.queue_savepoint(request);
         match ended {
             true => self.fail_savepoints("the job is ending"),
             false => self.start_queued_savepoint(now),
@@ -502,16 +502,16 @@ impl JobMaster {
         );
         let restored = older.manifest.clone();
         checkpoints.restored = Some(restored.clone());
-        checkpoints.withdrawing = Some(damaged.checkpoint);
+        checkpoints.rolling_back = Some(damaged.checkpoint);
         self.actions.push(Action::FallBack { damaged, restored });
         true
     }
 
     /// Resumes the job after a corrupt checkpoint's output was rolled back.
-    pub(super) fn output_withdrawn(&mut self, checkpoint: CheckpointId, now: Timestamp) {
+    pub(super) fn output_rolled_back(&mut self, checkpoint: CheckpointId, now: Timestamp) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        let is_expected = |withdrawing: &mut CheckpointId| *withdrawing == checkpoint;
-        if checkpoints.withdrawing.take_if(is_expected).is_none() || self.stage == Stage::Reconciling {
+        let is_expected = |rolling_back: &mut CheckpointId| *rolling_back == checkpoint;
+        if checkpoints.rolling_back.take_if(is_expected).is_none() || self.stage == Stage::Reconciling {
             return;
         }
         match self.status {
@@ -525,7 +525,7 @@ impl JobMaster {
     /// Returns whether deployment must wait for a rollback, or for the commit of the restored checkpoint.
     pub(super) fn waits_for_output(&self) -> bool {
         let checkpoints = self.checkpoints.as_ref();
-        checkpoints.is_some_and(|checkpoints| checkpoints.withdrawing.is_some() || checkpoints.recovering)
+        checkpoints.is_some_and(|checkpoints| checkpoints.rolling_back.is_some() || checkpoints.recovering)
     }
 
     /// Returns the checkpoint directory and the restore point to send to tasks.

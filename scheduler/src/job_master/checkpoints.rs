@@ -89,7 +89,7 @@ impl CheckpointSettings {
 
 /// A request for a savepoint or a manually triggered checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SavepointOrder {
+pub struct SavepointRequest {
     /// The id by which the client polls for the result.
     pub trigger: String,
     /// The URL of the savepoint's directory. `None` requests an ordinary checkpoint.
@@ -140,13 +140,13 @@ pub struct Checkpoints {
     /// The retained checkpoints, oldest first, without savepoints.
     pub completed: VecDeque<CompletedCheckpoint>,
     /// A corrupt checkpoint whose output is being rolled back.
-    pub withdrawing: Option<CheckpointId>,
+    pub rolling_back: Option<CheckpointId>,
     /// Whether the output of the checkpoint that the job starts from is being committed.
     pub recovering: bool,
     /// The final snapshot of each finished subtask.
     pub final_snapshots: BTreeMap<SubtaskId, SubtaskSnapshot>,
     /// Savepoint requests that have not started yet.
-    pub queued_savepoints: VecDeque<SavepointOrder>,
+    pub queued_savepoints: VecDeque<SavepointRequest>,
     /// Set if the commit of a retained checkpoint failed. The staged output then survives the job, so that a
     /// restore can commit it.
     pub keeps_staged: bool,
@@ -203,7 +203,7 @@ impl Checkpoints {
             next_is_immediate: false,
             pending: None,
             completed: VecDeque::new(),
-            withdrawing: None,
+            rolling_back: None,
             recovering: false,
             final_snapshots: BTreeMap::new(),
             queued_savepoints: VecDeque::new(),
@@ -268,7 +268,7 @@ impl Checkpoints {
     /// Returns whether a checkpoint's output is being committed or rolled back. Tasks must not restart
     /// meanwhile.
     pub fn is_committing_or_rolling_back(&self) -> bool {
-        self.withdrawing.is_some() || self.is_committing()
+        self.rolling_back.is_some() || self.is_committing()
     }
 
     /// Returns whether the pending checkpoint is complete but not yet committed.
@@ -277,9 +277,9 @@ impl Checkpoints {
     }
 
     /// Queues a savepoint request and marks it as in progress.
-    pub fn queue_savepoint(&mut self, order: SavepointOrder) {
-        self.set_outcome(&order.trigger, SavepointStatus::InProgress);
-        self.queued_savepoints.push_back(order);
+    pub fn queue_savepoint(&mut self, request: SavepointRequest) {
+        self.set_outcome(&request.trigger, SavepointStatus::InProgress);
+        self.queued_savepoints.push_back(request);
     }
 
     /// Returns the status of the savepoint request with this trigger id.
@@ -309,8 +309,8 @@ impl Checkpoints {
 
     /// Fails all queued savepoint requests.
     pub fn fail_queued_savepoints(&mut self, why: &Failure) {
-        for order in std::mem::take(&mut self.queued_savepoints) {
-            self.set_outcome(&order.trigger, SavepointStatus::Failed(why.message.clone()));
+        for request in std::mem::take(&mut self.queued_savepoints) {
+            self.set_outcome(&request.trigger, SavepointStatus::Failed(why.message.clone()));
         }
     }
 

@@ -3,7 +3,7 @@
 //!
 //! - The *quorum* is the JobManagers' Raft group. Whatever it records survives a leader change.
 //! - A job's *generation* increases with each restart or rescale, and is the new tasks' attempt number.
-//! - An *outline* is a large job graph without its plans and splits, which are loaded on demand.
+//! - A *topology* is a large job graph without its plans and splits, which are loaded on demand.
 //! - A *manifest* is a checkpoint's `_metadata` file.
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -16,10 +16,10 @@ use thalweg_graph::{
 };
 use thalweg_rpc::{RunningTask, TaskUpdate};
 
-use super::{RegionId, checkpoints::SavepointOrder};
+use super::{RegionId, checkpoints::SavepointRequest};
 use crate::{
     graph_store::StoredGraph,
-    resource_manager::{AllocationId, GrantedSlot, Location, SlotWish},
+    resource_manager::{AllocationId, GrantedSlot, Location, SlotPreference},
     view::RestoredCheckpoint,
 };
 
@@ -66,7 +66,7 @@ pub enum Event {
     /// The quorum replaced the job's graph with one of a different parallelism.
     Rescaled {
         graph: Arc<JobGraph>,
-        /// Set if `graph` is only an outline.
+        /// Set if `graph` is only a topology.
         stored: Option<StoredGraph>,
         /// The attempt number of the new graph's first tasks.
         generation: u32,
@@ -100,7 +100,7 @@ pub enum Event {
         outcome: Result<(), Failure>,
     },
     /// The rollback for [`Action::FallBack`] is over, successfully or not.
-    OutputWithdrawn(CheckpointId),
+    OutputRolledBack(CheckpointId),
     /// The result of [`Action::RecoverOutput`].
     OutputRecovered(Result<(), Failure>),
     /// A source reports its watermark for watermark alignment.
@@ -113,7 +113,7 @@ pub enum Event {
         max_drift_ms: i64,
     },
     /// A client requested a savepoint or a manual checkpoint.
-    Savepoint(SavepointOrder),
+    Savepoint(SavepointRequest),
     /// The job master's deadline has passed.
     Tick,
 }
@@ -121,13 +121,13 @@ pub enum Event {
 /// Work that the dispatcher must do for the job master.
 #[derive(Debug, Clone)]
 pub enum Action {
-    /// Load the full graph, because the master has only its outline. Answered by `GraphLoaded`.
+    /// Load the full graph, because the master has only its topology. Answered by `GraphLoaded`.
     LoadGraph(StoredGraph),
     /// Request all slots of a region. Answered by `SlotsGranted` or `SlotsRefused`.
     RequestSlots {
         region: RegionId,
         /// The preferred hosts of each requested slot.
-        wishes: Vec<SlotWish>,
+        preferences: Vec<SlotPreference>,
         /// Whether to accept fewer slots if the cluster is too small. A slot then runs several subtasks of
         /// one vertex.
         may_shrink: bool,
@@ -151,7 +151,7 @@ pub enum Action {
         restored: Option<RestoredCheckpoint>,
     },
     /// Record in the quorum that the job fails or is cancelled, before discarding its staged output.
-    /// Otherwise a deposed leader could discard output that its successor commits. Answered by `EndDecided`.
+    /// Otherwise a former leader could discard output that its successor commits. Answered by `EndDecided`.
     DecideEnd {
         /// Either `Failed` or `Canceled`.
         status: JobStatus,
@@ -215,7 +215,7 @@ pub enum Action {
         /// The trigger id, if a client requested this checkpoint.
         trigger: Option<String>,
     },
-    /// Fall back from a corrupt checkpoint to the previous one. Answered by `OutputWithdrawn`.
+    /// Fall back from a corrupt checkpoint to the previous one. Answered by `OutputRolledBack`.
     ///
     /// For example, if checkpoint 3 is unreadable, the quorum records 2 as the restore point. The output
     /// committed with 3 is then rolled back, because the job will produce those rows again.

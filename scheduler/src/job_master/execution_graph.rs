@@ -115,7 +115,7 @@ impl ExecutionGraph {
         Self { graph, vertices, edges }
     }
 
-    /// Replaces an outline (a large graph without its plans and splits) with the full graph, keeping the
+    /// Replaces a graph that has no plans and splits with the full graph, keeping the
     /// state of all subtasks.
     pub fn complete(&mut self, graph: Arc<JobGraph>) {
         for (vertex, planned) in self.vertices.iter_mut().zip(&graph.vertices) {

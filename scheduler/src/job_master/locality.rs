@@ -10,7 +10,7 @@ use thalweg_graph::{JobGraph, JobVertex, WorkerId, source::Split};
 
 use super::{JobMaster, RegionId};
 use crate::{
-    resource_manager::{GrantedSlot, HostKey, Location, Needs, SlotWish, match_hosts},
+    resource_manager::{GrantedSlot, HostKey, JobRequirements, Location, SlotPreference, match_hosts},
     view::InputLocality,
 };
 
@@ -22,10 +22,10 @@ const PREFERRED_HOSTS_MAX: usize = 3;
 
 impl JobMaster {
     /// Returns what applies to all of the job's slot requests. The full graph must be loaded.
-    pub(crate) fn slot_needs(&mut self) -> Needs {
+    pub(crate) fn slot_needs(&mut self) -> JobRequirements {
         let bytes = *self.located_bytes.get_or_insert_with(|| located_bytes(&self.execution.graph));
         match bytes < WAIT_BYTES_MIN {
-            true => Needs { locality_wait: Duration::ZERO, ..self.settings.needs },
+            true => JobRequirements { locality_wait: Duration::ZERO, ..self.settings.needs },
             false => self.settings.needs,
         }
     }
@@ -44,11 +44,11 @@ impl JobMaster {
     }
 
     /// Returns the preferred hosts for each subtask index of the region.
-    pub(super) fn wishes(&self, id: RegionId) -> Vec<SlotWish> {
+    pub(super) fn preferences(&self, id: RegionId) -> Vec<SlotPreference> {
         let region = &self.regions[id];
         let vertices = region.vertices.iter().map(|vertex| &self.execution.graph.vertices[vertex.index()]);
         let splits = |index| vertices.clone().flat_map(move |vertex| located_splits(vertex, index));
-        region.subtasks.clone().map(|index| wish(splits(index))).collect()
+        region.subtasks.clone().map(|index| preference(splits(index))).collect()
     }
 
     /// Returns the slot for each subtask index of the region. If there are fewer slots than requested, they
@@ -63,7 +63,7 @@ impl JobMaster {
         for share in 0..width {
             shares.entry(self.host_of(&slot(share).location)).or_default().push_back(share);
         }
-        let local = match_hosts(&self.wishes(id), |host| shares.get_mut(&host)?.pop_front());
+        let local = match_hosts(&self.preferences(id), |host| shares.get_mut(&host)?.pop_front());
         let mut rest: Vec<_> = shares.into_values().flatten().collect();
         rest.sort_by_key(|share| Reverse(*share));
         let or_any =
@@ -119,7 +119,7 @@ fn located_splits(vertex: &JobVertex, index: u32) -> Vec<&Split> {
 }
 
 /// Prefers the host that stores the most bytes, and those with at least three quarters as many.
-fn wish<'a>(splits: impl Iterator<Item = &'a Split>) -> SlotWish {
+fn preference<'a>(splits: impl Iterator<Item = &'a Split>) -> SlotPreference {
     let mut bytes_by_host = BTreeMap::<&String, u64>::new();
     for split in splits {
         split.hosts.iter().for_each(|host| *bytes_by_host.entry(host).or_default() += split.size_bytes);
@@ -128,7 +128,7 @@ fn wish<'a>(splits: impl Iterator<Item = &'a Split>) -> SlotWish {
     hosts.sort_by_key(|(_, bytes)| Reverse(*bytes));
     let enough = hosts.first().map_or(0, |(_, most)| most - most / 4);
     let best = hosts.into_iter().take(PREFERRED_HOSTS_MAX).filter(|(_, bytes)| *bytes >= enough);
-    SlotWish { preferred_hosts: best.map(|(host, _)| host.clone()).collect() }
+    SlotPreference { preferred_hosts: best.map(|(host, _)| host.clone()).collect() }
 }
 
 #[cfg(test)]
@@ -161,21 +161,28 @@ mod tests {
         master.handle(Event::SlotsGranted { region: RegionId(0), slots }, Timestamp(0));
     }
 
-    fn wished(graph: JobGraph) -> Vec<String> {
-        start(graph).wishes(RegionId(0)).iter().map(|wish| wish.preferred_hosts.concat()).collect()
+    fn preferred_hosts(graph: JobGraph) -> Vec<String> {
+        start(graph)
+            .preferences(RegionId(0))
+            .iter()
+            .map(|preference| preference.preferred_hosts.concat())
+            .collect()
     }
 
     #[test]
     fn the_larger_table_decides_where_a_slot_goes() {
         let mut graph = with_splits(scan(&["a", "a"]), 1, &["b"]);
         graph.vertices[1].sources[0].partitions[0][0].size_bytes = 10;
-        assert_eq!(wished(graph), ["b", "a"]);
+        assert_eq!(preferred_hosts(graph), ["b", "a"]);
     }
 
     #[test]
     fn the_scans_of_a_union_follow_each_other() {
         let graph = graph(1, &[3, 1], &[(0, 1, Pipelined)], &[]);
-        assert_eq!(wished(with_splits(with_splits(graph, 0, &["a", "b"]), 0, &["c"])), ["a", "b", "c"]);
+        assert_eq!(
+            preferred_hosts(with_splits(with_splits(graph, 0, &["a", "b"]), 0, &["c"])),
+            ["a", "b", "c"]
+        );
     }
 
     #[test]

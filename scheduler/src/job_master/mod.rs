@@ -18,7 +18,7 @@ mod execution_graph;
 mod failover;
 mod finish;
 mod locality;
-mod outline;
+mod lazy_graph;
 mod rates;
 mod region;
 mod rescale;
@@ -40,18 +40,18 @@ use thalweg_rpc::TaskUpdate;
 
 pub use self::{
     alignment::AlignmentGroups,
-    checkpoints::{SavepointOrder, removable_checkpoints, savepoint_folder},
+    checkpoints::{SavepointRequest, removable_checkpoints, savepoint_folder},
     event::{Action, Event},
     execution_graph::ExecutionGraph,
     region::break_cycles,
     resume::split_resume_advice,
-    take_over::Remembered,
+    take_over::RecoveredJob,
 };
 use self::{
     checkpoints::{CheckpointSettings, Checkpoints},
     deploy::Deployment,
     execution_graph::Subtask,
-    outline::Outline,
+    lazy_graph::UnloadedGraph,
     region::{Phase, Regions},
     restart_strategy::RestartStrategy,
     take_over::TakeOver,
@@ -59,7 +59,7 @@ use self::{
 pub use crate::resource_manager::RegionId;
 use crate::{
     clock::Timestamp,
-    resource_manager::{AllocationId, GrantedSlot, HostKey, JobClass, Location, Needs},
+    resource_manager::{AllocationId, GrantedSlot, HostKey, JobClass, JobRequirements, Location},
     view::FailureRecord,
 };
 
@@ -75,7 +75,7 @@ pub struct Settings {
     pub slot_timeout: Duration,
     /// The job's queue and priority.
     pub class: JobClass,
-    needs: Needs,
+    needs: JobRequirements,
     checkpoints: CheckpointSettings,
 }
 
@@ -90,7 +90,7 @@ impl Settings {
                 queue: job.get(&options::JOB_QUEUE)?.into(),
                 priority: job.get(&options::JOB_PRIORITY)?,
             },
-            needs: Needs {
+            needs: JobRequirements {
                 slot_memory_bytes: job.get(&options::SLOT_MEMORY)?.0,
                 locality_wait: job.get(&options::LOCALITY_WAIT)?,
                 has_default_parallelism: job.get(&options::PARALLELISM_DEFAULT)? == 0,
@@ -136,7 +136,7 @@ enum Stage {
 pub struct JobMaster {
     execution: ExecutionGraph,
     /// Set while the plans and splits of a large graph have not been loaded into `execution`.
-    outline: Option<Outline>,
+    unloaded_graph: Option<UnloadedGraph>,
     regions: Regions,
     options: Arc<Options>,
     epoch: JobEpoch,
@@ -195,7 +195,7 @@ impl JobMaster {
             regions: Regions::of(&graph),
             options: Arc::new(graph.options.clone()),
             execution: ExecutionGraph::new(graph),
-            outline: None,
+            unloaded_graph: None,
             epoch,
             generation: 0,
             recorded_generation: 0,
@@ -230,7 +230,7 @@ impl JobMaster {
             event if self.stage == Stage::Reconciling => self.reconcile(event, now),
             Event::Start => self.start(now),
             Event::OutputRecovered(outcome) => self.output_recovered(outcome, now),
-            Event::OutputWithdrawn(checkpoint) => self.output_withdrawn(checkpoint, now),
+            Event::OutputRolledBack(checkpoint) => self.output_rolled_back(checkpoint, now),
             Event::SlotsGranted { region, slots } => self.slots_granted(region, slots, now),
             Event::SlotsRefused { region, reason } => self.slots_refused(region, reason, now),
             Event::Task { worker, attempt, update } => self.task_changed(&worker, attempt, update, now),
@@ -274,7 +274,7 @@ impl JobMaster {
             Event::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 self.align_source(attempt, &group, watermark_ms, max_drift_ms);
             }
-            Event::Savepoint(order) => self.request_savepoint(order, now),
+            Event::Savepoint(request) => self.request_savepoint(request, now),
             Event::Tick => self.tick(now),
         }
         self.take_actions()
@@ -347,10 +347,10 @@ impl JobMaster {
     }
 
     fn request_slots(&mut self, id: RegionId) {
-        let wishes = self.wishes(id);
+        let preferences = self.preferences(id);
         // A job that has started accepts fewer slots, because running slowly is better than failing.
         let may_shrink = self.status != JobStatus::Created;
-        self.actions.push(Action::RequestSlots { region: id, wishes, may_shrink });
+        self.actions.push(Action::RequestSlots { region: id, preferences, may_shrink });
     }
 
     /// Reissues pending slot requests after a worker is lost. Those made before the job started may not

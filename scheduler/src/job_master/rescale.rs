@@ -9,7 +9,8 @@ use std::sync::Arc;
 use thalweg_graph::{JobGraph, JobStatus};
 
 use super::{
-    Action, AlignmentGroups, ExecutionGraph, JobMaster, Regions, Stage, outline::Outline, region::Phase,
+    Action, AlignmentGroups, ExecutionGraph, JobMaster, Regions, Stage, lazy_graph::UnloadedGraph,
+    region::Phase,
 };
 use crate::{clock::Timestamp, graph_store::StoredGraph};
 
@@ -54,7 +55,7 @@ impl JobMaster {
 
     /// Replaces the execution graph with a new one in which nothing is deployed.
     pub(super) fn replace_graph(&mut self, graph: Arc<JobGraph>, stored: Option<StoredGraph>) {
-        self.outline = stored.map(Outline::of);
+        self.unloaded_graph = stored.map(UnloadedGraph::of);
         self.located_bytes = None;
         self.regions = Regions::of(&graph);
         self.options = Arc::new(graph.options.clone());

@@ -2,7 +2,7 @@
 
 use thalweg_graph::{CheckpointId, exchange::ExchangeKind::Pipelined};
 
-use super::{stream_testing::StreamingJob, take_over::Remembered, *};
+use super::{stream_testing::StreamingJob, take_over::RecoveredJob, *};
 use crate::{testing::graph, view::CheckpointStatus};
 
 /// Returns the job's graph with these source and sink parallelisms.
@@ -107,8 +107,8 @@ fn the_next_leader_adopts_no_task_of_the_old_graph() {
     let stream = StreamingJob::start(&[]);
     let new = planned(&stream, &[1, 1]);
     let settings = Settings::read(&new.options).unwrap();
-    let remembered = Remembered { generation: 1, graph_since: 1, ..Remembered::default() };
-    let mut master = JobMaster::take_over(new, JobEpoch(0), settings, remembered, Timestamp(0));
+    let recovered = RecoveredJob { generation: 1, graph_since: 1, ..RecoveredJob::default() };
+    let mut master = JobMaster::take_over(new, JobEpoch(0), settings, recovered, Timestamp(0));
     let location = Location { worker: WorkerId("w".to_owned()), data_address: "w:1".to_owned() };
     let running = |number: u32, vertex: u32| thalweg_rpc::RunningTask {
         attempt: Attempt {

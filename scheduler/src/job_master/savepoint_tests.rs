@@ -8,8 +8,8 @@ use crate::view::SavepointStatus;
 const FOLDER: &str = "file:///s/savepoint-1";
 const CHECKPOINT: CheckpointId = CheckpointId(1);
 
-fn stop() -> SavepointOrder {
-    SavepointOrder { trigger: "t".to_owned(), folder: Some(FOLDER.to_owned()), then: AfterBarrier::Stop }
+fn stop() -> SavepointRequest {
+    SavepointRequest { trigger: "t".to_owned(), folder: Some(FOLDER.to_owned()), then: AfterBarrier::Stop }
 }
 
 fn committing() -> StreamingJob {
@@ -44,12 +44,12 @@ fn a_stopped_job_does_not_restart_under_a_leader_that_finds_no_tasks() {
     let mut stream = committing();
     let graph = stream.master.execution.graph.clone();
     let settings = Settings::read(&graph.options).unwrap();
-    let remembered = Remembered {
+    let recovered = RecoveredJob {
         complete_upto: Some(CHECKPOINT),
         open_commit: Some((CHECKPOINT, Vec::new())),
-        ..Remembered::default()
+        ..RecoveredJob::default()
     };
-    stream.master = JobMaster::take_over(graph, JobEpoch(0), settings, remembered, stream.now)
+    stream.master = JobMaster::take_over(graph, JobEpoch(0), settings, recovered, stream.now)
         .with_fulfilled(Some(stop()));
     stream.send(Event::Reconciled);
     assert_finishes_after_the_commit(stream);

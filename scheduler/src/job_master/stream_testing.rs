@@ -54,7 +54,7 @@ impl StreamingJob {
         let mut decided = Vec::new();
         for action in self.master.handle(event, self.now) {
             match action {
-                Action::RequestSlots { region, wishes, .. } => self.grant(region, wishes.len()),
+                Action::RequestSlots { region, preferences, .. } => self.grant(region, preferences.len()),
                 Action::Deploy { tasks, .. } => {
                     self.tasks.extend(tasks.into_iter().map(|task| (task.attempt.subtask, task)));
                 }

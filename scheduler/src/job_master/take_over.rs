@@ -21,7 +21,7 @@ use thalweg_graph::{
 use thalweg_rpc::{RunningTask, TaskUpdate};
 
 use super::{
-    Action, Event, HeldSlot, JobMaster, RegionId, STOP_TIMEOUT, SavepointOrder, Settings, Stage,
+    Action, Event, HeldSlot, JobMaster, RegionId, STOP_TIMEOUT, SavepointRequest, Settings, Stage,
     checkpoints::{Pending, Step},
     region::Phase,
 };
@@ -37,7 +37,7 @@ const CHECKPOINT_ID_GAP: u64 = 16;
 
 /// The part of a job's replicated state that a new leader needs to take the job over.
 #[derive(Debug, Clone, Default)]
-pub struct Remembered {
+pub struct RecoveredJob {
     /// The latest generation that the quorum recorded.
     pub generation: u32,
     /// The generation of the last rescale. Lower attempt numbers belong to a replaced graph.
@@ -56,23 +56,23 @@ pub struct Remembered {
     /// A completed checkpoint whose output may not be committed yet.
     pub open_commit: Option<(CheckpointId, Vec<SinkOutput>)>,
     /// A corrupt checkpoint whose output may not be rolled back yet.
-    pub withdrawing: Option<CheckpointId>,
+    pub rolling_back: Option<CheckpointId>,
     /// The final output, if the quorum has decided to commit it.
     pub commit: Option<Vec<SinkOutput>>,
     /// The terminal status, if the quorum has decided that the job fails or is cancelled.
     pub ending: Option<(JobStatus, Option<Failure>)>,
     /// Whether cancellation was requested.
-    pub cancel_wished: bool,
+    pub cancel_requested: bool,
     /// Savepoint requests that have no result yet.
-    pub savepoints: Vec<SavepointOrder>,
+    pub savepoints: Vec<SavepointRequest>,
 }
 
 /// The workers' reports collected during reconciliation. Tasks are keyed by subtask and attempt number.
 #[derive(Debug)]
 pub(super) struct TakeOver {
-    remembered: Remembered,
+    recovered: RecoveredJob,
     /// The request that led to the latest completed checkpoint or savepoint, if any did.
-    fulfilled: Option<SavepointOrder>,
+    fulfilled: Option<SavepointRequest>,
     found: BTreeMap<SubtaskId, BTreeMap<u32, ReportedTask>>,
     partitions: BTreeSet<ResultPartitionId>,
 }
@@ -139,7 +139,7 @@ impl TakeOver {
 
     fn newest(&self, subtask: SubtaskId) -> Option<u32> {
         let newest = self.found.get(&subtask)?.keys().next_back().copied();
-        newest.filter(|number| *number >= self.remembered.graph_since)
+        newest.filter(|number| *number >= self.recovered.graph_since)
     }
 
     fn get(&self, subtask: SubtaskId, number: u32) -> Option<&ReportedTask> {
@@ -171,42 +171,42 @@ impl JobMaster {
         graph: Arc<JobGraph>,
         epoch: JobEpoch,
         settings: Settings,
-        remembered: Remembered,
+        recovered: RecoveredJob,
         now: Timestamp,
     ) -> Self {
         let mut master = Self::new(graph, epoch, settings, now);
         master.stage = Stage::Reconciling;
         master.set_status(JobStatus::Reconciling, now);
-        master.generation = remembered.generation;
-        master.recorded_generation = remembered.generation;
-        master.restarts = remembered.restarts;
-        master.last_restart = remembered.last_restored.as_ref().map_or(now, |restored| restored.at);
-        master.settings.strategy.resume_after(remembered.restarts);
+        master.generation = recovered.generation;
+        master.recorded_generation = recovered.generation;
+        master.restarts = recovered.restarts;
+        master.last_restart = recovered.last_restored.as_ref().map_or(now, |restored| restored.at);
+        master.settings.strategy.resume_after(recovered.restarts);
         if let Some(checkpoints) = &mut master.checkpoints {
-            checkpoints.completed = remembered.checkpoints.clone();
-            checkpoints.complete_upto = remembered.complete_upto;
-            checkpoints.withdrawing = remembered.withdrawing;
-            checkpoints.remember_restored(remembered.last_restored.clone(), remembered.submitted);
-            if remembered.restored.is_some() {
-                checkpoints.restored = remembered.restored.clone();
+            checkpoints.completed = recovered.checkpoints.clone();
+            checkpoints.complete_upto = recovered.complete_upto;
+            checkpoints.rolling_back = recovered.rolling_back;
+            checkpoints.remember_restored(recovered.last_restored.clone(), recovered.submitted);
+            if recovered.restored.is_some() {
+                checkpoints.restored = recovered.restored.clone();
             }
         }
         let (found, partitions) = Default::default();
-        master.take_over = Some(TakeOver { remembered, fulfilled: None, found, partitions });
+        master.take_over = Some(TakeOver { recovered, fulfilled: None, found, partitions });
         master
     }
 
     /// Passes on the request that led to the latest completed checkpoint or savepoint. Its commit, or the
     /// stop that it asked for, may be unfinished.
-    pub(crate) fn with_fulfilled(mut self, order: Option<SavepointOrder>) -> Self {
-        if let (Some(order), Some(take_over), Some(checkpoints)) =
-            (order, &mut self.take_over, &mut self.checkpoints)
+    pub(crate) fn with_fulfilled(mut self, request: Option<SavepointRequest>) -> Self {
+        if let (Some(request), Some(take_over), Some(checkpoints)) =
+            (request, &mut self.take_over, &mut self.checkpoints)
         {
-            checkpoints.stopped = order.then != AfterBarrier::GoOn;
-            if take_over.remembered.open_commit.is_some() && take_over.remembered.ending.is_none() {
-                checkpoints.set_outcome(&order.trigger, SavepointStatus::InProgress);
+            checkpoints.stopped = request.then != AfterBarrier::GoOn;
+            if take_over.recovered.open_commit.is_some() && take_over.recovered.ending.is_none() {
+                checkpoints.set_outcome(&request.trigger, SavepointStatus::InProgress);
             }
-            take_over.fulfilled = Some(order);
+            take_over.fulfilled = Some(request);
         }
         self
     }
@@ -224,15 +224,15 @@ impl JobMaster {
             }
             Event::Task { worker, attempt, update } => take_over.record_update(&worker, attempt, update),
             Event::WorkerLost { worker, .. } => take_over.forget_worker(&worker),
-            Event::Cancel => take_over.remembered.cancel_wished = true,
+            Event::Cancel => take_over.recovered.cancel_requested = true,
             Event::Rescaled { graph, stored, generation } => {
-                take_over.remembered.graph_since = generation;
+                take_over.recovered.graph_since = generation;
                 self.generation = generation;
                 self.recorded_generation = generation;
                 self.replace_graph(graph, stored);
             }
-            Event::Savepoint(order) => self.request_savepoint(order, now),
-            Event::OutputWithdrawn(checkpoint) => self.output_withdrawn(checkpoint, now),
+            Event::Savepoint(request) => self.request_savepoint(request, now),
+            Event::OutputRolledBack(checkpoint) => self.output_rolled_back(checkpoint, now),
             Event::Reconciled => self.reconciled(now),
             // All other events were meant for the previous leader's master.
             _ => {}
@@ -243,13 +243,13 @@ impl JobMaster {
         let Some(mut take_over) = self.take_over.take() else { return };
         self.stage = Stage::Executing;
         self.resume_checkpoint_ids(&take_over, take_over.has_ended());
-        if let Some(sinks) = take_over.remembered.commit.take() {
+        if let Some(sinks) = take_over.recovered.commit.take() {
             self.stop_strays(&take_over);
             self.set_status(JobStatus::Running, now);
             self.stage = Stage::Committing;
             return self.actions.push(Action::Commit(sinks));
         }
-        if let Some((status, failure)) = take_over.remembered.ending.take() {
+        if let Some((status, failure)) = take_over.recovered.ending.take() {
             self.stop_strays(&take_over);
             self.failure = failure;
             let failing = status == JobStatus::Failed;
@@ -258,32 +258,32 @@ impl JobMaster {
             self.stage = Stage::Stopping { until: now.after(STOP_TIMEOUT) };
             return self.end_if_stopped(now);
         }
-        if let Some((checkpoint, sinks)) = take_over.remembered.open_commit.take() {
+        if let Some((checkpoint, sinks)) = take_over.recovered.open_commit.take() {
             self.commit_again(checkpoint, sinks, take_over.fulfilled.take(), now);
         }
         // A completed checkpoint proves that tasks ran, even if none was found.
-        self.deployed = take_over.remembered.generation > 0
+        self.deployed = take_over.recovered.generation > 0
             || !take_over.found.is_empty()
-            || !take_over.remembered.checkpoints.is_empty();
+            || !take_over.recovered.checkpoints.is_empty();
         let (mut broken, mut missing) = self.adopt_regions(&take_over);
         if self.is_stopped() {
             // Missing regions would be deployed at once, whereas a restart finishes a stopped job.
             broken.append(&mut missing);
         }
         self.stop_strays(&take_over);
-        let orders = std::mem::take(&mut take_over.remembered.savepoints);
+        let requests = std::mem::take(&mut take_over.recovered.savepoints);
         // After a stop-with-savepoint barrier the sources have stopped, and only a restart resumes them.
         let has_stopped =
-            orders.iter().any(|order| order.then != AfterBarrier::GoOn) && self.has_stopped_source();
+            requests.iter().any(|request| request.then != AfterBarrier::GoOn) && self.has_stopped_source();
         // During a rollback, the running tasks were restored from the corrupt checkpoint and must restart
         // too.
-        if has_stopped || take_over.remembered.withdrawing.is_some() {
+        if has_stopped || take_over.recovered.rolling_back.is_some() {
             broken.extend(self.regions.ids().filter(|id| !missing.contains(id)));
         }
         self.resume_checkpoint_ids(&take_over, !(broken.is_empty() && missing.is_empty()));
         self.resume(broken, missing, now);
-        orders.into_iter().for_each(|order| self.request_savepoint(order, now));
-        if take_over.remembered.cancel_wished {
+        requests.into_iter().for_each(|request| self.request_savepoint(request, now));
+        if take_over.recovered.cancel_requested {
             self.cancel(now);
         }
     }
@@ -448,7 +448,7 @@ impl JobMaster {
     fn resume_checkpoint_ids(&mut self, take_over: &TakeOver, leaves_gap: bool) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         let known = take_over.newest_barrier().max(checkpoints.complete_upto).map_or(0, |id| id.0);
-        let gaps = if leaves_gap { u64::from(take_over.remembered.generation) + 1 } else { 0 };
+        let gaps = if leaves_gap { u64::from(take_over.recovered.generation) + 1 } else { 0 };
         checkpoints.resume_after(Some(CheckpointId(known + gaps * CHECKPOINT_ID_GAP)));
     }
 
@@ -457,12 +457,12 @@ impl JobMaster {
         &mut self,
         checkpoint: CheckpointId,
         sinks: Vec<SinkOutput>,
-        order: Option<SavepointOrder>,
+        request: Option<SavepointRequest>,
         now: Timestamp,
     ) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        let (trigger, savepoint, then) = match order {
-            Some(order) => (Some(order.trigger), order.folder, order.then),
+        let (trigger, savepoint, then) = match request {
+            Some(request) => (Some(request.trigger), request.folder, request.then),
             None => (None, None, AfterBarrier::GoOn),
         };
         let barrier = Barrier { checkpoint, savepoint, then };

@@ -14,7 +14,7 @@ use crate::{
     catalogs,
     clock::Timestamp,
     graph_store::StoredGraph,
-    job_master::SavepointOrder,
+    job_master::SavepointRequest,
     schedules::{self, RunId},
     view::{JobEnd, RestoredCheckpoint},
 };
@@ -46,7 +46,7 @@ pub enum Command {
         key: Option<(String, u64)>,
         /// Stored so that a new leader can resume the script.
         script: Box<ScriptRecord>,
-        jobs: Vec<PlannedLater>,
+        jobs: Vec<UnplannedJob>,
         at: Timestamp,
     },
     /// Starts a job with its planned graph. Creates the job if no script did.
@@ -95,9 +95,11 @@ pub enum Command {
         trigger: Option<String>,
     },
     /// Records a savepoint request, so that it survives a leader change.
-    OrderSavepoint {
+    #[serde(rename = "OrderSavepoint")]
+    RequestSavepoint {
         job: JobId,
-        order: SavepointOrder,
+        #[serde(rename = "order")]
+        request: SavepointRequest,
     },
     /// Records that a savepoint request failed.
     RefuseSavepoint {
@@ -106,7 +108,7 @@ pub enum Command {
         why: String,
     },
     /// Replaces a corrupt checkpoint with the previous one as the restore point, and decides to roll back its
-    /// output. A new leader repeats the rollback unless `OutputWithdrawn` follows.
+    /// output. A new leader repeats the rollback unless `OutputRolledBack` follows.
     FallBack {
         job: JobId,
         damaged: CompletedCheckpoint,
@@ -114,7 +116,8 @@ pub enum Command {
         restored: String,
     },
     /// The rollback of a corrupt checkpoint's output is over, successfully or not.
-    OutputWithdrawn {
+    #[serde(rename = "OutputWithdrawn")]
+    OutputRolledBack {
         job: JobId,
         checkpoint: CheckpointId,
     },
@@ -150,20 +153,22 @@ pub enum Command {
         attempt: u32,
         /// Stored so that a new leader can resume the script.
         script: Box<ScriptRecord>,
-        jobs: Vec<PlannedLater>,
+        jobs: Vec<UnplannedJob>,
         at: Timestamp,
     },
     /// Like `SubmitJob`, for a graph that is too large for the log.
     SubmitLargeJob {
         /// The graph without plans and splits.
-        outline: Arc<JobGraph>,
+        #[serde(rename = "outline")]
+        topology: Arc<JobGraph>,
         stored: StoredGraph,
         at: Timestamp,
     },
     /// Like `RescaleJob`, for a graph that is too large for the log.
     RescaleLargeJob {
         /// The graph without plans and splits.
-        outline: Arc<JobGraph>,
+        #[serde(rename = "outline")]
+        topology: Arc<JobGraph>,
         stored: StoredGraph,
     },
     /// Changes the cluster's containers.
@@ -184,14 +189,14 @@ impl Command {
         }
     }
 
-    /// Replaces the command's graph with its outline and a reference to the stored file.
-    pub fn with_outline(self, stored: StoredGraph) -> Command {
+    /// Replaces the command's graph with its topology and a reference to the stored file.
+    pub fn with_topology(self, stored: StoredGraph) -> Command {
         match self {
             Command::SubmitJob { graph, at } => {
-                Command::SubmitLargeJob { outline: Arc::new(graph.outline()), stored, at }
+                Command::SubmitLargeJob { topology: Arc::new(graph.topology()), stored, at }
             }
             Command::RescaleJob { graph } => {
-                Command::RescaleLargeJob { outline: Arc::new(graph.outline()), stored }
+                Command::RescaleLargeJob { topology: Arc::new(graph.topology()), stored }
             }
             other => other,
         }
@@ -214,7 +219,7 @@ pub struct ScriptRecord {
 /// A job of an accepted script. It has its id from the start, but is planned only when its statement is
 /// reached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedLater {
+pub struct UnplannedJob {
     pub job: JobId,
     pub name: String,
     pub statement: String,

@@ -130,8 +130,8 @@ impl LogStore {
             match Self::open(disk, folder) {
                 Err(Error::InUse { file }) if since.elapsed() < timeout => {
                     if !std::mem::replace(&mut warned, true) {
-                        let (file, patience_s) = (file.display(), timeout.as_secs());
-                        tracing::warn!(%file, patience_s, "waiting for another process to release the quorum's log");
+                        let (file, timeout_s) = (file.display(), timeout.as_secs());
+                        tracing::warn!(%file, timeout_s, "waiting for another process to release the quorum's log");
                     }
                     sleep(LOCK_RETRY_INTERVAL).await;
                 }

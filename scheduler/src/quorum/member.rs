@@ -17,7 +17,7 @@ use openraft::{
     error::{CheckIsLeaderError, Fatal, ForwardToLeader, InitializeError, RaftError},
     raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest},
 };
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
@@ -39,10 +39,10 @@ use super::{
     proposer::{self, Proposals},
     restore, snapshot,
     state_machine::{StateMachine, ToState},
-    status::{Answer, MemberState, Report},
+    status::{MemberState, Report, ReportOutcome},
     types::{TypeConfig, Vote},
 };
-use crate::ground::Ground;
+use crate::environment::Environment;
 
 mod changes;
 mod lookout;
@@ -158,27 +158,27 @@ pub struct QuorumMember {
 }
 
 impl QuorumMember {
-    /// Starts a member, which authenticates to the others with `trust`. It replicates the commands from
+    /// Starts a member, which authenticates to the others with `security`. It replicates the commands from
     /// `proposals`, and sends committed ones to the owner of the state through `to_state`.
     pub async fn start(
         config: MemberConfig,
-        trust: Trust,
-        ground: &Ground,
+        security: Security,
+        environment: &Environment,
         to_state: mpsc::Sender<ToState>,
         proposals: Proposals,
     ) -> Result<Self, Error> {
-        let log = LogStore::open_once_free(&*ground.disk, &config.folder, LOG_LOCK_TIMEOUT).await?;
+        let log = LogStore::open_once_free(&*environment.disk, &config.folder, LOG_LOCK_TIMEOUT).await?;
         if let Some(by) = log.lineage()?.replaced_by {
             return Err(Error::Replaced { by, folder: config.folder });
         }
-        let (member, calls) = (config.member, Calls::new(trust));
-        restore::on_start(&log, &config, &calls, ground).await.map_err(|error| match error {
+        let (member, calls) = (config.member, Calls::new(security));
+        restore::on_start(&log, &config, &calls, environment).await.map_err(|error| match error {
             restore::Error::Log(error) => Error::Log(error),
             error => Error::Restore(error),
         })?;
         calls.lineage.store(log.lineage()?.id, Relaxed);
         log.stand_down(member)?;
-        let machine = StateMachine::open(ground.disk.clone(), &config.folder, to_state).await?;
+        let machine = StateMachine::open(environment.disk.clone(), &config.folder, to_state).await?;
         let snapshot_bytes = machine.snapshot_bytes();
         let timeouts = Timeouts::of(config.election_timeout);
         let raft_config = Config {
@@ -312,10 +312,10 @@ impl QuorumMember {
         status.complete(answers, self.lineage())
     }
 
-    async fn ask_all(&self, status: &QuorumStatus) -> Vec<Answer> {
+    async fn ask_all(&self, status: &QuorumStatus) -> Vec<ReportOutcome> {
         let answers = status.members.iter().map(|asked| async move {
             match asked.member == self.config.member {
-                true => self.report().map_or(Answer::Unusable, Answer::Report),
+                true => self.report().map_or(ReportOutcome::Unusable, ReportOutcome::Report),
                 false => self.calls.report(asked.member, &asked.address).await,
             }
         });

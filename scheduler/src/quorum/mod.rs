@@ -37,9 +37,9 @@ mod old_log_tests;
 mod storage_tests;
 
 pub use self::{
-    command::{Command, MemberId, PlannedLater, ScriptRecord},
+    command::{Command, MemberId, ScriptRecord, UnplannedJob},
     member::{Leadership, LogLimits, MemberAddress, MemberConfig, MemberStatus, QuorumMember, QuorumStatus},
-    proposer::{Decided, Proposals, Proposer, Quorum, Undecided},
+    proposer::{ProposalCallback, ProposalError, Proposals, Proposer, Quorum},
     state::{AcceptedScript, Effect, JobRecord, KeyRecord, Refusal, State},
     state_machine::ToState,
     status::MemberState,

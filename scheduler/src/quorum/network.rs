@@ -23,14 +23,14 @@ use openraft::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use thalweg_graph::failure::chain;
-use thalweg_rpc::trust::{self, Connector, Trust};
+use thalweg_rpc::security::{self, Connector, Security};
 use tokio::sync::Notify;
 
 use super::{
     election::PreVote,
     encoding::{self, Format},
     lineage,
-    status::Answer,
+    status::ReportOutcome,
     types::TypeConfig,
 };
 
@@ -66,7 +66,7 @@ impl CallError {
             CallError::Connect { source, .. } => {
                 let mut causes =
                     std::iter::successors(std::error::Error::source(source), |cause| cause.source());
-                let refusal = causes.find_map(|cause| cause.downcast_ref::<trust::Error>())?;
+                let refusal = causes.find_map(|cause| cause.downcast_ref::<security::Error>())?;
                 refusal.is_refusal().then(|| refusal.to_string())
             }
             CallError::Status { status: StatusCode::UNAUTHORIZED, text, .. } => Some(text.clone()),
@@ -86,9 +86,9 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// Creates the pool. Connections are opened on first use and authenticated with `trust`.
-    pub fn new(trust: Trust) -> Self {
-        let connector = Connector { trust, timeout: CONNECT_TIMEOUT };
+    /// Creates the pool. Connections are opened on first use and authenticated with `security`.
+    pub fn new(security: Security) -> Self {
+        let connector = Connector { security, timeout: CONNECT_TIMEOUT };
         let client = Client::builder(TokioExecutor::new()).build(connector);
         Self { client, lineage: Arc::default(), refused: Arc::default() }
     }
@@ -99,14 +99,16 @@ impl Calls {
     }
 
     /// Asks the JobManager that should be member `target` to report on itself.
-    pub(super) async fn report(&self, target: u64, address: &str) -> Answer {
+    pub(super) async fn report(&self, target: u64, address: &str) -> ReportOutcome {
         let peer = self.peer(target, &BasicNode::new(address));
         match peer.post("report", Format::Plain, &(), REPORT_TIMEOUT).await {
-            Ok(report) => Answer::Report(report),
-            Err(CallError::Status { text, .. }) if text.contains("unknown-call") => Answer::EarlierRelease,
-            Err(error) if error.refusal().is_some() => Answer::Unusable,
-            Err(CallError::Connect { source, .. }) if source.is_connect() => Answer::Absent,
-            Err(_) => Answer::Unusable,
+            Ok(report) => ReportOutcome::Report(report),
+            Err(CallError::Status { text, .. }) if text.contains("unknown-call") => {
+                ReportOutcome::EarlierRelease
+            }
+            Err(error) if error.refusal().is_some() => ReportOutcome::Unusable,
+            Err(CallError::Connect { source, .. }) if source.is_connect() => ReportOutcome::Absent,
+            Err(_) => ReportOutcome::Unusable,
         }
     }
 }

@@ -15,7 +15,7 @@ use thalweg_graph::{
 };
 
 use super::{
-    command::{Command, PlannedLater, ScriptRecord},
+    command::{Command, ScriptRecord, UnplannedJob},
     encoding::{self, Format},
     state::State,
     types::Entry,
@@ -25,17 +25,17 @@ use crate::{
     clock::Timestamp,
     digest::Digest,
     graph_store::StoredGraph,
-    job_master::SavepointOrder,
+    job_master::SavepointRequest,
     schedules::{self, CatchUp, Cause, Moment, OnTimeout, Overlap, RunId, RunStatus, Schedule},
-    testing::graph,
+    testing::{graph, in_crate},
     view::JobEnd,
 };
 
 /// Commands as version 1 encoded them, one hexadecimal line each. `THALWEG_UPDATE_OLD_LOG=1` appends the
 /// missing ones.
-const VERSION_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/quorum/old_log_v1.hex");
+const VERSION_1: &str = "src/quorum/old_log_v1.hex";
 /// The fleet's commands as version 2 encoded them, followed by the state that they lead to.
-const VERSION_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/quorum/old_log_v2.hex");
+const VERSION_2: &str = "src/quorum/old_log_v2.hex";
 
 /// Returns every kind of command, in an order that can be applied. Add new ones at the end.
 fn commands() -> Vec<Command> {
@@ -48,7 +48,7 @@ fn commands() -> Vec<Command> {
         committables: vec![Committable(Bytes::from_static(b"\x00part"))],
     }];
     let (name, statement) = ("nightly".to_owned(), "INSERT INTO t SELECT 1".to_owned());
-    let jobs = vec![PlannedLater { job, name, statement, line: 3, is_query: false }];
+    let jobs = vec![UnplannedJob { job, name, statement, line: 3, is_query: false }];
     let options = [("parallelism.default", "2")].into_iter().collect();
     let script = Box::new(ScriptRecord { text: "INSERT".to_owned(), name: None, options, skipped: 0 });
     let failure = Some(Failure::new(FailureKind::Io, "the disk is gone"));
@@ -72,7 +72,7 @@ fn commands() -> Vec<Command> {
     let stored = |key: u8| -> StoredGraph {
         serde_json::from_value(json!({ "term": 1, "digest": Digest::of(&[key]), "key": key })).unwrap()
     };
-    let order = |trigger: &str, then| SavepointOrder {
+    let request = |trigger: &str, then| SavepointRequest {
         trigger: trigger.to_owned(),
         folder: Some(format!("file:///s/savepoint-{trigger}")),
         then,
@@ -92,8 +92,8 @@ fn commands() -> Vec<Command> {
         Command::EndJob { job, end, at: Timestamp(3), ended_max: 10 },
         Command::WorkerLeft { worker: WorkerId("w:1-a".to_owned()) },
         Command::SubmitJob { graph: Arc::new(next), at: Timestamp(4) },
-        Command::OrderSavepoint { job: JobId(8), order: order("a", AfterBarrier::GoOn) },
-        Command::OrderSavepoint { job: JobId(8), order: order("b", AfterBarrier::Drain) },
+        Command::RequestSavepoint { job: JobId(8), request: request("a", AfterBarrier::GoOn) },
+        Command::RequestSavepoint { job: JobId(8), request: request("b", AfterBarrier::Drain) },
         Command::RefuseSavepoint {
             job: JobId(8),
             trigger: "a".to_owned(),
@@ -119,8 +119,8 @@ fn commands() -> Vec<Command> {
         Command::RescaleJob { graph: Arc::new(wider) },
     ];
     let large_graph_commands = [
-        Command::SubmitLargeJob { outline: Arc::new(large.outline()), stored: stored(1), at: Timestamp(7) },
-        Command::RescaleLargeJob { outline: Arc::new(large.outline()), stored: stored(2) },
+        Command::SubmitLargeJob { topology: Arc::new(large.topology()), stored: stored(1), at: Timestamp(7) },
+        Command::RescaleLargeJob { topology: Arc::new(large.topology()), stored: stored(2) },
     ];
     let damaged = CompletedCheckpoint {
         checkpoint: CheckpointId(6),
@@ -130,7 +130,7 @@ fn commands() -> Vec<Command> {
     let (job, restored) = (JobId(8), "file:///s/savepoint-b/_metadata".to_owned());
     let fallback_commands = [
         Command::FallBack { job, damaged, restored },
-        Command::OutputWithdrawn { job, checkpoint: CheckpointId(6) },
+        Command::OutputRolledBack { job, checkpoint: CheckpointId(6) },
     ];
     job_commands
         .into_iter()
@@ -172,7 +172,7 @@ fn schedule_commands() -> Vec<Command> {
     let run = |number| RunId { schedule: etl(), number };
     let (job, key) = (JobId(9), Some("k".to_owned()));
     let (name, statement) = ("etl 1970".to_owned(), "INSERT INTO t SELECT '1970-01-01'".to_owned());
-    let jobs = vec![PlannedLater { job, name, statement: statement.clone(), line: 1, is_query: false }];
+    let jobs = vec![UnplannedJob { job, name, statement: statement.clone(), line: 1, is_query: false }];
     let script =
         Box::new(ScriptRecord { text: statement, name: None, options: Default::default(), skipped: 0 });
     let end = JobEnd { status: JobStatus::Finished, failure: None };
@@ -230,11 +230,11 @@ fn bytes(hex: &str) -> Vec<u8> {
 fn the_log_of_an_earlier_build_is_read() {
     let expected = commands();
     let mut kept: Vec<String> =
-        std::fs::read_to_string(VERSION_1).unwrap_or_default().lines().map(str::to_owned).collect();
+        std::fs::read_to_string(in_crate(VERSION_1)).unwrap_or_default().lines().map(str::to_owned).collect();
     if std::env::var_os("THALWEG_UPDATE_OLD_LOG").is_some() {
         // Only append. The existing lines stand for the logs that are on members' disks.
         kept.extend(expected[kept.len()..].iter().map(|command| hex(&encoding::encode(command).unwrap())));
-        std::fs::write(VERSION_1, kept.join("\n") + "\n").unwrap();
+        std::fs::write(in_crate(VERSION_1), kept.join("\n") + "\n").unwrap();
     }
     assert_eq!(kept.len(), expected.len(), "set THALWEG_UPDATE_OLD_LOG=1 and run this test");
     let mut state = State::default();
@@ -302,7 +302,7 @@ fn entry(command: Command) -> Entry {
 
 #[test]
 fn the_container_records_of_an_earlier_build_are_read() {
-    let kept = std::fs::read_to_string(VERSION_2).unwrap();
+    let kept = std::fs::read_to_string(in_crate(VERSION_2)).unwrap();
     let mut kept = kept.lines().map(bytes);
     let mut state = State::default();
     for command in fleet_commands() {

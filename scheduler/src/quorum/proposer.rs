@@ -23,7 +23,7 @@ const ROUND_MAX: usize = 4;
 
 /// Why a proposed command did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Undecided {
+pub enum ProposalError {
     /// The command was committed to the log, but the state machine rejected it.
     #[error(transparent)]
     Refused(#[from] Refusal),
@@ -39,7 +39,7 @@ pub enum Undecided {
 }
 
 /// The callback that receives the result of a proposal.
-pub type Decided = Box<dyn FnOnce(Result<(), Undecided>) + Send>;
+pub type ProposalCallback = Box<dyn FnOnce(Result<(), ProposalError>) + Send>;
 
 /// Where the dispatcher sends its commands.
 pub enum Quorum {
@@ -49,7 +49,7 @@ pub enum Quorum {
     Member(Proposer),
 }
 
-type Proposal = (Command, Decided);
+type Proposal = (Command, ProposalCallback);
 
 /// Sends proposals to the local Raft node. They fail unless it is the leader.
 ///
@@ -76,11 +76,11 @@ impl Proposer {
     }
 
     /// Queues a command. `decided` is called with its result.
-    pub fn propose(&self, command: Command, decided: Decided) {
+    pub fn propose(&self, command: Command, decided: ProposalCallback) {
         let is_routine = matches!(&command, Command::Schedule(command) if command.is_routine());
         let lane = if is_routine { &self.routine } else { &self.main };
         if let Err(mpsc::error::SendError((_, decided))) = lane.send((command, decided)) {
-            decided(Err(Undecided::Stopped));
+            decided(Err(ProposalError::Stopped));
         }
     }
 }
@@ -107,15 +107,15 @@ pub(super) async fn propose(raft: Raft<TypeConfig>, mut proposals: Proposals) {
     }
 }
 
-async fn append(raft: &Raft<TypeConfig>, command: Command, decided: Decided) {
-    let Ok(answer) = raft.client_write_ff(command).await else { return decided(Err(Undecided::Stopped)) };
+async fn append(raft: &Raft<TypeConfig>, command: Command, decided: ProposalCallback) {
+    let Ok(answer) = raft.client_write_ff(command).await else { return decided(Err(ProposalError::Stopped)) };
     tokio::spawn(async move {
         decided(match answer.await {
-            Ok(Ok(response)) => response.data.map_err(Undecided::Refused),
+            Ok(Ok(response)) => response.data.map_err(ProposalError::Refused),
             Ok(Err(ClientWriteError::ForwardToLeader(ForwardToLeader { leader_node, .. }))) => {
-                Err(Undecided::NotLeader { leader: leader_node.map(|node| node.addr) })
+                Err(ProposalError::NotLeader { leader: leader_node.map(|node| node.addr) })
             }
-            Ok(Err(ClientWriteError::ChangeMembershipError(_))) | Err(_) => Err(Undecided::Stopped),
+            Ok(Err(ClientWriteError::ChangeMembershipError(_))) | Err(_) => Err(ProposalError::Stopped),
         });
     });
 }

@@ -11,7 +11,7 @@ use std::{
 use futures::future::join_all;
 use openraft::{BasicNode, CommittedLeaderId, EntryPayload, Membership};
 use serde::{Deserialize, Serialize};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 
 use super::{
     address::MemberAddress,
@@ -21,10 +21,10 @@ use super::{
     log_store::{self, FILE_NAME, LogStore, OperationError},
     network::Calls,
     snapshot::{self, SnapshotFile},
-    status::Answer,
+    status::ReportOutcome,
     types::{Entry, LogId},
 };
-use crate::{disk::FileId, ground::Ground};
+use crate::{disk::FileId, environment::Environment};
 
 /// Workers ignore a leader whose term is below one that they have seen, and the old quorum may have held
 /// many elections since the backup.
@@ -69,19 +69,19 @@ pub struct Backup {
 
 impl Backup {
     /// Opens a directory that no JobManager uses.
-    pub fn open(folder: &Path, ground: &Ground) -> Result<Self, Error> {
+    pub fn open(folder: &Path, environment: &Environment) -> Result<Self, Error> {
         // Opening would create it.
         if !folder.join(FILE_NAME).is_file() {
             return Err(Error::NoLog(folder.to_owned()));
         }
-        match LogStore::open(&*ground.disk, folder) {
+        match LogStore::open(&*environment.disk, folder) {
             Err(log_store::Error::InUse { .. }) => Err(Error::InUse(folder.to_owned())),
-            log => Self::read(log?, folder, ground),
+            log => Self::read(log?, folder, environment),
         }
     }
 
-    fn read(log: LogStore, folder: &Path, ground: &Ground) -> Result<Self, Error> {
-        let snapshot = SnapshotFile::in_folder(ground.disk.clone(), folder).read()?;
+    fn read(log: LogStore, folder: &Path, environment: &Environment) -> Result<Self, Error> {
+        let snapshot = SnapshotFile::in_folder(environment.disk.clone(), folder).read()?;
         let snapshot = snapshot.map(|(snapshot, _)| snapshot.meta).unwrap_or_default();
         let last = log.last_log_id()?.max(snapshot.last_log_id);
         let last = last.ok_or_else(|| Error::NoLog(folder.to_owned()))?;
@@ -90,7 +90,7 @@ impl Backup {
         let members = membership.membership().nodes();
         let members = members.map(|(id, node)| MemberAddress { member: *id, address: node.addr.clone() });
         let owner = log.meta::<Start>(LAST_START)?.map(|start| start.member);
-        Ok(Self { members: members.collect(), owner, log, last, now_ms: (ground.wall_clock)().0 })
+        Ok(Self { members: members.collect(), owner, log, last, now_ms: (environment.wall_clock)().0 })
     }
 
     /// Returns the index of the last log entry.
@@ -99,8 +99,8 @@ impl Backup {
     }
 
     /// Fails if one of the recorded members answers.
-    pub async fn check_abandoned(&self, trust: Trust) -> Result<(), Error> {
-        check_gone(self.members.iter().collect(), &Calls::new(trust)).await
+    pub async fn check_abandoned(&self, security: Security) -> Result<(), Error> {
+        check_gone(self.members.iter().collect(), &Calls::new(security)).await
     }
 
     /// Makes `only` the only member. Entries that the old quorum had not committed yet become committed.
@@ -142,9 +142,9 @@ pub(super) async fn on_start(
     log: &LogStore,
     config: &MemberConfig,
     calls: &Calls,
-    ground: &Ground,
+    environment: &Environment,
 ) -> Result<(), Error> {
-    let Some(file) = ground.disk.file_id(&config.folder.join(FILE_NAME)) else { return Ok(()) };
+    let Some(file) = environment.disk.file_id(&config.folder.join(FILE_NAME)) else { return Ok(()) };
     let listed = config.members.iter().map(|listed| listed.member).collect();
     let start = Start { member: config.member, listed, log: file };
     let last = log.meta::<Start>(LAST_START)?;
@@ -152,7 +152,7 @@ pub(super) async fn on_start(
         && last.as_ref().is_some_and(|last| start.asks_for_restore_after(last))
         && log.last_log_id()?.is_some()
     {
-        restore_alone(Backup::read(log.clone(), &config.folder, ground)?, itself, calls).await?;
+        restore_alone(Backup::read(log.clone(), &config.folder, environment)?, itself, calls).await?;
     }
     if last.as_ref() != Some(&start) {
         log.set_meta(LAST_START, &start)?;
@@ -179,9 +179,9 @@ async fn check_gone(members: Vec<&MemberAddress>, calls: &Calls) -> Result<(), E
     let answers = join_all(members.iter().map(|old| calls.report(old.member, &old.address))).await;
     for (old, answer) in members.into_iter().zip(answers) {
         match answer {
-            Answer::Absent => {}
+            ReportOutcome::Absent => {}
             // A new JobManager already waits at this address to be added.
-            Answer::Report(report) if report.last_log_index.is_none() => {}
+            ReportOutcome::Report(report) if report.last_log_index.is_none() => {}
             _ => return Err(Error::StillAnswers(old.clone())),
         }
     }

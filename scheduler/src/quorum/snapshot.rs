@@ -55,13 +55,13 @@ impl SnapshotFile {
     /// Like [`read`](Self::read), but does not build the state, which may take hundreds of megabytes.
     pub(super) fn read_encoded(&self) -> Result<Option<(SnapshotMeta, Vec<u8>)>, Error> {
         #[derive(Deserialize)]
-        struct Head {
+        struct Header {
             meta: SnapshotMeta,
         }
         let read = self.disk.read(&self.file).map_err(|source| self.error(source))?;
         let Some(bytes) = read else { return Ok(None) };
-        let head = encoding::decode(&bytes);
-        let Head { meta } = head.map_err(|source| Error::Content { file: self.file.clone(), source })?;
+        let header = encoding::decode(&bytes);
+        let Header { meta } = header.map_err(|source| Error::Content { file: self.file.clone(), source })?;
         Ok(Some((meta, bytes)))
     }
 

@@ -23,7 +23,7 @@ use super::{
     state::State,
     types::{Decision, Entry, LogId, SnapshotMeta, StorageError, StoredMembership, TypeConfig},
 };
-use crate::{beside::beside, disk::Disk};
+use crate::{blocking::run_blocking, disk::Disk};
 
 /// A request from Raft to the owner of the replicated state.
 #[derive(Debug)]
@@ -129,7 +129,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
         };
         let machine = self.clone();
         let snapshot = Snapshot { meta: meta.clone(), state };
-        let written = beside(move || {
+        let written = run_blocking(move || {
             let bytes = machine.file.encode(&snapshot)?;
             machine.store(snapshot.meta.last_log_id, &bytes)?;
             Ok::<_, snapshot::Error>(bytes)
@@ -200,7 +200,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let storage_error =
             |error: snapshot::Error| StorageIOError::write_snapshot(signature.clone(), &error);
         let (machine, last, bytes) = (self.clone(), meta.last_log_id, snapshot.into_inner());
-        let stored = beside(move || {
+        let stored = run_blocking(move || {
             let decoded = machine.file.decode(&bytes)?;
             machine.store(last, &bytes).map(|()| decoded)
         });
@@ -215,7 +215,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot<TypeConfig>>, StorageError> {
         let file = self.file.clone();
-        let read = beside(move || file.read_encoded()).await;
+        let read = run_blocking(move || file.read_encoded()).await;
         let read = read.map_err(|error| StorageIOError::read_snapshot(None, &error))?;
         let read = read.map_err(|error| StorageIOError::read_snapshot(None, &error))?;
         Ok(read.map(|(meta, bytes)| RaftSnapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))

@@ -80,7 +80,7 @@ impl Report {
 
 /// The outcome of asking a member for its report.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum ReportOutcome {
     Report(Report),
     /// The member runs a release without reports.
     EarlierRelease,
@@ -92,18 +92,18 @@ pub(super) enum Answer {
 
 impl QuorumStatus {
     /// Replaces what this member believes by the answers, which are in the order of `members`.
-    pub(super) fn complete(mut self, answers: Vec<Answer>, lineage: u64) -> Self {
+    pub(super) fn complete(mut self, answers: Vec<ReportOutcome>, lineage: u64) -> Self {
         let mut matched = BTreeMap::new();
         for (member, answer) in self.members.iter_mut().zip(answers) {
             member.state = match answer {
-                Answer::Report(report) if report.is_from(member.member, lineage) => {
+                ReportOutcome::Report(report) if report.is_from(member.member, lineage) => {
                     member.last_log_index = report.last_log_index;
                     matched.extend(report.matched);
                     Some(report.state)
                 }
-                Answer::Report(_) => Some(MemberState::Foreign),
-                Answer::EarlierRelease => None,
-                Answer::Unusable | Answer::Absent => Some(MemberState::Unreachable),
+                ReportOutcome::Report(_) => Some(MemberState::Foreign),
+                ReportOutcome::EarlierRelease => None,
+                ReportOutcome::Unusable | ReportOutcome::Absent => Some(MemberState::Unreachable),
             };
             member.leads = member.state.map_or(member.leads, |state| state == MemberState::Leader);
         }

@@ -105,12 +105,12 @@ impl ResourceManager {
             if short.slots >= DEMAND_SLOTS_MAX {
                 break;
             }
-            let (size, wishes) = (request.needs.slot_memory_bytes, &request.wishes[..width]);
+            let (size, preferences) = (request.needs.slot_memory_bytes, &request.preferences[..width]);
             let asks_for_hosts = elastic.is_patient(request) && elastic.can_grow(&self.pool);
             let is_open = |host: &&String| asks_for_hosts && elastic.may_have_room(&HostKey::of(host));
-            let local = match_hosts(wishes, |host| spare.take(size, Some(&host)));
-            for (wish, _) in wishes.iter().zip(local).filter(|(_, slot)| slot.is_none()) {
-                let hosts: Vec<_> = wish.preferred_hosts.iter().filter(is_open).cloned().collect();
+            let local = match_hosts(preferences, |host| spare.take(size, Some(&host)));
+            for (preference, _) in preferences.iter().zip(local).filter(|(_, slot)| slot.is_none()) {
+                let hosts: Vec<_> = preference.preferred_hosts.iter().filter(is_open).cloned().collect();
                 // A remote slot is set aside even while a local one is asked for, in case none comes.
                 if spare.take(size, None).is_none() || !hosts.is_empty() {
                     short.add(size, hosts);

@@ -10,7 +10,7 @@ use thalweg_graph::{JobId, WorkerId};
 use super::{
     Action, Allocation, AllocationId, GrantedSlot, ResourceManager, Worker,
     hosts::{HostKey, match_hosts},
-    job_queue::Ticket,
+    job_queue::RequestNumber,
     pool::Sizes,
     request::Request,
 };
@@ -29,8 +29,8 @@ impl ResourceManager {
 
     /// Like [`grant_at`](Self::grant_at), at the time of the latest request, grant or tick.
     pub fn grant(&mut self, actions: &mut Vec<Action>) {
-        while let Some((ticket, sizes)) = self.next_request() {
-            let request = self.pending.grant(ticket, &self.pool);
+        while let Some((request_number, sizes)) = self.next_request() {
+            let request = self.pending.grant(request_number, &self.pool);
             let slots = self.place(&request, &sizes);
             if let Some(elastic) = &mut self.elastic {
                 let wastes_no_slot = elastic.is_delayed(request.job) && self.pool.free(&sizes) == 0;
@@ -43,7 +43,7 @@ impl ResourceManager {
     }
 
     /// Returns a request that can be granted now, and the slot sizes that it may use.
-    fn next_request(&mut self) -> Option<(Ticket, Sizes)> {
+    fn next_request(&mut self) -> Option<(RequestNumber, Sizes)> {
         let (mut skipped, mut size_max) = (BTreeSet::new(), u64::MAX);
         while skipped.len() < LOOKAHEAD && self.pool.free(&(0..=size_max)) > 0 {
             let request = self.pending.next(&self.pool, &skipped)?;
@@ -55,8 +55,8 @@ impl ResourceManager {
                 }
                 // Later jobs get only slots that are too small for this one, so they cannot starve it.
                 size_max = size_max.min(sizes.start().checked_sub(1)?);
-            } else if let Some(ticket) = self.choose(request, &sizes) {
-                return Some((ticket, sizes));
+            } else if let Some(request_number) = self.choose(request, &sizes) {
+                return Some((request_number, sizes));
             } else if let Some(elastic) = &mut self.elastic {
                 elastic.delay(request, self.now);
             }
@@ -67,43 +67,50 @@ impl ResourceManager {
 
     /// Chooses among the requests of a job whose `oldest` one could be granted. Single-slot requests may
     /// overtake each other, and one whose preferred host has a free slot goes first.
-    fn choose(&self, oldest: &Request, sizes: &Sizes) -> Option<Ticket> {
+    fn choose(&self, oldest: &Request, sizes: &Sizes) -> Option<RequestNumber> {
         let is_single = |request| self.pending.width(request, &self.pool) == 1;
         let mut fitting = self.pending.fitting(oldest.job);
         if !is_single(oldest) {
-            return fitting.next().filter(|_| !self.should_wait(oldest, sizes)).map(|(ticket, _)| ticket);
+            return fitting
+                .next()
+                .filter(|_| !self.should_wait(oldest, sizes))
+                .map(|(request_number, _)| request_number);
         }
         let free_hosts = self.pool.with_free(sizes.clone()).map(|worker| HostKey::of(&worker.host));
         self.pending.first_on(oldest.job, free_hosts).or_else(|| {
             let mut singles = fitting.take(LOOKAHEAD).filter(|(_, request)| is_single(request));
-            singles.find(|(_, request)| !self.should_wait(request, sizes)).map(|(ticket, _)| ticket)
+            singles
+                .find(|(_, request)| !self.should_wait(request, sizes))
+                .map(|(request_number, _)| request_number)
         })
     }
 
-    /// Returns whether a wish that cannot be met now may be met soon, by a released slot or a new worker.
+    /// Returns whether a preference that cannot be met now may be met soon, by a released slot or a new
+    /// worker.
     fn should_wait(&self, request: &Request, sizes: &Sizes) -> bool {
         let Some(elastic) = &self.elastic else { return false };
-        if !elastic.is_patient(request) || self.pending.width(request, &self.pool) < request.wishes.len() {
+        if !elastic.is_patient(request) || self.pending.width(request, &self.pool) < request.preferences.len()
+        {
             return false;
         }
         let mut free = BTreeMap::<HostKey, u32>::new();
-        let matched = match_hosts(&request.wishes, |host| {
+        let matched = match_hosts(&request.preferences, |host| {
             let count = |host: &HostKey| self.pool.on_host(host, sizes).map(Worker::free).sum();
             let free = free.entry(host).or_insert_with_key(count);
             *free = free.checked_sub(1)?;
             Some(())
         });
         let can_grow = elastic.can_grow(&self.pool);
-        let unmet = request.wishes.iter().zip(matched).filter(|(_, slot)| slot.is_none());
-        unmet.flat_map(|(wish, _)| wish.hosts()).any(|host| {
+        let unmet = request.preferences.iter().zip(matched).filter(|(_, slot)| slot.is_none());
+        unmet.flat_map(|(preference, _)| preference.hosts()).any(|host| {
             (can_grow && elastic.may_have_room(&host))
                 || self.pool.on_host(&host, sizes).any(Worker::is_in_use)
         })
     }
 
-    /// Allocates the local slots first, so that a wish that cannot be met takes none of them.
+    /// Allocates the local slots first, so that a preference that cannot be met takes none of them.
     fn place(&mut self, request: &Request, sizes: &Sizes) -> Vec<GrantedSlot> {
-        let local = match_hosts(&request.wishes, |host| {
+        let local = match_hosts(&request.preferences, |host| {
             let free = self.pool.on_host(&host, sizes).filter(|worker| worker.free() > 0);
             let worker = free.max_by_key(|worker| worker.free())?.location.worker.clone();
             Some(self.allocate(request.job, worker))
@@ -112,8 +119,10 @@ impl ResourceManager {
             && elastic.is_overdue(request.job)
             && elastic.can_grow(&self.pool)
         {
-            let unmet = request.wishes.iter().zip(&local).filter(|(_, slot)| slot.is_none());
-            unmet.flat_map(|(wish, _)| wish.hosts()).for_each(|host| elastic.host_was_full(host, self.now));
+            let unmet = request.preferences.iter().zip(&local).filter(|(_, slot)| slot.is_none());
+            unmet
+                .flat_map(|(preference, _)| preference.hosts())
+                .for_each(|host| elastic.host_was_full(host, self.now));
         }
         let or_any =
             |slot: Option<_>| slot.unwrap_or_else(|| self.allocate(request.job, self.any_worker(sizes)));

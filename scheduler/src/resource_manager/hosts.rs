@@ -1,8 +1,8 @@
-//! Compares host names, and matches the wishes of a request to hosts.
+//! Compares host names, and matches the preferences of a request to hosts.
 
 use thalweg_deploy::system::short_host;
 
-use super::SlotWish;
+use super::SlotPreference;
 
 /// A host name in comparable form. HDFS and workers often disagree on whether names include the domain, so
 /// only the first label counts. Confusing two hosts costs no more than a remote read.
@@ -15,23 +15,23 @@ impl HostKey {
     }
 }
 
-impl SlotWish {
+impl SlotPreference {
     pub(super) fn hosts(&self) -> impl Iterator<Item = HostKey> {
         self.preferred_hosts.iter().map(|host| HostKey::of(host))
     }
 }
 
-/// Returns, for each wish, what `take` gave out on the first of its hosts that had room. Wishes with the
-/// fewest alternatives choose first.
+/// Returns, for each preference, what `take` gave out on the first of its hosts that had room. Preferences
+/// with the fewest alternatives choose first.
 pub(crate) fn match_hosts<T>(
-    wishes: &[SlotWish],
+    preferences: &[SlotPreference],
     mut take: impl FnMut(HostKey) -> Option<T>,
 ) -> Vec<Option<T>> {
-    let mut matched: Vec<_> = wishes.iter().map(|_| None).collect();
-    let mut order: Vec<_> = wishes.iter().zip(&mut matched).collect();
-    order.sort_by_key(|(wish, _)| wish.preferred_hosts.len());
-    for (wish, place) in order {
-        *place = wish.hosts().find_map(&mut take);
+    let mut matched: Vec<_> = preferences.iter().map(|_| None).collect();
+    let mut order: Vec<_> = preferences.iter().zip(&mut matched).collect();
+    order.sort_by_key(|(preference, _)| preference.preferred_hosts.len());
+    for (preference, place) in order {
+        *place = preference.hosts().find_map(&mut take);
     }
     matched
 }

@@ -6,18 +6,18 @@ use std::collections::BTreeSet;
 use thalweg_graph::{JobId, job_queues::Limits};
 
 /// The sequence number of a slot request, in order of arrival.
-pub(super) type Ticket = u64;
+pub(super) type RequestNumber = u64;
 
 /// The sort key of a job that waits for slots. The smallest goes first: the highest priority, then the fewest
 /// slots held, then the oldest request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Turn {
+pub(super) struct QueuePosition {
     /// The negated priority, so that higher priorities sort first.
     pub(super) negated_priority: i64,
     /// Number of slots that the job holds.
     pub(super) held: u32,
     /// The job's oldest request that the cluster is large enough for.
-    pub(super) ticket: Ticket,
+    pub(super) request_number: RequestNumber,
     pub(super) job: JobId,
 }
 
@@ -30,9 +30,9 @@ pub(super) struct JobQueue {
     /// Number of jobs that were granted a slot and have not ended.
     running: u32,
     /// Waiting jobs that have already started.
-    started: BTreeSet<Turn>,
+    started: BTreeSet<QueuePosition>,
     /// Waiting jobs that have not started. Only these are held back by the job limit.
-    not_started: BTreeSet<Turn>,
+    not_started: BTreeSet<QueuePosition>,
 }
 
 impl JobQueue {
@@ -58,7 +58,7 @@ impl JobQueue {
     }
 
     /// Adds a job's usage, and its turn if it is waiting.
-    pub(super) fn add(&mut self, turn: Option<Turn>, has_started: bool, held: u32) {
+    pub(super) fn add(&mut self, turn: Option<QueuePosition>, has_started: bool, held: u32) {
         self.held += held;
         self.running += u32::from(has_started);
         let turns = if has_started { &mut self.started } else { &mut self.not_started };
@@ -66,7 +66,7 @@ impl JobQueue {
     }
 
     /// Undoes an `add` with the same arguments.
-    pub(super) fn remove(&mut self, turn: Option<Turn>, has_started: bool, held: u32) {
+    pub(super) fn remove(&mut self, turn: Option<QueuePosition>, has_started: bool, held: u32) {
         self.held -= held;
         self.running -= u32::from(has_started);
         let turns = if has_started { &mut self.started } else { &mut self.not_started };
@@ -77,13 +77,19 @@ impl JobQueue {
 
     /// Returns the next job, if its request is within the queue's limits. `width` returns a request's number
     /// of slots. No other job in the queue may overtake it, so that small requests cannot starve a large one.
-    pub(super) fn next(&self, skipped: &BTreeSet<JobId>, width: impl Fn(Ticket) -> usize) -> Option<Turn> {
+    pub(super) fn next(
+        &self,
+        skipped: &BTreeSet<JobId>,
+        width: impl Fn(RequestNumber) -> usize,
+    ) -> Option<QueuePosition> {
         let may_start = self.limits.jobs.is_none_or(|max| self.running < max);
-        let is_left = |turn: &&Turn| !skipped.contains(&turn.job);
+        let is_left = |turn: &&QueuePosition| !skipped.contains(&turn.job);
         let new = self.not_started.iter().find(is_left).filter(|_| may_start);
         let turn = self.started.iter().find(is_left).into_iter().chain(new).min()?;
-        let is_room =
-            self.limits.slots.is_none_or(|max| self.held as usize + width(turn.ticket) <= max as usize);
+        let is_room = self
+            .limits
+            .slots
+            .is_none_or(|max| self.held as usize + width(turn.request_number) <= max as usize);
         is_room.then_some(*turn)
     }
 }

@@ -39,7 +39,7 @@ use self::{
 };
 pub(crate) use self::{
     hosts::{HostKey, match_hosts},
-    request::Needs,
+    request::JobRequirements,
 };
 use crate::clock::Timestamp;
 
@@ -53,7 +53,7 @@ pub struct AllocationId(pub u64);
 
 /// The locality preference for one requested slot.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct SlotWish {
+pub struct SlotPreference {
     /// Hosts that store the input, best first. If none has a free slot, any other host is used.
     pub preferred_hosts: Vec<String>,
 }
@@ -82,7 +82,7 @@ pub struct GrantedSlot {
 /// An output of the resource manager, which the dispatcher must act on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// A region got its slots, in the order of the request's wishes.
+    /// A region got its slots, in the order of the request's preferences.
     Grant { job: JobId, region: RegionId, slots: Vec<GrantedSlot> },
     /// The cluster or the queue was too small for a request until its timeout expired.
     TimedOut { job: JobId, region: RegionId, shortfall: Shortfall },
@@ -205,7 +205,7 @@ impl ResourceManager {
     }
 
     /// Sets what the job's later requests need.
-    pub(crate) fn set_needs(&mut self, job: JobId, needs: Needs) {
+    pub(crate) fn set_needs(&mut self, job: JobId, needs: JobRequirements) {
         self.pending.set_needs(job, needs);
     }
 
@@ -216,7 +216,7 @@ impl ResourceManager {
         &mut self,
         job: JobId,
         region: RegionId,
-        wishes: Vec<SlotWish>,
+        preferences: Vec<SlotPreference>,
         may_shrink: bool,
         timeout: Duration,
         now: Timestamp,
@@ -230,11 +230,11 @@ impl ResourceManager {
             Some(elastic) => self.pending.slot_limit(job, elastic.expected_slots(needs.slot_memory_bytes)),
             None => 1,
         };
-        let width_min = expected.min(wishes.len() as u32).max(1);
+        let width_min = expected.min(preferences.len() as u32).max(1);
         let request = Request {
             job,
             region,
-            wishes,
+            preferences,
             needs,
             may_shrink,
             width_min,
@@ -318,14 +318,14 @@ impl ResourceManager {
     }
 
     fn expire_requests(&mut self, now: Timestamp, actions: &mut Vec<Action>) {
-        while let Some((ticket, expiry)) = self.pending.expired(now) {
+        while let Some((request_number, expiry)) = self.pending.expired(now) {
             if let (Expiry::Shrink, Some(elastic)) = (expiry, &mut self.elastic) {
-                let request = self.pending.shrink(ticket, &self.pool, now);
+                let request = self.pending.shrink(request_number, &self.pool, now);
                 tracing::info!(job = %request.job, "too few workers came in time, so the job takes fewer slots");
                 elastic.growth_stalled(&self.pool, request.needs.slot_memory_bytes, now);
             } else {
-                let request = self.pending.take(ticket);
-                let shortfall = self.shortfall_of(request.job, request.wishes.len());
+                let request = self.pending.take(request_number);
+                let shortfall = self.shortfall_of(request.job, request.preferences.len());
                 actions.push(Action::TimedOut { job: request.job, region: request.region, shortfall });
             }
         }

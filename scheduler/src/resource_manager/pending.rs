@@ -1,6 +1,6 @@
 //! The pending slot requests of all jobs, in the order in which they are served. A request's *ticket* is its
-//! sequence number, and its *width* is its number of slots. It has one *wish* (a list of preferred hosts) per
-//! slot.
+//! sequence number, and its *width* is its number of slots. It has one *preference* (a list of preferred
+//! hosts) per slot.
 
 use std::{
     cmp::Reverse,
@@ -16,9 +16,9 @@ use thalweg_graph::{
 use super::{
     JobClass, RegionId,
     hosts::HostKey,
-    job_queue::{JobQueue, Ticket, Turn},
+    job_queue::{JobQueue, QueuePosition, RequestNumber},
     pool::SlotPool,
-    request::{Expiry, Needs, Request},
+    request::{Expiry, JobRequirements, Request},
     shortfall::QueueFull,
 };
 use crate::clock::Timestamp;
@@ -27,36 +27,41 @@ use crate::clock::Timestamp;
 #[derive(Debug, Default)]
 struct Job {
     class: JobClass,
-    needs: Needs,
+    needs: JobRequirements,
     held: u32,
     /// Whether the job was ever granted a slot.
     has_started: bool,
-    tickets: BTreeMap<RegionId, Ticket>,
+    tickets: BTreeMap<RegionId, RequestNumber>,
     /// Requests that the cluster and the queue are large enough for.
-    fitting: BTreeSet<Ticket>,
+    fitting: BTreeSet<RequestNumber>,
     /// The single-slot requests in `fitting`, by preferred host.
-    by_host: BTreeMap<HostKey, BTreeSet<Ticket>>,
+    by_host: BTreeMap<HostKey, BTreeSet<RequestNumber>>,
 }
 
 impl Job {
     /// Returns the job's sort key, if it has a request that fits.
-    fn turn(&self, id: JobId) -> Option<Turn> {
-        let ticket = *self.fitting.first()?;
-        Some(Turn { negated_priority: -i64::from(self.class.priority), held: self.held, ticket, job: id })
+    fn turn(&self, id: JobId) -> Option<QueuePosition> {
+        let request_number = *self.fitting.first()?;
+        Some(QueuePosition {
+            negated_priority: -i64::from(self.class.priority),
+            held: self.held,
+            request_number,
+            job: id,
+        })
     }
 
-    fn add_fitting(&mut self, ticket: Ticket, hosts: Vec<HostKey>) {
-        self.fitting.insert(ticket);
+    fn add_fitting(&mut self, request_number: RequestNumber, hosts: Vec<HostKey>) {
+        self.fitting.insert(request_number);
         for host in hosts {
-            self.by_host.entry(host).or_default().insert(ticket);
+            self.by_host.entry(host).or_default().insert(request_number);
         }
     }
 
-    fn remove_fitting(&mut self, ticket: Ticket, hosts: Vec<HostKey>) {
-        self.fitting.remove(&ticket);
+    fn remove_fitting(&mut self, request_number: RequestNumber, hosts: Vec<HostKey>) {
+        self.fitting.remove(&request_number);
         for host in hosts {
             let Some(tickets) = self.by_host.get_mut(&host) else { continue };
-            tickets.remove(&ticket);
+            tickets.remove(&request_number);
             if tickets.is_empty() {
                 self.by_host.remove(&host);
             }
@@ -68,12 +73,12 @@ impl Job {
 #[derive(Debug)]
 pub(super) struct PendingRequests {
     limits: Arc<JobQueues>,
-    requests: BTreeMap<Ticket, Request>,
+    requests: BTreeMap<RequestNumber, Request>,
     jobs: BTreeMap<JobId, Job>,
     /// The job queues, by name.
     job_queues: BTreeMap<Arc<str>, JobQueue>,
-    expiring: BTreeSet<(Timestamp, Ticket)>,
-    tickets_made: Ticket,
+    expiring: BTreeSet<(Timestamp, RequestNumber)>,
+    tickets_made: RequestNumber,
 }
 
 impl PendingRequests {
@@ -98,11 +103,11 @@ impl PendingRequests {
         self.jobs.contains_key(&job)
     }
 
-    pub(super) fn set_needs(&mut self, job: JobId, needs: Needs) {
+    pub(super) fn set_needs(&mut self, job: JobId, needs: JobRequirements) {
         self.jobs.entry(job).or_default().needs = needs;
     }
 
-    pub(super) fn needs(&self, job: JobId) -> Needs {
+    pub(super) fn needs(&self, job: JobId) -> JobRequirements {
         self.jobs.get(&job).map(|job| job.needs).unwrap_or_default()
     }
 
@@ -142,25 +147,25 @@ impl PendingRequests {
         let (job, region) = (request.job, request.region);
         self.remove(job, region);
         self.tickets_made += 1;
-        let ticket = self.tickets_made;
-        self.requests.insert(ticket, request);
-        self.jobs.entry(job).or_default().tickets.insert(region, ticket);
-        self.classify(ticket, pool, now);
+        let request_number = self.tickets_made;
+        self.requests.insert(request_number, request);
+        self.jobs.entry(job).or_default().tickets.insert(region, request_number);
+        self.classify(request_number, pool, now);
     }
 
     /// Makes a request eligible if it fits, and otherwise starts its timer.
-    fn classify(&mut self, ticket: Ticket, pool: &SlotPool, now: Timestamp) {
-        let available = self.available(&self.requests[&ticket], pool);
-        let request = self.requests.get_mut(&ticket).expect("the caller has the ticket of a request");
+    fn classify(&mut self, request_number: RequestNumber, pool: &SlotPool, now: Timestamp) {
+        let available = self.available(&self.requests[&request_number], pool);
+        let request = self.requests.get_mut(&request_number).expect("the caller has the ticket of a request");
         if let Some((at, _)) = request.expires {
-            self.expiring.remove(&(at, ticket));
+            self.expiring.remove(&(at, request_number));
         }
         request.expires = request.expiry(available).map(|(wait, expiry)| (now.after(wait), expiry));
-        self.expiring.extend(request.expires.map(|(at, _)| (at, ticket)));
+        self.expiring.extend(request.expires.map(|(at, _)| (at, request_number)));
         let (id, hosts) = (request.job, request.hosts());
         match request.expires {
-            None => self.change(id, |job| job.add_fitting(ticket, hosts)),
-            Some(_) => self.change(id, |job| job.remove_fitting(ticket, hosts)),
+            None => self.change(id, |job| job.add_fitting(request_number, hosts)),
+            Some(_) => self.change(id, |job| job.remove_fitting(request_number, hosts)),
         }
     }
 
@@ -188,9 +193,9 @@ impl PendingRequests {
     }
 
     pub(super) fn remove(&mut self, job: JobId, region: RegionId) {
-        let ticket = self.jobs.get(&job).and_then(|job| job.tickets.get(&region));
-        if let Some(ticket) = ticket.copied() {
-            self.take(ticket);
+        let request_number = self.jobs.get(&job).and_then(|job| job.tickets.get(&region));
+        if let Some(request_number) = request_number.copied() {
+            self.take(request_number);
         }
     }
 
@@ -198,7 +203,7 @@ impl PendingRequests {
     pub(super) fn forget(&mut self, id: JobId) {
         let tickets: Vec<_> =
             self.jobs.get(&id).into_iter().flat_map(|job| job.tickets.values().copied()).collect();
-        tickets.into_iter().for_each(|ticket| drop(self.take(ticket)));
+        tickets.into_iter().for_each(|request_number| drop(self.take(request_number)));
         let Some(job) = self.jobs.remove(&id) else { return };
         if let Some(job_queue) = self.job_queues.get_mut(&job.class.queue) {
             job_queue.remove(None, job.has_started, job.held);
@@ -208,42 +213,46 @@ impl PendingRequests {
         }
     }
 
-    pub(super) fn take(&mut self, ticket: Ticket) -> Request {
-        let request = self.requests.remove(&ticket).expect("the caller has the ticket of a request");
+    pub(super) fn take(&mut self, request_number: RequestNumber) -> Request {
+        let request = self.requests.remove(&request_number).expect("the caller has the ticket of a request");
         if let Some((expires, _)) = request.expires {
-            self.expiring.remove(&(expires, ticket));
+            self.expiring.remove(&(expires, request_number));
         }
         self.change(request.job, |job| {
             job.tickets.remove(&request.region);
-            job.remove_fitting(ticket, request.hosts());
+            job.remove_fitting(request_number, request.hosts());
         });
         request
     }
 
     /// Returns the oldest fitting request of the next job in line, leaving out the `skipped` jobs.
     pub(super) fn next(&self, pool: &SlotPool, skipped: &BTreeSet<JobId>) -> Option<&Request> {
-        let width = |ticket| self.width(&self.requests[&ticket], pool);
+        let width = |request_number| self.width(&self.requests[&request_number], pool);
         let turn = self.job_queues.values().filter_map(|job_queue| job_queue.next(skipped, width)).min()?;
-        Some(&self.requests[&turn.ticket])
+        Some(&self.requests[&turn.request_number])
     }
 
     /// Iterates over the job's fitting requests, oldest first.
-    pub(super) fn fitting(&self, job: JobId) -> impl Iterator<Item = (Ticket, &Request)> {
+    pub(super) fn fitting(&self, job: JobId) -> impl Iterator<Item = (RequestNumber, &Request)> {
         let tickets = self.jobs.get(&job).into_iter().flat_map(|job| &job.fitting);
-        tickets.map(|ticket| (*ticket, &self.requests[ticket]))
+        tickets.map(|request_number| (*request_number, &self.requests[request_number]))
     }
 
     /// Returns a fitting single-slot request of the job that prefers one of `hosts`.
-    pub(super) fn first_on(&self, job: JobId, mut hosts: impl Iterator<Item = HostKey>) -> Option<Ticket> {
+    pub(super) fn first_on(
+        &self,
+        job: JobId,
+        mut hosts: impl Iterator<Item = HostKey>,
+    ) -> Option<RequestNumber> {
         let job = self.jobs.get(&job).filter(|job| !job.by_host.is_empty())?;
         hosts.find_map(|host| job.by_host.get(&host)?.first().copied())
     }
 
-    /// Takes a request with as many wishes as it gets slots, and counts those as held.
-    pub(super) fn grant(&mut self, ticket: Ticket, pool: &SlotPool) -> Request {
-        let mut request = self.take(ticket);
+    /// Takes a request with as many preferences as it gets slots, and counts those as held.
+    pub(super) fn grant(&mut self, request_number: RequestNumber, pool: &SlotPool) -> Request {
+        let mut request = self.take(request_number);
         let width = self.width(&request, pool);
-        request.wishes.truncate(width);
+        request.preferences.truncate(width);
         self.change(request.job, |job| {
             job.held += width as u32;
             job.has_started = true;
@@ -277,30 +286,35 @@ impl PendingRequests {
     }
 
     /// Returns a request whose timer has expired. The caller must take or shrink it.
-    pub(super) fn expired(&self, now: Timestamp) -> Option<(Ticket, Expiry)> {
-        let (_, ticket) = self.expiring.first().filter(|(at, _)| *at <= now)?;
-        self.requests[ticket].expires.map(|(_, expiry)| (*ticket, expiry))
+    pub(super) fn expired(&self, now: Timestamp) -> Option<(RequestNumber, Expiry)> {
+        let (_, request_number) = self.expiring.first().filter(|(at, _)| *at <= now)?;
+        self.requests[request_number].expires.map(|(_, expiry)| (*request_number, expiry))
     }
 
     /// Starts the timer of a request that is next in line and could shrink to the free slots. The occupied
     /// ones may belong to streaming jobs, which never release them.
     pub(super) fn limit_wait(&mut self, job: JobId, region: RegionId, now: Timestamp) {
-        let ticket = self.jobs[&job].tickets[&region];
-        let request = self.requests.get_mut(&ticket).expect("a job has the tickets of its requests");
+        let request_number = self.jobs[&job].tickets[&region];
+        let request = self.requests.get_mut(&request_number).expect("a job has the tickets of its requests");
         if request.may_shrink && !request.takes_free_slots && request.expires.is_none() {
             let at = now.after(request.growth_wait());
             request.expires = Some((at, Expiry::Shrink));
-            self.expiring.insert((at, ticket));
+            self.expiring.insert((at, request_number));
         }
     }
 
     /// Lets a request accept any number of slots.
-    pub(super) fn shrink(&mut self, ticket: Ticket, pool: &SlotPool, now: Timestamp) -> &Request {
-        let request = self.requests.get_mut(&ticket).expect("the caller has the ticket of a request");
+    pub(super) fn shrink(
+        &mut self,
+        request_number: RequestNumber,
+        pool: &SlotPool,
+        now: Timestamp,
+    ) -> &Request {
+        let request = self.requests.get_mut(&request_number).expect("the caller has the ticket of a request");
         request.width_min = 1;
         request.takes_free_slots = Self::free(request, pool) > 0;
-        self.classify(ticket, pool, now);
-        &self.requests[&ticket]
+        self.classify(request_number, pool, now);
+        &self.requests[&request_number]
     }
 
     /// Shrinks the selected requests that do not fit. Returns the jobs of those for which that is no help.
@@ -311,10 +325,10 @@ impl PendingRequests {
         now: Timestamp,
     ) -> BTreeSet<JobId> {
         let mut failing = BTreeSet::new();
-        for (_, ticket) in self.expiring.clone() {
-            let request = &self.requests[&ticket];
+        for (_, request_number) in self.expiring.clone() {
+            let request = &self.requests[&request_number];
             match request.expires.filter(|_| select(request)) {
-                Some((_, Expiry::Shrink)) => _ = self.shrink(ticket, pool, now),
+                Some((_, Expiry::Shrink)) => _ = self.shrink(request_number, pool, now),
                 Some((_, Expiry::Fail)) => _ = failing.insert(request.job),
                 None => {}
             }
@@ -332,14 +346,14 @@ impl PendingRequests {
             let expiry = request.expiry(self.available(request, pool));
             expiry.map(|(_, expiry)| expiry) != request.expires.map(|(_, expiry)| expiry)
         });
-        let changed: Vec<_> = changed.map(|(ticket, _)| *ticket).collect();
-        changed.into_iter().for_each(|ticket| self.classify(ticket, pool, now));
+        let changed: Vec<_> = changed.map(|(request_number, _)| *request_number).collect();
+        changed.into_iter().for_each(|request_number| self.classify(request_number, pool, now));
     }
 
     /// Returns the width of the job's oldest request.
     pub(super) fn first_width(&self, job: JobId, pool: &SlotPool) -> Option<usize> {
-        let ticket = self.jobs.get(&job)?.tickets.values().min()?;
-        Some(self.width(&self.requests[ticket], pool).max(1))
+        let request_number = self.jobs.get(&job)?.tickets.values().min()?;
+        Some(self.width(&self.requests[request_number], pool).max(1))
     }
 
     /// Returns the queue limit that prevents the job from getting `width` more slots, if any.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use thalweg_graph::JobId;
 
-use super::{RegionId, SlotWish, hosts::HostKey};
+use super::{RegionId, SlotPreference, hosts::HostKey};
 use crate::clock::Timestamp;
 
 /// How long a request that could run on fewer slots waits for more workers. This covers a container's first
@@ -13,7 +13,7 @@ pub(super) const GROWTH_WAIT: Duration = Duration::from_secs(30);
 
 /// What applies to all slot requests of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Needs {
+pub(crate) struct JobRequirements {
     pub(crate) slot_memory_bytes: u64,
     /// How long the job passes over free slots on other hosts than those it prefers.
     pub(crate) locality_wait: Duration,
@@ -26,8 +26,8 @@ pub(crate) struct Needs {
 pub(super) struct Request {
     pub(super) job: JobId,
     pub(super) region: RegionId,
-    pub(super) wishes: Vec<SlotWish>,
-    pub(super) needs: Needs,
+    pub(super) preferences: Vec<SlotPreference>,
+    pub(super) needs: JobRequirements,
     /// Whether to accept fewer slots if the cluster or the queue is too small.
     pub(super) may_shrink: bool,
     /// The fewest slots to accept for now. The request *fits* if the cluster and the queue are this large.
@@ -64,13 +64,13 @@ impl Request {
 
     /// Returns how many slots the request takes if at most `slots` are available to its job.
     pub(super) fn width(&self, slots: u32) -> usize {
-        self.wishes.len().min(slots.max(self.width_min) as usize)
+        self.preferences.len().min(slots.max(self.width_min) as usize)
     }
 
     /// Returns the preferred hosts of a single-slot request. Wider requests are not reordered for locality.
     pub(super) fn hosts(&self) -> Vec<HostKey> {
-        match self.wishes.as_slice() {
-            [wish] => wish.hosts().collect(),
+        match self.preferences.as_slice() {
+            [preference] => preference.hosts().collect(),
             _ => Vec::new(),
         }
     }

@@ -31,7 +31,7 @@ fn introduce(manager: &mut ResourceManager, job: u128, queue: &str, priority: i3
 
 /// Requests `width` slots for the job's region 0.
 fn request(manager: &mut ResourceManager, job: u128, width: usize) {
-    manager.request(JobId(job), RegionId(0), wishes(width), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(job), RegionId(0), preferences(width), false, TIMEOUT, Timestamp(0));
 }
 
 fn granted(manager: &mut ResourceManager) -> Vec<u128> {
@@ -42,8 +42,8 @@ fn waits(manager: &ResourceManager, job: u128) -> String {
     manager.shortfall(JobId(job)).unwrap().to_string()
 }
 
-fn wishes(count: usize) -> Vec<SlotWish> {
-    vec![SlotWish::default(); count]
+fn preferences(count: usize) -> Vec<SlotPreference> {
+    vec![SlotPreference::default(); count]
 }
 
 fn register(manager: &mut ResourceManager, name: &str, slots: u32) -> Vec<Action> {
@@ -70,7 +70,7 @@ fn slots_are_spread_and_local_ones_preferred() {
     let mut manager = manager();
     register(&mut manager, "a", 2);
     register(&mut manager, "b", 2);
-    let on_a = SlotWish { preferred_hosts: vec!["elsewhere".to_owned(), "a".to_owned()] };
+    let on_a = SlotPreference { preferred_hosts: vec!["elsewhere".to_owned(), "a".to_owned()] };
     let request = vec![on_a.clone(), on_a.clone(), on_a];
     manager.request(JobId(1), RegionId(0), request, false, TIMEOUT, Timestamp(0));
     assert_eq!(grants(&mut manager)[0].2, ["a", "a", "b"]);
@@ -81,8 +81,8 @@ fn a_local_single_slot_request_goes_first() {
     let mut manager = manager();
     register(&mut manager, "a", 1);
     for (region, host) in ["b", "a"].into_iter().enumerate() {
-        let wish = SlotWish { preferred_hosts: vec![host.to_owned()] };
-        manager.request(JobId(1), RegionId(region as u32), vec![wish], false, TIMEOUT, Timestamp(0));
+        let preference = SlotPreference { preferred_hosts: vec![host.to_owned()] };
+        manager.request(JobId(1), RegionId(region as u32), vec![preference], false, TIMEOUT, Timestamp(0));
     }
     assert_eq!(grants(&mut manager)[0].1, RegionId(1));
 }
@@ -91,11 +91,11 @@ fn a_local_single_slot_request_goes_first() {
 fn a_wide_request_blocks_narrow_ones_unless_it_exceeds_the_cluster() {
     let mut manager = manager();
     register(&mut manager, "a", 2);
-    manager.request(JobId(1), RegionId(0), wishes(1), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(1), RegionId(0), preferences(1), false, TIMEOUT, Timestamp(0));
     assert_eq!(grants(&mut manager).len(), 1);
-    manager.request(JobId(2), RegionId(0), wishes(3), false, TIMEOUT, Timestamp(0));
-    manager.request(JobId(3), RegionId(0), wishes(2), false, TIMEOUT, Timestamp(0));
-    manager.request(JobId(4), RegionId(0), wishes(1), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(2), RegionId(0), preferences(3), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(3), RegionId(0), preferences(2), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(4), RegionId(0), preferences(1), false, TIMEOUT, Timestamp(0));
     assert_eq!(grants(&mut manager), []);
     manager.forget_job(JobId(1));
     assert_eq!(grants(&mut manager).into_iter().map(|grant| grant.0).collect::<Vec<_>>(), [JobId(3)]);
@@ -106,10 +106,10 @@ fn a_job_with_fewer_slots_goes_before_one_with_many_requests() {
     let mut manager = manager();
     register(&mut manager, "a", 2);
     for region in 0..9 {
-        manager.request(JobId(1), RegionId(region), wishes(1), false, TIMEOUT, Timestamp(0));
+        manager.request(JobId(1), RegionId(region), preferences(1), false, TIMEOUT, Timestamp(0));
     }
     assert_eq!(grants(&mut manager).len(), 2);
-    manager.request(JobId(2), RegionId(0), wishes(1), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(2), RegionId(0), preferences(1), false, TIMEOUT, Timestamp(0));
     let held = *manager.allocations.keys().next().unwrap();
     manager.release(held);
     assert_eq!(grants(&mut manager)[0].0, JobId(2));
@@ -119,7 +119,7 @@ fn a_job_with_fewer_slots_goes_before_one_with_many_requests() {
 fn a_request_wider_than_the_cluster_times_out_and_says_what_is_missing() {
     let mut manager = manager();
     register(&mut manager, "a", 2);
-    manager.request(JobId(1), RegionId(0), wishes(4), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(1), RegionId(0), preferences(4), false, TIMEOUT, Timestamp(0));
     assert_eq!(manager.shortfall(JobId(1)).unwrap().to_string(), "needs 4 slots, 2 are free on 1 worker");
     manager.heard(&WorkerId("a".to_owned()), None, Timestamp(59_000));
     let mut actions = Vec::new();
@@ -134,9 +134,9 @@ fn a_request_wider_than_the_cluster_times_out_and_says_what_is_missing() {
 fn a_request_that_only_waits_for_its_turn_never_times_out() {
     let mut manager = manager();
     register(&mut manager, "a", 1);
-    manager.request(JobId(1), RegionId(0), wishes(1), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(1), RegionId(0), preferences(1), false, TIMEOUT, Timestamp(0));
     grants(&mut manager);
-    manager.request(JobId(2), RegionId(0), wishes(1), false, TIMEOUT, Timestamp(0));
+    manager.request(JobId(2), RegionId(0), preferences(1), false, TIMEOUT, Timestamp(0));
     manager.heard(&WorkerId("a".to_owned()), None, Timestamp(1_000_000));
     let mut actions = Vec::new();
     manager.tick(Timestamp(1_000_001), &mut actions);
@@ -169,7 +169,7 @@ fn a_worker_is_lost_after_the_heartbeat_timeout_or_the_grace_period() {
 #[test]
 fn a_request_that_may_shrink_takes_what_the_cluster_has() {
     let mut manager = manager();
-    manager.request(JobId(1), RegionId(0), wishes(3), true, TIMEOUT, Timestamp(0));
+    manager.request(JobId(1), RegionId(0), preferences(3), true, TIMEOUT, Timestamp(0));
     assert_eq!(grants(&mut manager), []);
     let mut granted = register(&mut manager, "a", 2);
     let Some(Action::Grant { slots, .. }) = granted.pop() else { panic!("nothing is granted") };
@@ -184,7 +184,7 @@ fn a_job_of_a_higher_priority_goes_first_whatever_it_holds() {
     introduce(&mut manager, 3, "default", -1);
     for job in [3, 1, 2] {
         for region in 0..2 {
-            manager.request(JobId(job), RegionId(region), wishes(1), false, TIMEOUT, Timestamp(0));
+            manager.request(JobId(job), RegionId(region), preferences(1), false, TIMEOUT, Timestamp(0));
         }
     }
     register(&mut manager, "a", 0);
@@ -225,7 +225,7 @@ fn a_request_wider_than_its_queue_times_out_or_shrinks() {
     manager.tick(Timestamp(60_000), &mut actions);
     assert!(actions.iter().any(|action| matches!(action, Action::TimedOut { job: JobId(1), .. })));
     introduce(&mut manager, 2, "etl", 0);
-    manager.request(JobId(2), RegionId(0), wishes(3), true, TIMEOUT, Timestamp(0));
+    manager.request(JobId(2), RegionId(0), preferences(3), true, TIMEOUT, Timestamp(0));
     assert_eq!(grants(&mut manager)[0].2.len(), 2);
 }
 
@@ -326,10 +326,10 @@ proptest! {
                     manager.worker_left(&WorkerId(format!("w{worker}")), "test", &mut actions, Timestamp(0));
                 }
                 Step::Request { job, region, width, host, may_shrink } => {
-                    let wish = SlotWish { preferred_hosts: vec![format!("w{host}")] };
+                    let preference = SlotPreference { preferred_hosts: vec![format!("w{host}")] };
                     let (job, region) = (JobId(job.into()), RegionId(region));
                     outstanding.insert((job, region));
-                    manager.request(job, region, vec![wish; width], may_shrink, TIMEOUT, Timestamp(0));
+                    manager.request(job, region, vec![preference; width], may_shrink, TIMEOUT, Timestamp(0));
                 }
                 Step::CancelRequest { job, region } => {
                     outstanding.remove(&(JobId(job.into()), RegionId(region)));

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use thalweg_graph::Options;
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use tokio_util::sync::CancellationToken;
 
 use super::disposal::Disposals;
 use crate::{
     access::Access, artifact_store::ArtifactStore, audit::AuditLog, checkpoint_storage::CheckpointStorage,
-    clock::Timestamp, courier::Courier, dispatcher::DispatcherHandle, log_ring::LogRing, planner::Planner,
-    quorum::QuorumMember, sensor::Sensing, worker_gateway::WorkerGateway,
+    clock::Timestamp, dispatcher::DispatcherHandle, log_ring::LogRing, notifier::Notifier, planner::Planner,
+    quorum::QuorumMember, sensor::OptionalSensor, worker_gateway::WorkerGateway,
 };
 
 /// The state shared by all REST handlers. Cheap to clone.
@@ -20,7 +20,7 @@ pub struct Api {
     /// `None` for a standalone JobManager.
     pub quorum: Option<QuorumMember>,
     /// The cluster secret and TLS settings.
-    pub trust: Trust,
+    pub security: Security,
     /// Authenticates callers of the public routes.
     pub access: Arc<Access>,
     /// `None` unless `security.audit.path` is set.
@@ -31,11 +31,11 @@ pub struct Api {
     /// Plans scripts without running them, to show a plan or validate a schedule.
     pub planner: Arc<dyn Planner>,
     /// Tries the conditions of a schedule before it is stored.
-    pub sensing: Sensing,
+    pub sensing: OptionalSensor,
     /// Checks savepoint paths and deletes savepoints.
     pub storage: Arc<dyn CheckpointStorage>,
     /// Says which targets a schedule may notify.
-    pub courier: Arc<dyn Courier>,
+    pub notifier: Arc<dyn Notifier>,
     pub disposals: Disposals,
     pub artifacts: Arc<ArtifactStore>,
     /// The recent log lines that `/jobmanager/log` serves.

@@ -24,7 +24,7 @@ const FORM_BYTES_MAX: u64 = 16 << 10;
 pub async fn list(State(api): State<Api>, headers: HeaderMap) -> Result<Json<Value>, ApiError> {
     let files: Vec<Value> = api.artifacts.list().await?.iter().map(artifact_json).collect();
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    Ok(Json(json!({ "address": format!("{}://{host}", api.trust.scheme()), "files": files })))
+    Ok(Json(json!({ "address": format!("{}://{host}", api.security.scheme()), "files": files })))
 }
 
 fn artifact_json(artifact: &Artifact) -> Value {

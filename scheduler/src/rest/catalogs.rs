@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{api::Api, error::ApiError, ids::CatalogPath, parameters};
 use crate::{
     access::{Caller, Role},
-    beside::beside,
+    blocking::run_blocking,
     catalogs::{Author, Command, Purpose, Step},
     dispatcher::Error,
 };
@@ -83,7 +83,7 @@ pub async fn change(
         xxh3_64(json!([key, catalog, based_on, keys]).to_string().as_bytes())
     });
     let planner = api.planner.clone();
-    let admitted = beside(move || planner.admit(Change { based_on, edits })).await;
+    let admitted = run_blocking(move || planner.admit(Change { based_on, edits })).await;
     let change = admitted
         .map_err(|error| ApiError::internal(format!("cannot check the change: {error}")))?
         .map_err(Error::Sql)?;

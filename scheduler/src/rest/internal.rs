@@ -45,9 +45,9 @@ async fn require_cluster_peer(
     request: Request,
     next: Next,
 ) -> Response {
-    let why = if api.trust.secret.is_some() && !peer.of_cluster {
+    let why = if api.security.secret.is_some() && !peer.of_cluster {
         handshake::Error::NoSecretHere
-    } else if api.trust.asks_certificates() && !peer.is_certified {
+    } else if api.security.asks_certificates() && !peer.is_certified {
         handshake::Error::NoCertificateHere
     } else {
         return next.run(request).await;

@@ -21,7 +21,7 @@ use crate::{
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A process's label, and its lines or the reason why there are none.
-type Answer = (String, Result<JobLog, String>);
+type ProcessLog = (String, Result<JobLog, String>);
 
 pub async fn merged(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<MergedLog>, ApiError> {
     let details = api.dispatcher.job(job).await?;
@@ -48,7 +48,7 @@ pub async fn merged(State(api): State<Api>, JobPath(job): JobPath) -> Result<Jso
     Ok(Json(merged))
 }
 
-async fn of_job_managers(api: &Api, job: JobId) -> Vec<Answer> {
+async fn of_job_managers(api: &Api, job: JobId) -> Vec<ProcessLog> {
     let seen = api.quorum.as_ref().map(|quorum| quorum.leadership().borrow().clone()).unwrap_or_default();
     let own = seen.leader.as_ref().filter(|_| seen.members.len() > 1);
     let label = own.map_or("jobmanager".to_owned(), |address| format!("jobmanager {address}"));
@@ -64,7 +64,7 @@ async fn of_job_managers(api: &Api, job: JobId) -> Vec<Answer> {
 }
 
 async fn of_member(api: &Api, address: &str, job: JobId) -> Result<JobLog, String> {
-    let calling = call(address, &api.trust, Method::GET, "/v1/jobmanager/log", Bytes::new());
+    let calling = call(address, &api.security, Method::GET, "/v1/jobmanager/log", Bytes::new());
     match timeout(ANSWER_TIMEOUT, calling).await {
         Ok(Ok(answer)) if answer.status.is_success() => Ok(log_ring::about(&answer.body, job)),
         Ok(Ok(answer)) => Err(format!("it answered with status {}", answer.status)),
@@ -74,7 +74,7 @@ async fn of_member(api: &Api, address: &str, job: JobId) -> Result<JobLog, Strin
 }
 
 /// Returns the answers of the workers that are known to have run the job, or that have lines about it.
-async fn of_workers(api: &Api, details: &JobDetails) -> Result<Vec<Answer>, ApiError> {
+async fn of_workers(api: &Api, details: &JobDetails) -> Result<Vec<ProcessLog>, ApiError> {
     let registered = api.dispatcher.workers().await?.into_iter().map(|worker| worker.worker);
     let workers: BTreeSet<_> = registered.chain(details.workers.iter().cloned()).collect();
     let answers = workers.iter().map(|worker| async move {

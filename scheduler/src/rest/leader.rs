@@ -1,5 +1,5 @@
 //! Middleware for routes that only the leader serves. Followers redirect the client to the leader. Before a
-//! read, the leader confirms its leadership with a majority, so a deposed leader serves no stale state.
+//! read, the leader confirms its leadership with a majority, so a former leader serves no stale state.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub async fn require_leader(State(api): State<Api>, request: Request, next: Next
             _ => Err(quorum.leadership().borrow().leader.clone()),
         };
         if let Err(leader) = confirmed {
-            return redirect(&request, api.trust.scheme(), leader.as_deref());
+            return redirect(&request, api.security.scheme(), leader.as_deref());
         }
     }
     next.run(request).await

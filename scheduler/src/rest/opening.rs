@@ -9,12 +9,12 @@ use std::{io, net::SocketAddr};
 use bytes::Bytes;
 use thalweg_graph::failure::chain;
 use thalweg_rpc::{
-    Trust,
+    Security,
     handshake::{self, OPENING, Purpose},
     network::Stream,
+    prefixed::PrefixedStream,
+    security::Accepted,
     tls,
-    trust::Accepted,
-    unread::Unread,
 };
 use tokio::io::AsyncReadExt as _;
 
@@ -32,12 +32,12 @@ pub struct Peer {
 pub async fn identify_peer(
     stream: Box<dyn Stream>,
     address: SocketAddr,
-    trust: &Trust,
-) -> io::Result<Option<(Unread<Box<dyn Stream>>, Peer)>> {
-    let Accepted { mut stream, is_certified, binding } = match trust.accept(stream).await {
+    security: &Security,
+) -> io::Result<Option<(PrefixedStream<Box<dyn Stream>>, Peer)>> {
+    let Accepted { mut stream, is_certified, binding } = match security.accept(stream).await {
         Ok(accepted) => accepted,
         // Probably a port probe, which deserves no warning.
-        Err(tls::Failed::Broken(error)) => return Err(error),
+        Err(tls::TlsFailure::Broken(error)) => return Err(error),
         Err(failed) => {
             tracing::warn!(peer = %address, why = chain(&failed), "refused a connection");
             return Ok(None);
@@ -53,17 +53,20 @@ pub async fn identify_peer(
     }
     if first != OPENING {
         let first = Bytes::copy_from_slice(&first[..filled]);
-        return Ok(Some((Unread { first, stream }, Peer { address, of_cluster: false, is_certified })));
+        return Ok(Some((
+            PrefixedStream { first, stream },
+            Peer { address, of_cluster: false, is_certified },
+        )));
     }
-    let proven = if trust.asks_certificates() && !is_certified {
+    let proven = if security.asks_certificates() && !is_certified {
         handshake::refuse_uncertified(&mut stream).await
     } else {
-        handshake::accept_opened(&mut stream, Purpose::Control, trust.secret.as_ref(), binding).await
+        handshake::accept_opened(&mut stream, Purpose::Control, security.secret.as_ref(), binding).await
     };
     match proven {
         Ok(()) => {
-            let peer = Peer { address, of_cluster: trust.secret.is_some(), is_certified };
-            Ok(Some((Unread { first: Bytes::new(), stream }, peer)))
+            let peer = Peer { address, of_cluster: security.secret.is_some(), is_certified };
+            Ok(Some((PrefixedStream { first: Bytes::new(), stream }, peer)))
         }
         Err(error) => {
             tracing::warn!(peer = %address, why = %error, "refused a connection of the cluster");

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     dispatcher::Error,
-    job_master::{SavepointOrder, savepoint_folder},
+    job_master::{SavepointRequest, savepoint_folder},
     view::SavepointStatus,
 };
 
@@ -117,7 +117,7 @@ pub(super) async fn request_savepoint(
         None => JobId(rand::random()).to_string(),
         Some(given) => trigger_id(&given)?,
     };
-    api.dispatcher.savepoint(job, SavepointOrder { trigger: trigger.clone(), folder, then }).await?;
+    api.dispatcher.savepoint(job, SavepointRequest { trigger: trigger.clone(), folder, then }).await?;
     Ok((StatusCode::ACCEPTED, Json(json!({ "request-id": trigger }))))
 }
 

@@ -13,7 +13,7 @@ use hyper_util::{
     server::conn::auto::Builder,
     service::TowerToHyperService,
 };
-use thalweg_rpc::{Trust, network::Stream, unread::Unread};
+use thalweg_rpc::{Security, network::Stream, prefixed::PrefixedStream};
 use tokio::{net::TcpListener, sync::Semaphore};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tower::ServiceExt as _;
@@ -29,12 +29,12 @@ pub struct Connections {
     /// Maximum number of open HTTP connections. One that is upgraded to a worker session stops counting.
     pub count_max: usize,
     /// Grace period for responses in flight at shutdown.
-    pub farewell_time: Duration,
+    pub linger_time: Duration,
 }
 
 impl Default for Connections {
     fn default() -> Self {
-        Self { head_time: Duration::from_secs(60), count_max: 2_048, farewell_time: Duration::from_secs(5) }
+        Self { head_time: Duration::from_secs(60), count_max: 2_048, linger_time: Duration::from_secs(5) }
     }
 }
 
@@ -67,7 +67,7 @@ pub async fn serve(
     listener: impl Listener,
     routes: Router,
     connections: Connections,
-    trust: Trust,
+    security: Security,
     stop: CancellationToken,
 ) -> io::Result<()> {
     let permits = Arc::new(Semaphore::new(connections.count_max));
@@ -83,10 +83,10 @@ pub async fn serve(
         };
         match accepted {
             Ok((stream, address)) => {
-                let (routes, trust, stop) = (routes.clone(), trust.clone(), stop.clone());
+                let (routes, security, stop) = (routes.clone(), security.clone(), stop.clone());
                 open.spawn(async move {
                     let identified = tokio::select! {
-                        identified = tokio::time::timeout(connections.head_time, identify_peer(stream, address, &trust)) => identified,
+                        identified = tokio::time::timeout(connections.head_time, identify_peer(stream, address, &security)) => identified,
                         () = stop.cancelled() => return,
                     };
                     if let Ok(Some((stream, peer))) = identified {
@@ -110,9 +110,9 @@ pub async fn serve(
 async fn identify_peer(
     stream: Box<dyn Stream>,
     address: SocketAddr,
-    trust: &Trust,
-) -> Option<(Unread<Box<dyn Stream>>, Peer)> {
-    match opening::identify_peer(stream, address, trust).await {
+    security: &Security,
+) -> Option<(PrefixedStream<Box<dyn Stream>>, Peer)> {
+    match opening::identify_peer(stream, address, security).await {
         Ok(identified) => identified,
         Err(error) => {
             tracing::debug!(%error, "a connection broke");
@@ -122,7 +122,7 @@ async fn identify_peer(
 }
 
 async fn serve_connection(
-    stream: Unread<Box<dyn Stream>>,
+    stream: PrefixedStream<Box<dyn Stream>>,
     peer: Peer,
     routes: Router,
     connections: Connections,
@@ -156,7 +156,7 @@ async fn serve_connection(
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             // Responses that outlast the grace period are dropped.
-            let _ = tokio::time::timeout(connections.farewell_time, connection).await;
+            let _ = tokio::time::timeout(connections.linger_time, connection).await;
         }
     }
 }

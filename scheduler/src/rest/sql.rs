@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{access::StartedJobs, api::Api, error::ApiError, ids::JobPath, parameters};
 use crate::{
-    beside::beside,
+    blocking::run_blocking,
     dispatcher::{Error, ScriptRequest},
     planner::{ScriptStatement, verify_checks},
     result_store::page::Page,
@@ -52,7 +52,7 @@ pub(super) async fn jobs_of(
         return Err(Error::UnknownQueue { queue, known: queues.to_string() });
     }
     let (planner, slots) = (api.planner.clone(), api.dispatcher.overview().await?.slots_total);
-    let opening = beside(move || planner.open(&request.script, &options, slots));
+    let opening = run_blocking(move || planner.open(&request.script, &options, slots));
     let script = opening.await.unwrap_or_else(|error| {
         Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
     })?;

@@ -58,7 +58,7 @@ pub enum End {
 /// A protocol error: the task sent more chunks than it had credits for.
 #[derive(Debug, thiserror::Error)]
 #[error("more than {LIVE_CHUNKS_MAX} chunks of a live result were sent ahead of its reader")]
-pub struct TooFast;
+pub struct CreditExceeded;
 
 impl LiveResult {
     /// Creates an empty result. Its idle time counts from this call.
@@ -81,13 +81,13 @@ impl LiveResult {
         attempt: Attempt,
         bytes: Bytes,
         worker: &mpsc::Sender<ToWorker>,
-    ) -> Result<(), TooFast> {
+    ) -> Result<(), CreditExceeded> {
         let mut state = self.state.lock();
         if state.end.is_some() {
             return Ok(());
         }
         if state.chunks.len() >= LIVE_CHUNKS_MAX {
-            return Err(TooFast);
+            return Err(CreditExceeded);
         }
         state.chunks.push_back(bytes);
         state.sender.get_or_insert_with(|| (attempt, worker.downgrade()));

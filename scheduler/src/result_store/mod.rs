@@ -28,7 +28,7 @@ use tokio::sync::{mpsc, watch};
 
 pub use self::spool::Spool;
 use self::{
-    live::{End, LiveResult, TooFast},
+    live::{CreditExceeded, End, LiveResult},
     live_pages::LivePages,
     page::PageReader,
 };
@@ -76,7 +76,7 @@ struct Entry {
 
 /// An error from storing a chunk of a result.
 #[derive(Debug, thiserror::Error)]
-pub enum CannotKeep {
+pub enum StoreError {
     /// Writing the spool file in `folder` failed.
     #[error(
         "the JobManager cannot keep the result's rows in `{}`: {source}; free space there or set `{}` to another directory",
@@ -86,13 +86,13 @@ pub enum CannotKeep {
     Spool { folder: PathBuf, source: io::Error },
     /// The task exceeded the flow control limit of a live result.
     #[error(transparent)]
-    TooFast(#[from] TooFast),
+    CreditExceeded(#[from] CreditExceeded),
 }
 
-impl CannotKeep {
+impl StoreError {
     /// Classifies the error as a failure of the task that sent the rows.
     pub fn kind(&self) -> FailureKind {
-        let CannotKeep::Spool { source, .. } = self else { return FailureKind::Internal };
+        let StoreError::Spool { source, .. } = self else { return FailureKind::Internal };
         match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => FailureKind::ResourceExhausted,
             io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied => FailureKind::Deterministic,
@@ -138,7 +138,7 @@ impl ResultStore {
         attempt: Attempt,
         bytes: Bytes,
         worker: &mpsc::Sender<ToWorker>,
-    ) -> Result<(), CannotKeep> {
+    ) -> Result<(), StoreError> {
         if let Some(live) = self.live(attempt.job) {
             return Ok(live.result.push(attempt, bytes, worker)?);
         }
@@ -152,7 +152,7 @@ impl ResultStore {
         // sequence.
         let spool = spool.append(bytes, &self.folder).await;
         let spool =
-            spool.map_err(|source| CannotKeep::Spool { folder: self.folder.to_path_buf(), source })?;
+            spool.map_err(|source| StoreError::Spool { folder: self.folder.to_path_buf(), source })?;
         if let Some(entry) = self.jobs.lock().get_mut(&attempt.job) {
             entry.attempts.insert(attempt, spool);
         }

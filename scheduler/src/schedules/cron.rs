@@ -36,12 +36,12 @@ pub(super) struct Cron {
     /// Whether it fires in every hour, so that no change of the zone's offset moves its times.
     pub(super) is_hourly: bool,
     /// Each check of a schedule repeats most searches of the check before.
-    answers: Mutex<[Option<Answer>; ANSWERS]>,
+    answers: Mutex<[Option<SearchResult>; ANSWERS]>,
 }
 
 /// The result of one search for the next time.
 #[derive(Debug, Clone, Copy)]
-struct Answer {
+struct SearchResult {
     after_s: u64,
     zone: Tz,
     next: Option<Timestamp>,
@@ -71,7 +71,7 @@ impl Cron {
         let place = &mut answers[after_s as usize % ANSWERS];
         match place {
             Some(answer) if (answer.after_s, answer.zone) == (after_s, zone) => answer.next,
-            _ => place.insert(Answer { after_s, zone, next: self.search(after_s, zone) }).next,
+            _ => place.insert(SearchResult { after_s, zone, next: self.search(after_s, zone) }).next,
         }
     }
 

@@ -10,8 +10,8 @@ use super::{
     outcomes::Blocker,
     record::ScheduleRecord,
     run::{RunRecord, RunStatus},
-    standing::Standing,
     state::Schedules,
+    time_status::TimeStatus,
     timing::Timing,
 };
 use crate::clock::Timestamp;
@@ -21,7 +21,7 @@ const MOVED_MS_MAX: u64 = 2 * 3_600_000;
 
 /// The first upstream that keeps a run from starting.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Obstacle {
+pub(super) struct BlockingUpstream {
     pub(super) blocker: Blocker,
     /// The status with which the run ends, or `None` if the upstream may still succeed.
     pub(super) verdict: Option<RunStatus>,
@@ -48,7 +48,7 @@ enum Found<'a> {
     Nothing,
     /// The upstream has yet to reach this time.
     Future(Timestamp),
-    Known(Standing<'a>),
+    Known(TimeStatus<'a>),
     /// The upstream has passed this time, and knows of no run for it.
     Absent(Timestamp),
 }
@@ -67,7 +67,12 @@ impl<'a> Dependencies<'a> {
     }
 
     /// Returns what keeps `run` from starting. An upstream that will not succeed goes before one that may.
-    pub(super) fn obstacle(&self, run: &RunRecord, timing: &Timing, now: Timestamp) -> Option<Obstacle> {
+    pub(super) fn obstacle(
+        &self,
+        run: &RunRecord,
+        timing: &Timing,
+        now: Timestamp,
+    ) -> Option<BlockingUpstream> {
         let obstacles = self.0.iter().filter_map(|dependency| dependency.obstacle(run, timing, now));
         obstacles.min_by_key(|obstacle| match obstacle.verdict {
             Some(RunStatus::Failed) => 0,
@@ -78,7 +83,7 @@ impl<'a> Dependencies<'a> {
 }
 
 impl<'a> Dependency<'a> {
-    fn obstacle(&self, run: &RunRecord, own: &Timing, now: Timestamp) -> Option<Obstacle> {
+    fn obstacle(&self, run: &RunRecord, own: &Timing, now: Timestamp) -> Option<BlockingUpstream> {
         let target = self.offset.added_to(run.time, own.zone())?;
         let found = match self.timing.has_times() {
             true => self.find_time(run, target, now),
@@ -92,7 +97,7 @@ impl<'a> Dependency<'a> {
             Found::Absent(time) => (time, failed, "has no run that is remembered: backfill or trigger it"),
             Found::Future(time) if self.upstream.paused => (time, None, ", which is paused"),
             Found::Future(time) => (time, None, ""),
-            Found::Known(Standing { time, ended, .. }) => match ended {
+            Found::Known(TimeStatus { time, ended, .. }) => match ended {
                 None => (time, None, ""),
                 Some(RunStatus::Finished) => return None,
                 Some(RunStatus::Skipped) => (time, skipped, "was skipped"),
@@ -105,7 +110,7 @@ impl<'a> Dependency<'a> {
             None => format!("waits for `{schedule}` of {shown}{remark}"),
             Some(_) => format!("its upstream `{schedule}` of {shown} {remark}"),
         };
-        Some(Obstacle { blocker: Blocker { schedule, time }, verdict, why })
+        Some(BlockingUpstream { blocker: Blocker { schedule, time }, verdict, why })
     }
 
     /// The upstream's runs may have got their times under other zone rules or another cron expression, so the
@@ -114,7 +119,7 @@ impl<'a> Dependency<'a> {
         let upstream = self.upstream;
         let Some(expected) = self.timing.at_or_before(target) else { return Found::Nothing };
         let between = upstream.standings(expected..=target).filter(|it| it.time == expected || !it.manual);
-        let newest = between.max_by_key(Standing::weight);
+        let newest = between.max_by_key(TimeStatus::weight);
         let is_to_come = upstream.next_time(&self.timing, now).is_some_and(|next| next <= expected);
         match newest {
             // A run for a time that is not settled yet counts only if no other is about to follow it.
@@ -127,7 +132,7 @@ impl<'a> Dependency<'a> {
     }
 
     /// Returns the nearest time to `expected` that the upstream once had and no longer has.
-    fn find_moved(&self, run: &RunRecord, expected: Timestamp) -> Option<Standing<'a>> {
+    fn find_moved(&self, run: &RunRecord, expected: Timestamp) -> Option<TimeStatus<'a>> {
         let around =
             Timestamp(expected.0.saturating_sub(MOVED_MS_MAX))..=Timestamp(expected.0 + MOVED_MS_MAX);
         let near =
@@ -142,7 +147,7 @@ impl<'a> Dependency<'a> {
         let upstream = self.upstream;
         if self.offset == Offset::ZERO && run.arrival.is_some() {
             let same = upstream.standings(target..=target).filter(|it| it.arrival == run.arrival.as_ref());
-            match same.max_by_key(Standing::weight) {
+            match same.max_by_key(TimeStatus::weight) {
                 Some(same) => return Found::Known(same),
                 None if self.is_followed => return Found::Absent(target),
                 None => {}
@@ -156,7 +161,7 @@ impl<'a> Dependency<'a> {
         }
         upstream
             .standings(Timestamp(0)..=target)
-            .max_by_key(Standing::weight)
+            .max_by_key(TimeStatus::weight)
             .map_or(Found::Nothing, Found::Known)
     }
 }

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use super::{
     arrivals::Arrival,
     command::Command,
-    dependencies::{Dependencies, Obstacle},
+    dependencies::{BlockingUpstream, Dependencies},
     error::Error,
     outcomes::Blocker,
     record::ScheduleRecord,
@@ -25,7 +25,7 @@ const LAST_LOOK: Duration = Duration::from_secs(10);
 
 /// An action that the leader must take for a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Todo {
+pub enum ScheduleAction {
     /// Propose this command to the quorum.
     Propose(Command),
     /// Parse the script and submit the jobs of an attempt.
@@ -69,7 +69,7 @@ impl Start {
 /// What is due for one schedule, and when that can change.
 #[derive(Debug, Default)]
 pub(super) struct Due {
-    pub(super) todo: Vec<Todo>,
+    pub(super) todo: Vec<ScheduleAction>,
     /// The time of the next check, if no record changes first.
     pub(super) next: Option<Timestamp>,
     /// Whether a change to an upstream matters.
@@ -115,7 +115,7 @@ pub(super) fn due(
         && let Some(time) = record.next_time(&timing, now)
         && check.has_reached(time)
     {
-        check.due.todo.extend(record.settling(&timing, now).map(Todo::Propose));
+        check.due.todo.extend(record.settling(&timing, now).map(ScheduleAction::Propose));
     }
     Ok(check.due)
 }
@@ -130,22 +130,29 @@ impl Check<'_> {
     }
 
     fn propose(&mut self, command: Command) {
-        self.due.todo.push(Todo::Propose(command));
+        self.due.todo.push(ScheduleAction::Propose(command));
     }
 
-    fn upstream(&mut self, id: RunId, run: &RunRecord, obstacle: Option<Obstacle>) -> Result<(), Error> {
+    fn upstream(
+        &mut self,
+        id: RunId,
+        run: &RunRecord,
+        obstacle: Option<BlockingUpstream>,
+    ) -> Result<(), Error> {
         let at = self.now;
         let limit = self.record.schedule.wait_at_most()?.map(|wait| run.began.after(wait));
         match obstacle {
             None => self.propose(Command::Clear { run: id, at }),
-            Some(Obstacle { blocker, verdict: status @ Some(_), why }) => {
+            Some(BlockingUpstream { blocker, verdict: status @ Some(_), why }) => {
                 let (stage, blocker) = (Stage::Upstream, Some(blocker));
                 self.propose(Command::GiveUp { run: id, stage, status, why, blocker, at });
             }
-            Some(Obstacle { blocker, why, .. }) if limit.is_some_and(|limit| self.has_reached(limit)) => {
+            Some(BlockingUpstream { blocker, why, .. })
+                if limit.is_some_and(|limit| self.has_reached(limit)) =>
+            {
                 self.time_out(id, Stage::Upstream, Some(&why), Some(blocker));
             }
-            Some(Obstacle { why, .. }) if run.reason() != Some(&why) => {
+            Some(BlockingUpstream { why, .. }) if run.reason() != Some(&why) => {
                 self.propose(Command::Defer { run: id, why })
             }
             Some(_) => {}
@@ -194,7 +201,7 @@ impl Check<'_> {
         let waits = run.attempt > 0 && run.since <= now.after(LATE_MAX);
         let begins = if waits { run.since.after(record.schedule.retry_delay()?) } else { now };
         if run.jobs.is_empty() && self.has_reached(begins) {
-            self.due.todo.push(Todo::Start(Start {
+            self.due.todo.push(ScheduleAction::Start(Start {
                 run: id,
                 attempt: run.attempt,
                 schedule: record.schedule.clone(),

@@ -10,10 +10,10 @@
 //! - `schedule` is the user's definition, `timing` computes its times and `variables` puts them into the
 //!   script.
 //! - `command`, `record` and `state` are the replicated state machine.
-//! - `settle`, `dependencies`, `due` and `agenda` run on the leader and decide what to propose, and when.
+//! - `settle`, `dependencies`, `due` and `due_queue` run on the leader and decide what to propose, and when.
 //! - `condition` is the data that a run waits for, `poller` looks for it, and `arrivals` starts runs from it.
-//! - `notify` says whom to tell about runs, `outbox` holds the notices, `message` words them, and `rounds`
-//!   runs on the leader and decides when to send which.
+//! - `notify` says whom to tell about runs, `outbox` holds the notices, `message` words them, and
+//!   `delivery_queue` runs on the leader and decides when to send which.
 
 mod condition;
 mod notify;
@@ -34,14 +34,14 @@ mod rerun;
 mod refusal;
 mod command;
 mod record;
-mod standing;
+mod time_status;
 mod state;
 mod settle;
 mod dependencies;
 mod due;
-mod agenda;
+mod due_queue;
 mod poller;
-mod rounds;
+mod delivery_queue;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -50,11 +50,12 @@ mod notice_tests;
 pub(crate) use self::schedule::is_name;
 pub use self::{
     after::After,
-    agenda::Agenda,
-    arrivals::{Arrival, Arrivals, Known, MATCHES_MAX, Match, Report},
+    arrivals::{Arrival, Arrivals, KnownMatches, MATCHES_MAX, Match, Report},
     command::Command,
     condition::{Condition, partition_values, quiet_period},
-    due::{Start, Todo},
+    delivery_queue::{Delivery, DeliveryQueue, OutboxAction},
+    due::{ScheduleAction, Start},
+    due_queue::DueQueue,
     error::Error,
     message::Message,
     moment::Moment,
@@ -62,14 +63,13 @@ pub use self::{
     offset::Offset,
     outbox::{Notice, NoticeStatus, Outbox, OutboxChange, Receipt, Undelivered},
     outcomes::Blocker,
-    poller::{Look, LookId, Poller, Probe, Refused, Scope, Seen},
+    poller::{Look, LookId, Poller, Probe, ProbeResult, Refused, Scope},
     record::ScheduleRecord,
     refusal::Refusal,
     rerun::{Rerun, RerunRequest},
-    rounds::{Delivery, Errand, Rounds},
     run::{Cause, RunId, RunRecord, RunStatus, Stage, Wait},
     schedule::{CatchUp, OnTimeout, Overlap, Schedule},
-    state::{Changed, Reach, Schedules},
+    state::{ChangeScope, Changed, Schedules},
     timing::{TIMES_MAX, Timing},
     variables::{expand, place_in_script, substitute},
 };

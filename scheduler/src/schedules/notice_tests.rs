@@ -15,9 +15,9 @@ const START: Timestamp = Timestamp(1_800_000_000_000);
 const HOUR_MS: u64 = 3_600_000;
 
 /// One schedule `etl`, and a leader whose proposals are applied at once.
-struct Desk {
+struct Fixture {
     state: Schedules,
-    rounds: Rounds,
+    delivery_queue: DeliveryQueue,
     now: Timestamp,
 }
 
@@ -29,16 +29,17 @@ fn hourly(notify: Value) -> Box<Schedule> {
     Box::new(schedule(fields))
 }
 
-impl Desk {
+impl Fixture {
     fn new(notify: Value) -> Self {
-        let mut desk = Self { state: Schedules::default(), rounds: Rounds::default(), now: START };
-        desk.apply(Command::Create {
+        let mut fixture =
+            Self { state: Schedules::default(), delivery_queue: DeliveryQueue::default(), now: START };
+        fixture.apply(Command::Create {
             schedule: hourly(notify),
             by: "me".to_owned(),
             paused: false,
             at: START,
         });
-        desk
+        fixture
     }
 
     fn for_events(on: &[&str]) -> Self {
@@ -47,7 +48,7 @@ impl Desk {
 
     fn apply(&mut self, command: Command) {
         self.state.apply(command).unwrap();
-        self.rounds.look_at("etl");
+        self.delivery_queue.look_at("etl");
     }
 
     fn record(&self) -> &ScheduleRecord {
@@ -84,7 +85,7 @@ impl Desk {
         let failure =
             (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Deterministic, "it broke"));
         self.state.job_ended(job, &JobEnd { status, failure }, self.now);
-        self.rounds.look_at("etl");
+        self.delivery_queue.look_at("etl");
     }
 
     fn run(&mut self, status: JobStatus) -> u64 {
@@ -97,16 +98,16 @@ impl Desk {
     fn attend(&mut self, answer: impl Fn(&Notice) -> Option<Undelivered>) -> Vec<Notice> {
         let mut attempts = Vec::new();
         loop {
-            for errand in self.rounds.due(&self.state, self.now) {
-                match errand {
-                    Errand::Propose(command) => self.apply(command),
-                    Errand::Deliver(delivery) => {
-                        self.rounds.attempted(&delivery, answer(&delivery.notice), self.now);
+            for action in self.delivery_queue.due(&self.state, self.now) {
+                match action {
+                    OutboxAction::Propose(command) => self.apply(command),
+                    OutboxAction::Deliver(delivery) => {
+                        self.delivery_queue.attempted(&delivery, answer(&delivery.notice), self.now);
                         attempts.push(delivery.notice);
                     }
                 }
             }
-            if self.rounds.deadline().is_none_or(|at| at > self.now) {
+            if self.delivery_queue.deadline().is_none_or(|at| at > self.now) {
                 return attempts;
             }
         }
@@ -124,121 +125,124 @@ fn is_down(_: &Notice) -> Option<Undelivered> {
 
 #[test]
 fn each_failure_is_told_and_only_the_first_success_after_it() {
-    let mut desk = Desk::for_events(&["failure", "recovery"]);
+    let mut fixture = Fixture::for_events(&["failure", "recovery"]);
     use JobStatus::{Canceled, Failed, Finished};
     for status in [Finished, Failed, Failed, Canceled, Finished, Finished] {
-        desk.run(status);
+        fixture.run(status);
     }
-    assert_eq!(desk.deliver(), [(2, Event::Failure), (3, Event::Failure), (5, Event::Recovery)]);
-    assert_eq!(desk.rounds.deadline(), None);
+    assert_eq!(fixture.deliver(), [(2, Event::Failure), (3, Event::Failure), (5, Event::Recovery)]);
+    assert_eq!(fixture.delivery_queue.deadline(), None);
 }
 
 #[test]
 fn a_success_for_an_older_time_is_no_recovery_but_one_for_the_failed_time_is() {
-    let mut desk = Desk::for_events(&["recovery"]);
-    desk.run(JobStatus::Failed);
-    for time in [START, desk.now] {
-        let run = desk.trigger(time);
-        desk.end(run, JobStatus::Finished);
+    let mut fixture = Fixture::for_events(&["recovery"]);
+    fixture.run(JobStatus::Failed);
+    for time in [START, fixture.now] {
+        let run = fixture.trigger(time);
+        fixture.end(run, JobStatus::Finished);
     }
-    assert_eq!(desk.deliver(), [(3, Event::Recovery)]);
+    assert_eq!(fixture.deliver(), [(3, Event::Recovery)]);
 }
 
 #[test]
 fn a_target_that_is_named_twice_is_told_once() {
     let twice = json!({ "on": ["success", "success"], "to": "command:page" });
-    let mut desk = Desk::new(json!([twice, twice]));
-    desk.run(JobStatus::Finished);
-    assert_eq!(desk.deliver(), [(1, Event::Success)]);
+    let mut fixture = Fixture::new(json!([twice, twice]));
+    fixture.run(JobStatus::Finished);
+    assert_eq!(fixture.deliver(), [(1, Event::Success)]);
 }
 
 #[test]
 fn a_run_is_late_once_even_if_no_leader_saw_it_in_time() {
-    let mut desk = Desk::for_events(&["late"]);
-    let seen = desk.fire();
-    desk.trigger(START);
-    assert_eq!((desk.deliver(), desk.rounds.deadline()), (vec![], Some(Timestamp(desk.now.0 + HOUR_MS / 2))));
-    desk.now.0 += HOUR_MS / 2;
-    assert_eq!(desk.deliver(), [(seen, Event::Late)], "a triggered run is never late");
-    let again = OutboxChange::Late { run: seen, at: desk.now };
-    desk.apply(Command::Outbox { schedule: "etl".to_owned(), change: again });
-    desk.end(seen, JobStatus::Finished);
+    let mut fixture = Fixture::for_events(&["late"]);
+    let seen = fixture.fire();
+    fixture.trigger(START);
+    assert_eq!(
+        (fixture.deliver(), fixture.delivery_queue.deadline()),
+        (vec![], Some(Timestamp(fixture.now.0 + HOUR_MS / 2)))
+    );
+    fixture.now.0 += HOUR_MS / 2;
+    assert_eq!(fixture.deliver(), [(seen, Event::Late)], "a triggered run is never late");
+    let again = OutboxChange::Late { run: seen, at: fixture.now };
+    fixture.apply(Command::Outbox { schedule: "etl".to_owned(), change: again });
+    fixture.end(seen, JobStatus::Finished);
 
-    let unseen = desk.fire();
-    desk.now.0 += HOUR_MS / 2;
-    desk.end(unseen, JobStatus::Finished);
-    let punctual = desk.run(JobStatus::Finished);
-    assert_eq!(desk.deliver(), [(unseen, Event::Late)]);
-    assert_eq!([seen, unseen, punctual].map(|run| desk.record().outbox.is_late(run)), [true, true, false]);
+    let unseen = fixture.fire();
+    fixture.now.0 += HOUR_MS / 2;
+    fixture.end(unseen, JobStatus::Finished);
+    let punctual = fixture.run(JobStatus::Finished);
+    assert_eq!(fixture.deliver(), [(unseen, Event::Late)]);
+    assert_eq!([seen, unseen, punctual].map(|run| fixture.record().outbox.is_late(run)), [true, true, false]);
 }
 
 #[test]
 fn attempts_back_off_and_end_after_a_day() {
-    let mut desk = Desk::for_events(&["failure"]);
-    let run = desk.run(JobStatus::Failed);
-    let (created, mut delays_s) = (desk.now, Vec::new());
-    assert_eq!(desk.attend(is_down).len(), 1);
-    while let Some(next) = desk.rounds.deadline() {
-        delays_s.push(next.since_ms(mem::replace(&mut desk.now, next)) / 1_000);
-        assert_eq!(desk.attend(is_down).len(), 1);
+    let mut fixture = Fixture::for_events(&["failure"]);
+    let run = fixture.run(JobStatus::Failed);
+    let (created, mut delays_s) = (fixture.now, Vec::new());
+    assert_eq!(fixture.attend(is_down).len(), 1);
+    while let Some(next) = fixture.delivery_queue.deadline() {
+        delays_s.push(next.since_ms(mem::replace(&mut fixture.now, next)) / 1_000);
+        assert_eq!(fixture.attend(is_down).len(), 1);
     }
     assert_eq!(delays_s[..12], [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600]);
-    assert_eq!(desk.now.since_ms(created) / HOUR_MS, 24);
-    let receipt = desk.record().outbox.receipts(run)[0];
+    assert_eq!(fixture.now.since_ms(created) / HOUR_MS, 24);
+    let receipt = fixture.record().outbox.receipts(run)[0];
     assert_eq!((receipt.status, receipt.failure.as_deref()), (NoticeStatus::Failed, Some("it is down")));
 }
 
 #[test]
 fn a_jump_of_the_clock_neither_gives_up_a_notice_nor_delays_it() {
-    let mut desk = Desk::for_events(&["failure"]);
-    let run = desk.run(JobStatus::Failed);
-    desk.now.0 += 1_000 * HOUR_MS;
-    desk.attend(is_down);
-    desk.now.0 -= 1_000 * HOUR_MS;
-    assert_eq!(desk.deliver(), [(run, Event::Failure)]);
+    let mut fixture = Fixture::for_events(&["failure"]);
+    let run = fixture.run(JobStatus::Failed);
+    fixture.now.0 += 1_000 * HOUR_MS;
+    fixture.attend(is_down);
+    fixture.now.0 -= 1_000 * HOUR_MS;
+    assert_eq!(fixture.deliver(), [(run, Event::Failure)]);
 }
 
 #[test]
 fn a_target_that_is_down_keeps_its_oldest_and_newest_notices_and_holds_up_no_other() {
-    let mut desk =
-        Desk::new(json!(["command:down", "command:up"].map(|to| json!({ "on": ["failure"], "to": to }))));
+    let mut fixture =
+        Fixture::new(json!(["command:down", "command:up"].map(|to| json!({ "on": ["failure"], "to": to }))));
     for _ in 0..300 {
-        let run = desk.trigger(desk.now);
-        desk.end(run, JobStatus::Failed);
-        desk.attend(|notice| is_down(notice).filter(|_| notice.to == "command:down"));
+        let run = fixture.trigger(fixture.now);
+        fixture.end(run, JobStatus::Failed);
+        fixture.attend(|notice| is_down(notice).filter(|_| notice.to == "command:down"));
     }
     let counts = [NoticeStatus::Pending, NoticeStatus::Delivered, NoticeStatus::Failed];
-    assert_eq!(counts.map(|status| desk.record().outbox.count(status)), [100, 300, 200]);
-    assert!(desk.record().outbox.receipts(2).is_empty(), "receipts go with their run");
-    desk.now.0 += HOUR_MS;
-    let told: Vec<_> = desk.deliver().into_iter().map(|(run, _)| run).collect();
+    assert_eq!(counts.map(|status| fixture.record().outbox.count(status)), [100, 300, 200]);
+    assert!(fixture.record().outbox.receipts(2).is_empty(), "receipts go with their run");
+    fixture.now.0 += HOUR_MS;
+    let told: Vec<_> = fixture.deliver().into_iter().map(|(run, _)| run).collect();
     assert_eq!(told, [1].into_iter().chain(202..=300).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_target_that_a_replacement_takes_out_is_not_called_again() {
-    let mut desk = Desk::for_events(&["failure"]);
-    let run = desk.run(JobStatus::Failed);
-    desk.attend(is_down);
-    desk.apply(Command::Replace { schedule: hourly(json!([])), by: "me".to_owned(), at: desk.now });
-    desk.now.0 += HOUR_MS;
-    assert_eq!(desk.deliver(), []);
-    let receipt = desk.record().outbox.receipts(run)[0];
+    let mut fixture = Fixture::for_events(&["failure"]);
+    let run = fixture.run(JobStatus::Failed);
+    fixture.attend(is_down);
+    fixture.apply(Command::Replace { schedule: hourly(json!([])), by: "me".to_owned(), at: fixture.now });
+    fixture.now.0 += HOUR_MS;
+    assert_eq!(fixture.deliver(), []);
+    let receipt = fixture.record().outbox.receipts(run)[0];
     assert_eq!(receipt.failure.as_deref(), Some("the schedule no longer has this target"));
 }
 
 #[test]
 fn a_schedule_without_targets_stores_nothing() {
-    let mut desk = Desk::new(json!([]));
-    desk.run(JobStatus::Failed);
-    assert!(desk.record().outbox.is_unused());
+    let mut fixture = Fixture::new(json!([]));
+    fixture.run(JobStatus::Failed);
+    assert!(fixture.record().outbox.is_unused());
 }
 
 #[test]
 fn a_message_has_the_reason_and_the_command_that_shows_more() {
-    let mut desk = Desk::for_events(&["failure"]);
-    desk.run(JobStatus::Failed);
-    let notice = desk.attend(|_| None).remove(0);
+    let mut fixture = Fixture::for_events(&["failure"]);
+    fixture.run(JobStatus::Failed);
+    let notice = fixture.attend(|_| None).remove(0);
     let subject = "etl: the run for 2027-01-15 10:00:00 CET has failed";
     let more = format!("thalweg why {}", JobId(1));
     let expected = json!({
@@ -255,7 +259,7 @@ fn a_message_has_the_reason_and_the_command_that_shows_more() {
         "subject": subject,
         "text": format!("{subject}\n\nit broke\n\nTo see more: {more}\n"),
     });
-    assert_eq!(Message::new(&desk.record().schedule, &notice).to_json(), expected.to_string());
+    assert_eq!(Message::new(&fixture.record().schedule, &notice).to_json(), expected.to_string());
 }
 
 #[derive(Debug, Clone)]
@@ -292,51 +296,51 @@ proptest! {
     fn every_notice_arrives_in_order_and_only_a_failover_repeats_one(
         steps in prop::collection::vec(step(), 0..80),
     ) {
-        let mut desk = Desk::for_events(&["failure", "success"]);
+        let mut fixture = Fixture::for_events(&["failure", "success"]);
         let (mut runs, mut taken, mut failovers) = (Vec::new(), Vec::new(), 0);
         let (mut attempts, mut proposals) = (Vec::<Box<Delivery>>::new(), Vec::<Command>::new());
         for step in steps {
             match step {
                 Step::Run { fails } => {
-                    let run = desk.trigger(desk.now);
-                    desk.end(run, if fails { JobStatus::Failed } else { JobStatus::Finished });
+                    let run = fixture.trigger(fixture.now);
+                    fixture.end(run, if fails { JobStatus::Failed } else { JobStatus::Finished });
                     runs.push(run);
                 }
-                Step::Wait { seconds } => desk.now.0 += seconds * 1_000,
+                Step::Wait { seconds } => fixture.now.0 += seconds * 1_000,
                 Step::Answer { is_taken } if !attempts.is_empty() => {
                     let delivery = attempts.remove(0);
                     let failure = is_down(&delivery.notice).filter(|_| !is_taken);
-                    desk.rounds.attempted(&delivery, failure, desk.now);
+                    fixture.delivery_queue.attempted(&delivery, failure, fixture.now);
                     taken.extend(is_taken.then_some(delivery.notice));
                 }
                 Step::Apply { times } if !proposals.is_empty() => {
-                    vec![proposals.remove(0); times].into_iter().for_each(|command| desk.apply(command));
+                    vec![proposals.remove(0); times].into_iter().for_each(|command| fixture.apply(command));
                 }
                 Step::Answer { .. } | Step::Apply { .. } => {}
                 Step::Failover => {
                     // Raft applies the old leader's proposals before the new one acts, or never.
-                    (attempts, proposals, desk.rounds) = Default::default();
-                    let snapshot = rmp_serde::to_vec_named(&desk.state).unwrap();
-                    desk.state = rmp_serde::from_slice(&snapshot).unwrap();
-                    desk.rounds.look_at("etl");
+                    (attempts, proposals, fixture.delivery_queue) = Default::default();
+                    let snapshot = rmp_serde::to_vec_named(&fixture.state).unwrap();
+                    fixture.state = rmp_serde::from_slice(&snapshot).unwrap();
+                    fixture.delivery_queue.look_at("etl");
                     failovers += 1;
                 }
             }
-            for errand in desk.rounds.due(&desk.state, desk.now) {
-                match errand {
-                    Errand::Propose(command) => proposals.push(command),
-                    Errand::Deliver(delivery) => attempts.push(delivery),
+            for action in fixture.delivery_queue.due(&fixture.state, fixture.now) {
+                match action {
+                    OutboxAction::Propose(command) => proposals.push(command),
+                    OutboxAction::Deliver(delivery) => attempts.push(delivery),
                 }
             }
             prop_assert!(attempts.len() <= 1);
         }
         for delivery in attempts {
-            desk.rounds.attempted(&delivery, None, desk.now);
+            fixture.delivery_queue.attempted(&delivery, None, fixture.now);
             taken.push(delivery.notice);
         }
         for _ in 0..2 {
-            desk.now.0 += HOUR_MS;
-            taken.extend(desk.attend(|_| None));
+            fixture.now.0 += HOUR_MS;
+            taken.extend(fixture.attend(|_| None));
         }
         prop_assert!(taken.len() <= runs.len() + failovers);
         let ids: BTreeSet<_> = taken.iter().map(|notice| &notice.receipt.id).collect();

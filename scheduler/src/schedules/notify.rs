@@ -1,5 +1,5 @@
 //! Whom a schedule tells about its runs, as the user wrote it. Only the form of a target is checked here.
-//! Whether a JobManager may reach it is for the operator's lists, which the courier holds.
+//! Whether a JobManager may reach it is for the operator's lists, which the notifier holds.
 
 use std::{collections::BTreeSet, fmt};
 

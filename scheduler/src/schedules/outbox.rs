@@ -23,7 +23,7 @@ use crate::clock::Timestamp;
 /// Maximum number of pending notices per target.
 const PENDING_MAX: usize = 100;
 /// A notice of this age is given up at its next failure, once it has had `ATTEMPTS_MIN` attempts.
-const PATIENCE: Duration = Duration::from_secs(24 * 3_600);
+const RETRY_PERIOD: Duration = Duration::from_secs(24 * 3_600);
 /// Keeps a notice from being given up at once after a long outage of the cluster or a jump of the clock.
 const ATTEMPTS_MIN: u32 = 5;
 
@@ -268,7 +268,7 @@ impl Outbox {
         let Notice { receipt, created, .. } = &mut self.pending[index];
         receipt.attempts += 1;
         receipt.at = at;
-        let is_hopeless = receipt.attempts >= ATTEMPTS_MIN && created.after(PATIENCE) <= at;
+        let is_hopeless = receipt.attempts >= ATTEMPTS_MIN && created.after(RETRY_PERIOD) <= at;
         match failure {
             Some(Undelivered { why, is_final: false }) if !is_hopeless => {
                 receipt.failure = Some(truncated(&why));

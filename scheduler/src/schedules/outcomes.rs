@@ -35,13 +35,13 @@ pub(super) struct Outcome {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) arrival: Option<Arc<Arrival>>,
     /// `None` after a success.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    setback: Option<Box<Setback>>,
+    #[serde(default, rename = "setback", skip_serializing_if = "Option::is_none")]
+    failure: Option<Box<FailureDetails>>,
 }
 
 /// What a rerun must know about a run that did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Setback {
+struct FailureDetails {
     finished: Vec<Fingerprint>,
     blocker: Option<Blocker>,
 }
@@ -57,24 +57,24 @@ impl Outcome {
     /// Returns `None` if the run is open.
     pub(super) fn of(number: u64, run: &RunRecord, blocker: Option<Blocker>) -> Option<Outcome> {
         let (status, _) = run.end?;
-        let setback = || Box::new(Setback { finished: run.finished_statements(), blocker });
+        let failure = || Box::new(FailureDetails { finished: run.finished_statements(), blocker });
         Some(Outcome {
             time: run.time,
             status,
             run: number,
             manual: run.cause == Cause::Trigger,
             arrival: run.arrival.clone(),
-            setback: (status != RunStatus::Finished).then(setback),
+            failure: (status != RunStatus::Finished).then(failure),
         })
     }
 
     /// Returns the leading statements that finished although the run did not.
     pub(super) fn finished(&self) -> &[Fingerprint] {
-        self.setback.as_ref().map_or(&[], |setback| &setback.finished)
+        self.failure.as_ref().map_or(&[], |failure| &failure.finished)
     }
 
     pub(super) fn blocker(&self) -> Option<&Blocker> {
-        self.setback.as_ref()?.blocker.as_ref()
+        self.failure.as_ref()?.blocker.as_ref()
     }
 
     fn can_be_rerun(&self) -> bool {
@@ -89,8 +89,8 @@ impl Outcome {
             // Nothing is mended, so a rerun must still find the earlier run, and repeat the work of neither.
             RunStatus::Canceled if self.can_be_rerun() => {
                 let is_further = later.finished().len() > self.finished().len();
-                if let Some(setback) = self.setback.as_mut().filter(|_| is_further) {
-                    setback.finished = later.finished().to_vec();
+                if let Some(failure) = self.failure.as_mut().filter(|_| is_further) {
+                    failure.finished = later.finished().to_vec();
                 }
             }
             _ => {

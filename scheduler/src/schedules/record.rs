@@ -107,8 +107,8 @@ pub struct ScheduleRecord {
     /// The newest time that was run although `settled` had passed over it. Never decreases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reclaimed: Option<Timestamp>,
-    #[serde(default, skip_serializing_if = "Hindsight::is_empty")]
-    pub(super) hindsight: Hindsight,
+    #[serde(default, rename = "hindsight", skip_serializing_if = "DecisionHistory::is_empty")]
+    pub(super) history: DecisionHistory,
     #[serde(skip)]
     open_from: OpenFrom,
 }
@@ -129,7 +129,7 @@ impl PartialEq for OpenFrom {
 /// An older build applies the same commands without keeping this, so it can differ between members after an
 /// upgrade. No other part of the state may depend on it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Hindsight {
+pub(super) struct DecisionHistory {
     #[serde(default, skip_serializing_if = "Outcomes::is_empty")]
     pub(super) outcomes: Outcomes,
     /// The latest spans of missed times that got no run, oldest first.
@@ -157,9 +157,9 @@ pub(super) struct Step<'a> {
     pub(super) cancel: &'a mut Vec<JobId>,
 }
 
-impl Hindsight {
+impl DecisionHistory {
     fn is_empty(&self) -> bool {
-        *self == Hindsight::default()
+        *self == DecisionHistory::default()
     }
 }
 
@@ -187,7 +187,7 @@ impl ScheduleRecord {
             arrivals: Arrivals::default(),
             outbox: Outbox::default(),
             reclaimed: None,
-            hindsight: Hindsight::default(),
+            history: DecisionHistory::default(),
             open_from: OpenFrom::default(),
         }
     }
@@ -218,7 +218,7 @@ impl ScheduleRecord {
     /// Returns the outcomes, completed from the kept runs. Those hold the successes of a schedule that had no
     /// downstream, and whatever ended under an older build.
     pub(super) fn all_outcomes(&self) -> Outcomes {
-        let mut outcomes = self.hindsight.outcomes.clone();
+        let mut outcomes = self.history.outcomes.clone();
         outcomes.complete(&self.runs);
         outcomes
     }

@@ -35,7 +35,7 @@ pub struct Rerun {
     /// The schedule that the request named.
     pub(super) schedule: String,
     /// By schedule, oldest first.
-    pub(super) runs: BTreeMap<String, Vec<Again>>,
+    pub(super) runs: BTreeMap<String, Vec<RerunEntry>>,
     pub(super) at_once: u32,
     pub(super) key: Option<String>,
     pub(super) at: Timestamp,
@@ -43,7 +43,7 @@ pub struct Rerun {
 
 /// A run that is to be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Again {
+pub(super) struct RerunEntry {
     pub(super) time: Timestamp,
     pub(super) arrival: Option<Arc<Arrival>>,
     /// The leading statements that need not run again.
@@ -56,7 +56,7 @@ pub(super) struct Again {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reruns {
     /// Those that have not started, oldest first.
-    pub(super) queue: VecDeque<Again>,
+    pub(super) queue: VecDeque<RerunEntry>,
     /// Maximum number of concurrent reruns, from the latest request.
     pub(super) at_once: u32,
     /// The latest requests with an idempotency key that named this schedule.
@@ -66,7 +66,7 @@ pub(super) struct Reruns {
 impl Rerun {
     /// Returns the times that run again, by schedule and oldest first.
     pub fn times(&self) -> BTreeMap<String, Vec<Timestamp>> {
-        let times = |runs: &[Again]| runs.iter().map(|again| again.time).collect();
+        let times = |runs: &[RerunEntry]| runs.iter().map(|again| again.time).collect();
         self.runs.iter().map(|(schedule, runs)| (schedule.clone(), times(runs))).collect()
     }
 
@@ -76,10 +76,10 @@ impl Rerun {
     }
 }
 
-impl Again {
-    pub(super) fn of(outcome: &Outcome) -> Again {
+impl RerunEntry {
+    pub(super) fn of(outcome: &Outcome) -> RerunEntry {
         let (arrival, finished) = (outcome.arrival.clone(), outcome.finished().to_vec());
-        Again { time: outcome.time, arrival, finished, manual: outcome.manual }
+        RerunEntry { time: outcome.time, arrival, finished, manual: outcome.manual }
     }
 }
 
@@ -99,7 +99,7 @@ impl Reruns {
     }
 
     /// Adds a run to the queue, in order of time.
-    pub(super) fn enqueue(&mut self, again: Again) {
+    pub(super) fn enqueue(&mut self, again: RerunEntry) {
         self.queue.insert(self.queue.partition_point(|queued| queued.time <= again.time), again);
     }
 }

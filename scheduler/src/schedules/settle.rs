@@ -49,7 +49,7 @@ impl ScheduleRecord {
     /// Returns the instant that now has the local time which `settled` had when it was settled. It differs
     /// from `settled` only after a change of the zone rules.
     fn cursor(&self, timing: &Timing) -> Timestamp {
-        let shift_s = match (self.hindsight.utc_offset_s, timing.utc_offset_s(self.settled)) {
+        let shift_s = match (self.history.utc_offset_s, timing.utc_offset_s(self.settled)) {
             (Some(then), Some(now)) => i64::from(then) - i64::from(now),
             _ => 0,
         };
@@ -70,7 +70,7 @@ impl ScheduleRecord {
     /// either way. Those in a gap never had one, so they can fire when this clock reaches them.
     fn missed_too_early(&self, timing: &Timing, now: Timestamp) -> Option<Timestamp> {
         let done = self.missed_upto(now).max(self.reclaimed.unwrap_or_default());
-        let gaps = self.hindsight.gaps.iter().filter(|gap| now < self.settled && done < gap.upto);
+        let gaps = self.history.gaps.iter().filter(|gap| now < self.settled && done < gap.upto);
         gaps.filter_map(|gap| timing.next(gap.after.max(done)).filter(|time| *time <= gap.upto)).min()
     }
 

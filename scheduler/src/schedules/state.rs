@@ -30,12 +30,12 @@ pub struct Changed {
     pub schedules: Vec<String>,
     /// The jobs that must be cancelled.
     pub cancel: Vec<JobId>,
-    pub reach: Reach,
+    pub reach: ChangeScope,
 }
 
 /// Whose runs a change to a schedule may affect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Reach {
+pub enum ChangeScope {
     /// Its own, and those that wait for it.
     #[default]
     Downstream,
@@ -202,7 +202,7 @@ impl Schedules {
             Arc::make_mut(record),
             &mut Step { at, newest_run: &mut self.newest_run, cancel: &mut cancel },
         )?;
-        Ok(Changed { schedules: vec![name.to_owned()], cancel, reach: Reach::Downstream })
+        Ok(Changed { schedules: vec![name.to_owned()], cancel, reach: ChangeScope::Downstream })
     }
 
     /// Iterates over the schedules in order of name.
@@ -256,7 +256,7 @@ impl Schedules {
 
 impl Changed {
     fn own(self) -> Changed {
-        Changed { reach: Reach::Own, ..self }
+        Changed { reach: ChangeScope::Own, ..self }
     }
 
     fn add(&mut self, other: Changed) {

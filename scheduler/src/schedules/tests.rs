@@ -32,7 +32,7 @@ fn create(schedule: Schedule) -> Command {
 /// A model of the replicated state, one leader and the proposals in flight.
 struct World {
     state: Schedules,
-    agenda: Agenda,
+    due_queue: DueQueue,
     now: Timestamp,
     /// While this is `false`, time passes but nothing is proposed.
     has_leader: bool,
@@ -48,7 +48,7 @@ impl World {
     fn new(schedule: Schedule) -> Self {
         let mut world = Self {
             state: Schedules::default(),
-            agenda: Agenda::default(),
+            due_queue: DueQueue::default(),
             now: START,
             has_leader: true,
             in_flight: Vec::new(),
@@ -67,7 +67,7 @@ impl World {
     fn commit(&mut self, command: Command) {
         // A stale proposal is rejected and changes nothing.
         if let Ok(changed) = self.state.apply(command) {
-            changed.schedules.iter().for_each(|name| self.agenda.look_at(name));
+            changed.schedules.iter().for_each(|name| self.due_queue.look_at(name));
             for job in changed.cancel {
                 self.end(job, JobStatus::Canceled);
             }
@@ -88,23 +88,23 @@ impl World {
 
     fn elect(&mut self) {
         self.has_leader = true;
-        self.agenda = Agenda::default();
-        self.agenda.look_at("etl");
+        self.due_queue = DueQueue::default();
+        self.due_queue.look_at("etl");
     }
 
     /// Runs the leader until nothing is due. Its proposals are applied if `commits` is set, or else left in
     /// flight.
     fn lead(&mut self, commits: bool) {
         for _ in 0..500 {
-            let todo = if self.has_leader { self.agenda.due(&self.state, self.now) } else { Vec::new() };
+            let todo = if self.has_leader { self.due_queue.due(&self.state, self.now) } else { Vec::new() };
             if todo.is_empty() {
                 return;
             }
             for todo in todo {
                 match todo {
-                    Todo::Propose(command) if commits => self.commit(command),
-                    Todo::Propose(command) => self.in_flight.push(command),
-                    Todo::Start(start) => self.accept(&start),
+                    ScheduleAction::Propose(command) if commits => self.commit(command),
+                    ScheduleAction::Propose(command) => self.in_flight.push(command),
+                    ScheduleAction::Start(start) => self.accept(&start),
                 }
             }
         }
@@ -115,7 +115,7 @@ impl World {
         if self.state.check_awaited(&start.run, start.attempt).is_err() {
             return;
         }
-        self.agenda.proposed(start, self.now);
+        self.due_queue.proposed(start, self.now);
         self.jobs += 1;
         self.state.accepted(start.run.clone(), [JobId(self.jobs)].into_iter(), self.now);
     }
@@ -123,7 +123,7 @@ impl World {
     fn end(&mut self, job: JobId, status: JobStatus) {
         let failure = (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Io, "it broke"));
         if let Some(changed) = self.state.job_ended(job, &JobEnd { status, failure }, self.now) {
-            changed.schedules.iter().for_each(|name| self.agenda.look_at(name));
+            changed.schedules.iter().for_each(|name| self.due_queue.look_at(name));
         }
         self.note_runs();
     }

@@ -24,7 +24,7 @@ struct State {
 
 /// Why a worker's log could not be read.
 #[derive(Debug, thiserror::Error)]
-pub enum Unread {
+pub enum LogReadError {
     #[error("it is not connected to the leader")]
     NotConnected,
     #[error("it did not answer within {} s", .0.as_secs())]
@@ -46,13 +46,18 @@ impl WorkerLogs {
         }
     }
 
-    /// Returns a worker's lines about a job, waiting at most `patience`.
-    pub async fn read(&self, worker: &WorkerId, job: JobId, patience: Duration) -> Result<JobLog, Unread> {
+    /// Returns a worker's lines about a job, waiting at most `time_limit`.
+    pub async fn read(
+        &self,
+        worker: &WorkerId,
+        job: JobId,
+        time_limit: Duration,
+    ) -> Result<JobLog, LogReadError> {
         let (reply, answer) = oneshot::channel();
         let (session, request) = {
             let mut state = self.0.lock();
             let session = state.sessions.get(worker).and_then(mpsc::WeakSender::upgrade);
-            let session = session.ok_or(Unread::NotConnected)?;
+            let session = session.ok_or(LogReadError::NotConnected)?;
             state.waiting.retain(|_, reply| !reply.is_closed());
             state.requests_made += 1;
             let request = state.requests_made;
@@ -64,6 +69,9 @@ impl WorkerLogs {
             drop(session);
             answer.await.ok()
         };
-        timeout(patience, asking).await.map_err(|_| Unread::Silent(patience))?.ok_or(Unread::NotConnected)
+        timeout(time_limit, asking)
+            .await
+            .map_err(|_| LogReadError::Silent(time_limit))?
+            .ok_or(LogReadError::NotConnected)
     }
 }

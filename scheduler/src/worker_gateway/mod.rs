@@ -25,7 +25,7 @@ use crate::{
         cluster::SessionId,
         input::{Input, Outbox},
     },
-    result_store::{CannotKeep, ResultStore},
+    result_store::{ResultStore, StoreError},
 };
 
 /// How long a new session has to send its registration.
@@ -154,7 +154,7 @@ async fn forward(
 }
 
 /// Builds the update that fails a task whose result rows could not be stored.
-fn storage_failure(attempt: Attempt, error: &CannotKeep) -> ToLeader {
+fn storage_failure(attempt: Attempt, error: &StoreError) -> ToLeader {
     let failure = Failure::new(error.kind(), error.to_string());
     ToLeader::Task { attempt, update: TaskUpdate::Failed { failure, metrics: TaskMetrics::default() } }
 }

@@ -20,7 +20,7 @@ const ARRAY_BYTES: usize = 128;
 const OFFSET_MAX: usize = 1 << 30;
 
 /// Batches in their order of arrival.
-pub struct Held {
+pub struct BufferedBatches {
     schema: SchemaRef,
     batches: Vec<RecordBatch>,
     rows: usize,
@@ -31,7 +31,7 @@ pub struct Held {
     reservation: MemoryReservation,
 }
 
-impl Held {
+impl BufferedBatches {
     /// Creates an empty set of rows.
     pub fn new(schema: SchemaRef, index_bytes_per_row: usize, run: &Run) -> Self {
         let offsets = vec![0; schema.fields().len()];

@@ -13,7 +13,7 @@ use arrow::{
 use datafusion::{error::Result, physical_expr::PhysicalExprRef};
 
 use super::{
-    held::Held,
+    held::BufferedBatches,
     keys,
     run::Run,
     spill_file::{SpillFile, Spilled},
@@ -30,10 +30,10 @@ pub struct Partitioner {
     keys: Vec<PhysicalExprRef>,
     /// How often these rows have been divided before. Each level uses another hash.
     level: u64,
-    pending: Held,
+    pending: BufferedBatches,
     pending_bytes_max: usize,
     /// The first parts, which are in memory.
-    resident: Vec<Held>,
+    resident: Vec<BufferedBatches>,
     /// All parts. Those in memory are empty here.
     spilled: Vec<Spilled>,
 }
@@ -41,7 +41,7 @@ pub struct Partitioner {
 /// The result of a [`Partitioner`].
 pub struct Parts {
     /// The first parts.
-    pub resident: Vec<Held>,
+    pub resident: Vec<BufferedBatches>,
     /// The parts after those.
     pub spilled: Vec<Spilled>,
 }
@@ -50,7 +50,7 @@ impl Partitioner {
     /// Creates a partitioner that writes all parts to `file`.
     pub fn new(file: &Arc<SpillFile>, keys: Vec<PhysicalExprRef>, level: u64, run: &Run) -> Self {
         let spilled = vec![Spilled::new(file); PARTS];
-        let pending = Held::new(Arc::clone(spilled[0].schema()), 0, run);
+        let pending = BufferedBatches::new(Arc::clone(spilled[0].schema()), 0, run);
         let pending_bytes_max = (run.room_bytes() / 4).min(PENDING_BYTES_MAX);
         Self { keys, level, pending, pending_bytes_max, resident: Vec::new(), spilled }
     }
@@ -58,7 +58,8 @@ impl Partitioner {
     /// Keeps the first `parts` in memory, until [`Self::evict`] is called.
     pub fn with_resident(mut self, parts: usize, index_bytes_per_row: usize, run: &Run) -> Self {
         let schema: &SchemaRef = self.spilled[0].schema();
-        self.resident = (0..parts).map(|_| Held::new(Arc::clone(schema), index_bytes_per_row, run)).collect();
+        self.resident =
+            (0..parts).map(|_| BufferedBatches::new(Arc::clone(schema), index_bytes_per_row, run)).collect();
         self
     }
 
@@ -89,7 +90,9 @@ impl Partitioner {
 
     /// Spills resident parts, the last one first, until the others fit in memory.
     pub fn evict(&mut self, run: &Run) -> Result<()> {
-        while !run.may_keep(self.resident.iter().map(Held::bytes).sum()) || Held::overflow(&self.resident) {
+        while !run.may_keep(self.resident.iter().map(BufferedBatches::bytes).sum())
+            || BufferedBatches::overflow(&self.resident)
+        {
             let Some(held) = self.resident.pop() else { break };
             let spilled = &mut self.spilled[self.resident.len()];
             held.into_batches().iter().try_for_each(|batch| spilled.append(batch))?;

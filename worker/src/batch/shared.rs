@@ -21,7 +21,7 @@ use futures::{
 use thalweg_plan::exec::SharedExec;
 
 use super::{
-    held::Held,
+    held::BufferedBatches,
     node::{BatchOperator, OperatorExec, Plan, open},
     run::{Batches, Run},
     spill_file::{SpillFile, Spilled},
@@ -52,11 +52,11 @@ struct Shared {
     partitions: Arc<[OnceLock<Computing>]>,
 }
 
-type Computing = future::Shared<BoxFuture<'static, Result<Arc<Kept>, Arc<DataFusionError>>>>;
+type Computing = future::Shared<BoxFuture<'static, Result<Arc<CachedRows>, Arc<DataFusionError>>>>;
 
 /// The rows of one partition.
-enum Kept {
-    InMemory(Held),
+enum CachedRows {
+    InMemory(BufferedBatches),
     OnDisk(Spilled),
 }
 
@@ -79,15 +79,15 @@ impl BatchOperator for Shared {
 fn compute(input: Plan, run: Run) -> Computing {
     // In a task of its own it goes on when a reader stops. Other partitions may be waiting for this one.
     let computed = async move {
-        let ended = SpawnedTask::spawn(Kept::of(input, run)).join_unwind().await;
+        let ended = SpawnedTask::spawn(CachedRows::of(input, run)).join_unwind().await;
         ended.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?
     };
     computed.map_ok(Arc::new).map_err(Arc::new).boxed().shared()
 }
 
-impl Kept {
+impl CachedRows {
     async fn of(input: Plan, run: Run) -> Result<Self> {
-        let (mut batches, mut held) = (open(&input, &run)?, Held::new(input.schema(), 0, &run));
+        let (mut batches, mut held) = (open(&input, &run)?, BufferedBatches::new(input.schema(), 0, &run));
         while run.may_keep(held.bytes() * MEMORY_DIVISOR) {
             let Some(batch) = batches.try_next().await? else { return Ok(Self::InMemory(held)) };
             held.push(&batch)?;

@@ -17,7 +17,7 @@ use tokio::{
 use super::{
     block::EncodedBlock,
     frame::{self, ChannelId, Frame, PREFACE, Role},
-    subpartition_queue::Held,
+    subpartition_queue::QueueReservation,
 };
 
 /// The timeout for connecting, and separately for receiving the peer's preface.
@@ -31,22 +31,22 @@ const FRAMES_PER_WRITE: usize = 16;
 
 /// A frame waiting to be written. A block's buffers are referenced, not copied.
 pub struct Outgoing {
-    head: Vec<u8>,
+    header: Vec<u8>,
     body: Vec<Buffer>,
     /// Queue space and memory, released once the frame has been written.
-    _held: Option<Held>,
+    _held: Option<QueueReservation>,
 }
 
 impl Outgoing {
     /// Wraps a block. `held` is released once the frame has been written.
-    pub fn block(channel: ChannelId, block: EncodedBlock, held: Option<Held>) -> Self {
-        Self { head: frame::block_header(channel, block.bytes).to_vec(), body: block.buffers, _held: held }
+    pub fn block(channel: ChannelId, block: EncodedBlock, held: Option<QueueReservation>) -> Self {
+        Self { header: frame::block_header(channel, block.bytes).to_vec(), body: block.buffers, _held: held }
     }
 }
 
 impl From<Frame> for Outgoing {
     fn from(frame: Frame) -> Self {
-        Self { head: frame.encode(), body: Vec::new(), _held: None }
+        Self { header: frame.encode(), body: Vec::new(), _held: None }
     }
 }
 
@@ -101,7 +101,7 @@ pub async fn write_frames(
 async fn write_all(writer: &mut (impl AsyncWrite + Unpin), frames: &[Outgoing]) -> io::Result<()> {
     let mut slices: Vec<IoSlice<'_>> = Vec::new();
     for frame in frames {
-        slices.push(IoSlice::new(&frame.head));
+        slices.push(IoSlice::new(&frame.header));
         slices.extend(frame.body.iter().map(|buffer| IoSlice::new(buffer)));
     }
     let mut rest = slices.as_mut_slice();

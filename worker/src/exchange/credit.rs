@@ -5,11 +5,11 @@
 //! example, with a 1 MiB window and a consumer that processes 200 KiB/s, about 100 KiB circulate and the rest
 //! is withheld.
 //!
-//! A block is an encoded batch of rows, and `Pace` measures the consumer's throughput.
+//! A block is an encoded batch of rows, and `ThroughputEstimator` measures the consumer's throughput.
 
 use std::time::Instant;
 
-use super::pace::Pace;
+use super::throughput::ThroughputEstimator;
 
 /// The effective window never shrinks below this, however slow the consumer is.
 const WINDOW_BYTES_MIN: usize = 16 << 10;
@@ -23,19 +23,19 @@ pub struct Credit {
     owed_bytes: usize,
     /// The size of the largest block so far.
     largest_bytes: usize,
-    pace: Pace,
+    throughput: ThroughputEstimator,
 }
 
 impl Credit {
     /// Creates the state for a channel whose producer starts with `window_bytes` of credit.
     pub fn new(window_bytes: u32) -> Self {
-        let pace = Pace::default();
-        Self { window_bytes: window_bytes as usize, owed_bytes: 0, largest_bytes: 0, pace }
+        let throughput = ThroughputEstimator::default();
+        Self { window_bytes: window_bytes as usize, owed_bytes: 0, largest_bytes: 0, throughput }
     }
 
     /// Records that the consumer has finished the previous block and wants the next.
     pub fn asked(&mut self, now: Instant) {
-        self.pace.asked(now);
+        self.throughput.asked(now);
     }
 
     /// Records that the consumer took a block, and returns the credit to send, which may be 0.
@@ -43,13 +43,13 @@ impl Credit {
     /// Credit accumulates to a quarter of the effective window before it is sent, unless `is_last` says that
     /// no further block has arrived.
     pub fn taken(&mut self, block_bytes: usize, is_last: bool, now: Instant) -> u32 {
-        self.pace.handed_out(block_bytes, now);
+        self.throughput.handed_out(block_bytes, now);
         let block_bytes = block_bytes.min(self.window_bytes);
         self.owed_bytes += block_bytes;
         self.largest_bytes = self.largest_bytes.max(block_bytes);
         // Allow two blocks, so that one can be in flight while the consumer works on the other.
         let min_bytes = WINDOW_BYTES_MIN.max(2 * self.largest_bytes).min(self.window_bytes);
-        let window_bytes = self.pace.limit(min_bytes..=self.window_bytes);
+        let window_bytes = self.throughput.limit(min_bytes..=self.window_bytes);
         let due_bytes = self.owed_bytes.saturating_sub(self.window_bytes - window_bytes);
         let is_due = due_bytes >= window_bytes / 4 || is_last;
         self.grant(if is_due { due_bytes } else { 0 })

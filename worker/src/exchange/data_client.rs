@@ -18,7 +18,7 @@ use arrow::{array::RecordBatch, buffer::Buffer, datatypes::SchemaRef};
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::stream;
 use parking_lot::Mutex;
-use thalweg_rpc::{Trust, trust::DataStream};
+use thalweg_rpc::{Security, security::DataStream};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
     runtime::Handle,
@@ -48,7 +48,7 @@ pub struct DataClient {
     io: Handle,
     /// Accounts for received blocks until they are decoded.
     memory: MemoryReservation,
-    trust: Trust,
+    security: Security,
 }
 
 type Slot = tokio::sync::Mutex<Option<Arc<Connection>>>;
@@ -77,8 +77,8 @@ enum Incoming {
 
 impl DataClient {
     /// Creates a client whose sockets are served by the runtime `io`.
-    pub fn new(io: Handle, memory: MemoryReservation, trust: Trust) -> Self {
-        Self { connections: Mutex::default(), io, memory, trust }
+    pub fn new(io: Handle, memory: MemoryReservation, security: Security) -> Self {
+        Self { connections: Mutex::default(), io, memory, security }
     }
 
     /// Opens a channel to the worker at `address`.
@@ -115,7 +115,8 @@ impl DataClient {
         if let Some(connection) = slot.as_ref().filter(|connection| connection.is_usable()) {
             return Ok(Arc::clone(connection));
         }
-        let dialling = self.io.spawn(dial(address.to_owned(), self.memory.new_empty(), self.trust.clone()));
+        let dialling =
+            self.io.spawn(dial(address.to_owned(), self.memory.new_empty(), self.security.clone()));
         let dialled = dialling.await.map_err(|error| chain(&error))?;
         let connection =
             dialled.map_err(|error| format!("cannot connect to its worker at `{address}`: {error}"))?;
@@ -124,8 +125,8 @@ impl DataClient {
     }
 }
 
-async fn dial(address: String, memory: MemoryReservation, trust: Trust) -> io::Result<Arc<Connection>> {
-    let connecting = timeout(connection::CONNECT_TIMEOUT, trust.connect_data(&address));
+async fn dial(address: String, memory: MemoryReservation, security: Security) -> io::Result<Arc<Connection>> {
+    let connecting = timeout(connection::CONNECT_TIMEOUT, security.connect_data(&address));
     let connected = connecting.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?;
     match connected.map_err(|error| io::Error::other(chain(&error)))? {
         DataStream::Plain(stream) => {

@@ -1,8 +1,8 @@
 //! The data port, which serves this worker's result partitions to other workers.
 //!
-//! Each channel has its own `Pump` task, which sends only as much as the consumer has granted credit for. A
-//! slow consumer therefore does not block other channels on the same connection. Sockets are served on the
-//! runtime that starts the server, and batches are encoded on the compute runtime.
+//! Each channel has its own `SubpartitionSender` task, which sends only as much as the consumer has granted
+//! credit for. A slow consumer therefore does not block other channels on the same connection. Sockets are
+//! served on the runtime that starts the server, and batches are encoded on the compute runtime.
 //!
 //! A channel carries one subpartition, as blocks of Arrow-encoded rows.
 
@@ -15,7 +15,7 @@ use std::{
 
 use arrow::buffer::Buffer;
 use futures::stream;
-use thalweg_rpc::{Trust, trust::DataStream};
+use thalweg_rpc::{Security, security::DataStream};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
     net::TcpListener,
@@ -29,7 +29,7 @@ use super::{
     block::{BlockEncoder, EncodedBlock},
     connection::{self, Outgoing},
     frame::{ChannelId, Frame, OpenRequest, Role},
-    partition_store::{PartitionStore, Taken, chain},
+    partition_store::{PartitionStore, SubpartitionReader, chain},
     shuffle_file::ShuffleReader,
     subpartition_queue::{Item, QueueReader},
 };
@@ -49,12 +49,17 @@ pub struct DataServer {
 
 impl DataServer {
     /// Starts accepting connections. Must be called on the runtime that should serve the sockets.
-    pub fn start(listener: TcpListener, store: Arc<PartitionStore>, compute: Handle, trust: Trust) -> Self {
-        Self { _accept: AbortOnDropHandle::new(tokio::spawn(accept(listener, store, compute, trust))) }
+    pub fn start(
+        listener: TcpListener,
+        store: Arc<PartitionStore>,
+        compute: Handle,
+        security: Security,
+    ) -> Self {
+        Self { _accept: AbortOnDropHandle::new(tokio::spawn(accept(listener, store, compute, security))) }
     }
 }
 
-async fn accept(listener: TcpListener, store: Arc<PartitionStore>, compute: Handle, trust: Trust) {
+async fn accept(listener: TcpListener, store: Arc<PartitionStore>, compute: Handle, security: Security) {
     let handshakes = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     let mut connections = JoinSet::new();
     loop {
@@ -63,9 +68,9 @@ async fn accept(listener: TcpListener, store: Arc<PartitionStore>, compute: Hand
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    let (store, compute, trust) = (Arc::clone(&store), compute.clone(), trust.clone());
+                    let (store, compute, security) = (Arc::clone(&store), compute.clone(), security.clone());
                     connections.spawn(async move {
-                        let stream = trust.accept_data(stream).await;
+                        let stream = security.accept_data(stream).await;
                         drop(permit);
                         match stream {
                             Ok(stream) => serve_opened(stream, peer, store, compute).await,
@@ -135,7 +140,12 @@ async fn serve(
                     return Err(protocol_error("a channel was opened twice"));
                 };
                 let credit = Arc::new(Semaphore::new(request.window_bytes as usize));
-                let pump = Pump { channel: id, request, credit: Arc::clone(&credit), frames: sender.clone() };
+                let pump = SubpartitionSender {
+                    channel: id,
+                    request,
+                    credit: Arc::clone(&credit),
+                    frames: sender.clone(),
+                };
                 let pump = AbortOnDropHandle::new(compute.spawn(pump.run(Arc::clone(&store))));
                 entry.insert(Channel { credit, _pump: pump });
             }
@@ -163,18 +173,18 @@ fn protocol_error(why: &str) -> io::Error {
 }
 
 /// Sends one subpartition as frames, as fast as the consumer grants credit.
-struct Pump {
+struct SubpartitionSender {
     channel: ChannelId,
     request: OpenRequest,
     credit: Arc<Semaphore>,
     frames: mpsc::Sender<Outgoing>,
 }
 
-impl Pump {
+impl SubpartitionSender {
     async fn run(self, store: Arc<PartitionStore>) {
         let moved = match store.take(&self.request).await {
-            Ok(Taken::Queue(queue)) => self.send_queue(queue).await,
-            Ok(Taken::File(file)) => self.send_file(file).await,
+            Ok(SubpartitionReader::Queue(queue)) => self.send_queue(queue).await,
+            Ok(SubpartitionReader::File(file)) => self.send_file(file).await,
             Err(failed) => Err(failed.why),
         };
         let last = match moved {

@@ -15,20 +15,20 @@ use futures::{
 use tokio::runtime::Handle;
 
 /// The stream of one producer. If it is dropped before its first item, that is still awaited.
-pub struct Declining<T: Send + 'static> {
+pub struct ProducerStream<T: Send + 'static> {
     items: BoxStream<'static, T>,
     /// Only an answer shows that the queue was taken.
     has_answered: bool,
 }
 
-impl<T: Send + 'static> Declining<T> {
+impl<T: Send + 'static> ProducerStream<T> {
     /// Wraps a stream that has not been polled.
     pub fn new(items: BoxStream<'static, T>) -> Self {
         Self { items, has_answered: false }
     }
 }
 
-impl<T: Send + 'static> Stream for Declining<T> {
+impl<T: Send + 'static> Stream for ProducerStream<T> {
     type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {
@@ -38,7 +38,7 @@ impl<T: Send + 'static> Stream for Declining<T> {
     }
 }
 
-impl<T: Send + 'static> Drop for Declining<T> {
+impl<T: Send + 'static> Drop for ProducerStream<T> {
     fn drop(&mut self) {
         if !self.has_answered
             && let Ok(runtime) = Handle::try_current()
@@ -58,7 +58,7 @@ mod tests {
     #[tokio::test]
     async fn a_stream_that_is_dropped_unread_is_still_opened() {
         let (opened, was_opened) = oneshot::channel();
-        drop(Declining::new(stream::once(async { opened.send(()) }).boxed()));
+        drop(ProducerStream::new(stream::once(async { opened.send(()) }).boxed()));
         assert_eq!(was_opened.await, Ok(()));
     }
 
@@ -66,7 +66,7 @@ mod tests {
     async fn a_stream_that_has_answered_is_not_read_on() {
         let (read_on, was_read_on) = oneshot::channel();
         let second = stream::once(async { read_on.send(()) });
-        let mut items = Declining::new(stream::iter([Ok(())]).chain(second).boxed());
+        let mut items = ProducerStream::new(stream::iter([Ok(())]).chain(second).boxed());
         assert_eq!(items.next().await, Some(Ok(())));
         drop(items);
         assert!(was_read_on.await.is_err());

@@ -20,7 +20,7 @@ const SHORT_BYTES: usize = 16;
 const VIEWED_BYTES_MAX: usize = 1 << 30;
 
 /// One column of a batch that is being filled.
-pub struct Gathered {
+pub struct ColumnGatherer {
     data_type: DataType,
     values: Values,
     nulls: NullBufferBuilder,
@@ -36,7 +36,7 @@ enum Values {
     Pieces(Vec<ArrayRef>),
 }
 
-impl Gathered {
+impl ColumnGatherer {
     /// Creates an empty column with room for `rows` rows.
     pub fn new(data_type: &DataType, rows: usize) -> Self {
         let values = match (data_type, data_type.primitive_width()) {
@@ -250,7 +250,7 @@ mod tests {
             pushes in prop::collection::vec(prop::collection::vec(any::<u32>(), 0..30), 1..4),
         ) {
             for column in columns(&numbers) {
-                let (mut gathered, mut pieces) = (Gathered::new(column.data_type(), 60), Vec::new());
+                let (mut gathered, mut pieces) = (ColumnGatherer::new(column.data_type(), 60), Vec::new());
                 for (push, rows) in pushes.iter().enumerate() {
                     let slice = column.slice(push % 2, column.len() - 1);
                     let rows = UInt32Array::from_iter_values(rows.iter().map(|row| row % slice.len() as u32));
@@ -269,7 +269,7 @@ mod tests {
     fn only_the_strings_of_few_rows_are_copied() {
         let strings = StringViewArray::from_iter_values(["more than twelve bytes"]);
         for (rows, is_shared) in [(2, false), (3, true)] {
-            let mut gathered = Gathered::new(&DataType::Utf8View, 8);
+            let mut gathered = ColumnGatherer::new(&DataType::Utf8View, 8);
             gathered.push(&(Arc::new(strings.clone()) as _), &vec![0; rows].into()).unwrap();
             let found = gathered.finish().unwrap();
             assert_eq!(
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn a_column_of_another_type_is_refused() {
         let column: ArrayRef = Arc::new(Int64Array::from(vec![1]));
-        let error = Gathered::new(&DataType::Float64, 1).push(&column, &vec![0].into()).unwrap_err();
+        let error = ColumnGatherer::new(&DataType::Float64, 1).push(&column, &vec![0].into()).unwrap_err();
         assert_eq!(error.to_string(), "Schema error: a column of Float64 was given Int64");
     }
 }

@@ -33,11 +33,11 @@ use super::{
     block::BlockDecoder,
     data_client::RemoteChannel,
     data_server::read_block,
-    declining::Declining,
+    declining::ProducerStream,
     event::Event,
     fetch_failed::FetchFailed,
     frame::OpenRequest,
-    partition_store::{Taken, chain},
+    partition_store::{SubpartitionReader, chain},
     shuffle_file::ShuffleReader,
     subpartition_queue::{Item, QueueReader},
 };
@@ -73,7 +73,9 @@ impl OpenExchange for InputGates {
         let streams =
             self.producers(gate, producers, &schema).map(|events| events.try_filter_map(only_rows).boxed());
         let (streams, concurrency): (Vec<_>, _) = match gate.kind {
-            ExchangeKind::Pipelined => (streams.map(|rows| Declining::new(rows).boxed()).collect(), None),
+            ExchangeKind::Pipelined => {
+                (streams.map(|rows| ProducerStream::new(rows).boxed()).collect(), None)
+            }
             ExchangeKind::Blocking => (streams.collect(), Some(CONCURRENT_FILES_MAX)),
         };
         let merged = stream::iter(streams).flatten_unordered(concurrency);
@@ -102,7 +104,7 @@ impl InputGates {
         for gate in self.gates.iter().filter(|gate| gate.kind == ExchangeKind::Pipelined) {
             let mut unread = gate.producers.to_vec();
             unread.retain(|producer| !self.opened.lock().contains(&producer.id));
-            self.producers(gate, &unread, &no_columns).map(Declining::new).for_each(drop);
+            self.producers(gate, &unread, &no_columns).map(ProducerStream::new).for_each(drop);
         }
     }
 
@@ -191,8 +193,8 @@ impl Source {
             return exchange.client.open(&location.data_address, request, schema).await.map(Source::Remote);
         }
         Ok(match exchange.store.take(&request).await.map_err(|failed| failed.why)? {
-            Taken::Queue(queue) => Source::Queue(queue),
-            Taken::File(reader) => Source::File(Box::new(FileSource {
+            SubpartitionReader::Queue(queue) => Source::Queue(queue),
+            SubpartitionReader::File(reader) => Source::File(Box::new(FileSource {
                 reader: Some(reader),
                 decoder: BlockDecoder::new(schema),
                 decoded: VecDeque::new(),

@@ -8,7 +8,7 @@ use arrow::{
     error::ArrowError,
 };
 
-use super::gathered::Gathered;
+use super::gathered::ColumnGatherer;
 
 /// The rows that wait for one consumer, in their order.
 pub struct Lane {
@@ -16,7 +16,7 @@ pub struct Lane {
     /// The number of rows in a full batch.
     capacity: usize,
     /// Empty while no rows wait.
-    columns: Vec<Gathered>,
+    columns: Vec<ColumnGatherer>,
     rows: usize,
 }
 
@@ -51,8 +51,12 @@ impl Lane {
         }
         if self.columns.is_empty() {
             let room = self.capacity.max(rows.len());
-            self.columns =
-                self.schema.fields().iter().map(|field| Gathered::new(field.data_type(), room)).collect();
+            self.columns = self
+                .schema
+                .fields()
+                .iter()
+                .map(|field| ColumnGatherer::new(field.data_type(), room))
+                .collect();
         }
         for (gathered, column) in self.columns.iter_mut().zip(batch.columns()) {
             gathered.push(column, &rows)?;
@@ -71,7 +75,7 @@ impl Lane {
             return Ok(None);
         }
         let options = RecordBatchOptions::new().with_row_count(Some(std::mem::take(&mut self.rows)));
-        let columns = self.columns.drain(..).map(Gathered::finish).collect::<Result<_, _>>()?;
+        let columns = self.columns.drain(..).map(ColumnGatherer::finish).collect::<Result<_, _>>()?;
         RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options).map(Some)
     }
 }

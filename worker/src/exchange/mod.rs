@@ -2,8 +2,8 @@
 //!
 //! A producer divides its rows into subpartitions, one per consumer ([`partitioner`], [`result_partition`]).
 //!
-//! - On a pipelined edge, a subpartition is a queue. Its capacity ([`space`]) follows the consumer's
-//!   throughput ([`pace`]).
+//! - On a pipelined edge, a subpartition is a queue. Its capacity ([`budget`]) follows the consumer's
+//!   throughput ([`throughput`]).
 //! - On a blocking edge, a subpartition is part of a shuffle file.
 //!
 //! The [`partition_store`] holds both kinds. A consumer's [`input_gate`] reads them directly from the local
@@ -14,9 +14,9 @@ pub mod fetch_failed;
 pub mod frame;
 pub mod block_check;
 pub mod block;
-pub mod pace;
+pub mod throughput;
 pub mod credit;
-pub mod space;
+pub mod budget;
 pub mod subpartition_queue;
 pub mod shuffle_file;
 pub mod partition_store;

@@ -63,7 +63,7 @@ enum Stored {
 }
 
 /// A reader for the requested subpartition.
-pub enum Taken {
+pub enum SubpartitionReader {
     /// A pipelined subpartition. Its producer may have finished with rows still queued.
     Queue(QueueReader),
     /// A subpartition of a shuffle file.
@@ -73,7 +73,7 @@ pub enum Taken {
 /// The error for registering a partition after its job was forgotten.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("job `{0}` has ended on this worker")]
-pub struct JobOver(pub JobId);
+pub struct JobEnded(pub JobId);
 
 impl PartitionStore {
     /// Creates a store in which consumers wait up to `producer_wait` for their producer to register.
@@ -101,7 +101,7 @@ impl PartitionStore {
         id: ResultPartitionId,
         queues: Vec<QueueReader>,
         is_broadcast: bool,
-    ) -> Result<(), JobOver> {
+    ) -> Result<(), JobEnded> {
         self.register(id, Stored::Pipelined { queues: queues.into_iter().map(Some).collect(), is_broadcast })
     }
 
@@ -112,20 +112,20 @@ impl PartitionStore {
         id: ResultPartitionId,
         file: ShuffleFile,
         is_broadcast: bool,
-    ) -> Result<(), JobOver> {
+    ) -> Result<(), JobEnded> {
         self.register(id, Stored::Blocking { file: Arc::new(file), is_broadcast })
     }
 
     /// Marks a partition as failed. Consumers that have already taken a queue must be notified through its
     /// writer.
-    pub fn give_up(&self, id: ResultPartitionId, why: String) -> Result<(), JobOver> {
+    pub fn give_up(&self, id: ResultPartitionId, why: String) -> Result<(), JobEnded> {
         self.register(id, Stored::Failed(why))
     }
 
-    fn register(&self, id: ResultPartitionId, stored: Stored) -> Result<(), JobOver> {
+    fn register(&self, id: ResultPartitionId, stored: Stored) -> Result<(), JobEnded> {
         let mut state = self.state.lock();
         if !state.jobs.contains(&id.producer.job) {
-            return Err(JobOver(id.producer.job));
+            return Err(JobEnded(id.producer.job));
         }
         let replaced = state.partitions.insert(id, stored);
         drop(state);
@@ -164,7 +164,7 @@ impl PartitionStore {
 
     /// Returns a reader for the requested subpartition. Waits for a pipelined partition that is not
     /// registered yet.
-    pub async fn take(&self, request: &OpenRequest) -> Result<Taken, FetchFailed> {
+    pub async fn take(&self, request: &OpenRequest) -> Result<SubpartitionReader, FetchFailed> {
         let failed = |why: String| FetchFailed { partition: request.partition, why };
         let wait = async {
             loop {
@@ -188,7 +188,7 @@ impl PartitionStore {
         }
     }
 
-    fn try_take(&self, request: &OpenRequest) -> Option<Result<Taken, String>> {
+    fn try_take(&self, request: &OpenRequest) -> Option<Result<SubpartitionReader, String>> {
         let mut state = self.state.lock();
         let subpartition = request.subpartition as usize;
         match state.partitions.get_mut(&request.partition)? {
@@ -198,7 +198,7 @@ impl PartitionStore {
                 let subpartition = if *is_broadcast { 0 } else { subpartition };
                 drop(state);
                 Some(match ShuffleReader::open(file, subpartition) {
-                    Ok(Some(reader)) => Ok(Taken::File(reader)),
+                    Ok(Some(reader)) => Ok(SubpartitionReader::File(reader)),
                     Ok(None) => Err(format!("it has no subpartition {subpartition}")),
                     Err(error) => Err(chain(&error)),
                 })
@@ -212,7 +212,7 @@ impl PartitionStore {
                     state.partitions.remove(&request.partition);
                 }
                 let missing = || format!("its subpartition {subpartition} was read before or does not exist");
-                Some(queue.map(Taken::Queue).ok_or_else(missing))
+                Some(queue.map(SubpartitionReader::Queue).ok_or_else(missing))
             }
         }
     }
@@ -280,7 +280,7 @@ mod tests {
 
         store.forget_job(JOB);
         assert_eq!(store.held(), 0);
-        assert_eq!(store.register_queues(first.partition, vec![queue_reader()], false), Err(JobOver(JOB)));
+        assert_eq!(store.register_queues(first.partition, vec![queue_reader()], false), Err(JobEnded(JOB)));
         assert!(store.take(&request(ExchangeKind::Blocking, 0)).await.is_err());
     }
 }

@@ -42,7 +42,7 @@ pub enum Partitioner {
 }
 
 /// A batch with the lane of each of its rows.
-pub struct Dealt {
+pub struct PartitionedBatch {
     pub batch: RecordBatch,
     /// The lanes that get rows, each with the numbers of those, or with `None` if it gets all.
     pub parts: Vec<(usize, Option<UInt32Array>)>,
@@ -81,12 +81,14 @@ impl Partitioner {
     }
 
     /// Assigns the rows of a batch to lanes.
-    pub fn deal(&mut self, mut batch: RecordBatch) -> Result<Dealt> {
+    pub fn deal(&mut self, mut batch: RecordBatch) -> Result<PartitionedBatch> {
         let parts = match self {
             _ if batch.num_rows() == 0 => Vec::new(),
             Partitioner::One(lane) => vec![(*lane, None)],
             Partitioner::Keys { columns, bytes_left } => {
-                let Some(left) = *bytes_left else { return Ok(Dealt { batch, parts: Vec::new() }) };
+                let Some(left) = *bytes_left else {
+                    return Ok(PartitionedBatch { batch, parts: Vec::new() });
+                };
                 batch = batch.project(columns)?;
                 *bytes_left = left.checked_sub(key_bytes(&batch));
                 vec![(0, None)]
@@ -115,7 +117,7 @@ impl Partitioner {
                 })
             }
         };
-        Ok(Dealt { batch, parts })
+        Ok(PartitionedBatch { batch, parts })
     }
 }
 
@@ -182,7 +184,7 @@ mod tests {
     }
 
     fn parts(partitioner: &mut Partitioner, batch: &RecordBatch) -> Vec<(usize, RecordBatch)> {
-        let Dealt { batch, parts } = partitioner.deal(batch.clone()).unwrap();
+        let PartitionedBatch { batch, parts } = partitioner.deal(batch.clone()).unwrap();
         let taken = |rows: Option<UInt32Array>| {
             rows.map_or(batch.clone(), |rows| take_record_batch(&batch, &rows).unwrap())
         };

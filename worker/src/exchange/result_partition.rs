@@ -26,7 +26,7 @@ use super::{
     Exchange,
     event::Signal,
     lane::Lane,
-    partitioner::{Dealt, Partitioner},
+    partitioner::{PartitionedBatch, Partitioner},
     shuffle_file::ShuffleWriter,
     subpartition_queue::{Demand, QueueWriter, queue},
 };
@@ -251,7 +251,7 @@ impl PartitionWriter {
     /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer
     /// is still reading.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand> {
-        let Dealt { batch, parts } = self.partitioner.deal(batch)?;
+        let PartitionedBatch { batch, parts } = self.partitioner.deal(batch)?;
         if parts.is_empty() {
             return Ok(self.partition.demand());
         }

@@ -1,8 +1,8 @@
 //! The queue between one producer and one consumer on a pipelined edge. It is bounded in bytes, and the bound
 //! shrinks for a slow consumer.
 //!
-//! The underlying channel is unbounded. Instead, each item holds a share of the queue's `Space` and of the
-//! worker's memory pool, and releases both wherever it is dropped.
+//! The underlying channel is unbounded. Instead, each item holds a share of the queue's `ByteBudget` and of
+//! the worker's memory pool, and releases both wherever it is dropped.
 
 use std::{sync::Arc, time::Instant};
 
@@ -11,9 +11,9 @@ use datafusion::execution::memory_pool::MemoryReservation;
 use tokio::sync::mpsc;
 
 use super::{
+    budget::{BudgetShare, ByteBudget, Closed},
     event::Signal,
-    pace::Pace,
-    space::{Closed, Share, Space},
+    throughput::ThroughputEstimator,
 };
 use crate::counters::Stopwatch;
 
@@ -27,12 +27,12 @@ pub struct QueuedBatch {
     pub batch: RecordBatch,
     pub bytes: usize,
     /// Released when a local consumer takes the batch or it has been written to a connection.
-    pub held: Held,
+    pub held: QueueReservation,
 }
 
 /// A reservation of queue space and pool memory, released on drop.
-pub struct Held {
-    _space: Share,
+pub struct QueueReservation {
+    _budget: BudgetShare,
     _memory: MemoryReservation,
 }
 
@@ -40,7 +40,7 @@ pub struct Held {
 /// lost.
 pub enum Item {
     Batch(QueuedBatch),
-    Signal(Signal, Held),
+    Signal(Signal, QueueReservation),
     /// The producer has finished.
     End,
     /// The producer failed with this message.
@@ -58,25 +58,28 @@ pub enum Demand {
 /// The producer's end of a queue.
 pub struct QueueWriter {
     items: mpsc::UnboundedSender<Item>,
-    space: Arc<Space>,
+    budget: Arc<ByteBudget>,
     memory: MemoryReservation,
 }
 
 /// The consumer's end of a queue.
 pub struct QueueReader {
     items: mpsc::UnboundedReceiver<Item>,
-    space: Arc<Space>,
+    budget: Arc<ByteBudget>,
     capacity_bytes: usize,
-    pace: Pace,
+    throughput: ThroughputEstimator,
 }
 
 /// Creates a queue that holds up to `capacity_bytes`, or a single larger batch. Queued bytes are charged to
 /// the pool of `memory`.
 pub fn queue(capacity_bytes: usize, memory: &MemoryReservation) -> (QueueWriter, QueueReader) {
     let (sender, receiver) = mpsc::unbounded_channel();
-    let space = Space::new(capacity_bytes);
-    let writer = QueueWriter { items: sender, space: Arc::clone(&space), memory: memory.new_empty() };
-    (writer, QueueReader { items: receiver, space, capacity_bytes, pace: Pace::default() })
+    let budget = ByteBudget::new(capacity_bytes);
+    let writer = QueueWriter { items: sender, budget: Arc::clone(&budget), memory: memory.new_empty() };
+    (
+        writer,
+        QueueReader { items: receiver, budget, capacity_bytes, throughput: ThroughputEstimator::default() },
+    )
 }
 
 impl QueueWriter {
@@ -91,21 +94,26 @@ impl QueueWriter {
         self.put(SIGNAL_BYTES, backpressure, |held| Item::Signal(signal, held)).await
     }
 
-    async fn put(&self, bytes: usize, backpressure: &Stopwatch, item: impl FnOnce(Held) -> Item) -> Demand {
-        let space = match self.space.try_take(bytes) {
-            Ok(Some(space)) => Ok(space),
+    async fn put(
+        &self,
+        bytes: usize,
+        backpressure: &Stopwatch,
+        item: impl FnOnce(QueueReservation) -> Item,
+    ) -> Demand {
+        let budget = match self.budget.try_take(bytes) {
+            Ok(Some(budget)) => Ok(budget),
             Ok(None) => {
                 let _waiting = backpressure.start();
-                self.space.take(bytes).await
+                self.budget.take(bytes).await
             }
             Err(Closed) => Err(Closed),
         };
-        let Ok(space) = space else { return Demand::Over };
+        let Ok(budget) = budget else { return Demand::Over };
         let memory = self.memory.new_empty();
         // Grow unconditionally: the queue's capacity is the limit. The pool is charged only so that operators
         // leave room.
         memory.grow(bytes);
-        match self.items.send(item(Held { _space: space, _memory: memory })) {
+        match self.items.send(item(QueueReservation { _budget: budget, _memory: memory })) {
             Ok(()) => Demand::Wanted,
             Err(_) => Demand::Over,
         }
@@ -113,7 +121,7 @@ impl QueueWriter {
 
     /// Returns the queue's current capacity.
     pub fn limit_bytes(&self) -> usize {
-        self.space.limit()
+        self.budget.limit()
     }
 
     /// Returns whether the consumer's end still exists.
@@ -137,19 +145,19 @@ impl QueueReader {
     /// Returns the next item, or `None` if the writer was dropped. Also adapts the capacity to the consumer's
     /// throughput.
     pub async fn next(&mut self) -> Option<Item> {
-        self.pace.asked(Instant::now());
+        self.throughput.asked(Instant::now());
         let item = self.items.recv().await?;
         let bytes = if let Item::Batch(queued) = &item { queued.bytes } else { 0 };
-        self.pace.handed_out(bytes, Instant::now());
+        self.throughput.handed_out(bytes, Instant::now());
         let min_bytes = CAPACITY_BYTES_MIN.min(self.capacity_bytes);
-        self.space.set_limit(self.pace.limit(min_bytes..=self.capacity_bytes));
+        self.budget.set_limit(self.throughput.limit(min_bytes..=self.capacity_bytes));
         Some(item)
     }
 }
 
 impl Drop for QueueReader {
     fn drop(&mut self) {
-        self.space.close();
+        self.budget.close();
     }
 }
 
@@ -201,7 +209,7 @@ mod tests {
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
         // Pretend that the consumer spent a second on 100 bytes.
         let second_ago = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
-        reader.pace.handed_out(100, second_ago);
+        reader.throughput.handed_out(100, second_ago);
         writer.push(batch(), 100, &backpressure).await;
         assert!(matches!(reader.next().await, Some(Item::Batch(_))));
         writer.push(batch(), CAPACITY_BYTES_MIN, &backpressure).await;

@@ -10,7 +10,7 @@ use arrow::{
 use datafusion::error::Result;
 use thalweg_plan::panes::{Panes, WindowBound};
 
-use super::link::{Next, Operator};
+use super::traits::{Next, Operator};
 use crate::evaluate::times::times;
 
 /// Emits each row once for every window that contains it, with that window's bounds appended. Rows with a
@@ -26,7 +26,7 @@ pub struct AssignWindows {
 }
 
 impl Operator for AssignWindows {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let times = times(batch.column(self.time))?;
         let mut rows = Vec::with_capacity(batch.num_rows());
         let mut ends = Vec::with_capacity(batch.num_rows());

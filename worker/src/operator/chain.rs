@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, ops::Range};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use datafusion::error::Result;
 
-use super::link::{Element, Next, Operator, PairOperator, Side, SplitChange};
+use super::traits::{Element, Next, Operator, PairOperator, Side, SplitChange};
 use crate::{
     late_rows::LateOutput,
     state::{Restored, Snapshot, key_group::KeyGroup},
@@ -35,7 +35,7 @@ impl Chain {
     pub fn rows(&mut self, side: Side, batch: RecordBatch, out: &mut Vec<Element>) -> Result<()> {
         let mut next = Next::new(&mut self.operators, out);
         match &mut self.pair {
-            Some((_, pair)) => pair.rows(side, batch, &mut next),
+            Some((_, pair)) => pair.process_batch(side, batch, &mut next),
             None => next.rows(batch),
         }
     }
@@ -44,22 +44,22 @@ impl Chain {
     pub fn watermark(&mut self, watermark: Watermark, out: &mut Vec<Element>) -> Result<()> {
         let mut next = Next::new(&mut self.operators, out);
         match &mut self.pair {
-            Some((_, pair)) => pair.watermark(watermark, &mut next),
+            Some((_, pair)) => pair.handle_watermark(watermark, &mut next),
             None => next.watermark(watermark),
         }
     }
 
     /// Appends the next part of any pending output to `out`, and returns whether there was any. Call it until
     /// it returns `false` before passing in more input.
-    pub fn go_on(&mut self, out: &mut Vec<Element>) -> Result<bool> {
+    pub fn emit_more(&mut self, out: &mut Vec<Element>) -> Result<bool> {
         // Start downstream: an operator must drain its pending output before it receives more input.
         if let Some(at) = self.operators.iter().rposition(|operator| operator.has_more()) {
             let (upto, rest) = self.operators.split_at_mut(at + 1);
-            upto[at].go_on(&mut Next::new(rest, out))?;
+            upto[at].emit_more(&mut Next::new(rest, out))?;
             return Ok(true);
         }
         match self.pair.as_mut().filter(|(_, pair)| pair.has_more()) {
-            Some((_, pair)) => pair.go_on(&mut Next::new(&mut self.operators, out)).map(|()| true),
+            Some((_, pair)) => pair.emit_more(&mut Next::new(&mut self.operators, out)).map(|()| true),
             None => Ok(false),
         }
     }
@@ -71,7 +71,7 @@ impl Chain {
 
     /// Notifies every operator that a source split has changed its status.
     pub fn split(&mut self, split: SplitChange, out: &mut Vec<Element>) -> Result<()> {
-        self.each(out, |operator, next| operator.split(split, next))
+        self.each(out, |operator, next| operator.handle_split(split, next))
     }
 
     /// Flushes buffered rows that are not part of checkpointed state into `out`.
@@ -107,13 +107,13 @@ impl Chain {
 
     /// Lets operators process lookup responses, last operator first. Operators upstream of a full one are
     /// skipped.
-    pub fn answers(&mut self, out: &mut Vec<Element>) -> Result<()> {
+    pub fn poll_lookups(&mut self, out: &mut Vec<Element>) -> Result<()> {
         for at in (0..self.operators.len()).rev() {
             let (upto, rest) = self.operators.split_at_mut(at + 1);
             if rest.iter().any(|operator| operator.is_full()) {
                 break;
             }
-            upto[at].answers(&mut Next::new(rest, out))?;
+            upto[at].poll_lookups(&mut Next::new(rest, out))?;
         }
         Ok(())
     }
@@ -126,7 +126,7 @@ impl Chain {
     /// Fires the processing-time timers that are due at `now_ms`.
     pub fn wake(&mut self, now_ms: i64, out: &mut Vec<Element>) -> Result<()> {
         self.each(out, |operator, next| match operator.wake_at_ms() {
-            Some(at_ms) if at_ms <= now_ms => operator.wake(now_ms, next),
+            Some(at_ms) if at_ms <= now_ms => operator.handle_timer(now_ms, next),
             _ => Ok(()),
         })
     }

@@ -11,7 +11,7 @@ use arrow::{
 use datafusion::error::{DataFusionError, Result};
 use thalweg_plan::stream::changelog::is_updating;
 
-use super::link::{Next, Operator};
+use super::traits::{Next, Operator};
 use crate::state::key_group::hashes;
 
 /// The weight column of a batch. `None` means insert-only: every weight is 1.
@@ -98,7 +98,7 @@ pub struct AddWeights {
 }
 
 impl Operator for AddWeights {
-    fn rows(&mut self, rows: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, rows: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let weights = vec![1; rows.num_rows()];
         next.rows(batch(&self.schema, rows.columns().to_vec(), weights)?)
     }

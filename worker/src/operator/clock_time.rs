@@ -7,7 +7,7 @@ use arrow::array::{ArrayRef, RecordBatch, TimestampMillisecondArray};
 use datafusion::error::Result;
 use thalweg_plan::functions::zone::Zone;
 
-use super::link::{Next, Operator};
+use super::traits::{Next, Operator};
 use crate::{wall_clock::now_ms, watermark::Watermark};
 
 /// Stamps rows with the local wall-clock time and emits matching watermarks, so that event-time operators can
@@ -67,7 +67,7 @@ impl ProcessingTime {
 }
 
 impl Operator for ProcessingTime {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let now_ms = (self.clock)();
         if now_ms >= self.wake_at_ms {
             self.emit_watermark(now_ms, next)?;
@@ -80,12 +80,12 @@ impl Operator for ProcessingTime {
     }
 
     /// Drops upstream watermarks, which are in event time, except for the end of input.
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END { next.watermark(watermark) } else { Ok(()) }
     }
 
     /// Ignores idleness, because processing time advances without rows.
-    fn idle(&mut self, _: &mut Next<'_>) -> Result<()> {
+    fn handle_idle(&mut self, _: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
@@ -93,7 +93,7 @@ impl Operator for ProcessingTime {
         Some(self.wake_at_ms)
     }
 
-    fn wake(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
+    fn handle_timer(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
         self.emit_watermark(now_ms, next)
     }
 }
@@ -104,11 +104,11 @@ pub struct ShiftWatermarks {
 }
 
 impl Operator for ShiftWatermarks {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         next.rows(batch)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let by_ms = if watermark == Watermark::END { 0 } else { self.by_ms };
         next.watermark(Watermark(watermark.0.saturating_add(by_ms)))
     }
@@ -123,11 +123,11 @@ pub struct LocalTime {
 }
 
 impl Operator for LocalTime {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         next.rows(batch)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let local = match watermark {
             Watermark::END => watermark,
             Watermark(ms) => Watermark(self.zone.local_ms(ms)),
@@ -148,7 +148,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::operator::link::Element;
+    use crate::operator::traits::Element;
 
     thread_local! {
         static NOW: Cell<i64> = const { Cell::new(0) };
@@ -178,7 +178,7 @@ mod tests {
         let rows = rows.unwrap();
         let mut out = Vec::new();
         Next::new(&mut chain, &mut out).rows(rows.clone()).unwrap();
-        chain[0].wake(20_001, &mut Next::new(&mut [], &mut out)).unwrap();
+        chain[0].handle_timer(20_001, &mut Next::new(&mut [], &mut out)).unwrap();
         assert_eq!(chain[0].wake_at_ms(), Some(30_000));
         // The clock is set back, so processing time pauses.
         NOW.set(11_000);

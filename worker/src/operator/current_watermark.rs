@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, TimestampMillisecondArray};
 use datafusion::error::Result;
 
-use super::link::{Next, Operator};
+use super::traits::{Next, Operator};
 use crate::watermark::Watermark;
 
 /// Overwrites a column of NULLs with the last watermark, once there is one.
@@ -22,7 +22,7 @@ impl CurrentWatermark {
 }
 
 impl Operator for CurrentWatermark {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let Some(Watermark(ms)) = self.watermark else { return next.rows(batch) };
         let (schema, mut columns, rows) = batch.into_parts();
         let data_type = schema.field(self.column).data_type().clone();
@@ -31,7 +31,7 @@ impl Operator for CurrentWatermark {
         next.rows(RecordBatch::try_new(schema, columns)?)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.watermark = Some(watermark);
         next.watermark(watermark)
     }

@@ -10,7 +10,7 @@ use datafusion::{error::Result, physical_plan::ExecutionPlan};
 
 use super::{
     calc::Calc,
-    link::{Next, Operator},
+    traits::{Next, Operator},
 };
 use crate::with_schema::with_schema;
 
@@ -33,7 +33,7 @@ pub fn schema(plans: &[Arc<dyn ExecutionPlan>]) -> Option<SchemaRef> {
 }
 
 impl Operator for Expand {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         for calc in &mut self.calcs {
             if let Some(computed) = calc.apply(batch.clone())? {
                 next.rows(with_schema(&computed, &self.schema)?)?;

@@ -13,12 +13,12 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight};
 
 use super::{
     changelog,
-    link::{Next, Operator},
+    traits::{Next, Operator},
 };
 use crate::{
     evaluate::sort_order::SortOrder,
     state::{
-        Restored, Snapshot, check_schema, id_set::Marks, key_table::KeyTable, row_store::RowStore,
+        Restored, Snapshot, check_schema, id_set::IdSet, key_table::KeyTable, row_store::RowStore,
         state_log::StateLog,
     },
     watermark::Watermark,
@@ -44,7 +44,7 @@ enum Buffer {
     InsertOnly(RowStore),
     /// The distinct rows of an updating input, with their multiplicities. `dirty` has the rows whose count
     /// has changed since the last snapshot.
-    Updating { rows: KeyTable, counts: Vec<i64>, dirty: Marks },
+    Updating { rows: KeyTable, counts: Vec<i64>, dirty: IdSet },
 }
 
 impl FinalResult {
@@ -63,7 +63,7 @@ impl FinalResult {
             true => Buffer::Updating {
                 rows: KeyTable::new(Arc::clone(&schema))?,
                 counts: Vec::new(),
-                dirty: Marks::default(),
+                dirty: IdSet::default(),
             },
         };
         Ok(Self { order_by, skip, fetch, schema, buffer, log: StateLog::new(0), key_groups, memory })
@@ -110,7 +110,7 @@ impl FinalResult {
 }
 
 impl Operator for FinalResult {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         match &mut self.buffer {
             Buffer::InsertOnly(rows) => rows.push(batch.columns().to_vec(), batch.num_rows())?,
             Buffer::Updating { rows, counts, dirty } => {
@@ -126,7 +126,7 @@ impl Operator for FinalResult {
         self.memory.try_resize(self.bytes())
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END {
             self.emit(next)?;
         }

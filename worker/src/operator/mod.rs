@@ -1,14 +1,14 @@
 //! The streaming operators. Each one consumes batches and watermarks in order and emits to the next operator
 //! in its chain.
 //!
-//! Operators are synchronous: the [`crate::task`] does all waiting for input and output. [`link`] defines the
-//! operator traits, [`mod@build`] creates a vertex's operators, and [`chain`] runs them.
-//! Stateful operators are built from the data structures in [`crate::state`].
+//! Operators are synchronous: the [`crate::task`] does all waiting for input and output. [`traits`] defines
+//! the callbacks, [`mod@build`] creates a vertex's operators, and [`chain`] runs them. Stateful operators are
+//! built from the data structures in [`crate::state`].
 //!
 //! A row's weight is its multiplicity in the changelog; a negative weight retracts it. An operator's state
 //! consists of numbered state tables, which are checkpointed in immutable batches called chunks.
 
-pub mod link;
+pub mod traits;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod changelog;
@@ -39,4 +39,4 @@ pub mod chain;
 pub mod build;
 
 pub use chain::Chain;
-pub use link::Element;
+pub use traits::Element;

@@ -13,12 +13,12 @@ use datafusion::{
     },
 };
 
-use super::{link::Side, sub_plan::SubPlan};
+use super::{sub_plan::SubPlan, traits::Side};
 use crate::state::{
     Snapshot, StateChunk, check_schema,
-    event_time_buffer::HeldRows,
+    event_time_buffer::EventTimeBuffer,
     local_disk::LocalDisk,
-    sorted_runs::{Order, Place},
+    sorted_runs::{Order, SortPosition},
 };
 
 /// The state table id of a join's left side.
@@ -28,15 +28,15 @@ pub const RIGHT: u16 = 1;
 
 /// The buffered rows of both sides of a join, which share one memory budget.
 pub struct TwoSides {
-    pub left: HeldRows,
-    pub right: HeldRows,
+    pub left: EventTimeBuffer,
+    pub right: EventTimeBuffer,
     /// The schemas of the left and right inputs.
     pub inputs: [SchemaRef; 2],
 }
 
 impl TwoSides {
     /// Returns the buffer of one side.
-    pub fn of(&mut self, side: Side) -> &mut HeldRows {
+    pub fn of(&mut self, side: Side) -> &mut EventTimeBuffer {
         match side {
             Side::Left => &mut self.left,
             Side::Right => &mut self.right,
@@ -65,14 +65,14 @@ impl TwoSides {
     /// Resizes `memory` to fit the rows, spilling both sides first if necessary.
     pub fn fit(&mut self, memory: &MemoryReservation) -> Result<()> {
         if !self.left.has_room(memory, self.bytes(), 0) {
-            self.left.leave()?;
-            self.right.leave()?;
+            self.left.spill()?;
+            self.right.spill()?;
         }
         memory.try_resize(self.bytes())
     }
 
-    /// Returns the end of the next read step for both sides, like [`HeldRows::reach`].
-    pub fn reach(&mut self, until_ms: i64) -> Result<Option<Place>> {
+    /// Returns the end of the next read step for both sides, like [`EventTimeBuffer::reach`].
+    pub fn reach(&mut self, until_ms: i64) -> Result<Option<SortPosition>> {
         let both = [self.left.reach(until_ms)?, self.right.reach(until_ms)?];
         Ok(both.into_iter().flatten().min())
     }

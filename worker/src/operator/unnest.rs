@@ -4,15 +4,15 @@ use arrow::array::RecordBatch;
 use datafusion::error::Result;
 
 use super::{
-    link::{Next, Operator},
     sub_plan::SubPlan,
+    traits::{Next, Operator},
 };
 
 /// Runs a DataFusion unnest plan on each batch.
 pub struct Unnest(pub SubPlan);
 
 impl Operator for Unnest {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let computed = self.0.run(self.0.plan(), vec![vec![batch]])?;
         computed.into_iter().try_for_each(|rows| next.rows(rows))
     }

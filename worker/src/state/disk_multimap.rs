@@ -1,10 +1,10 @@
 //! An on-disk multimap from keys to rows. Joins, Top-N and distinct aggregates spill their state to it.
 //!
 //! Each row is one LSM entry, addressed by its key and a number that is unique within the key. Each key also
-//! has a header entry (its "head") with its row count and total weight. A point lookup of the header shows
+//! has a header entry with its row count and total weight. A point lookup of the header shows
 //! whether a key exists, so a range scan is needed only to read its rows.
 //!
-//! "Cold" means spilled, and a row's weight is its multiplicity.
+//! A row's weight is its multiplicity.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::state::{
     ChunkId, StateChunk, StoredRows,
     key_group::key_groups,
     local_disk::LocalDisk,
-    lsm::{Known, LsmTable},
+    lsm::{LsmTable, Updates},
 };
 use arrow::{
     array::{
@@ -28,7 +28,7 @@ use datafusion::error::Result;
 const ROW_BYTES_DEFAULT: usize = 128;
 
 /// Spilled rows by key. A row may be stale if the operator also has it in memory.
-pub struct ColdRows {
+pub struct DiskMultimap {
     /// The number of leading key columns that determine the key group.
     routing_keys: usize,
     table: LsmTable,
@@ -49,21 +49,21 @@ struct Layout {
     columns: usize,
 }
 
-/// Rows and their metadata in columnar form, as read from or written to [`ColdRows`].
+/// Rows and their metadata in columnar form, as read from or written to [`DiskMultimap`].
 #[derive(Default)]
-pub struct Kept {
+pub struct EntryBatch {
     /// Identifies each row among the rows of its key.
     pub numbers: Vec<u64>,
     pub columns: Vec<ArrayRef>,
     /// The multiplicity of each row.
     pub weights: Vec<i64>,
     /// The number of join matches of each row; may be empty if they are not counted.
-    pub partners: Vec<i64>,
+    pub match_counts: Vec<i64>,
     /// The last update time of each row; empty without a state TTL.
     pub changed_ms: Vec<i64>,
 }
 
-impl Kept {
+impl EntryBatch {
     /// Returns the rows for which `is_kept` is true.
     pub fn filtered(self, is_kept: &[bool]) -> Result<Self> {
         if is_kept.iter().all(|is_kept| *is_kept) {
@@ -75,7 +75,7 @@ impl Kept {
             columns: columns.collect::<Result<_>>()?,
             numbers: filter_values(self.numbers, is_kept),
             weights: filter_values(self.weights, is_kept),
-            partners: filter_values(self.partners, is_kept),
+            match_counts: filter_values(self.match_counts, is_kept),
             changed_ms: filter_values(self.changed_ms, is_kept),
         })
     }
@@ -88,15 +88,15 @@ fn filter_values<T>(values: Vec<T>, is_kept: &[bool]) -> Vec<T> {
 /// The rows that a lookup found.
 pub struct Found {
     /// For each row, the position of its key in the request.
-    pub places: Vec<u32>,
-    pub rows: Kept,
+    pub positions: Vec<u32>,
+    pub rows: EntryBatch,
 }
 
 /// The header entries of several keys, in columnar form.
 #[derive(Default)]
-pub struct Heads {
+pub struct Headers {
     /// The positions in the request of the keys that exist. Ignored when writing.
-    pub places: Vec<u32>,
+    pub positions: Vec<u32>,
     /// The row count of each key.
     pub rows: Vec<i64>,
     /// The total weight of each key's rows.
@@ -109,7 +109,7 @@ pub fn bytes_about(rows: i64, held_bytes: usize, held_rows: usize) -> usize {
     usize::try_from(rows).unwrap_or_default().saturating_mul(row_bytes)
 }
 
-impl ColdRows {
+impl DiskMultimap {
     /// Returns whether all key and data column types can be stored on disk.
     pub fn supports(keys: &Schema, columns: &Schema) -> bool {
         LsmTable::supports(keys.fields()) && LsmTable::supports(columns.fields())
@@ -144,25 +144,25 @@ impl ColdRows {
     }
 
     /// Looks up the headers of `keys`, without reading their rows.
-    pub fn heads(&self, keys: &[ArrayRef]) -> Result<Heads> {
+    pub fn headers(&self, keys: &[ArrayRef]) -> Result<Headers> {
         let mut key = keys.to_vec();
         key.push(new_null_array(&DataType::UInt64, keys.first().map_or(0, |column| column.len())));
         let found = self.table.get(&key)?;
         let numbers = |at: usize| found.values[at].as_primitive::<Int64Type>().values().to_vec();
         let at = self.layout.columns;
-        Ok(Heads { places: found.places, rows: numbers(at + 1), totals: numbers(at) })
+        Ok(Headers { positions: found.positions, rows: numbers(at + 1), totals: numbers(at) })
     }
 
     /// Reads all rows of `keys`.
     pub fn all_of(&self, keys: &[ArrayRef]) -> Result<Found> {
         let found = self.table.scan(keys)?;
         let is_row = is_not_null(&found.numbers)?;
-        let places = found.places.iter().enumerate().filter(|(at, _)| is_row.value(*at));
-        let places = places.map(|(_, place)| *place).collect();
+        let positions = found.positions.iter().enumerate().filter(|(at, _)| is_row.value(*at));
+        let positions = positions.map(|(_, position)| *position).collect();
         let numbers = filter(&found.numbers, &is_row)?;
         let values = found.values.iter().map(|column| Ok(filter(column, &is_row)?));
         let numbers = numbers.as_primitive::<UInt64Type>().values().to_vec();
-        Ok(Found { places, rows: self.split_metadata(numbers, values.collect::<Result<_>>()?) })
+        Ok(Found { positions, rows: self.split_metadata(numbers, values.collect::<Result<_>>()?) })
     }
 
     /// Looks up single rows by key and row number, skipping those that do not exist.
@@ -170,49 +170,49 @@ impl ColdRows {
         let mut key = keys;
         key.push(Arc::new(UInt64Array::from(numbers.to_vec())));
         let found = self.table.get(&key)?;
-        let numbers = found.places.iter().map(|place| numbers[*place as usize]).collect();
-        Ok(Found { rows: self.split_metadata(numbers, found.values), places: found.places })
+        let numbers = found.positions.iter().map(|position| numbers[*position as usize]).collect();
+        Ok(Found { rows: self.split_metadata(numbers, found.values), positions: found.positions })
     }
 
-    fn split_metadata(&self, numbers: Vec<u64>, mut columns: Vec<ArrayRef>) -> Kept {
+    fn split_metadata(&self, numbers: Vec<u64>, mut columns: Vec<ArrayRef>) -> EntryBatch {
         let metadata = columns.split_off(self.layout.columns);
         let mut metadata = metadata.iter().map(|column| column.as_primitive::<Int64Type>().values().to_vec());
         let mut next = || metadata.next().unwrap_or_default();
-        Kept { numbers, columns, weights: next(), partners: next(), changed_ms: next() }
+        EntryBatch { numbers, columns, weights: next(), match_counts: next(), changed_ms: next() }
     }
 
     /// Writes rows and headers. Each row may appear only once. Rows of weight zero and headers with no rows
     /// are deleted.
     pub fn put(
         &mut self,
-        (keys, rows): (&[ArrayRef], &Kept),
-        (head_keys, heads): (&[ArrayRef], &Heads),
+        (keys, rows): (&[ArrayRef], &EntryBatch),
+        (header_keys, headers): (&[ArrayRef], &Headers),
     ) -> Result<()> {
-        let (count, head_count) = (rows.weights.len(), heads.rows.len());
+        let (count, header_count) = (rows.weights.len(), headers.rows.len());
         let both = |one: &ArrayRef, other: &ArrayRef| -> Result<ArrayRef> {
             Ok(concat(&[one.as_ref(), other.as_ref()])?)
         };
         let mut key =
-            keys.iter().zip(head_keys).map(|(one, other)| both(one, other)).collect::<Result<Vec<_>>>()?;
+            keys.iter().zip(header_keys).map(|(one, other)| both(one, other)).collect::<Result<Vec<_>>>()?;
         let numbers = rows.numbers.iter().map(|number| Some(*number));
-        key.push(Arc::new(UInt64Array::from_iter(numbers.chain(std::iter::repeat_n(None, head_count)))));
-        let nulls = |column: &ArrayRef| new_null_array(column.data_type(), head_count);
+        key.push(Arc::new(UInt64Array::from_iter(numbers.chain(std::iter::repeat_n(None, header_count)))));
+        let nulls = |column: &ArrayRef| new_null_array(column.data_type(), header_count);
         let columns = rows.columns.iter().map(|column| both(column, &nulls(column)));
         let mut values = columns.collect::<Result<Vec<_>>>()?;
         let joined =
             |one: &[i64], other: &[i64]| -> ArrayRef { Arc::new(Int64Array::from([one, other].concat())) };
         let uncounted = vec![0; count];
-        let partners = if rows.partners.is_empty() { &uncounted } else { &rows.partners };
-        values.push(joined(&rows.weights, &heads.totals));
-        values.push(joined(partners, &heads.rows));
+        let match_counts = if rows.match_counts.is_empty() { &uncounted } else { &rows.match_counts };
+        values.push(joined(&rows.weights, &headers.totals));
+        values.push(joined(match_counts, &headers.rows));
         if self.is_timed {
-            values.push(joined(&rows.changed_ms, &vec![0; head_count]));
+            values.push(joined(&rows.changed_ms, &vec![0; header_count]));
         }
-        let gone: Vec<bool> = rows.weights.iter().chain(&heads.rows).map(|count| *count == 0).collect();
-        self.table.put(&key, |places| {
-            let at = UInt32Array::from(places.to_vec());
+        let gone: Vec<bool> = rows.weights.iter().chain(&headers.rows).map(|count| *count == 0).collect();
+        self.table.put(&key, |positions| {
+            let at = UInt32Array::from(positions.to_vec());
             let values = values.iter().map(|column| Ok(take(column, &at, None)?)).collect::<Result<_>>()?;
-            Ok(Known { values, gone: places.iter().map(|place| gone[*place as usize]).collect() })
+            Ok(Updates { values, gone: positions.iter().map(|position| gone[*position as usize]).collect() })
         })?;
         self.is_empty = false;
         Ok(())
@@ -229,7 +229,7 @@ impl ColdRows {
         chunk_columns: ChunkColumns,
     ) -> Result<Arc<dyn StoredRows>> {
         let all = self.table.all(table, groups, oldest_ms)?;
-        Ok(Arc::new(WithoutHeads {
+        Ok(Arc::new(WithoutHeaders {
             all,
             layout: self.layout,
             routing_keys: self.routing_keys,
@@ -250,7 +250,7 @@ pub struct ChunkColumns {
 }
 
 /// Converts the table to the checkpoint layout, dropping headers and internal columns.
-struct WithoutHeads {
+struct WithoutHeaders {
     all: Arc<dyn StoredRows>,
     layout: Layout,
     routing_keys: usize,
@@ -259,7 +259,7 @@ struct WithoutHeads {
     groups: u16,
 }
 
-impl WithoutHeads {
+impl WithoutHeaders {
     fn chunk(&self, chunk: &StateChunk) -> Result<Arc<StateChunk>> {
         let Layout { keys, columns } = self.layout;
         let rows = filter_record_batch(&chunk.rows, &self.is_row(&chunk.rows)?)?;
@@ -277,7 +277,7 @@ impl WithoutHeads {
     }
 }
 
-impl StoredRows for WithoutHeads {
+impl StoredRows for WithoutHeaders {
     fn id(&self) -> ChunkId {
         self.all.id()
     }

@@ -1,4 +1,4 @@
-//! The eviction policy and memory budget of operators that spill keyed state. Recently used ("hot") keys stay
+//! The eviction policy and memory budget of operators that spill keyed state. Recently used keys stay
 //! in memory.
 //!
 //! Keys are identified by their dense ids. The budget also covers the state log, in which the operator
@@ -16,7 +16,7 @@ const LOAD_DIVISOR: usize = 4;
 const LOG_DIVISOR: usize = 4;
 
 /// Tracks when each in-memory key was last used, for approximate LRU eviction.
-pub struct HotKeys {
+pub struct EvictionPolicy {
     /// Holds the evicted keys and the spilled state log.
     pub disk: LocalDisk,
     /// For each key, the sequence number of the last batch that used it.
@@ -24,7 +24,7 @@ pub struct HotKeys {
     batch: u32,
 }
 
-impl HotKeys {
+impl EvictionPolicy {
     /// Creates an empty tracker whose budget is one operator's share of the worker's memory.
     pub fn new(disk: &LocalDisk) -> Self {
         Self { disk: disk.clone(), last_used: Vec::new(), batch: 0 }
@@ -37,12 +37,12 @@ impl HotKeys {
     }
 
     /// Marks `key` as used by the current batch.
-    pub fn asked(&mut self, key: usize) {
+    pub fn touch(&mut self, key: usize) {
         self.last_used[key] = self.batch;
     }
 
     /// Returns the keys that should survive an eviction: the most recently used, at most half of all.
-    pub fn hot(&self) -> Vec<u32> {
+    pub fn recent_keys(&self) -> Vec<u32> {
         let mut last_used = self.last_used.clone();
         let half = last_used.len() / 2;
         if last_used.is_empty() {

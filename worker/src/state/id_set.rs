@@ -2,12 +2,12 @@
 
 /// An insertion-ordered set of dense ids. Draining it costs time only for the ids that it contains.
 #[derive(Default)]
-pub struct Marks {
+pub struct IdSet {
     marked: Vec<bool>,
     list: Vec<u32>,
 }
 
-impl Marks {
+impl IdSet {
     /// Adds an id and returns whether it was new.
     pub fn mark(&mut self, number: usize) -> bool {
         if number >= self.marked.len() {

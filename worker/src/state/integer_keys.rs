@@ -69,7 +69,7 @@ pub trait IntegerKeys: Send {
     fn take(&self, numbers: &[u32]) -> ArrayRef;
 
     /// Reorders ids so that consecutive keys are in nearby slots.
-    fn by_place(&self, numbers: Vec<u32>) -> Result<Vec<u32>>;
+    fn by_position(&self, numbers: Vec<u32>) -> Result<Vec<u32>>;
 
     /// Returns the number of distinct keys.
     fn count(&self) -> usize;
@@ -274,7 +274,7 @@ where
         Arc::new(PrimitiveArray::<T>::new(keys, nulls).with_data_type(self.data_type.clone()))
     }
 
-    fn by_place(&self, numbers: Vec<u32>) -> Result<Vec<u32>> {
+    fn by_position(&self, numbers: Vec<u32>) -> Result<Vec<u32>> {
         if numbers.len() < ORDERED_MIN {
             return Ok(numbers);
         }
@@ -370,7 +370,7 @@ mod tests {
             let mut table = Table::<Int64Type>::new(DataType::Int64);
             let column: ArrayRef = Arc::new(Int64Array::from_iter_values(0..keys));
             table.intern(&column, &mut Vec::new()).unwrap();
-            let ordered = table.by_place((0..keys as u32).collect()).unwrap();
+            let ordered = table.by_position((0..keys as u32).collect()).unwrap();
             let mut sorted = ordered.clone();
             sorted.sort_unstable();
             assert!(sorted.into_iter().eq(0..keys as u32));

@@ -136,7 +136,7 @@ impl KeyTable {
     /// Reorders ids so that inserting their keys into another table causes few cache misses.
     pub fn in_order(&self, numbers: Vec<u32>) -> Result<Vec<u32>> {
         match &self.kind {
-            Kind::Integers(keys) => keys.by_place(numbers),
+            Kind::Integers(keys) => keys.by_position(numbers),
             Kind::Keyless | Kind::Packed(_) | Kind::Any(..) => Ok(numbers),
         }
     }

@@ -4,8 +4,8 @@
 //! Each spill creates an immutable LSM table. It is checkpointed once and later dropped as a whole, so rows
 //! are never deleted one by one.
 //!
-//! Such a table is called a run. Next to its rows (`Kept`), it has a header (`Heads`) per key with the row
-//! count, so a lookup can estimate its size before it reads any rows.
+//! Such a table is called a run. Next to its rows (`EntryBatch`), it has a header (`Headers`) per key with
+//! the row count, so a lookup can estimate its size before it reads any rows.
 
 use std::{ops::RangeInclusive, sync::Arc};
 
@@ -17,7 +17,7 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{
-    disk_multimap::{ChunkColumns, ColdRows, Heads, Kept, bytes_about},
+    disk_multimap::{ChunkColumns, DiskMultimap, EntryBatch, Headers, bytes_about},
     key_table::KeyTable,
     sorted_runs::{Order, in_parts},
 };
@@ -45,7 +45,7 @@ pub struct KeyedRuns {
 }
 
 struct Run {
-    rows: ColdRows,
+    rows: DiskMultimap,
     stored: Arc<dyn StoredRows>,
     times: RangeInclusive<i64>,
     /// The size in bytes and in rows.
@@ -66,7 +66,7 @@ impl KeyedRuns {
             keys.push(Field::new(format!("key{at}"), key.data_type(columns)?, true));
         }
         let keys = Arc::new(Schema::new(keys));
-        if keys.fields().is_empty() || !ColdRows::supports(&keys, columns) {
+        if keys.fields().is_empty() || !DiskMultimap::supports(&keys, columns) {
             return Ok(None);
         }
         let (disk, columns) = (disk.clone(), Arc::clone(columns));
@@ -89,7 +89,7 @@ impl KeyedRuns {
     }
 
     /// Spills `batches` as a new run, or as several if they exceed the operator's share many times.
-    pub fn leave(&mut self, batches: &[RecordBatch]) -> Result<()> {
+    pub fn spill(&mut self, batches: &[RecordBatch]) -> Result<()> {
         in_parts(batches, self.disk.share_bytes(), COUNTING_ROW_BYTES)
             .iter()
             .try_for_each(|part| self.write_run(part))
@@ -112,27 +112,27 @@ impl KeyedRuns {
         Ok(())
     }
 
-    fn table_of(&self, rows: &RecordBatch) -> Result<ColdRows> {
+    fn table_of(&self, rows: &RecordBatch) -> Result<DiskMultimap> {
         let keys = evaluated(&self.order.keys, rows)?;
         let mut known = KeyTable::new(Arc::clone(&self.keys))?;
         known.intern(&keys, rows.num_rows())?;
         let mut counts = vec![0i64; known.count()];
         known.numbers().iter().for_each(|key| counts[*key] += 1);
-        let mut table = ColdRows::create(&self.disk, &self.keys, &self.columns, false)?;
+        let mut table = DiskMultimap::create(&self.disk, &self.keys, &self.columns, false)?;
         for piece in 0..PIECES {
             let piece_of = |count: usize| count * piece / PIECES..count * (piece + 1) / PIECES;
             let (own_rows, own_keys) = (piece_of(rows.num_rows()), piece_of(counts.len()));
             let cut = |column: &ArrayRef| column.slice(own_rows.start, own_rows.len());
-            let kept = Kept {
+            let kept = EntryBatch {
                 numbers: own_rows.clone().map(|row| row as u64).collect(),
                 columns: rows.columns().iter().map(cut).collect(),
                 weights: vec![1; own_rows.len()],
-                ..Kept::default()
+                ..EntryBatch::default()
             };
             let counts = counts[own_keys.clone()].to_vec();
-            let heads = Heads { places: Vec::new(), totals: counts.clone(), rows: counts };
-            let head_keys = known.take(&own_keys.map(|key| key as u32).collect::<Vec<_>>())?;
-            table.put((&keys.iter().map(cut).collect::<Vec<_>>(), &kept), (&head_keys, &heads))?;
+            let headers = Headers { positions: Vec::new(), totals: counts.clone(), rows: counts };
+            let header_keys = known.take(&own_keys.map(|key| key as u32).collect::<Vec<_>>())?;
+            table.put((&keys.iter().map(cut).collect::<Vec<_>>(), &kept), (&header_keys, &headers))?;
         }
         Ok(table)
     }
@@ -155,17 +155,17 @@ impl KeyedRuns {
         requested.intern(keys, keys.first().map_or(0, |column| column.len()))?;
         let requested = all_keys(&requested)?;
         for run in overlapping {
-            let heads = run.rows.heads(&requested)?;
-            if heads.places.is_empty() {
+            let headers = run.rows.headers(&requested)?;
+            if headers.positions.is_empty() {
                 continue;
             }
-            bytes += bytes_about(heads.rows.iter().sum(), run.size.0, run.size.1);
+            bytes += bytes_about(headers.rows.iter().sum(), run.size.0, run.size.1);
             if bytes > bytes_max {
                 return Ok(None);
             }
-            let places = UInt32Array::from(heads.places);
+            let positions = UInt32Array::from(headers.positions);
             let present =
-                requested.iter().map(|key| Ok(take(key, &places, None)?)).collect::<Result<Vec<_>>>()?;
+                requested.iter().map(|key| Ok(take(key, &positions, None)?)).collect::<Result<Vec<_>>>()?;
             let rows = run.rows.all_of(&present)?.rows;
             found.push(RecordBatch::try_new(Arc::clone(&self.columns), rows.columns)?);
         }

@@ -37,7 +37,7 @@ pub struct LocalDisk {
     folder: PathBuf,
     pool: Arc<dyn MemoryPool>,
     counters: Arc<TaskCounters>,
-    tenant: Arc<Tenant>,
+    user: Arc<DiskUser>,
 }
 
 /// What all operators of one worker have on its disk.
@@ -51,7 +51,7 @@ pub struct DiskTotals {
 }
 
 /// One operator among those of its worker.
-struct Tenant {
+struct DiskUser {
     totals: Arc<DiskTotals>,
     is_last_resort: AtomicBool,
 }
@@ -63,20 +63,20 @@ impl LocalDisk {
             folder: folder.to_owned(),
             pool: Arc::clone(pool),
             counters: Arc::clone(counters),
-            tenant: Arc::new(Tenant::of(folder)),
+            user: Arc::new(DiskUser::of(folder)),
         }
     }
 
     /// Lets the operator exceed its share for as long as the pool has room. Once it has had to spill, the
     /// share applies.
     pub fn last_resort(self) -> Self {
-        self.tenant.is_last_resort.store(true, Relaxed);
+        self.user.is_last_resort.store(true, Relaxed);
         self
     }
 
     /// Returns whether the disk is a [last resort](Self::last_resort) that has not been needed yet.
     pub fn is_last_resort(&self) -> bool {
-        self.tenant.is_last_resort.load(Relaxed)
+        self.user.is_last_resort.load(Relaxed)
     }
 
     /// Returns the spill directory, which is removed when the worker stops.
@@ -91,7 +91,7 @@ impl LocalDisk {
 
     /// Returns the totals of the worker.
     pub fn totals(&self) -> &DiskTotals {
-        &self.tenant.totals
+        &self.user.totals
     }
 
     /// Returns the size of the memory pool.
@@ -132,7 +132,7 @@ impl LocalDisk {
         let fits =
             bytes <= self.bytes_max(memory, others, divisor) && memory.try_resize(bytes + others).is_ok();
         if !fits {
-            self.tenant.is_last_resort.store(false, Relaxed);
+            self.user.is_last_resort.store(false, Relaxed);
         }
         fits
     }
@@ -151,7 +151,7 @@ impl LocalDisk {
     }
 }
 
-impl Tenant {
+impl DiskUser {
     /// Joins the other operators of the worker, which is identified by its spill directory.
     fn of(folder: &Path) -> Self {
         static WORKERS: Mutex<BTreeMap<PathBuf, Weak<DiskTotals>>> = Mutex::new(BTreeMap::new());
@@ -164,7 +164,7 @@ impl Tenant {
     }
 }
 
-impl Drop for Tenant {
+impl Drop for DiskUser {
     fn drop(&mut self) {
         self.totals.operators.fetch_sub(1, Relaxed);
     }

@@ -47,16 +47,16 @@ impl Progress {
     }
 
     /// Sets the side output for late rows.
-    pub fn hand_on_late(&mut self, to: LateRows) {
+    pub fn set_late_output(&mut self, to: LateRows) {
         self.late_output = Some(to);
     }
 
     /// Counts `rows` as late and sends them to the side output, if any. `time` is the index of their time
     /// column.
-    pub fn leave_out(&mut self, rows: &RecordBatch, time: usize) -> Result<()> {
+    pub fn drop_late(&mut self, rows: &RecordBatch, time: usize) -> Result<()> {
         self.late += rows.num_rows() as u64;
         match &self.late_output {
-            Some(late) => late.hand_on(rows, time, self.fired_ms),
+            Some(late) => late.emit(rows, time, self.fired_ms),
             None => Ok(()),
         }
     }
@@ -70,12 +70,12 @@ impl Progress {
     pub fn advance(&mut self, watermark: Watermark) {
         self.fired_ms = self.fired_ms.max(watermark.0);
         if watermark == Watermark::END {
-            self.tell_late();
+            self.log_late_rows();
         }
     }
 
     /// Logs a warning if any late rows were dropped.
-    pub fn tell_late(&self) {
+    pub fn log_late_rows(&self) {
         if self.late > 0 {
             tracing::warn!(rows = self.late, "dropped late rows that arrived behind the watermark");
         }

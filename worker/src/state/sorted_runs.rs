@@ -42,14 +42,14 @@ const PART_BYTES_MIN: usize = 1 << 20;
 
 /// A row's position in the sort order: by time, then by key hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct SortPosition {
     /// `i64::MIN` for a NULL time, which therefore sorts first.
     pub time_ms: i64,
     /// The hash of the partition key.
     pub hash: u64,
 }
 
-impl Place {
+impl SortPosition {
     /// Returns the last position that has time `time_ms`.
     pub fn end_of(time_ms: i64) -> Self {
         Self { time_ms, hash: u64::MAX }
@@ -81,15 +81,15 @@ pub struct Order {
 
 impl Order {
     /// Computes the sort position of each row.
-    pub fn places(&self, rows: &RecordBatch) -> Result<Vec<Place>> {
+    pub fn positions(&self, rows: &RecordBatch) -> Result<Vec<SortPosition>> {
         let (times, nulls) = milliseconds(rows.column(self.time))?;
         let time_of = |row: usize| match nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {
             true => times[row],
             false => i64::MIN,
         };
         let hashes = hashes(&evaluated(&self.keys, rows)?, rows.num_rows())?;
-        let places = hashes.into_iter().enumerate();
-        Ok(places.map(|(row, hash)| Place { time_ms: time_of(row), hash }).collect())
+        let positions = hashes.into_iter().enumerate();
+        Ok(positions.map(|(row, hash)| SortPosition { time_ms: time_of(row), hash }).collect())
     }
 }
 
@@ -102,7 +102,7 @@ fn milliseconds(column: &ArrayRef) -> Result<(&[i64], Option<NullBuffer>)> {
 }
 
 /// The spilled runs of one state table, with an in-memory index of their blocks.
-pub struct ColdRuns {
+pub struct SortedRuns {
     disk: LocalDisk,
     order: Order,
     /// The id of the state table within its operator.
@@ -115,15 +115,15 @@ pub struct ColdRuns {
 struct Block {
     chunk: Arc<SpilledChunk>,
     /// Rows before this position have already been taken.
-    first: Place,
-    last: Place,
+    first: SortPosition,
+    last: SortPosition,
     bytes: usize,
 }
 
-/// Blocks that are on disk but not yet in the index. [`ColdRuns::replace`] adds them.
+/// Blocks that are on disk but not yet in the index. [`SortedRuns::replace`] adds them.
 pub struct Written(Vec<Block>);
 
-/// The rows that [`ColdRuns::take`] removed from disk.
+/// The rows that [`SortedRuns::take`] removed from disk.
 #[derive(Default)]
 pub struct Taken {
     /// The rows up to the requested position.
@@ -132,7 +132,7 @@ pub struct Taken {
     pub rest: Vec<RecordBatch>,
 }
 
-impl ColdRuns {
+impl SortedRuns {
     /// Creates an empty set of runs for state table `table`.
     pub fn new(disk: &LocalDisk, order: Order, table: u16, key_groups: u16) -> Self {
         Self { disk: disk.clone(), order, table, key_groups, blocks: Vec::new() }
@@ -153,7 +153,7 @@ impl ColdRuns {
     }
 
     /// Spills rows. Each of `parts` becomes at least one sorted run of its own.
-    pub fn leave(&mut self, parts: impl IntoIterator<Item = Result<Vec<RecordBatch>>>) -> Result<()> {
+    pub fn spill(&mut self, parts: impl IntoIterator<Item = Result<Vec<RecordBatch>>>) -> Result<()> {
         let Written(blocks) = self.write(parts)?;
         self.blocks.extend(blocks);
         Ok(())
@@ -179,11 +179,11 @@ impl ColdRuns {
         writer: &mut ChunkWriter<'_>,
         blocks: &mut Vec<Block>,
     ) -> Result<()> {
-        let mut sorted: Vec<(Place, u32, u32)> =
+        let mut sorted: Vec<(SortPosition, u32, u32)> =
             Vec::with_capacity(batches.iter().map(RecordBatch::num_rows).sum());
         for (at, batch) in batches.iter().enumerate() {
-            let places = self.order.places(batch)?.into_iter().enumerate();
-            sorted.extend(places.map(|(row, place)| (place, at as u32, row as u32)));
+            let positions = self.order.positions(batch)?.into_iter().enumerate();
+            sorted.extend(positions.map(|(row, position)| (position, at as u32, row as u32)));
         }
         sorted.sort_unstable();
         let bytes: usize = batches.iter().map(batch_bytes).sum();
@@ -192,7 +192,7 @@ impl ColdRuns {
         for rows in sorted.chunks(rows_per_block.max(1)) {
             let at: Vec<(usize, usize)> =
                 rows.iter().map(|(_, batch, row)| (*batch as usize, *row as usize)).collect();
-            let groups = rows.iter().map(|(place, ..)| of_hash(place.hash, self.key_groups)).collect();
+            let groups = rows.iter().map(|(position, ..)| of_hash(position.hash, self.key_groups)).collect();
             let chunk = StateChunk::new(self.table, interleave_record_batch(&batches, &at)?, groups);
             let (first, last) = (rows[0].0, rows[rows.len() - 1].0);
             let bytes = batch_bytes(&chunk.rows);
@@ -214,33 +214,33 @@ impl ColdRuns {
     }
 
     /// Returns the first and last position of a chunk that [`Self::adopt`] accepts.
-    pub fn range_as_block(&self, chunk: &StateChunk) -> Result<Option<(Place, Place)>> {
+    pub fn range_as_block(&self, chunk: &StateChunk) -> Result<Option<(SortPosition, SortPosition)>> {
         if self.disk.is_last_resort() || batch_bytes(&chunk.rows) < self.block_bytes() / 2 {
             return Ok(None);
         }
-        let places = self.order.places(&chunk.rows)?;
-        Ok(places.first().copied().zip(places.last().copied()).filter(|_| places.is_sorted()))
+        let positions = self.order.positions(&chunk.rows)?;
+        Ok(positions.first().copied().zip(positions.last().copied()).filter(|_| positions.is_sorted()))
     }
 
     /// Returns the total size of the blocks that start at or before `upto`.
-    pub fn bytes_to(&self, upto: Place) -> usize {
+    pub fn bytes_to(&self, upto: SortPosition) -> usize {
         self.blocks.iter().filter(|block| block.first <= upto).map(|block| block.bytes).sum()
     }
 
     /// Returns the position, at most `upto`, at which the next read step must end to fit into memory. Returns
     /// `None` if no rows are due.
-    pub fn reach(&self, upto: Place) -> Option<Place> {
+    pub fn reach(&self, upto: SortPosition) -> Option<SortPosition> {
         let due = self.blocks.iter().filter(|block| block.first <= upto);
-        let due: Vec<(Place, usize)> = due.map(|block| (block.first, block.bytes)).collect();
+        let due: Vec<(SortPosition, usize)> = due.map(|block| (block.first, block.bytes)).collect();
         let is_any = !due.is_empty();
         let next = split_points(due, self.step_bytes()).first().copied();
-        is_any.then(|| next.map_or(upto, Place::before))
+        is_any.then(|| next.map_or(upto, SortPosition::before))
     }
 
-    /// Removes and returns the rows up to and including `upto`. If `upto` is a [`Place::end_of`], the
+    /// Removes and returns the rows up to and including `upto`. If `upto` is a [`SortPosition::end_of`], the
     /// remainder of each partly read block is removed too, as [`Taken::rest`], unless newer rows for its
     /// positions stay on disk.
-    pub fn take(&mut self, upto: Place) -> Result<Taken> {
+    pub fn take(&mut self, upto: SortPosition) -> Result<Taken> {
         let mut taken = Taken::default();
         let mut newer: Vec<Block> = Vec::new();
         while let Some(mut block) = self.blocks.pop() {
@@ -249,21 +249,21 @@ impl ColdRuns {
                 continue;
             }
             let rows = block.chunk.read()?.rows.clone();
-            let places = self.order.places(&rows)?;
-            let first = places.partition_point(|place| *place < block.first);
-            let end = places.partition_point(|place| *place <= upto);
+            let positions = self.order.positions(&rows)?;
+            let first = positions.partition_point(|position| *position < block.first);
+            let end = positions.partition_point(|position| *position <= upto);
             if first < end {
                 taken.rows.push(rows.slice(first, end - first));
             }
-            if end == places.len() {
+            if end == positions.len() {
                 continue;
             }
-            let rest = rows.slice(end, places.len() - end);
-            if upto != Place::end_of(upto.time_ms) {
-                block.bytes = block.bytes / places.len() * rest.num_rows();
+            let rest = rows.slice(end, positions.len() - end);
+            if upto != SortPosition::end_of(upto.time_ms) {
+                block.bytes = block.bytes / positions.len() * rest.num_rows();
                 block.first = upto.after();
                 newer.push(block);
-            } else if newer.iter().any(|newer| newer.first <= block.last && places[end] <= newer.last) {
+            } else if newer.iter().any(|newer| newer.first <= block.last && positions[end] <= newer.last) {
                 newer.extend(self.write_in_pieces(&rest)?.0.into_iter().rev());
             } else {
                 taken.rest.push(rest);
@@ -312,9 +312,9 @@ impl ColdRuns {
             if hashes.contains(&block.first.hash) && hashes.contains(&block.last.hash) {
                 return Ok(rows);
             }
-            let places = self.order.places(&rows)?;
-            let first = places.partition_point(|place| place.hash < *hashes.start());
-            let end = places.partition_point(|place| place.hash <= *hashes.end());
+            let positions = self.order.positions(&rows)?;
+            let first = positions.partition_point(|position| position.hash < *hashes.start());
+            let end = positions.partition_point(|position| position.hash <= *hashes.end());
             Ok(rows.slice(first, end - first))
         })
     }
@@ -347,9 +347,9 @@ impl ColdRuns {
                 blocks.push(block);
             } else if !hashes.contains(&block.first.hash) || !hashes.contains(&block.last.hash) {
                 let rows = block.chunk.read()?.rows.clone();
-                let places = self.order.places(&rows)?;
-                let first = places.partition_point(|place| place.hash < *hashes.start());
-                let end = places.partition_point(|place| place.hash <= *hashes.end());
+                let positions = self.order.positions(&rows)?;
+                let first = positions.partition_point(|position| position.hash < *hashes.start());
+                let end = positions.partition_point(|position| position.hash <= *hashes.end());
                 let others = [rows.slice(0, first), rows.slice(end, rows.num_rows() - end)];
                 blocks.extend(self.write(others.map(|rows| Ok(vec![rows])))?.0);
             }

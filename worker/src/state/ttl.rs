@@ -11,13 +11,13 @@ const SWEEPS_PER_TTL: i64 = 4;
 
 /// A state TTL and the time of the next sweep for expired state.
 #[derive(Debug, Clone, Copy)]
-pub struct Expiry {
+pub struct StateTtl {
     ttl_ms: i64,
     clock: fn() -> i64,
     next_sweep_ms: i64,
 }
 
-impl Expiry {
+impl StateTtl {
     /// Creates a wall-clock TTL. Returns `None` for zero, which means that state never expires.
     pub fn after(ttl: Duration) -> Option<Self> {
         (!ttl.is_zero()).then(|| Self::by_clock(ttl, now_ms))

@@ -1,7 +1,7 @@
 //! Runs one attempt of a subtask: builds its operators and outputs from the descriptor, drives them, and
 //! returns the outcome.
 //!
-//! The leader is the leading JobManager. `Ended` is the error type: the task failed or was cancelled.
+//! The leader is the leading JobManager. `TaskError` is the error type: the task failed or was cancelled.
 
 use std::{
     panic::AssertUnwindSafe,
@@ -37,7 +37,7 @@ use tracing::Instrument as _;
 
 use super::{
     build_streaming::StreamingParts,
-    ended::Ended,
+    ended::TaskError,
     fragment::{self, RunPartition, Runnable},
     metrics, panic,
     result_output::{Credit, ResultOutput},
@@ -93,7 +93,7 @@ pub struct TaskEnvironment {
 
 /// The result of an attempt, and the outputs that the caller must still fail.
 pub struct Outcome {
-    pub result: Result<Vec<Committable>, Ended>,
+    pub result: Result<Vec<Committable>, TaskError>,
     /// The pipelined partitions of an attempt that did not finish. Dropping them fails their consumers, so
     /// the caller reports the root failure first. Unfinished shuffle files are already deleted.
     pub given_up: Vec<Arc<ResultPartition>>,
@@ -239,7 +239,7 @@ impl TaskAttempt {
         let mut edges = Vec::new();
         let trying = AssertUnwindSafe(self.try_run(environment, &mut edges, running));
         let result = trying.catch_unwind().await.unwrap_or_else(|payload| {
-            Err(Ended::failed(FailureKind::Panic, panic::message(payload.as_ref())))
+            Err(TaskError::failed(FailureKind::Panic, panic::message(payload.as_ref())))
         });
         edges.retain(|edge| edge.is_read_meanwhile());
         Outcome { result, given_up: edges }
@@ -250,9 +250,9 @@ impl TaskAttempt {
         environment: TaskEnvironment,
         edges: &mut Vec<Arc<ResultPartition>>,
         running: impl Future<Output = ()>,
-    ) -> Result<Vec<Committable>, Ended> {
+    ) -> Result<Vec<Committable>, TaskError> {
         if self.cancel.is_cancelled() {
-            return Err(Ended::Canceled);
+            return Err(TaskError::Canceled);
         }
         let gates = Arc::new(InputGates {
             gates: self.descriptor.inputs.clone(),
@@ -262,7 +262,7 @@ impl TaskAttempt {
         });
         let work = tokio::select! {
             work = self.build(&environment, Arc::clone(&gates)) => work?,
-            () = self.cancel.cancelled() => return Err(Ended::Canceled),
+            () = self.cancel.cancelled() => return Err(TaskError::Canceled),
         };
         let schema = result_types::annotate(&work.schema(), &self.descriptor.options);
         // The edges of a batch sink carry copies of its rows to checks. Each row must count once.
@@ -289,14 +289,14 @@ impl TaskAttempt {
         if let Some(result) = result.and_then(Arc::into_inner) {
             tokio::select! {
                 finished = result.finish() => finished?,
-                () = self.cancel.cancelled() => return Err(Ended::Canceled),
+                () = self.cancel.cancelled() => return Err(TaskError::Canceled),
             }
         }
         // If one partition fails to finish, the rest stay in `edges` and are failed by the caller.
         while let Some(edge) = edges.pop() {
             let unshared = Arc::into_inner(edge);
             unshared
-                .ok_or_else(|| Ended::failed(FailureKind::Internal, "an output is still being written"))?
+                .ok_or_else(|| TaskError::failed(FailureKind::Internal, "an output is still being written"))?
                 .finish()?;
         }
         if let Some(sink) = self.batch_sink()
@@ -319,16 +319,20 @@ impl TaskAttempt {
         &self,
         environment: &TaskEnvironment,
         schema: &SchemaRef,
-    ) -> Result<ResultOutput, Ended> {
+    ) -> Result<ResultOutput, TaskError> {
         let (session, attempt) = (environment.session.clone(), self.descriptor.attempt);
         let (chunks, counters) = (Arc::clone(&self.credit), Arc::clone(&self.counters));
         tokio::select! {
             output = ResultOutput::live(attempt, session, schema, Credit { chunks, counters }) => output,
-            () = self.cancel.cancelled() => Err(Ended::Canceled),
+            () = self.cancel.cancelled() => Err(TaskError::Canceled),
         }
     }
 
-    async fn build(&self, environment: &TaskEnvironment, gates: Arc<InputGates>) -> Result<TaskWork, Ended> {
+    async fn build(
+        &self,
+        environment: &TaskEnvironment,
+        gates: Arc<InputGates>,
+    ) -> Result<TaskWork, TaskError> {
         fragment::check_build(&self.descriptor)?;
         let sources = Arc::clone(&environment.connectors);
         let exchange = Arc::clone(&gates);
@@ -368,19 +372,19 @@ impl TaskAttempt {
         environment: &TaskEnvironment,
         edges: &[Arc<ResultPartition>],
         result: Option<&Arc<ResultOutput>>,
-    ) -> Result<Vec<Committable>, Ended> {
+    ) -> Result<Vec<Committable>, TaskError> {
         let buffer_timeout: Duration = self
             .descriptor
             .options
             .get(&options::BUFFER_TIMEOUT)
-            .map_err(|error| Ended::failed(FailureKind::PlanRejected, error.to_string()))?;
+            .map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))?;
         let (schema, context, stream) = (work.schema(), Arc::clone(work.context()), work.sink());
         let late = work.late();
         let mut outputs = Vec::new();
         for (number, work) in work.streams(self.descriptor.attempt.subtask.index) {
             let last = tokio::select! {
                 last = self.last_output(&schema, environment, result, number, stream.clone()) => last?,
-                () = self.cancel.cancelled() => return Err(Ended::Canceled),
+                () = self.cancel.cancelled() => return Err(TaskError::Canceled),
             };
             let counters = Arc::clone(&self.counters);
             outputs.push((work, StreamOutput::new(edges, late, last, &context, counters)?));
@@ -402,7 +406,7 @@ impl TaskAttempt {
                     continue;
                 }
                 Ok(Err(ended)) => ended,
-                Err(error) => Ended::failed(FailureKind::Internal, format!("a stream was lost: {error}")),
+                Err(error) => TaskError::failed(FailureKind::Internal, format!("a stream was lost: {error}")),
             };
             first_error.get_or_insert(ended);
             cancel.cancel();
@@ -421,7 +425,7 @@ impl TaskAttempt {
         result: Option<&Arc<ResultOutput>>,
         partition: u32,
         stream: Option<StreamSink>,
-    ) -> Result<LastOutput, Ended> {
+    ) -> Result<LastOutput, TaskError> {
         let TaskDescriptor { attempt, output, .. } = self.descriptor.as_ref();
         Ok(match (output.as_ref(), result) {
             (VertexOutput::Sink(sink), _) => {

@@ -2,7 +2,7 @@
 //! source or input edges.
 //!
 //! The fragment is the planner's description of the chain and its input (`Head`). The manifest is the
-//! metadata of the checkpoint to restore. `Ended` is the error type: the task failed or was cancelled.
+//! metadata of the checkpoint to restore. `TaskError` is the error type: the task failed or was cancelled.
 
 use std::{
     collections::BTreeSet,
@@ -36,7 +36,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::{
     checkpointing::Checkpointing,
-    ended::Ended,
+    ended::TaskError,
     input::{Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TaskInput, Timing, check_ranges},
     lookups,
     streaming::StreamingTask,
@@ -47,8 +47,8 @@ use crate::{
     leader::Leader,
     operator::{
         Chain,
-        build::{Building, Lookups, PairSpec},
-        link::Side,
+        build::{BuildContext, Lookups, PairSpec},
+        traits::Side,
     },
     state::{
         key_group,
@@ -82,15 +82,18 @@ pub struct StreamingParts<'a> {
 
 impl StreamingParts<'_> {
     /// Builds the task, and restores its state if the descriptor names a checkpoint.
-    pub async fn build(self) -> Result<StreamingTask, Ended> {
+    pub async fn build(self) -> Result<StreamingTask, TaskError> {
         let fragment = StreamFragment::decode(&self.descriptor.fragment.plan).map_err(|error| {
-            Ended::failed(FailureKind::PlanRejected, format!("cannot decode the task's operators: {error}"))
+            TaskError::failed(
+                FailureKind::PlanRejected,
+                format!("cannot decode the task's operators: {error}"),
+            )
         })?;
         let manifest = self.manifest().await?;
         let groups = self.option(&options::MAX_PARALLELISM)?;
         let groups = manifest.as_ref().map_or(groups as u16, |manifest| manifest.key_groups);
         let lookups = lookups::open(&fragment.chain, self.connectors, &self.context).await;
-        let lookups = lookups.map_err(Ended::from)?;
+        let lookups = lookups.map_err(TaskError::from)?;
         let mut chain = self.chain(&fragment, groups, &lookups)?;
         let mut store = self.store();
         // The uids of operators that had finished before the checkpoint. They are dropped from the chain.
@@ -109,7 +112,7 @@ impl StreamingParts<'_> {
             let restoring = store.restore(manifest, &own, &wanted, &in_parts, restore_part);
             let mut restored = restoring.await.map_err(cannot_restore)?;
             let applied = chain.restore(|uid| restored.remove(uid).unwrap_or_default());
-            applied.map_err(|error| Ended::rejected(&error))?;
+            applied.map_err(|error| TaskError::rejected(&error))?;
             let (attempt, took_ms) = (self.descriptor.attempt, start.elapsed().as_millis() as u64);
             tracing::info!(%attempt, checkpoint = %manifest.checkpoint, took_ms, "restored the task's state");
         }
@@ -149,7 +152,7 @@ impl StreamingParts<'_> {
         Ok(StreamingTask {
             input,
             chain,
-            answers: lookups.answers,
+            response_ready: lookups.response_ready,
             context,
             checkpointing,
             at_end: !over.is_empty() && all_finished,
@@ -160,7 +163,7 @@ impl StreamingParts<'_> {
         })
     }
 
-    async fn manifest(&self) -> Result<Option<Manifest>, Ended> {
+    async fn manifest(&self) -> Result<Option<Manifest>, TaskError> {
         let restored = self.descriptor.checkpoints.as_ref().and_then(|folder| folder.restored.as_ref());
         let Some(url) = restored else { return Ok(None) };
         Ok(Some(checkpoint_storage::read(self.connectors.file_systems(), url).await?))
@@ -174,7 +177,7 @@ impl StreamingParts<'_> {
 
     /// Builds the sink's settings. Each previous subtask's sink state goes to exactly one new subtask: its
     /// old index modulo the new parallelism.
-    fn sink(&self, uid: &str, manifest: Option<&Manifest>) -> Result<StreamSink, Ended> {
+    fn sink(&self, uid: &str, manifest: Option<&Manifest>) -> Result<StreamSink, TaskError> {
         let interval: Duration = self.option(&options::CHECKPOINT_INTERVAL)?;
         let folder = self.descriptor.checkpoints.as_ref().map(|folder| folder.folder.clone());
         let checkpoints = folder.filter(|folder| !interval.is_zero() && !folder.is_empty());
@@ -185,14 +188,19 @@ impl StreamingParts<'_> {
         Ok(StreamSink { uid: uid.to_owned(), checkpoints, restored: kept.collect() })
     }
 
-    fn chain(&self, fragment: &StreamFragment, key_groups: u16, lookups: &Lookups) -> Result<Chain, Ended> {
+    fn chain(
+        &self,
+        fragment: &StreamFragment,
+        key_groups: u16,
+        lookups: &Lookups,
+    ) -> Result<Chain, TaskError> {
         let watermark_interval = self.option(&options::WATERMARK_INTERVAL)?;
         let counters = &self.gates.counters;
         let state_backend = self.option(&options::STATE_BACKEND)?;
         let state_ttl = self.option(&options::STATE_TTL)?;
         let context = &self.context;
         let share = self.share();
-        let building = Building {
+        let building = BuildContext {
             context,
             watermark_interval,
             key_groups,
@@ -218,14 +226,14 @@ impl StreamingParts<'_> {
                 )
             }
         };
-        chain.map_err(|error: DataFusionError| Ended::rejected(&error))
+        chain.map_err(|error: DataFusionError| TaskError::rejected(&error))
     }
 
     fn share(&self) -> Share {
         share(self.descriptor)
     }
 
-    fn option<T: Value>(&self, key: &Key<T>) -> Result<T, Ended> {
+    fn option<T: Value>(&self, key: &Key<T>) -> Result<T, TaskError> {
         option(self.descriptor, key)
     }
 }
@@ -234,17 +242,17 @@ fn share(descriptor: &TaskDescriptor) -> Share {
     Share { subtask: descriptor.attempt.subtask.index, parallelism: descriptor.parallelism }
 }
 
-fn option<T: Value>(descriptor: &TaskDescriptor, key: &Key<T>) -> Result<T, Ended> {
+fn option<T: Value>(descriptor: &TaskDescriptor, key: &Key<T>) -> Result<T, TaskError> {
     let value = descriptor.options.get(key);
-    value.map_err(|error| Ended::failed(FailureKind::PlanRejected, error.to_string()))
+    value.map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))
 }
 
-fn cannot_restore(error: store::Error) -> Ended {
+fn cannot_restore(error: store::Error) -> TaskError {
     if let store::Error::Refused(error) = &error {
-        return Ended::rejected(error);
+        return TaskError::rejected(error);
     }
     let why = crate::exchange::partition_store::chain(&error);
-    Ended::failed(FailureKind::StateLost, format!("the state of the checkpoint cannot be read: {why}"))
+    TaskError::failed(FailureKind::StateLost, format!("the state of the checkpoint cannot be read: {why}"))
 }
 
 /// Returns the source table's watermark alignment settings, if it has any.
@@ -280,8 +288,8 @@ impl InputOpener<'_> {
         has_finished: bool,
         barriers: mpsc::Receiver<Barrier>,
         counters: Arc<TaskCounters>,
-    ) -> Result<SourceInput, Ended> {
-        let rejected = |error: DataFusionError| Ended::rejected(&error);
+    ) -> Result<SourceInput, TaskError> {
+        let rejected = |error: DataFusionError| TaskError::rejected(&error);
         let plan = codec::decode(plan, &self.context).map_err(rejected)?;
         let idle: Duration = option(self.descriptor, &options::SOURCE_IDLE_TIMEOUT)?;
         let rate = option(self.descriptor, &options::SOURCE_RATE)?;
@@ -310,7 +318,7 @@ impl InputOpener<'_> {
         plan: &Plan,
         batch_rows: usize,
         restored: Option<&[SplitPosition]>,
-    ) -> Result<Option<Box<dyn SourceReader>>, Ended> {
+    ) -> Result<Option<Box<dyn SourceReader>>, TaskError> {
         let leaf = plan.downcast_ref::<CooperativeExec>().map_or(plan, |cooperative| cooperative.input());
         let Some(source) = leaf.downcast_ref::<ConnectorSourceExec>() else { return Ok(None) };
         let own = self.descriptor.attempt.subtask.index;
@@ -362,9 +370,9 @@ impl InputOpener<'_> {
         side: Side,
         edges: &[EdgeId],
         columns: &[u8],
-    ) -> Result<Producers, Ended> {
+    ) -> Result<Producers, TaskError> {
         let schema: SchemaRef =
-            codec::decode(columns, &self.context).map_err(|error| Ended::rejected(&error))?.schema();
+            codec::decode(columns, &self.context).map_err(|error| TaskError::rejected(&error))?.schema();
         let mut producers = Vec::new();
         for edge in edges {
             producers.extend(gates.events(*edge, &schema)?.into_iter().map(|events| (side, events)));

@@ -89,7 +89,7 @@ impl Checkpointing {
         self.storing = Some(tokio::spawn(async move {
             let checkpoint = part.barrier.checkpoint;
             let snapshot = store_snapshot(part, earlier, &mut *store.lock().await).await;
-            leader.tell(ToLeader::Snapshot { attempt, checkpoint, snapshot: snapshot.map(Box::new) }).await;
+            leader.send(ToLeader::Snapshot { attempt, checkpoint, snapshot: snapshot.map(Box::new) }).await;
         }));
     }
 

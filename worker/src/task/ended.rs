@@ -11,20 +11,20 @@ use crate::exchange::{fetch_failed::FetchFailed, partition_store, shuffle_file};
 
 /// The error type of tasks: the task was cancelled or failed before it finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ended {
+pub enum TaskError {
     Canceled,
     Failed { kind: FailureKind, message: String },
 }
 
-impl Ended {
+impl TaskError {
     /// Creates a failure of the given kind.
     pub fn failed(kind: FailureKind, message: impl Into<String>) -> Self {
-        Ended::Failed { kind, message: message.into() }
+        TaskError::Failed { kind, message: message.into() }
     }
 
     /// Creates the failure for a task whose operators this worker cannot build.
     pub fn rejected(error: &DataFusionError) -> Self {
-        Ended::failed(
+        TaskError::failed(
             FailureKind::PlanRejected,
             format!("cannot build the task's operators: {}", message(error)),
         )
@@ -34,26 +34,26 @@ impl Ended {
     /// operating system's error does not.
     pub fn of_operators(error: DataFusionError, dirs: &[PathBuf]) -> Self {
         if !is_disk_full(&error) {
-            return Ended::from(error);
+            return TaskError::from(error);
         }
         let dirs: Vec<String> = dirs.iter().map(|dir| format!("`{}`", dir.display())).collect();
         let (dirs, option) = (dirs.join(", "), options::TMP_DIRS.name);
         let message = format!(
             "no space is left in {dirs} for spilled data; free some or set `{option}` to a larger disk"
         );
-        Ended::failed(FailureKind::ResourceExhausted, message)
+        TaskError::failed(FailureKind::ResourceExhausted, message)
     }
 }
 
-impl From<DataFusionError> for Ended {
+impl From<DataFusionError> for TaskError {
     fn from(error: DataFusionError) -> Self {
-        Ended::failed(kind(&error), message(&error))
+        TaskError::failed(kind(&error), message(&error))
     }
 }
 
-impl From<thalweg_connectors::Error> for Ended {
+impl From<thalweg_connectors::Error> for TaskError {
     fn from(error: thalweg_connectors::Error) -> Self {
-        Ended::failed(error.kind(), error.chain())
+        TaskError::failed(error.kind(), error.chain())
     }
 }
 
@@ -217,9 +217,9 @@ mod tests {
     use super::*;
 
     fn failed(error: DataFusionError) -> (FailureKind, String) {
-        match Ended::from(error) {
-            Ended::Failed { kind, message } => (kind, message),
-            Ended::Canceled => panic!("an error is not a cancellation"),
+        match TaskError::from(error) {
+            TaskError::Failed { kind, message } => (kind, message),
+            TaskError::Canceled => panic!("an error is not a cancellation"),
         }
     }
 
@@ -245,14 +245,17 @@ mod tests {
         let error = DataFusionError::from(ArrowError::from(full)).context("in a sort");
         let dirs = [PathBuf::from("/a"), PathBuf::from("/b")];
         assert_eq!(
-            Ended::of_operators(error, &dirs),
-            Ended::failed(
+            TaskError::of_operators(error, &dirs),
+            TaskError::failed(
                 FailureKind::ResourceExhausted,
                 "no space is left in `/a`, `/b` for spilled data; free some or set `io.tmp.dirs` to a larger disk"
             )
         );
         let other = DataFusionError::from(io::Error::from(io::ErrorKind::ConnectionReset));
-        assert!(matches!(Ended::of_operators(other, &dirs), Ended::Failed { kind: FailureKind::Io, .. }));
+        assert!(matches!(
+            TaskError::of_operators(other, &dirs),
+            TaskError::Failed { kind: FailureKind::Io, .. }
+        ));
     }
 
     #[test]

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
 use thalweg_connectors::format::parquet_damage;
 
-use super::ended::Ended;
+use super::ended::TaskError;
 
 /// Converts an error into a task failure. `plan` is searched for the Parquet file that caused it.
 pub async fn explained(
     plan: Option<&Arc<dyn ExecutionPlan>>,
     context: &TaskContext,
     error: DataFusionError,
-) -> Ended {
+) -> TaskError {
     let runtime = context.runtime_env();
     if let Some(plan) = plan
         && let Some(damage) = parquet_damage::explain(&error, plan, &runtime).await
     {
-        return Ended::from(damage);
+        return TaskError::from(damage);
     }
-    Ended::of_operators(error, &runtime.disk_manager.temp_dir_paths())
+    TaskError::of_operators(error, &runtime.disk_manager.temp_dir_paths())
 }

@@ -10,7 +10,7 @@ use thalweg_plan::{
     rules::add_runtime_filters,
 };
 
-use super::ended::Ended;
+use super::ended::TaskError;
 use crate::batch::lower;
 
 /// A decoded batch fragment that is ready to execute.
@@ -32,20 +32,20 @@ pub struct RunPartition {
 }
 
 /// Rejects a fragment whose encoding this build cannot read.
-pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), Ended> {
+pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), TaskError> {
     if descriptor.build_id != BUILD_ID && !EARLIER_BUILD_IDS.contains(&descriptor.build_id.as_str()) {
         let message = format!(
             "the plan was made by build `{}` and this worker is build `{BUILD_ID}`; run the same version everywhere",
             descriptor.build_id
         );
-        return Err(Ended::failed(FailureKind::PlanRejected, message));
+        return Err(TaskError::failed(FailureKind::PlanRejected, message));
     }
     Ok(())
 }
 
 /// Decodes a batch task's fragment, assigns the splits to its scans, and selects this subtask's partitions.
-pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<Runnable, Ended> {
-    let rejected = |error: DataFusionError| Ended::rejected(&error);
+pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<Runnable, TaskError> {
+    let rejected = |error: DataFusionError| TaskError::rejected(&error);
     let plan = codec::decode(&descriptor.fragment.plan, &context).map_err(rejected)?;
     let plan = put_splits(plan, &descriptor.splits).map_err(rejected)?;
     let (count, expected) =
@@ -55,7 +55,7 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
             "the fragment has {count} partitions, but its descriptor expects {expected} for {} subtasks",
             descriptor.parallelism
         );
-        return Err(Ended::failed(FailureKind::PlanRejected, message));
+        return Err(TaskError::failed(FailureKind::PlanRejected, message));
     }
     let first = descriptor.attempt.subtask.index as usize;
     let partitions: Vec<_> = (first..count)

@@ -24,11 +24,11 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::asking::Asker;
+use super::lookup_runner::LookupRunner;
 use crate::operator::{
     build::Lookups,
     calc::Calc,
-    lookup_join::{line::Line, table::LookupTable},
+    lookup_join::{channels::LookupChannels, table::LookupTable},
 };
 
 /// The delay before the first retry of a failed load. It doubles with each further retry.
@@ -44,7 +44,7 @@ pub async fn open(
     for operator in chain {
         let OperatorKind::LookupJoin(spec) = &operator.kind else { continue };
         if let Some(by_key) = &spec.by_key {
-            let queues = open_by_key(spec, by_key, connectors, &lookups.answers)?;
+            let queues = open_by_key(spec, by_key, connectors, &lookups.response_ready)?;
             lookups.by_key.get_mut().insert(operator.uid.clone(), queues);
             continue;
         }
@@ -63,14 +63,14 @@ fn open_by_key(
     spec: &LookupJoinSpec,
     by_key: &LookupByKey,
     connectors: &Arc<BuiltinConnectors>,
-    answers: &Arc<Notify>,
-) -> Result<(Line, Option<PartialCache>)> {
+    response_ready: &Arc<Notify>,
+) -> Result<(LookupChannels, Option<PartialCache>)> {
     let projection: Vec<usize> = spec.projection.iter().map(|column| *column as usize).collect();
     let key: Vec<usize> = by_key.key.iter().map(|column| column.column as usize).collect();
     let (source, KeyedLookup { cache, max_retries }) =
         connectors.open_keyed_lookup(&spec.table, &projection, &key)?;
-    let asker = Asker { source, max_retries, table: spec.table.path.to_string() };
-    Ok((asker.listen(by_key.asking.capacity, answers), cache))
+    let runner = LookupRunner { source, max_retries, table: spec.table.path.to_string() };
+    Ok((runner.listen(by_key.asking.capacity, response_ready), cache))
 }
 
 /// Loads a whole table into memory for a lookup join.

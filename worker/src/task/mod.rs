@@ -13,7 +13,7 @@ pub mod explained;
 pub mod stream_output;
 pub mod input;
 pub mod checkpointing;
-pub mod asking;
+pub mod lookup_runner;
 pub mod lookups;
 pub mod streaming;
 pub mod build_streaming;

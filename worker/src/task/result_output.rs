@@ -17,7 +17,7 @@ use thalweg_graph::{Attempt, FailureKind};
 use thalweg_rpc::ToLeader;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 
-use super::ended::Ended;
+use super::ended::TaskError;
 use crate::{counters::TaskCounters, exchange::block::BlockEncoder};
 
 /// The maximum size of a chunk.
@@ -40,7 +40,11 @@ pub struct Credit {
 impl ResultOutput {
     /// Creates an output for rows of `schema`. `leader` must be the session in which the task was deployed,
     /// because switching sessions could leave a gap in the stream.
-    pub fn new(attempt: Attempt, leader: mpsc::Sender<ToLeader>, schema: &SchemaRef) -> Result<Self, Ended> {
+    pub fn new(
+        attempt: Attempt,
+        leader: mpsc::Sender<ToLeader>,
+        schema: &SchemaRef,
+    ) -> Result<Self, TaskError> {
         Self::with_sender(ChunkSender { attempt, leader, unsent: Vec::new(), credit: None }, schema)
     }
 
@@ -50,7 +54,7 @@ impl ResultOutput {
         leader: mpsc::Sender<ToLeader>,
         schema: &SchemaRef,
         credit: Credit,
-    ) -> Result<Self, Ended> {
+    ) -> Result<Self, TaskError> {
         let output = Self::with_sender(
             ChunkSender { attempt, leader, unsent: Vec::new(), credit: Some(credit) },
             schema,
@@ -59,12 +63,12 @@ impl ResultOutput {
         Ok(output)
     }
 
-    fn with_sender(chunks: ChunkSender, schema: &Schema) -> Result<Self, Ended> {
+    fn with_sender(chunks: ChunkSender, schema: &Schema) -> Result<Self, TaskError> {
         let encoder = BlockEncoder::plain(schema).map_err(unencodable)?;
         Ok(Self { state: Mutex::new((encoder, chunks)) })
     }
 
-    async fn send_schema(&self, schema: &SchemaRef) -> Result<(), Ended> {
+    async fn send_schema(&self, schema: &SchemaRef) -> Result<(), TaskError> {
         let mut state = self.state.lock().await;
         let (encoder, chunks) = &mut *state;
         chunks.write(&encoder.begin(schema).map_err(unencodable)?).await?;
@@ -72,7 +76,7 @@ impl ResultOutput {
     }
 
     /// Writes a batch and returns its encoded size.
-    pub async fn write(&self, batch: &RecordBatch) -> Result<u64, Ended> {
+    pub async fn write(&self, batch: &RecordBatch) -> Result<u64, TaskError> {
         let mut state = self.state.lock().await;
         let (encoder, chunks) = &mut *state;
         let mut bytes = 0;
@@ -90,19 +94,19 @@ impl ResultOutput {
     }
 
     /// Sends the buffered bytes as a chunk.
-    pub async fn flush(&self) -> Result<(), Ended> {
+    pub async fn flush(&self) -> Result<(), TaskError> {
         self.state.lock().await.1.flush().await
     }
 
     /// Ends the stream. An empty result still carries its schema.
-    pub async fn finish(self) -> Result<(), Ended> {
+    pub async fn finish(self) -> Result<(), TaskError> {
         let (encoder, mut chunks) = self.state.into_inner();
         chunks.write(&encoder.finish().map_err(unencodable)?).await?;
         chunks.flush().await
     }
 }
 
-fn unencodable(error: ArrowError) -> Ended {
+fn unencodable(error: ArrowError) -> TaskError {
     DataFusionError::from(error).into()
 }
 
@@ -116,7 +120,7 @@ struct ChunkSender {
 }
 
 impl ChunkSender {
-    async fn write(&mut self, buffers: &[Buffer]) -> Result<(), Ended> {
+    async fn write(&mut self, buffers: &[Buffer]) -> Result<(), TaskError> {
         for buffer in buffers {
             let mut rest = buffer.as_slice();
             while !rest.is_empty() {
@@ -132,30 +136,30 @@ impl ChunkSender {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Ended> {
+    async fn flush(&mut self) -> Result<(), TaskError> {
         let rest = std::mem::take(&mut self.unsent);
         self.send(rest).await
     }
 
-    async fn send(&self, bytes: Vec<u8>) -> Result<(), Ended> {
+    async fn send(&self, bytes: Vec<u8>) -> Result<(), TaskError> {
         if let Some(credit) = &self.credit {
             credit.spend().await?;
         }
         let chunk = ToLeader::ResultChunk { attempt: self.attempt, bytes: Bytes::from(bytes) };
         let sent = self.leader.send(chunk).await;
         sent.map_err(|_| {
-            Ended::failed(FailureKind::Io, "the connection to the JobManager broke while rows were sent")
+            TaskError::failed(FailureKind::Io, "the connection to the JobManager broke while rows were sent")
         })
     }
 }
 
 impl Credit {
-    async fn spend(&self) -> Result<(), Ended> {
+    async fn spend(&self) -> Result<(), TaskError> {
         let permit = match self.chunks.try_acquire() {
             Ok(permit) => permit,
             Err(_) => {
                 let _waiting = self.counters.backpressured.start();
-                self.chunks.acquire().await.map_err(|_| Ended::Canceled)?
+                self.chunks.acquire().await.map_err(|_| TaskError::Canceled)?
             }
         };
         permit.forget();

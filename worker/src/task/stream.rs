@@ -14,7 +14,7 @@ use thalweg_graph::{FailureKind, table::Committable};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    ended::Ended,
+    ended::TaskError,
     explained::explained,
     fragment::Runnable,
     panic,
@@ -39,14 +39,14 @@ pub async fn drive(
     buffer_timeout: Duration,
     counters: Arc<TaskCounters>,
     cancel: CancellationToken,
-) -> Result<Option<Committable>, Ended> {
+) -> Result<Option<Committable>, TaskError> {
     let _alive = counters.alive.start();
     let working =
         Timed { future: Box::pin(work.run(&mut output, buffer_timeout, &counters)), counters: &counters };
     let running = AssertUnwindSafe(working);
     let result = tokio::select! {
         biased;
-        () = cancel.cancelled() => Err(Ended::Canceled),
+        () = cancel.cancelled() => Err(TaskError::Canceled),
         result = running.catch_unwind() => result.unwrap_or_else(|payload| Err(panicked(payload.as_ref()))),
     };
     if let Err(ended) = result {
@@ -56,7 +56,7 @@ pub async fn drive(
     let finishing = AssertUnwindSafe(output.finish());
     tokio::select! {
         biased;
-        () = cancel.cancelled() => Err(Ended::Canceled),
+        () = cancel.cancelled() => Err(TaskError::Canceled),
         finished = finishing.catch_unwind() => finished.unwrap_or_else(|payload| Err(panicked(payload.as_ref()))),
     }
 }
@@ -67,7 +67,7 @@ impl Work {
         output: &mut StreamOutput,
         buffer_timeout: Duration,
         counters: &TaskCounters,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), TaskError> {
         match self {
             Work::Partition(fragment, partition) => {
                 run_partition(fragment, *partition, output, buffer_timeout).await
@@ -77,8 +77,8 @@ impl Work {
     }
 }
 
-fn panicked(payload: &(dyn std::any::Any + Send)) -> Ended {
-    Ended::failed(FailureKind::Panic, panic::message(payload))
+fn panicked(payload: &(dyn std::any::Any + Send)) -> TaskError {
+    TaskError::failed(FailureKind::Panic, panic::message(payload))
 }
 
 async fn run_partition(
@@ -86,7 +86,7 @@ async fn run_partition(
     partition: usize,
     output: &mut StreamOutput,
     buffer_timeout: Duration,
-) -> Result<(), Ended> {
+) -> Result<(), TaskError> {
     let mut rows = fragment.plan.execute(partition, Arc::clone(&fragment.context))?;
     let mut timeout = BufferTimeout::new(buffer_timeout);
     while let Some(next) = timeout.next(&mut rows, output).await? {

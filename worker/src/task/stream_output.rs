@@ -11,7 +11,7 @@ use thalweg_connectors::sink::{Prepared, SinkWriter};
 use thalweg_graph::{EdgeId, checkpoint::Barrier, table::Committable};
 use tokio::time::{Instant, timeout_at};
 
-use super::{ended::Ended, result_output::ResultOutput};
+use super::{ended::TaskError, result_output::ResultOutput};
 use crate::{
     counters::TaskCounters,
     exchange::{
@@ -51,7 +51,7 @@ impl BufferTimeout {
         &mut self,
         items: &mut S,
         output: &mut StreamOutput,
-    ) -> Result<Option<S::Item>, Ended> {
+    ) -> Result<Option<S::Item>, TaskError> {
         if output.holds_back() {
             let since = *self.buffered_since.get_or_insert_with(Instant::now);
             if let Ok(next) = timeout_at(since + self.timeout, items.next()).await {
@@ -81,7 +81,7 @@ impl StreamOutput {
         last: LastOutput,
         context: &TaskContext,
         counters: Arc<TaskCounters>,
-    ) -> Result<Self, Ended> {
+    ) -> Result<Self, TaskError> {
         let (late_edges, edges): (Vec<_>, Vec<_>) = edges.iter().partition(|edge| Some(edge.edge()) == late);
         let late = late_edges.first().map(|edge| edge.writer(context)).transpose()?;
         let edges = edges.into_iter().map(|edge| edge.writer(context)).collect::<Result<_, _>>()?;
@@ -89,7 +89,7 @@ impl StreamOutput {
     }
 
     /// Writes a batch to every destination. Returns `Demand::Over` if no destination wants more.
-    pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand, Ended> {
+    pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand, TaskError> {
         let mut demand = if self.edges.is_empty() { Demand::Wanted } else { Demand::Over };
         for edge in &mut self.edges {
             if edge.write(batch.clone()).await? == Demand::Wanted {
@@ -112,7 +112,7 @@ impl StreamOutput {
     }
 
     /// Writes late rows to the side output, if there is one.
-    pub async fn write_late(&mut self, batch: RecordBatch) -> Result<(), Ended> {
+    pub async fn write_late(&mut self, batch: RecordBatch) -> Result<(), TaskError> {
         if let Some(late) = &mut self.late {
             let _demand = late.write(batch).await?;
         }
@@ -120,7 +120,7 @@ impl StreamOutput {
     }
 
     /// Sends a signal downstream after all earlier rows. A sink is informed of watermarks and idleness.
-    pub async fn signal(&mut self, signal: Signal) -> Result<(), Ended> {
+    pub async fn signal(&mut self, signal: Signal) -> Result<(), TaskError> {
         if let LastOutput::Sink(writer) = &mut self.last {
             match &signal {
                 Signal::Watermark(Watermark(reached_ms)) => writer.event_time(Some(*reached_ms)),
@@ -135,7 +135,7 @@ impl StreamOutput {
     }
 
     /// Forwards a barrier after all earlier rows, and returns the sink's prepared commit.
-    pub async fn barrier(&mut self, barrier: &Barrier) -> Result<Prepared, Ended> {
+    pub async fn barrier(&mut self, barrier: &Barrier) -> Result<Prepared, TaskError> {
         self.signal(Signal::Barrier(barrier.clone())).await?;
         match &mut self.last {
             LastOutput::Sink(writer) => {
@@ -152,7 +152,7 @@ impl StreamOutput {
     }
 
     /// Sends the rows buffered for edges, and for a client that reads the result while the query runs.
-    pub async fn flush(&mut self) -> Result<(), Ended> {
+    pub async fn flush(&mut self) -> Result<(), TaskError> {
         for edge in self.edges.iter_mut().chain(&mut self.late) {
             edge.flush().await?;
         }
@@ -163,7 +163,7 @@ impl StreamOutput {
     }
 
     /// Flushes the outputs, finishes the sink and returns its committable.
-    pub async fn finish(mut self) -> Result<Option<Committable>, Ended> {
+    pub async fn finish(mut self) -> Result<Option<Committable>, TaskError> {
         self.flush().await?;
         let LastOutput::Sink(writer) = self.last else { return Ok(None) };
         let outcome = self.counters.sink_wait.count_waits(writer.finish()).await?;

@@ -1,8 +1,8 @@
 //! The event loop of a streaming task. It feeds input through the operator chain to the outputs, and handles
 //! barriers, processing-time timers, buffer timeouts and lookup results in between.
 //!
-//! A barrier's `then` is `GoOn` unless the job is stopping with a savepoint. `Ended` is the error type: the
-//! task failed or was cancelled.
+//! A barrier's `then` is `GoOn` unless the job is stopping with a savepoint. `TaskError` is the error type:
+//! the task failed or was cancelled.
 
 use std::{
     collections::BTreeSet,
@@ -23,9 +23,9 @@ use tokio::{
 
 use super::{
     checkpointing::{Checkpointing, SyncPart},
-    ended::Ended,
+    ended::TaskError,
     explained::explained,
-    input::{Arrival, TaskInput},
+    input::{InputElement, TaskInput},
     stream_output::StreamOutput,
 };
 use crate::{
@@ -41,7 +41,7 @@ pub struct StreamingTask {
     pub input: TaskInput,
     pub chain: Chain,
     /// Notified when results of asynchronous lookups may be ready.
-    pub answers: Arc<Notify>,
+    pub response_ready: Arc<Notify>,
     /// Used to add context to errors.
     pub context: Arc<TaskContext>,
     pub checkpointing: Checkpointing,
@@ -83,7 +83,7 @@ impl StreamingTask {
         output: &mut StreamOutput,
         buffer_timeout: Duration,
         counters: &TaskCounters,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), TaskError> {
         let mut out = Vec::new();
         // Operators that had finished in the checkpoint stay finished, even if the source has more data.
         if !self.over.is_empty() {
@@ -119,7 +119,7 @@ impl StreamingTask {
                     self.completed(&state).await?;
                     continue;
                 }
-                () = self.answers.notified() => {
+                () = self.response_ready.notified() => {
                     if self.emit_lookup_results(&mut out, output, counters).await? == Flow::Stop {
                         return self.close().await;
                     }
@@ -130,14 +130,14 @@ impl StreamingTask {
             };
             let Some(arrival) = arrival else { return self.finish(&mut out, output, counters).await };
             let processed = match arrival {
-                Arrival::Barrier { barrier, alignment } => {
+                InputElement::Barrier { barrier, alignment } => {
                     if self.barrier(barrier, alignment, &mut out, output, counters).await? == Flow::Stop {
                         return Ok(());
                     }
                     continue;
                 }
                 arrival => {
-                    if let Arrival::Time(TimeChange::Advanced(watermark)) = &arrival {
+                    if let InputElement::Time(TimeChange::Advanced(watermark)) = &arrival {
                         counters.event_time.note_input(*watermark);
                     }
                     self.process(arrival, &mut out)
@@ -153,7 +153,7 @@ impl StreamingTask {
 
     /// Waits for a pending snapshot, then records the final one, so that a restore does not read the input
     /// again.
-    async fn close(&mut self) -> Result<(), Ended> {
+    async fn close(&mut self) -> Result<(), TaskError> {
         self.checkpointing.stored().await;
         let mut finished = std::mem::take(&mut self.over);
         finished.extend(self.chain.uids().filter(|_| self.at_end).map(str::to_owned));
@@ -162,16 +162,16 @@ impl StreamingTask {
     }
 
     /// Feeds one input element to the chain.
-    fn process(&mut self, arrival: Arrival, out: &mut Vec<Element>) -> Result<(), DataFusionError> {
+    fn process(&mut self, arrival: InputElement, out: &mut Vec<Element>) -> Result<(), DataFusionError> {
         match arrival {
-            Arrival::Rows(side, batch) => {
+            InputElement::Rows(side, batch) => {
                 self.at_end = false;
                 self.chain.rows(side, batch, out)
             }
-            Arrival::Time(TimeChange::Advanced(watermark)) => self.advance(watermark, out),
-            Arrival::Time(TimeChange::Idle) => self.chain.idle(out),
-            Arrival::Split(split) => self.chain.split(split, out),
-            Arrival::Barrier { .. } => Ok(()),
+            InputElement::Time(TimeChange::Advanced(watermark)) => self.advance(watermark, out),
+            InputElement::Time(TimeChange::Idle) => self.chain.idle(out),
+            InputElement::Split(split) => self.chain.split(split, out),
+            InputElement::Barrier { .. } => Ok(()),
         }
     }
 
@@ -189,7 +189,7 @@ impl StreamingTask {
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), TaskError> {
         let stopped = matches!(&self.input, TaskInput::Source(source) if source.is_stopped());
         if !stopped {
             let ended = self.advance(Watermark::END, out);
@@ -207,9 +207,9 @@ impl StreamingTask {
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), TaskError> {
         while self.chain.is_waiting() {
-            self.answers.notified().await;
+            self.response_ready.notified().await;
             self.emit_lookup_results(out, output, counters).await?;
         }
         Ok(())
@@ -220,8 +220,8 @@ impl StreamingTask {
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
-    ) -> Result<Flow, Ended> {
-        let processed = self.chain.answers(out);
+    ) -> Result<Flow, TaskError> {
+        let processed = self.chain.poll_lookups(out);
         self.explain(processed).await?;
         self.count_late_rows(counters);
         self.emit(out, output, counters).await
@@ -251,7 +251,7 @@ impl StreamingTask {
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
-    ) -> Result<Flow, Ended> {
+    ) -> Result<Flow, TaskError> {
         let start = Instant::now();
         counters.barrier.raise_to(barrier.checkpoint.0);
         counters.last_barriers.add(u64::from(barrier.then != AfterBarrier::GoOn));
@@ -289,12 +289,12 @@ impl StreamingTask {
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
-    ) -> Result<Flow, Ended> {
+    ) -> Result<Flow, TaskError> {
         loop {
             if self.send(out, output, counters).await? == Flow::Stop {
                 return Ok(Flow::Stop);
             }
-            let resumed = self.chain.go_on(out);
+            let resumed = self.chain.emit_more(out);
             if !self.explain(resumed).await? {
                 return Ok(Flow::Continue);
             }
@@ -307,7 +307,7 @@ impl StreamingTask {
         out: &mut Vec<Element>,
         output: &mut StreamOutput,
         counters: &TaskCounters,
-    ) -> Result<Flow, Ended> {
+    ) -> Result<Flow, TaskError> {
         for rows in self.chain.take_late() {
             output.write_late(rows).await?;
         }
@@ -331,14 +331,14 @@ impl StreamingTask {
         Ok(Flow::Continue)
     }
 
-    fn source_state(&self) -> Result<Option<SourceState>, Ended> {
+    fn source_state(&self) -> Result<Option<SourceState>, TaskError> {
         match &self.input {
             TaskInput::Source(source) => source.state().map(Some),
             TaskInput::Edges(_) => Ok(None),
         }
     }
 
-    async fn completed(&mut self, state: &SourceState) -> Result<(), Ended> {
+    async fn completed(&mut self, state: &SourceState) -> Result<(), TaskError> {
         match &mut self.input {
             TaskInput::Source(source) => source.checkpoint_completed(state).await,
             TaskInput::Edges(_) => Ok(()),
@@ -350,7 +350,7 @@ impl StreamingTask {
     fn explain<T: Send>(
         &self,
         outcome: Result<T, DataFusionError>,
-    ) -> impl Future<Output = Result<T, Ended>> + Send + use<T> {
+    ) -> impl Future<Output = Result<T, TaskError>> + Send + use<T> {
         let (source, context) = (self.source().cloned(), Arc::clone(&self.context));
         async move {
             match outcome {

@@ -7,10 +7,10 @@ use thalweg_graph::{
     FailureKind, Fragment, RuntimeMode,
     exchange::{ExchangeKind, Partitioning},
 };
-use thalweg_rpc::{TaskUpdate, ToWorker, Trust};
+use thalweg_rpc::{Security, TaskUpdate, ToWorker};
 
 use crate::{
-    leader::{TERM, TestWorker, Wired as _, attempt, shuffle_files, task, trust_with_secret},
+    leader::{TERM, TestWorker, Wired as _, attempt, security_with_secret, shuffle_files, task},
     plans::{EDGE, Input, fragment, plan},
 };
 
@@ -110,11 +110,11 @@ async fn a_worker_that_cannot_be_reached_is_a_lost_producer() {
 #[tokio::test]
 async fn a_worker_with_another_secret_gets_no_rows() {
     let producer = TestWorker::start("knowing").await;
-    for (trust, expected) in [
-        (trust_with_secret("another secret than theirs"), "differs between the two sides"),
-        (Trust::default(), "set `security.cluster.secret-file`"),
+    for (security, expected) in [
+        (security_with_secret("another secret than theirs"), "differs between the two sides"),
+        (Security::default(), "set `security.cluster.secret-file`"),
     ] {
-        let mut stranger = TestWorker::start_with("stranger", |config| config.trust = trust).await;
+        let mut stranger = TestWorker::start_with("stranger", |config| config.security = security).await;
         let location = producer.location(attempt(0, 0), EDGE);
         let (kind, message) = consumer_failure(&mut stranger, ExchangeKind::Pipelined, location).await;
         assert_eq!(kind, lost());

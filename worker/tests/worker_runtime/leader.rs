@@ -18,7 +18,7 @@ use thalweg_graph::{
         ResultPartitionLocation,
     },
 };
-use thalweg_rpc::{Registration, Session, TaskUpdate, ToLeader, ToWorker, Trust, secret::ClusterSecret};
+use thalweg_rpc::{Registration, Security, Session, TaskUpdate, ToLeader, ToWorker, secret::ClusterSecret};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 use tokio::time::timeout;
 
@@ -47,13 +47,13 @@ pub fn config(name: &str, tmp: &Path) -> WorkerConfig {
         slots: 2,
         memory_bytes: 512 << 20,
         tmp_dirs: vec![tmp.to_owned()],
-        trust: trust_with_secret("the secret of all workers"),
+        security: security_with_secret("the secret of all workers"),
     }
 }
 
 /// Returns credentials with the given cluster secret.
-pub fn trust_with_secret(secret: &str) -> Trust {
-    Trust { secret: Some(ClusterSecret::new(secret).unwrap()), ..Trust::default() }
+pub fn security_with_secret(secret: &str) -> Security {
+    Security { secret: Some(ClusterSecret::new(secret).unwrap()), ..Security::default() }
 }
 
 pub fn connectors() -> Arc<BuiltinConnectors> {

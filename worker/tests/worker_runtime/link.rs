@@ -10,7 +10,7 @@ use thalweg_graph::{
     exchange::{ExchangeKind, Partitioning, ResultPartitionId},
 };
 use thalweg_rpc::{
-    Registration, Session, TaskUpdate, ToLeader, ToWorker, Trust,
+    Registration, Security, Session, TaskUpdate, ToLeader, ToWorker,
     handshake::{self, Purpose},
 };
 use thalweg_worker::{Error, LeaderLink, Worker, WorkerConfig};
@@ -20,7 +20,9 @@ use tokio::{
 };
 
 use crate::{
-    leader::{TERM, TestWorker, Wired as _, attempt, config, connectors, task, trust_with_secret, welcome},
+    leader::{
+        TERM, TestWorker, Wired as _, attempt, config, connectors, security_with_secret, task, welcome,
+    },
     plans::{EDGE, fragment, plan},
 };
 
@@ -111,7 +113,7 @@ async fn a_worker_reconnects_and_reports_its_tasks_and_partitions() {
     let tmp = tempfile::tempdir().unwrap();
     let address = control.local_addr().unwrap().to_string();
     let link = LeaderLink::Remote { addresses: vec![address] };
-    let config = WorkerConfig { trust: Trust::default(), ..config("faithful", tmp.path()) };
+    let config = WorkerConfig { security: Security::default(), ..config("faithful", tmp.path()) };
     let starting = Worker::start(config, connectors(), link);
     let (worker, (mut first, registration)) = tokio::join!(starting, accept(&control));
     let mut worker = worker.unwrap();
@@ -158,7 +160,7 @@ async fn a_worker_with_the_wrong_secret_retries_with_backoff() {
     let tmp = tempfile::tempdir().unwrap();
     let link = LeaderLink::Remote { addresses: vec![control.local_addr().unwrap().to_string()] };
     let worker = Worker::start(config("stranger", tmp.path()), connectors(), link).await.unwrap();
-    let theirs = trust_with_secret("another secret than theirs");
+    let theirs = security_with_secret("another secret than theirs");
     let mut asked = Vec::new();
     for _ in 0..2 {
         let (mut stream, _) = control.accept().await.unwrap();

@@ -7,8 +7,8 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use thalweg_graph::{Options, options};
-use thalweg_rpc::Trust;
-use thalweg_scheduler::{Ground, MemberAddress, quorum::restore::Backup};
+use thalweg_rpc::Security;
+use thalweg_scheduler::{Environment, MemberAddress, quorum::restore::Backup};
 
 use crate::{
     command::{address, warn},
@@ -40,9 +40,9 @@ pub async fn run(args: Args) -> Result<()> {
     if folder.as_os_str().is_empty() {
         bail!("no directory is given. Name the member's directory, or set `{}`", options::HA_DIR.name);
     }
-    let backup = Backup::open(&folder, &Ground::default())?;
+    let backup = Backup::open(&folder, &Environment::default())?;
     let only = args.member.map_or_else(|| default_member(&backup, &options), Ok)?;
-    backup.check_abandoned(Trust::from_options(&options)?).await?;
+    backup.check_abandoned(Security::from_options(&options)?).await?;
 
     let (mut out, folder) = (io::stdout(), folder.display());
     let members: Vec<_> = backup.members.iter().map(ToString::to_string).collect();

@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use thalweg_deploy::system::{ContainerId, IntentId};
 
-use super::{design::Design, manifests, patience::Patience};
+use super::{deadline::Deadline, layout::ClusterLayout, manifests};
 use crate::{
     api_server::{ApiServer, Object},
     error::Error,
@@ -22,27 +22,27 @@ use crate::{
 /// A cluster whose StatefulSet exists, without replicas.
 pub struct Creation<'a> {
     pub server: &'a ApiServer,
-    pub design: &'a Design,
+    pub layout: &'a ClusterLayout,
     pub owner: &'a Owner,
-    pub patience: &'a Patience,
+    pub deadline: &'a Deadline,
 }
 
 impl Creation<'_> {
     pub async fn run(&self) -> Result<(), Error> {
-        let Self { server, design, owner, .. } = *self;
+        let Self { server, layout, owner, .. } = *self;
         // All calls are awaited even if one fails, so that none creates its object after the clean-up.
         let results = tokio::join!(
             self.rehearse_worker(),
-            self.add::<Secret>(manifests::secret(design, owner)),
+            self.add::<Secret>(manifests::secret(layout, owner)),
             self.add_config_maps(),
             self.add::<Service>(manifests::headless_service(owner)),
-            self.add::<Service>(manifests::rest_service(design, owner)),
+            self.add::<Service>(manifests::rest_service(layout, owner)),
             self.add_account(),
             self.prepare_quorum(),
         );
         <[_; 7]>::from(results).into_iter().collect::<Result<(), _>>()?;
         server
-            .patch::<StatefulSet>(owner.id.as_str(), json!({ "spec": { "replicas": design.members } }))
+            .patch::<StatefulSet>(owner.id.as_str(), json!({ "spec": { "replicas": layout.members } }))
             .await?;
         Ok(())
     }
@@ -51,11 +51,11 @@ impl Creation<'_> {
     async fn rehearse_worker(&self) -> Result<(), Error> {
         let order = WorkerOrder {
             intent: IntentId(0),
-            shape: self.design.worker_shape,
+            shape: self.layout.worker_shape,
             excluded_nodes: Default::default(),
         };
         let name = ContainerId(format!("{}-worker", self.owner.id));
-        match self.server.rehearse::<Pod>(self.design.worker.pod(&name, &order, self.owner, &[])).await {
+        match self.server.rehearse::<Pod>(self.layout.worker.pod(&name, &order, self.owner, &[])).await {
             Err(error @ Error::Malformed { .. }) => Err(error),
             // The rest depends on who asks, and when.
             _ => Ok(()),
@@ -63,23 +63,23 @@ impl Creation<'_> {
     }
 
     async fn add_config_maps(&self) -> Result<(), Error> {
-        if !self.design.hadoop_files.is_empty() {
-            self.add::<ConfigMap>(manifests::hadoop_config_map(self.design, self.owner)).await?;
+        if !self.layout.hadoop_files.is_empty() {
+            self.add::<ConfigMap>(manifests::hadoop_config_map(self.layout, self.owner)).await?;
         }
-        self.add::<ConfigMap>(manifests::config_map(self.design, self.owner)).await
+        self.add::<ConfigMap>(manifests::config_map(self.layout, self.owner)).await
     }
 
     async fn add_account(&self) -> Result<(), Error> {
-        if !self.design.member.needs_account {
+        if !self.layout.member.needs_account {
             return Ok(());
         }
         self.add::<ServiceAccount>(manifests::service_account(self.owner)).await?;
-        let for_jobs = if self.design.is_session() { job::rules() } else { Vec::new() };
+        let for_jobs = if self.layout.is_session() { job::rules() } else { Vec::new() };
         match self.add::<Role>(manifests::role(self.owner, &for_jobs)).await {
             // Nobody can grant a permission that they lack.
             Err(Error::Forbidden { .. }) if !for_jobs.is_empty() => {
                 self.add::<Role>(manifests::role(self.owner, &[])).await?;
-                (self.patience.progress)(
+                (self.deadline.progress)(
                     "The session will not run ThalwegJobs, because your role has no access to them",
                 );
             }
@@ -89,11 +89,11 @@ impl Creation<'_> {
     }
 
     async fn prepare_quorum(&self) -> Result<(), Error> {
-        if self.design.members > 1 {
+        if self.layout.members > 1 {
             self.add::<PodDisruptionBudget>(manifests::disruption_budget(self.owner)).await?;
         }
-        for member in (1..=self.design.members).filter(|_| self.design.volume_bytes > 0) {
-            self.add::<PersistentVolumeClaim>(manifests::claim(self.design, self.owner, member)).await?;
+        for member in (1..=self.layout.members).filter(|_| self.layout.volume_bytes > 0) {
+            self.add::<PersistentVolumeClaim>(manifests::claim(self.layout, self.owner, member)).await?;
         }
         Ok(())
     }
@@ -117,7 +117,7 @@ impl Creation<'_> {
                 Some(found) if self.owner.owns(found.meta()) => return Ok(()),
                 Some(found) if !is_leftover(&found) => return Err(exists),
                 _ => {
-                    self.patience
+                    self.deadline
                         .wait(format!("{} `{name}` of an earlier cluster is being removed", K::kind(&())))
                         .await?
                 }

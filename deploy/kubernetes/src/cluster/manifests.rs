@@ -4,58 +4,58 @@ use k8s_openapi::api::rbac::v1::PolicyRule;
 use serde_json::{Value, json};
 use thalweg_deploy::system::Role;
 
-use super::design::Design;
+use super::layout::ClusterLayout;
 use crate::{names, owner::Owner, pod::STATE_VOLUME};
 
 /// Returns the StatefulSet without replicas. It comes first because it owns the rest, but its pods must come
 /// last: the kubelet waits for seconds after it has missed a Secret.
-pub fn stateful_set(design: &Design) -> Value {
-    let id = &design.id;
+pub fn stateful_set(layout: &ClusterLayout) -> Value {
+    let id = &layout.id;
     let mut spec = json!({
         "replicas": 0,
         "ordinals": { "start": 1 },
         "podManagementPolicy": "Parallel",
         "serviceName": id.as_str(),
         "selector": { "matchLabels": id.pod_labels(Role::JobManager) },
-        "template": design.member.pod,
+        "template": layout.member.pod,
         "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Delete", "whenScaled": "Retain" },
     });
-    if design.volume_bytes > 0 {
+    if layout.volume_bytes > 0 {
         spec["volumeClaimTemplates"] =
-            json!([{ "metadata": id.metadata(STATE_VOLUME), "spec": claim_spec(design) }]);
+            json!([{ "metadata": id.metadata(STATE_VOLUME), "spec": claim_spec(layout) }]);
     }
     json!({ "metadata": id.metadata(id.as_str()), "spec": spec })
 }
 
 /// Returns a member's volume claim. The StatefulSet would create it too, but without an owner at first, and
 /// would take up that of an earlier cluster with its jobs.
-pub fn claim(design: &Design, owner: &Owner, member: i32) -> Value {
+pub fn claim(layout: &ClusterLayout, owner: &Owner, member: i32) -> Value {
     let mut metadata = owner.dependent(&format!("{STATE_VOLUME}-{}-{member}", owner.id));
     metadata["labels"][names::COMPONENT_LABEL] = names::component(Role::JobManager).into();
     metadata["ownerReferences"][0]["controller"] = true.into();
-    json!({ "metadata": metadata, "spec": claim_spec(design) })
+    json!({ "metadata": metadata, "spec": claim_spec(layout) })
 }
 
-fn claim_spec(design: &Design) -> Value {
-    let size = format!("{}Mi", design.volume_bytes.div_ceil(1 << 20));
+fn claim_spec(layout: &ClusterLayout) -> Value {
+    let size = format!("{}Mi", layout.volume_bytes.div_ceil(1 << 20));
     let mut spec =
         json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": size } } });
-    if !design.storage_class.is_empty() {
-        spec["storageClassName"] = design.storage_class.as_str().into();
+    if !layout.storage_class.is_empty() {
+        spec["storageClassName"] = layout.storage_class.as_str().into();
     }
     spec
 }
 
-pub fn secret(design: &Design, owner: &Owner) -> Value {
-    json!({ "metadata": metadata(owner), "stringData": design.secrets })
+pub fn secret(layout: &ClusterLayout, owner: &Owner) -> Value {
+    json!({ "metadata": metadata(owner), "stringData": layout.secrets })
 }
 
-pub fn config_map(design: &Design, owner: &Owner) -> Value {
-    json!({ "metadata": metadata(owner), "data": design.config_files })
+pub fn config_map(layout: &ClusterLayout, owner: &Owner) -> Value {
+    json!({ "metadata": metadata(owner), "data": layout.config_files })
 }
 
-pub fn hadoop_config_map(design: &Design, owner: &Owner) -> Value {
-    json!({ "metadata": owner.dependent(&owner.id.hadoop_config_map()), "data": design.hadoop_files })
+pub fn hadoop_config_map(layout: &ClusterLayout, owner: &Owner) -> Value {
+    json!({ "metadata": owner.dependent(&owner.id.hadoop_config_map()), "data": layout.hadoop_files })
 }
 
 /// Returns the Service that gives the members their names, also before they are ready.
@@ -65,10 +65,10 @@ pub fn headless_service(owner: &Owner) -> Value {
     json!({ "metadata": metadata(owner), "spec": spec })
 }
 
-pub fn rest_service(design: &Design, owner: &Owner) -> Value {
+pub fn rest_service(layout: &ClusterLayout, owner: &Owner) -> Value {
     let (mut metadata, mut spec) = (owner.dependent(&owner.id.rest_service()), service_spec(owner));
-    metadata["annotations"] = json!(design.service_annotations);
-    match design.service_type {
+    metadata["annotations"] = json!(layout.service_annotations);
+    match layout.service_type {
         "Headless_ClusterIP" => spec["clusterIP"] = "None".into(),
         kind => spec["type"] = kind.into(),
     }

@@ -1,8 +1,8 @@
 //! A cluster whose JobManagers are a StatefulSet, as the command line creates, finds and removes it.
 
-mod design;
+mod layout;
 mod manifests;
-mod patience;
+mod deadline;
 mod removal;
 mod creation;
 mod start;
@@ -15,20 +15,22 @@ use k8s_openapi::api::{
     core::v1::{Pod, Secret},
 };
 use kube::ResourceExt as _;
-use thalweg_deploy::hosted::{self, Blueprint, ContainerStatus, Endpoints, HostedCluster, Progress, Tunnel};
+use thalweg_deploy::hosted::{
+    self, ClusterSpec, ContainerStatus, Endpoints, HostedCluster, Progress, Tunnel,
+};
 use thalweg_graph::{Options, options};
 
 use self::{
     creation::Creation,
-    design::Design,
-    patience::Patience,
+    deadline::Deadline,
+    layout::ClusterLayout,
     removal::Removal,
     start::{Start, Started},
 };
 use crate::{
     api_server::{ApiServer, Object},
     error::Error,
-    kubeconfig::Standpoint,
+    kubeconfig::ClientLocation,
     names::{self, ClusterId},
     owner::{self, Owner},
     pod::PodStatus,
@@ -51,24 +53,24 @@ impl HostedCluster for Cluster {
         self.id.as_str()
     }
 
-    async fn create(&self, blueprint: &Blueprint, progress: Progress) -> Result<Endpoints, hosted::Error> {
+    async fn create(&self, spec: &ClusterSpec, progress: Progress) -> Result<Endpoints, hosted::Error> {
         let (server, id) = (&self.server, &self.id);
-        let design = Design::new(id, server.namespace(), blueprint)?;
-        let patience = Patience::new(self.timeout, progress);
-        let owner = Owner::stateful_set(id, &server.create(manifests::stateful_set(&design)).await?);
+        let layout = ClusterLayout::new(id, server.namespace(), spec)?;
+        let deadline = Deadline::new(self.timeout, progress);
+        let owner = Owner::stateful_set(id, &server.create(manifests::stateful_set(&layout)).await?);
         let start = async {
-            Creation { server, design: &design, owner: &owner, patience: &patience }.run().await?;
-            Start { server, owner: &owner, members: design.members as usize }.wait(&patience).await
+            Creation { server, layout: &layout, owner: &owner, deadline: &deadline }.run().await?;
+            Start { server, owner: &owner, members: layout.members as usize }.wait(&deadline).await
         };
         match start.await {
             Ok(Started::Reachable) => {
-                Ok(self.endpoints(design.members, design.secrets[names::ADMIN_TOKEN_KEY].clone()))
+                Ok(self.endpoints(layout.members, layout.secrets[names::ADMIN_TOKEN_KEY].clone()))
             }
             Ok(Started::Gone) => Err(self.absent().await),
             Err(error) => {
-                let patience = Patience::new(CLEAN_UP_TIMEOUT, progress);
+                let deadline = Deadline::new(CLEAN_UP_TIMEOUT, progress);
                 if let Err(left) =
-                    (Removal { server, id, owner: Some(&owner), patience: &patience }).run().await
+                    (Removal { server, id, owner: Some(&owner), deadline: &deadline }).run().await
                 {
                     progress(&format!("The cluster may not be removed completely: {left}"));
                 }
@@ -114,7 +116,7 @@ impl HostedCluster for Cluster {
     }
 
     async fn tunnel(&self, address: &str) -> io::Result<Option<Box<dyn Tunnel>>> {
-        if self.server.standpoint == Standpoint::Inside {
+        if self.server.location == ClientLocation::Inside {
             return Ok(None);
         }
         let pod = address.split(['.', ':']).next().unwrap_or_default();
@@ -128,8 +130,8 @@ impl HostedCluster for Cluster {
             // JobManagers that stand outside leave only a Secret. That of a Helm release stays.
             None => self.find::<Secret>().await?.filter(is_ours).map(|secret| Owner::secret(id, &secret)),
         };
-        let patience = Patience::new(self.timeout, progress);
-        Ok(Removal { server, id, owner: owner.as_ref(), patience: &patience }.run().await?)
+        let deadline = Deadline::new(self.timeout, progress);
+        Ok(Removal { server, id, owner: owner.as_ref(), deadline: &deadline }.run().await?)
     }
 }
 

@@ -7,7 +7,7 @@ use k8s_openapi::api::{
 };
 use kube::ResourceExt as _;
 
-use super::patience::Patience;
+use super::deadline::Deadline;
 use crate::{
     api_server::{ApiServer, Object},
     error::Error,
@@ -21,7 +21,7 @@ pub struct Removal<'a> {
     pub id: &'a ClusterId,
     /// `None` if the cluster has already deleted itself.
     pub owner: Option<&'a Owner>,
-    pub patience: &'a Patience,
+    pub deadline: &'a Deadline,
 }
 
 impl Removal<'_> {
@@ -58,7 +58,7 @@ impl Removal<'_> {
                 Err(error @ Error::Unavailable { .. }) => error.to_string(),
                 Err(error) => return Err(error),
             };
-            self.patience.wait(obstacle).await?;
+            self.deadline.wait(obstacle).await?;
         }
     }
 }

@@ -19,11 +19,11 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::patience::Patience;
+use super::deadline::Deadline;
 use crate::{
     api_server::ApiServer,
     error::Error,
-    kubeconfig::Standpoint,
+    kubeconfig::ClientLocation,
     names::CONTROL_PORT,
     owner::Owner,
     pod::{PodStatus, State},
@@ -54,7 +54,7 @@ struct Warnings {
 }
 
 impl Start<'_> {
-    pub async fn wait(&self, patience: &Patience) -> Result<Started, Error> {
+    pub async fn wait(&self, deadline: &Deadline) -> Result<Started, Error> {
         let mut warnings = Warnings { due: Instant::now() + EVENTS_INTERVAL, last: None };
         loop {
             let obstacle = match self.look(&mut warnings).await {
@@ -63,7 +63,7 @@ impl Start<'_> {
                 Err(error @ Error::Unavailable { .. }) => error.to_string(),
                 Err(error) => return Err(error),
             };
-            patience.wait(obstacle).await?;
+            deadline.wait(obstacle).await?;
         }
     }
 
@@ -100,11 +100,11 @@ impl Start<'_> {
     /// Asks the process itself, because the kubelet takes up to a second to report it, and longer to probe it.
     async fn answers(&self, pod: &PodStatus) -> Result<bool, Error> {
         let probe = async {
-            let mut stream: Box<dyn Tunnel> = match self.server.standpoint {
-                Standpoint::Inside => {
+            let mut stream: Box<dyn Tunnel> = match self.server.location {
+                ClientLocation::Inside => {
                     Box::new(TcpStream::connect((pod.ip.as_deref()?, CONTROL_PORT)).await.ok()?)
                 }
-                Standpoint::Outside => match self.server.forward(&pod.name, CONTROL_PORT).await {
+                ClientLocation::Outside => match self.server.forward(&pod.name, CONTROL_PORT).await {
                     Err(error @ Error::Forbidden { .. }) => return Some(Err(error)),
                     result => result.ok()?,
                 },

@@ -1,11 +1,11 @@
 //! The container system whose containers are pods.
 //!
 //! The JobManager is either a member of the cluster's StatefulSet, or stands outside and has only its workers
-//! in Kubernetes. `ledger` and `schedule` decide, and `tenure` talks to the API server.
+//! in Kubernetes. `tracker` and `schedule` decide, and `tenure` talks to the API server.
 
 mod retry;
 mod schedule;
-mod ledger;
+mod tracker;
 mod tenure;
 mod first_start;
 
@@ -19,7 +19,7 @@ use k8s_openapi::api::{
 use serde_json::json;
 use thalweg_deploy::{
     application::Outcome,
-    system::{ContainerSystem, Deposed, Link, Setup},
+    system::{ContainerSystem, LeadershipLost, Link, Setup},
 };
 use thalweg_graph::options;
 
@@ -33,7 +33,7 @@ use crate::{
     job,
     names::{self, ClusterId},
     owner::Owner,
-    pod::WorkerRecipe,
+    pod::WorkerPodBuilder,
 };
 
 /// Runs a JobManager's workers as pods.
@@ -41,12 +41,12 @@ pub struct Driver {
     setup: Setup,
     server: ApiServer,
     id: ClusterId,
-    recipe: WorkerRecipe,
-    seat: Seat,
+    builder: WorkerPodBuilder,
+    job_manager_location: JobManagerLocation,
 }
 
 /// Where the JobManager runs.
-enum Seat {
+enum JobManagerLocation {
     /// In this pod of the StatefulSet.
     Member(String),
     /// Elsewhere. It keeps the cluster secret for its workers in a Secret, which also owns them.
@@ -59,28 +59,28 @@ impl ContainerSystem for Driver {
         "kubernetes"
     }
 
-    async fn lead(&self, link: Link) -> Deposed {
+    async fn lead(&self, link: Link) -> LeadershipLost {
         let owner =
             persist(|| self.owner(), |error| link.journal.explain_wait(Some(error.to_string()))).await;
         link.journal.explain_wait(None);
         let tenure = Tenure {
             server: &self.server,
             owner: &owner,
-            recipe: &self.recipe,
+            builder: &self.builder,
             address: &self.setup.address,
         };
         tokio::select! {
-            deposed = tenure.run(link) => deposed,
+            leadership_lost = tenure.run(link) => leadership_lost,
             never = self.attract_clients() => match never {},
             never = self.run_jobs() => match never {},
         }
     }
 
-    async fn finish(&self, outcome: Outcome) -> Result<(), Deposed> {
+    async fn finish(&self, outcome: Outcome) -> Result<(), LeadershipLost> {
         end(&self.server, &persist(|| self.owner(), |_| {}).await, &outcome).await;
-        match self.seat {
-            Seat::Member(_) => pending().await,
-            Seat::Outside { .. } => Ok(()),
+        match self.job_manager_location {
+            JobManagerLocation::Member(_) => pending().await,
+            JobManagerLocation::Outside { .. } => Ok(()),
         }
     }
 }
@@ -91,18 +91,18 @@ impl Driver {
     pub async fn start(setup: Setup) -> Result<Self, Error> {
         let options = &setup.options;
         let id = ClusterId::from_options(options)?;
-        let recipe = WorkerRecipe::read(options, &id, setup.insecure)?;
+        let builder = WorkerPodBuilder::read(options, &id, setup.insecure)?;
         let server = ApiServer::from_options(options).await?;
-        let seat = match env::var(names::POD_NAME_VARIABLE) {
-            Ok(pod) => Seat::Member(pod),
-            Err(_) => Seat::Outside { cluster_secret: options.get(&options::CLUSTER_SECRET)? },
+        let job_manager_location = match env::var(names::POD_NAME_VARIABLE) {
+            Ok(pod) => JobManagerLocation::Member(pod),
+            Err(_) => JobManagerLocation::Outside { cluster_secret: options.get(&options::CLUSTER_SECRET)? },
         };
-        let driver = Self { setup, server, id, recipe, seat };
-        match driver.seat {
-            Seat::Member(_) => {
+        let driver = Self { setup, server, id, builder, job_manager_location };
+        match driver.job_manager_location {
+            JobManagerLocation::Member(_) => {
                 first_start::prepare(&driver.server, &driver.id, &driver.setup.options).await?
             }
-            Seat::Outside { .. } => match driver.owner().await {
+            JobManagerLocation::Outside { .. } => match driver.owner().await {
                 Ok(_) | Err(Error::Unavailable { .. }) => {}
                 Err(error) => return Err(error),
             },
@@ -112,7 +112,7 @@ impl Driver {
 
     async fn owner(&self) -> Result<Owner, Error> {
         let (server, id) = (&self.server, &self.id);
-        let Seat::Outside { cluster_secret } = &self.seat else {
+        let JobManagerLocation::Outside { cluster_secret } = &self.job_manager_location else {
             return Ok(Owner::stateful_set(id, &stateful_set(server, id).await?));
         };
         let data = json!({ names::CLUSTER_SECRET_KEY: cluster_secret });
@@ -141,7 +141,7 @@ impl Driver {
     /// Points the Service for REST clients at this pod. A follower would redirect them to a name that only
     /// resolves within Kubernetes.
     async fn attract_clients(&self) -> Infallible {
-        if let Seat::Member(pod) = &self.seat {
+        if let JobManagerLocation::Member(pod) = &self.job_manager_location {
             let patch = json!({ "spec": { "selector": { "statefulset.kubernetes.io/pod-name": pod } } });
             let service = self.id.rest_service();
             if let Err(error) = outlast_outage(|| self.server.patch::<Service>(&service, patch.clone())).await

@@ -42,16 +42,16 @@ pub struct Schedule {
     prefix: String,
     calls_open: usize,
     /// A pod keeps its name until it is seen, so that a repeated call cannot create a second one.
-    creations: BTreeMap<IntentId, (ContainerId, Turn)>,
+    creations: BTreeMap<IntentId, (ContainerId, CallState)>,
     /// With the time at which the pod was first seen terminating.
-    deletions: BTreeMap<ContainerId, (Option<Instant>, Turn)>,
+    deletions: BTreeMap<ContainerId, (Option<Instant>, CallState)>,
     /// By shape, because a quota may have room for small pods only.
     pauses: BTreeMap<Shape, Pause>,
     deletion_error: Option<Error>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Turn {
+enum CallState {
     Open,
     At(Instant),
 }
@@ -63,9 +63,9 @@ struct Pause {
     error: Error,
 }
 
-impl Turn {
+impl CallState {
     fn is_due(self, now: Instant) -> bool {
-        matches!(self, Turn::At(at) if at <= now)
+        matches!(self, CallState::At(at) if at <= now)
     }
 }
 
@@ -102,7 +102,7 @@ impl Schedule {
             let (name, turn) = self
                 .creations
                 .entry(*intent)
-                .or_insert_with(|| (new_name(&self.prefix, *intent), Turn::At(now)));
+                .or_insert_with(|| (new_name(&self.prefix, *intent), CallState::At(now)));
             if !turn.is_due(now) {
                 continue;
             }
@@ -111,7 +111,7 @@ impl Schedule {
                 pause.length = (pause.length * 2).min(PAUSE_MAX);
                 pause.until = now + pause.length;
             }
-            *turn = Turn::Open;
+            *turn = CallState::Open;
             self.calls_open += 1;
             let order = WorkerOrder { intent: *intent, shape: *shape, excluded_nodes: excluded.clone() };
             calls.push(Call::Create { name: name.clone(), order });
@@ -129,11 +129,11 @@ impl Schedule {
         self.deletion_error.take_if(|_| released.is_empty());
         let mut calls = Vec::new();
         for (name, grace) in released {
-            let (since, turn) = self.deletions.entry((*name).clone()).or_insert((None, Turn::At(now)));
+            let (since, turn) = self.deletions.entry((*name).clone()).or_insert((None, CallState::At(now)));
             let has_time =
                 grace.is_some_and(|grace| now - *since.get_or_insert(now) < grace + LOST_NODE_MARGIN);
             if !has_time && turn.is_due(now) && self.calls_open < CALLS_MAX {
-                *turn = Turn::Open;
+                *turn = CallState::Open;
                 self.calls_open += 1;
                 calls.push(Call::Delete { name: (*name).clone(), force: grace.is_some() });
             }
@@ -161,12 +161,12 @@ impl Schedule {
                 if let Some((_, turn)) =
                     self.creations.get_mut(&order.intent).filter(|(created, _)| *created == name)
                 {
-                    *turn = Turn::At(again);
+                    *turn = CallState::At(again);
                 }
             }
             Call::Delete { name, .. } => {
                 let wait = if result.is_ok() { ECHO_TIMEOUT } else { PAUSE_MAX };
-                self.deletions.entry(name).and_modify(|(_, turn)| *turn = Turn::At(now + wait));
+                self.deletions.entry(name).and_modify(|(_, turn)| *turn = CallState::At(now + wait));
                 self.deletion_error = result.err();
             }
         }

@@ -1,26 +1,26 @@
-//! The driver's loop during one period of leadership: it feeds the ledger with orders, pods and answers, and
-//! carries out what the ledger finds.
+//! The driver's loop during one period of leadership: it feeds the tracker with orders, pods and answers, and
+//! carries out what the tracker finds.
 
 use std::time::Duration;
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream::FuturesUnordered};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{api::DeleteParams, runtime::watcher};
-use thalweg_deploy::system::{ContainerId, Deposed, Link, Report, Role};
+use thalweg_deploy::system::{ContainerId, LeadershipLost, Link, Report, Role};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    ledger::{Ledger, WorkerPod},
     schedule::Call,
+    tracker::{PodTracker, WorkerPod},
 };
 use crate::{
     api_server::ApiServer,
     error::Error,
     owner::Owner,
-    pod::{PodStatus, WorkerOrder, WorkerRecipe},
+    pod::{PodStatus, WorkerOrder, WorkerPodBuilder},
 };
 
-/// The precision of the ledger's timers.
+/// The precision of the tracker's timers.
 const TICK: Duration = Duration::from_millis(250);
 const WATCH_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A round visits every pod, so it takes all changes that have arrived, up to this many.
@@ -30,42 +30,42 @@ const CHANGES_PER_ROUND: usize = 1024;
 pub struct Tenure<'a> {
     pub server: &'a ApiServer,
     pub owner: &'a Owner,
-    pub recipe: &'a WorkerRecipe,
+    pub builder: &'a WorkerPodBuilder,
     /// Where workers find a JobManager that has no quorum.
     pub address: &'a str,
 }
 
-/// How far the ledger's pods can be trusted.
-enum Sight {
+/// Whether the tracker's list of pods is current.
+enum CacheState {
     Listing(Vec<WorkerPod>),
     Current,
 }
 
 impl Tenure<'_> {
-    pub async fn run(&self, mut link: Link) -> Deposed {
-        let mut ledger = Ledger::new(format!("{}-worker", self.owner.id), &link.containers);
+    pub async fn run(&self, mut link: Link) -> LeadershipLost {
+        let mut tracker = PodTracker::new(format!("{}-worker", self.owner.id), &link.containers);
         let mut changes = std::pin::pin!(self.changes().ready_chunks(CHANGES_PER_ROUND));
         let (mut calls, mut records) = (FuturesUnordered::new(), FuturesUnordered::new());
-        let (mut sight, mut outage, mut explained) = (Sight::Listing(Vec::new()), None, None);
+        let (mut cache_state, mut outage, mut explained) = (CacheState::Listing(Vec::new()), None, None);
         loop {
             tokio::select! {
                 order = link.orders.recv() => match order {
-                    Some(order) => ledger.order(order),
-                    None => return Deposed,
+                    Some(order) => tracker.order(order),
+                    None => return LeadershipLost,
                 },
                 Some(changes) = changes.next() => for change in changes {
-                    self.apply(change, &mut ledger, &mut sight, &mut outage);
+                    self.apply(change, &mut tracker, &mut cache_state, &mut outage);
                 },
-                Some((call, result)) = calls.next() => ledger.answered(call, result, Instant::now()),
+                Some((call, result)) = calls.next() => tracker.answered(call, result, Instant::now()),
                 Some(()) = records.next() => {}
                 () = sleep(TICK) => {}
             }
             // The asks must be those that follow from the last commit.
             while let Ok(order) = link.orders.try_recv() {
-                ledger.order(order);
+                tracker.order(order);
             }
-            if let Sight::Current = sight {
-                let round = ledger.round(Instant::now());
+            if let CacheState::Current = cache_state {
+                let round = tracker.round(Instant::now());
                 let job_managers = self.job_managers(&link);
                 calls.extend(
                     round.calls.into_iter().map(|call| self.call(call, job_managers.clone()).boxed()),
@@ -74,13 +74,14 @@ impl Tenure<'_> {
                     round.failures.into_iter().map(|(pod, why)| self.record_failure(pod, why).boxed()),
                 );
                 if !round.events.is_empty()
-                    && let Err(deposed) =
+                    && let Err(leadership_lost) =
                         link.journal.commit(Report { events: round.events, ..Report::default() }).await
                 {
-                    return deposed;
+                    return leadership_lost;
                 }
             }
-            let reason = outage.as_ref().map(Error::to_string).or_else(|| ledger.wait_reason(Instant::now()));
+            let reason =
+                outage.as_ref().map(Error::to_string).or_else(|| tracker.wait_reason(Instant::now()));
             if reason != explained {
                 reason.iter().for_each(|reason| tracing::info!(reason, "workers are held up"));
                 link.journal.explain_wait(reason.clone());
@@ -107,8 +108,8 @@ impl Tenure<'_> {
     fn apply(
         &self,
         change: Result<watcher::Event<Pod>, Error>,
-        ledger: &mut Ledger,
-        sight: &mut Sight,
+        tracker: &mut PodTracker,
+        cache_state: &mut CacheState,
         outage: &mut Option<Error>,
     ) {
         let now = Instant::now();
@@ -118,19 +119,19 @@ impl Tenure<'_> {
                 .owns(&pod.metadata)
                 .then(|| WorkerPod { status: PodStatus::of(&pod), order: WorkerOrder::of(&pod) })
         };
-        match (change, &mut *sight) {
-            (Err(error), _) => (*sight, *outage) = (Sight::Listing(Vec::new()), Some(error)),
-            (Ok(watcher::Event::Init), _) => *sight = Sight::Listing(Vec::new()),
-            (Ok(watcher::Event::InitApply(pod)), Sight::Listing(pods)) => pods.extend(own(pod)),
-            (Ok(watcher::Event::InitDone), Sight::Listing(pods)) => {
-                ledger.listed(std::mem::take(pods), now);
-                (*sight, *outage) = (Sight::Current, None);
+        match (change, &mut *cache_state) {
+            (Err(error), _) => (*cache_state, *outage) = (CacheState::Listing(Vec::new()), Some(error)),
+            (Ok(watcher::Event::Init), _) => *cache_state = CacheState::Listing(Vec::new()),
+            (Ok(watcher::Event::InitApply(pod)), CacheState::Listing(pods)) => pods.extend(own(pod)),
+            (Ok(watcher::Event::InitDone), CacheState::Listing(pods)) => {
+                tracker.listed(std::mem::take(pods), now);
+                (*cache_state, *outage) = (CacheState::Current, None);
             }
-            (Ok(watcher::Event::Apply(pod)), _) => own(pod).into_iter().for_each(|pod| ledger.saw(pod, now)),
+            (Ok(watcher::Event::Apply(pod)), _) => own(pod).into_iter().for_each(|pod| tracker.saw(pod, now)),
             (Ok(watcher::Event::Delete(pod)), _) => {
-                own(pod).into_iter().for_each(|pod| ledger.saw_removed(pod, now))
+                own(pod).into_iter().for_each(|pod| tracker.saw_removed(pod, now))
             }
-            (Ok(watcher::Event::InitApply(_) | watcher::Event::InitDone), Sight::Current) => {}
+            (Ok(watcher::Event::InitApply(_) | watcher::Event::InitDone), CacheState::Current) => {}
         }
     }
 
@@ -143,7 +144,7 @@ impl Tenure<'_> {
         let result = match &call {
             Call::Create { name, order } => self
                 .server
-                .create::<Pod>(self.recipe.pod(name, order, self.owner, &job_managers))
+                .create::<Pod>(self.builder.pod(name, order, self.owner, &job_managers))
                 .await
                 .map(drop),
             Call::Delete { name, force } => {

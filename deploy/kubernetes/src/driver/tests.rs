@@ -1,5 +1,5 @@
-//! Tests of the ledger together with the real fleet. They cover what one node cannot show, and the races that
-//! a real API server does not produce on request.
+//! Tests of the tracker together with the real fleet. They cover what one node cannot show, and the races
+//! that a real API server does not produce on request.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,8 +10,8 @@ use thalweg_deploy::{
 use tokio::time::Instant;
 
 use super::{
-    ledger::{Ledger, WorkerPod},
     schedule::{CALLS_MAX, Call, LOST_NODE_MARGIN},
+    tracker::{PodTracker, WorkerPod},
 };
 use crate::{
     error::Error,
@@ -25,7 +25,7 @@ const GRACE: Duration = Duration::from_secs(30);
 struct World {
     fleet: Fleet,
     tenure: Tenure,
-    ledger: Ledger,
+    tracker: PodTracker,
     pods: BTreeMap<ContainerId, WorkerPod>,
     /// The fleet's effects, other than orders.
     effects: Vec<Effect>,
@@ -35,8 +35,14 @@ struct World {
 impl World {
     fn asking(count: usize) -> Self {
         let (fleet, tenure, pods, effects) = Default::default();
-        let mut world =
-            Self { fleet, tenure, ledger: Ledger::new("w".into(), &[]), pods, effects, now: Instant::now() };
+        let mut world = Self {
+            fleet,
+            tenure,
+            tracker: PodTracker::new("w".into(), &[]),
+            pods,
+            effects,
+            now: Instant::now(),
+        };
         world.take_over();
         world.decide(Decision { ask: vec![(SHAPE, Vec::new()); count], ..Decision::default() });
         world
@@ -52,8 +58,8 @@ impl World {
 
     fn take_over(&mut self) {
         let held: Vec<_> = self.fleet.containers().values().map(|held| held.grant.clone()).collect();
-        self.ledger = Ledger::new("w".into(), &held);
-        self.ledger.listed(self.pods.values().cloned().collect(), self.now);
+        self.tracker = PodTracker::new("w".into(), &held);
+        self.tracker.listed(self.pods.values().cloned().collect(), self.now);
         assert_eq!(self.settle(), [], "nothing is due before the fleet has stated its asks");
         self.tenure.number += 1;
         self.apply(Change::TakeOver);
@@ -66,7 +72,7 @@ impl World {
     fn apply(&mut self, change: Change) {
         for effect in self.fleet.apply(self.tenure, change).unwrap() {
             match effect {
-                Effect::Order(order) => self.ledger.order(order),
+                Effect::Order(order) => self.tracker.order(order),
                 Effect::Decided | Effect::TookOver => {}
                 effect => self.effects.push(effect),
             }
@@ -77,7 +83,7 @@ impl World {
     fn settle(&mut self) -> Vec<Call> {
         let mut calls = Vec::new();
         loop {
-            let round = self.ledger.round(self.now);
+            let round = self.tracker.round(self.now);
             calls.extend(round.calls);
             if round.events.is_empty() {
                 return calls;
@@ -92,7 +98,7 @@ impl World {
 
     fn create(&mut self, call: Call) -> ContainerId {
         let name = self.store(&call);
-        self.ledger.answered(call, Ok(()), self.now);
+        self.tracker.answered(call, Ok(()), self.now);
         name
     }
 
@@ -107,11 +113,11 @@ impl World {
 
     fn change(&mut self, name: &ContainerId, change: impl FnOnce(&mut PodStatus)) {
         change(&mut self.pods.get_mut(name).unwrap().status);
-        self.ledger.saw(self.pods[name].clone(), self.now);
+        self.tracker.saw(self.pods[name].clone(), self.now);
     }
 
     fn remove(&mut self, name: &ContainerId) {
-        self.ledger.saw_removed(self.pods.remove(name).unwrap(), self.now);
+        self.tracker.saw_removed(self.pods.remove(name).unwrap(), self.now);
     }
 
     fn phase(&self, name: &ContainerId) -> Option<Phase> {
@@ -135,13 +141,13 @@ fn a_pod_is_granted_when_it_has_a_node() {
         pod.state = State::Unscheduled(Some("0/3 nodes are available. preemption: no".into()))
     });
     assert_eq!((world.settle(), world.phase(&name)), (vec![], None));
-    let reason = world.ledger.wait_reason(world.now).unwrap();
+    let reason = world.tracker.wait_reason(world.now).unwrap();
     assert!(reason.contains("cannot be scheduled: 0/3 nodes are available. Add nodes"), "{reason}");
 
     world.change(&name, |pod| (pod.node, pod.state) = ("n1".into(), State::Starting));
     assert_eq!((world.settle(), world.phase(&name)), (vec![], Some(Phase::Launching)));
     assert_eq!(world.fleet.containers()[&name].grant.host, "n1");
-    assert_eq!(world.ledger.wait_reason(world.now), None);
+    assert_eq!(world.tracker.wait_reason(world.now), None);
 }
 
 #[test]
@@ -149,8 +155,8 @@ fn a_call_whose_answer_was_lost_is_repeated_under_the_same_name() {
     let mut world = World::asking(1);
     let first = world.settle().remove(0);
     assert_eq!(world.settle(), [], "the call is still open");
-    world.ledger.answered(first.clone(), Err(outage()), world.now);
-    assert_eq!((world.settle(), world.ledger.wait_reason(world.now)), (vec![], Some(outage().to_string())));
+    world.tracker.answered(first.clone(), Err(outage()), world.now);
+    assert_eq!((world.settle(), world.tracker.wait_reason(world.now)), (vec![], Some(outage().to_string())));
     world.now += Duration::from_secs(1);
     assert_eq!(world.settle(), [first]);
 }
@@ -161,10 +167,10 @@ fn few_calls_are_open_and_one_probes_an_obstacle() {
     let calls = world.settle();
     assert_eq!(calls.len(), CALLS_MAX);
     let quota = Error::Quota { action: "create".into(), message: "exceeded quota".into() };
-    calls.into_iter().for_each(|call| world.ledger.answered(call, Err(quota.clone()), world.now));
+    calls.into_iter().for_each(|call| world.tracker.answered(call, Err(quota.clone()), world.now));
     world.now += Duration::from_secs(1);
     assert_eq!(world.create_all().len(), 1);
-    assert_eq!((world.settle().len(), world.ledger.wait_reason(world.now)), (CALLS_MAX, None));
+    assert_eq!((world.settle().len(), world.tracker.wait_reason(world.now)), (CALLS_MAX, None));
 }
 
 #[test]
@@ -172,7 +178,7 @@ fn a_denied_pod_fails_the_jobs_that_need_it() {
     let mut world = World::asking(2);
     let denied = Error::Denied { action: "create".into(), message: "violates PodSecurity".into() };
     let call = world.settle().remove(0);
-    world.ledger.answered(call, Err(denied.clone()), world.now);
+    world.tracker.answered(call, Err(denied.clone()), world.now);
     assert_eq!(world.settle(), []);
     assert_eq!(world.effects, [Effect::Refused { shape: SHAPE, reason: denied.to_string() }]);
 }
@@ -233,7 +239,7 @@ fn a_pod_on_a_lost_node_is_removed_by_force_after_its_grace_period() {
         ..Decision::default()
     });
     assert_eq!(world.settle(), [delete(&name, false)]);
-    world.ledger.answered(delete(&name, false), Ok(()), world.now);
+    world.tracker.answered(delete(&name, false), Ok(()), world.now);
     world.change(&name, |pod| pod.deletion = Some(GRACE));
     assert_eq!(world.settle(), []);
     world.now += GRACE;
@@ -262,7 +268,7 @@ fn a_memory_kill_is_told_once_even_if_the_worker_was_given_up_first() {
     let killed = State::Exited { reason: "OOMKilled".into(), code: Some(137), message: String::new() };
     world.change(&name, |pod| (pod.deletion, pod.state) = (Some(GRACE), killed));
     world.remove(&name);
-    assert_eq!(world.ledger.round(world.now).failures.len(), 1);
-    assert!(world.ledger.wait_reason(world.now).unwrap().contains("OOMKilled"));
-    assert_eq!(world.ledger.wait_reason(world.now + Duration::from_secs(3600)), None);
+    assert_eq!(world.tracker.round(world.now).failures.len(), 1);
+    assert!(world.tracker.wait_reason(world.now).unwrap().contains("OOMKilled"));
+    assert_eq!(world.tracker.wait_reason(world.now + Duration::from_secs(3600)), None);
 }

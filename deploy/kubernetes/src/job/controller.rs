@@ -14,14 +14,14 @@ use kube::{
 use serde_json::{Value, json};
 use thalweg_deploy::system::Setup;
 use thalweg_graph::{JobStatus, failure::chain};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     decision::{absorb, decide},
     job_manager::{JobManager, Unavailable},
     resource::{GROUP, KIND, PLURAL, Status, ThalwegJob, VERSION, job_name, owner_of},
-    step::{Action, Seen},
+    step::{Action, ObservedState},
 };
 
 /// How often the JobManager is asked about open jobs.
@@ -57,8 +57,8 @@ pub(crate) fn rules() -> Vec<PolicyRule> {
 /// Runs the resources in the client's namespace that name `cluster`, until it is dropped. It idles while the
 /// resource is not installed or not allowed.
 pub(crate) async fn control(client: Client, setup: &Setup, cluster: &str) -> Infallible {
-    let trust = match Trust::from_options(&setup.options) {
-        Ok(trust) => trust,
+    let security = match Security::from_options(&setup.options) {
+        Ok(security) => security,
         Err(error) => {
             tracing::error!(%error, "cannot run ThalwegJobs");
             return std::future::pending().await;
@@ -67,7 +67,7 @@ pub(crate) async fn control(client: Client, setup: &Setup, cluster: &str) -> Inf
     let kind = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(GROUP, VERSION, KIND), PLURAL);
     let controller = Controller {
         api: Api::default_namespaced_with(client, &kind),
-        job_manager: JobManager::new(setup, trust),
+        job_manager: JobManager::new(setup, security),
         cluster,
     };
     let mut reported = None;
@@ -162,8 +162,12 @@ impl Controller<'_> {
         self.store(object, &mut resource, status).await.map(drop)
     }
 
-    async fn look(&self, resource: &ThalwegJob, has_predecessor: bool) -> Result<Seen, Unavailable> {
-        let mut seen = Seen { has_predecessor, now: chrono::Utc::now().timestamp(), ..Seen::default() };
+    async fn look(&self, resource: &ThalwegJob, has_predecessor: bool) -> Result<ObservedState, Unavailable> {
+        let mut seen = ObservedState {
+            has_predecessor,
+            now: chrono::Utc::now().timestamp(),
+            ..ObservedState::default()
+        };
         let Some(run) = resource.status.run.as_ref().filter(|run| run.end.is_none()) else { return Ok(seen) };
         seen.jobs = self.job_manager.jobs(&run.jobs).await?;
         if let (Some(_), Some(job)) = (&run.stop, seen.jobs.iter().find(|job| !job.status.is_terminal())) {

@@ -7,7 +7,7 @@ use thalweg_graph::{JobStatus, options};
 
 use super::{
     resource::{Check, End, Outcome, Run, State, Status, Stop, Submission, ThalwegJob, UpgradeMode},
-    step::{Action, Answer, Job, Savepoint, Seen},
+    step::{Action, ActionResult, Job, ObservedState, Savepoint},
 };
 
 /// The pause after a savepoint has failed.
@@ -17,7 +17,7 @@ const LOST: &str = "the cluster does not know the job, perhaps because it was cr
                     to the job's newest checkpoint, or `upgradeMode` to `stateless` to start without state";
 
 /// Returns the new status, and the action to take once that is stored.
-pub(super) fn decide(resource: &ThalwegJob, seen: &Seen) -> (Status, Option<Action>) {
+pub(super) fn decide(resource: &ThalwegJob, seen: &ObservedState) -> (Status, Option<Action>) {
     let status = Status { error: None, waiting: None, ..resource.status.clone() };
     let mut decision = Decision { resource, seen, status };
     let action = match resource.status.run.clone() {
@@ -37,7 +37,7 @@ pub(super) fn decide(resource: &ThalwegJob, seen: &Seen) -> (Status, Option<Acti
 }
 
 /// Returns the status after the JobManager has answered an action.
-pub(super) fn absorb(resource: &ThalwegJob, action: &Action, answer: Answer, now: i64) -> Status {
+pub(super) fn absorb(resource: &ThalwegJob, action: &Action, answer: ActionResult, now: i64) -> Status {
     let mut status = resource.status.clone();
     match (action, answer, &mut status.run) {
         (Action::Check(_), answer, _) => {
@@ -58,7 +58,7 @@ pub(super) fn absorb(resource: &ThalwegJob, action: &Action, answer: Answer, now
 
 struct Decision<'a> {
     resource: &'a ThalwegJob,
-    seen: &'a Seen,
+    seen: &'a ObservedState,
     status: Status,
 }
 

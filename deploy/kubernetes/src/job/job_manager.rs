@@ -8,11 +8,11 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use thalweg_deploy::system::Setup;
 use thalweg_graph::{JobId, JobStatus, RuntimeMode, failure::chain, options};
-use thalweg_rpc::{Trust, call::call};
+use thalweg_rpc::{Security, call::call};
 
 use super::{
     resource::Submission,
-    step::{Action, Answer, Job, Savepoint},
+    step::{Action, ActionResult, Job, Savepoint},
 };
 
 /// Ends a failure's message with advice for the command line, which the controller follows by itself.
@@ -35,7 +35,7 @@ struct Refusal {
 /// A client that logs in with the cluster secret.
 pub(super) struct JobManager {
     address: String,
-    trust: Trust,
+    security: Security,
 }
 
 /// A line of `/jobs/overview`.
@@ -53,16 +53,16 @@ struct List<T> {
 
 impl JobManager {
     /// Creates a client of the JobManager that this runs in.
-    pub fn new(setup: &Setup, trust: Trust) -> Self {
+    pub fn new(setup: &Setup, security: Security) -> Self {
         // A new pod's name does not resolve at first, and DNS would remember the miss for the workers too. A
         // certificate is only valid for the name, though.
         let listens_everywhere =
             setup.options.get(&options::REST_BIND_ADDRESS).is_ok_and(|host| host == "0.0.0.0");
         let address = match setup.options.get(&options::REST_PORT) {
-            Ok(port @ 1..) if listens_everywhere && trust.tls.is_none() => format!("127.0.0.1:{port}"),
+            Ok(port @ 1..) if listens_everywhere && security.tls.is_none() => format!("127.0.0.1:{port}"),
             _ => setup.address.clone(),
         };
-        Self { address, trust }
+        Self { address, security }
     }
 
     /// Returns the jobs that have not ended, newest first.
@@ -120,7 +120,7 @@ impl JobManager {
     }
 
     /// Sends the request for an action.
-    pub async fn perform(&self, action: &Action) -> Result<Answer, Unavailable> {
+    pub async fn perform(&self, action: &Action) -> Result<ActionResult, Unavailable> {
         match action {
             Action::Check(submission) => self.check(submission).await,
             Action::Submit { submission, name, key } => self.submit(submission, name, key).await,
@@ -137,7 +137,7 @@ impl JobManager {
         }
     }
 
-    async fn check(&self, submission: &Submission) -> Result<Answer, Unavailable> {
+    async fn check(&self, submission: &Submission) -> Result<ActionResult, Unavailable> {
         #[derive(Deserialize)]
         struct Counts {
             jobs: u64,
@@ -151,7 +151,12 @@ impl JobManager {
         })
     }
 
-    async fn submit(&self, submission: &Submission, name: &str, key: &str) -> Result<Answer, Unavailable> {
+    async fn submit(
+        &self,
+        submission: &Submission,
+        name: &str,
+        key: &str,
+    ) -> Result<ActionResult, Unavailable> {
         #[derive(Deserialize)]
         struct Accepted {
             jobid: JobId,
@@ -178,7 +183,7 @@ impl JobManager {
         body: Option<Value>,
     ) -> Result<Result<T, Refusal>, Unavailable> {
         let body: Bytes = body.map(|body| body.to_string()).unwrap_or_default().into();
-        let answer = call(&self.address, &self.trust, method, &format!("/v1{path}"), body).await;
+        let answer = call(&self.address, &self.security, method, &format!("/v1{path}"), body).await;
         let answer = answer.map_err(|error| Unavailable(chain(&error)))?;
         if answer.status.is_success() {
             let parsed = serde_json::from_slice(&answer.body);

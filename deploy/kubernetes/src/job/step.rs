@@ -6,7 +6,7 @@ use super::resource::Submission;
 
 /// What the JobManager reports about a resource.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Seen {
+pub(super) struct ObservedState {
     /// The jobs of an open run, in their order. Empty if the cluster does not know them.
     pub jobs: Vec<Job>,
     /// The present attempt to stop the run.
@@ -49,4 +49,4 @@ pub(super) enum Action {
 }
 
 /// The jobs that an action has started, or why the JobManager has refused it.
-pub(super) type Answer = Result<Vec<JobId>, String>;
+pub(super) type ActionResult = Result<Vec<JobId>, String>;

@@ -8,7 +8,7 @@ use thalweg_graph::{JobId, JobStatus, options};
 use super::{
     decision::{absorb, decide},
     resource::{Spec, State, Status, ThalwegJob, UpgradeMode, job_name, owner_of},
-    step::{Action, Answer, Job, Savepoint, Seen},
+    step::{Action, ActionResult, Job, ObservedState, Savepoint},
 };
 
 /// A resource with its cluster. A script is a list of words, one for each job: `stream`, `batch`, or `broken`
@@ -65,10 +65,10 @@ impl World {
         true
     }
 
-    fn look(&self) -> Seen {
+    fn look(&self) -> ObservedState {
         let run = self.status().run.clone().unwrap_or_default();
         let trigger = run.stop.as_ref().map(|_| self.resource.trigger(&run));
-        Seen {
+        ObservedState {
             jobs: run.jobs.iter().filter_map(|id| self.jobs.get(id).cloned()).collect(),
             savepoint: trigger.and_then(|trigger| self.savepoints.get(&trigger).cloned()).unwrap_or_default(),
             has_predecessor: self.has_predecessor,
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    fn perform(&mut self, action: &Action) -> Answer {
+    fn perform(&mut self, action: &Action) -> ActionResult {
         match action {
             Action::Check(submission) if submission.script == "typo" => return Err("line 1".to_owned()),
             Action::Check(_) => {}

@@ -5,7 +5,7 @@ use thalweg_deploy::{application::Script, system::Role};
 use thalweg_graph::{Options, options};
 
 use super::{
-    recipe::{self, Recipe, field_variable, secret_variable, variable},
+    builder::{self, PodBuilder, field_variable, secret_variable, variable},
     resources::Resources,
 };
 use crate::{
@@ -18,38 +18,42 @@ pub const STATE_VOLUME: &str = "state";
 
 /// The pod template of a cluster's StatefulSet.
 #[derive(Debug, Clone)]
-pub struct MemberRecipe {
+pub struct MemberPodBuilder {
     pub pod: Value,
     /// Whether the pod uses a service account that must be created with the cluster.
     pub needs_account: bool,
 }
 
-impl MemberRecipe {
+impl MemberPodBuilder {
     pub fn read(options: &Options, id: &ClusterId, script: Option<&Script>) -> Result<Self, Error> {
-        let mut recipe = Recipe::read(options, id, Role::JobManager, defaults(id))?;
-        let needs_account = recipe.service_account().is_none();
+        let mut builder = PodBuilder::read(options, id, Role::JobManager, defaults(id))?;
+        let needs_account = builder.service_account().is_none();
         let mut spec = json!({
-            "serviceAccountName": recipe.service_account().unwrap_or(id.as_str()),
+            "serviceAccountName": builder.service_account().unwrap_or(id.as_str()),
             "automountServiceAccountToken": true,
             "restartPolicy": "Always",
-            "terminationGracePeriodSeconds": recipe::grace_seconds(options)?,
+            "terminationGracePeriodSeconds": builder::grace_seconds(options)?,
         });
         if options.get(&options::KUBERNETES_VOLUME_SIZE)?.0 == 0 {
             spec["volumes"] = json!([{ "name": STATE_VOLUME, "emptyDir": {} }]);
         }
-        recipe.add(json!({ "spec": spec }), container(options, id)?);
-        recipe.mount("thalweg-config", names::CONFIG_FOLDER, json!({ "configMap": { "name": id.as_str() } }));
+        builder.add(json!({ "spec": spec }), container(options, id)?);
+        builder.mount(
+            "thalweg-config",
+            names::CONFIG_FOLDER,
+            json!({ "configMap": { "name": id.as_str() } }),
+        );
         if let Some(script) = script {
             // A script may hold passwords, so it comes from the Secret.
             let file = file_name(&script.name);
             let items = json!([{ "key": names::SCRIPT_KEY, "path": file }]);
             let volume = json!({ "secret": { "secretName": id.as_str(), "items": items } });
-            recipe.mount("thalweg-script", names::SCRIPT_FOLDER, volume);
+            builder.mount("thalweg-script", names::SCRIPT_FOLDER, volume);
             let mut args = vec![format!("--script={}/{file}", names::SCRIPT_FOLDER)];
             args.extend(script.attached.then(|| "--attached".to_owned()));
-            recipe.add(json!({}), json!({ "args": args }));
+            builder.add(json!({}), json!({ "args": args }));
         }
-        Ok(Self { pod: recipe.finish(), needs_account })
+        Ok(Self { pod: builder.finish(), needs_account })
     }
 }
 

@@ -4,7 +4,7 @@ pub mod lists;
 mod overlay;
 mod template;
 mod resources;
-mod recipe;
+mod builder;
 mod member;
 mod worker;
 mod status;
@@ -12,10 +12,10 @@ mod status;
 use thalweg_graph::{Options, options};
 
 pub use self::{
-    member::{MemberRecipe, STATE_VOLUME},
+    member::{MemberPodBuilder, STATE_VOLUME},
     status::{PodStatus, State},
     template::Template,
-    worker::{Order as WorkerOrder, WorkerRecipe},
+    worker::{Order as WorkerOrder, WorkerPodBuilder},
 };
 
 /// Returns the options that may be written where more people read than in a Secret.

@@ -19,7 +19,7 @@ fn worker(set: &[(&str, &str)], excluded: &[&str]) -> Result<Value, Error> {
         excluded_nodes: excluded.iter().map(|node| node.to_string()).collect(),
     };
     let owner = Owner::stateful_set(&id, &StatefulSet::default());
-    Ok(WorkerRecipe::read(&options, &id, false)?.pod(
+    Ok(WorkerPodBuilder::read(&options, &id, false)?.pod(
         &ContainerId("w".into()),
         &order,
         &owner,

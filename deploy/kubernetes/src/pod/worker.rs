@@ -12,8 +12,8 @@ use thalweg_deploy::{
 use thalweg_graph::{Options, options};
 
 use super::{
+    builder::{self, PodBuilder, literal, variable},
     public_options,
-    recipe::{self, Recipe, literal, variable},
     resources::Resources,
 };
 use crate::{error::Error, names::ClusterId, owner::Owner};
@@ -38,17 +38,17 @@ impl Order {
 
 /// Makes the pods of a cluster's workers.
 #[derive(Debug, Clone)]
-pub struct WorkerRecipe {
-    recipe: Recipe,
+pub struct WorkerPodBuilder {
+    builder: PodBuilder,
     resources: Resources,
 }
 
-impl WorkerRecipe {
+impl WorkerPodBuilder {
     pub fn read(options: &Options, id: &ClusterId, insecure: bool) -> Result<Self, Error> {
-        let mut recipe = Recipe::read(options, id, Role::Worker, json!({}))?;
+        let mut builder = PodBuilder::read(options, id, Role::Worker, json!({}))?;
         // The fleet replaces a failed worker, under a new id.
-        let mut spec = json!({ "restartPolicy": "Never", "terminationGracePeriodSeconds": recipe::grace_seconds(options)? });
-        if recipe.service_account().is_none() {
+        let mut spec = json!({ "restartPolicy": "Never", "terminationGracePeriodSeconds": builder::grace_seconds(options)? });
+        if builder.service_account().is_none() {
             spec["automountServiceAccountToken"] = false.into();
         }
         let mut args =
@@ -60,8 +60,8 @@ impl WorkerRecipe {
             options::CLUSTER_SECRET.name
         );
         let container = json!({ "args": args, "env": [variable(options::ENVIRONMENT, &environment)] });
-        recipe.add(json!({ "spec": spec }), container);
-        Ok(Self { recipe, resources: Resources::read(options, Role::Worker)? })
+        builder.add(json!({ "spec": spec }), container);
+        Ok(Self { builder, resources: Resources::read(options, Role::Worker)? })
     }
 
     /// Returns the pod whose worker registers as `name` with whichever of `job_managers` leads.
@@ -81,9 +81,9 @@ impl WorkerRecipe {
             "ownerReferences": [owner.reference()],
         });
         let resources = self.resources.of(self.resources.cpus(shape.slots), shape.memory_bytes);
-        let mut recipe = self.recipe.clone();
-        recipe.add(json!({ "metadata": metadata }), json!({ "args": args, "resources": resources }));
-        let mut pod = recipe.finish();
+        let mut builder = self.builder.clone();
+        builder.add(json!({ "metadata": metadata }), json!({ "args": args, "resources": resources }));
+        let mut pod = builder.finish();
         if !excluded_nodes.is_empty() {
             exclude(&mut pod, excluded_nodes);
         }

@@ -17,8 +17,8 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     address::Address,
-    error::{Miss, excerpt},
-    refusal::{Asked, not_mesos},
+    error::{ServerFailure, excerpt},
+    refusal::{RequestContext, not_mesos},
     tls,
 };
 use crate::protocol::{Encoding, FrameworkId};
@@ -49,11 +49,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub async fn open(master: &Address, transport: &Transport) -> Result<Self, Miss> {
+    pub async fn open(master: &Address, transport: &Transport) -> Result<Self, ServerFailure> {
         let opening = async {
-            let stream = TcpStream::connect((master.host.as_str(), master.port)).await.map_err(Miss::io)?;
-            stream.set_nodelay(true).map_err(Miss::io)?;
-            let local_ip = stream.local_addr().map_err(Miss::io)?.ip();
+            let stream =
+                TcpStream::connect((master.host.as_str(), master.port)).await.map_err(ServerFailure::io)?;
+            stream.set_nodelay(true).map_err(ServerFailure::io)?;
+            let local_ip = stream.local_addr().map_err(ServerFailure::io)?.ip();
             let (sender, io) = match &transport.tls {
                 None => speak_http(stream).await?,
                 Some(connector) => speak_http(tls::secure(connector, master, stream).await?).await?,
@@ -74,7 +75,7 @@ impl Connection {
         path: &'static str,
         stream_id: Option<&HeaderValue>,
         body: Bytes,
-    ) -> Result<Response<Incoming>, Miss> {
+    ) -> Result<Response<Incoming>, ServerFailure> {
         let media_type = self.transport.encoding.media_type();
         let mut request = Request::post(path)
             .header(header::HOST, self.master.to_string())
@@ -86,25 +87,25 @@ impl Connection {
         if let Some(stream_id) = stream_id {
             request = request.header(STREAM_ID, stream_id);
         }
-        let request = request.body(Full::new(body)).map_err(Miss::io)?;
+        let request = request.body(Full::new(body)).map_err(ServerFailure::io)?;
         match timeout(self.transport.answer_timeout, self.sender.send_request(request)).await {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is_parse() => Err(Miss::Unusable(format!(
+            Ok(Err(error)) if error.is_parse() => Err(ServerFailure::Unusable(format!(
                 "`{}` does not answer in HTTP; check `mesos.master`, and set `mesos.ssl.enabled` if the masters \
                  use TLS",
                 self.master
             ))),
             // This is also how a master with TLS turns plain HTTP away.
-            Ok(Err(error)) if self.transport.tls.is_none() && stream_id.is_none() && !error.is_user() => {
-                Err(Miss::Unavailable("it hangs up (if it uses TLS, set `mesos.ssl.enabled`)".into()))
-            }
-            Ok(Err(error)) => Err(Miss::io(error)),
-            Err(_) => Err(Miss::silent()),
+            Ok(Err(error)) if self.transport.tls.is_none() && stream_id.is_none() && !error.is_user() => Err(
+                ServerFailure::Unavailable("it hangs up (if it uses TLS, set `mesos.ssl.enabled`)".into()),
+            ),
+            Ok(Err(error)) => Err(ServerFailure::io(error)),
+            Err(_) => Err(ServerFailure::silent()),
         }
     }
 
     /// Returns the encoding of a response's body. It is trusted over the one that was asked for.
-    pub fn encoding_of(&self, response: &Response<Incoming>) -> Result<Encoding, Miss> {
+    pub fn encoding_of(&self, response: &Response<Incoming>) -> Result<Encoding, ServerFailure> {
         let named = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let named = named.unwrap_or_default();
         Encoding::of_media_type(named)
@@ -126,12 +127,17 @@ impl Connection {
     }
 
     /// Describes a request on this connection, in order to explain its refusal.
-    pub fn asked(&self, what: &'static str, framework: Option<&FrameworkId>) -> Asked {
+    pub fn asked(&self, what: &'static str, framework: Option<&FrameworkId>) -> RequestContext {
         let has_credential = self.transport.authorization.is_some();
-        Asked { master: self.master.to_string(), what, framework: framework.cloned(), has_credential }
+        RequestContext {
+            master: self.master.to_string(),
+            what,
+            framework: framework.cloned(),
+            has_credential,
+        }
     }
 
-    pub fn not_mesos(&self, evidence: &str) -> Miss {
+    pub fn not_mesos(&self, evidence: &str) -> ServerFailure {
         not_mesos(&self.master.to_string(), evidence)
     }
 }
@@ -143,23 +149,23 @@ impl Drop for Connection {
 }
 
 /// Returns the next part of a body, or `None` at its end. Cancelling it loses nothing.
-pub(super) async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, Miss> {
-    let frame = body.frame().await.transpose().map_err(Miss::io)?;
+pub(super) async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, ServerFailure> {
+    let frame = body.frame().await.transpose().map_err(ServerFailure::io)?;
     Ok(frame.and_then(|frame| frame.into_data().ok()))
 }
 
 pub(super) async fn within<T>(
     limit: Duration,
-    work: impl Future<Output = Result<T, Miss>>,
-) -> Result<T, Miss> {
-    timeout(limit, work).await.unwrap_or_else(|_| Err(Miss::silent()))
+    work: impl Future<Output = Result<T, ServerFailure>>,
+) -> Result<T, ServerFailure> {
+    timeout(limit, work).await.unwrap_or_else(|_| Err(ServerFailure::silent()))
 }
 
 async fn speak_http(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> Result<(http1::SendRequest<Full<Bytes>>, AbortHandle), Miss> {
+) -> Result<(http1::SendRequest<Full<Bytes>>, AbortHandle), ServerFailure> {
     let mut builder = http1::Builder::new();
     let handshake = builder.title_case_headers(true).handshake(TokioIo::new(stream));
-    let (sender, connection) = handshake.await.map_err(Miss::io)?;
+    let (sender, connection) = handshake.await.map_err(ServerFailure::io)?;
     Ok((sender, tokio::spawn(connection).abort_handle()))
 }

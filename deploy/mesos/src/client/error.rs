@@ -4,7 +4,7 @@ use crate::protocol::FrameworkId;
 
 /// What a caller should do about an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Remedy {
+pub enum Recovery {
     /// Make the same request again, after a pause.
     Retry,
     /// The subscription is over, and its last call may or may not have arrived. Subscribe and reconcile.
@@ -43,12 +43,12 @@ pub enum Error {
 
 impl Error {
     /// Returns what the caller can do about it.
-    pub fn remedy(&self) -> Remedy {
+    pub fn recovery(&self) -> Recovery {
         match self {
-            Self::NoLeader { .. } => Remedy::Retry,
-            Self::Disconnected { .. } => Remedy::Resubscribe,
+            Self::NoLeader { .. } => Recovery::Retry,
+            Self::Disconnected { .. } => Recovery::Resubscribe,
             Self::Settings(_) | Self::Removed { .. } | Self::FailedOver { .. } | Self::Refused { .. } => {
-                Remedy::Fatal
+                Recovery::Fatal
             }
         }
     }
@@ -56,7 +56,7 @@ impl Error {
 
 /// Why one server did not serve a request, which another still may.
 #[derive(Debug)]
-pub(super) enum Miss {
+pub(super) enum ServerFailure {
     /// A reason that may pass, as a clause about the server: "it does not answer".
     Unavailable(String),
     /// A whole message on why this server will never do.
@@ -65,7 +65,7 @@ pub(super) enum Miss {
     Final(Error),
 }
 
-impl Miss {
+impl ServerFailure {
     /// Keeps the innermost cause, which is the one that says something.
     pub fn io(error: impl std::error::Error) -> Self {
         let mut cause: &dyn std::error::Error = &error;
@@ -79,7 +79,7 @@ impl Miss {
         Self::Unavailable("it does not answer".into())
     }
 
-    /// Returns the error for a miss at the master that holds the subscription.
+    /// Returns the error for a failure at the master that holds the subscription.
     pub fn disconnected(self, master: &impl ToString) -> Error {
         match self {
             Self::Unavailable(reason) | Self::Unusable(reason) => {
@@ -90,27 +90,27 @@ impl Miss {
     }
 }
 
-/// The misses of one round over the servers.
+/// The failures of one round over the servers.
 #[derive(Debug, Default)]
-pub(super) struct Misses {
+pub(super) struct ServerFailures {
     reasons: Vec<String>,
     unusable: Option<String>,
     may_pass: bool,
 }
 
-impl Misses {
-    /// Notes a miss, or returns the error that ends the round.
-    pub fn note(&mut self, server: &impl std::fmt::Display, miss: Miss) -> Result<(), Error> {
-        match miss {
-            Miss::Unavailable(reason) => {
+impl ServerFailures {
+    /// Notes a failure, or returns the error that ends the round.
+    pub fn note(&mut self, server: &impl std::fmt::Display, failure: ServerFailure) -> Result<(), Error> {
+        match failure {
+            ServerFailure::Unavailable(reason) => {
                 self.may_pass = true;
                 self.reasons.push(format!("`{server}`: {reason}"));
             }
-            Miss::Unusable(message) => {
+            ServerFailure::Unusable(message) => {
                 self.unusable.get_or_insert_with(|| message.clone());
                 self.reasons.push(message);
             }
-            Miss::Final(error) => return Err(error),
+            ServerFailure::Final(error) => return Err(error),
         }
         Ok(())
     }

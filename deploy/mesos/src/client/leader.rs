@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::{
     address::{Address, Masters},
     connection::{Connection, Transport},
-    error::{Error, Miss, Misses, excerpt},
+    error::{Error, ServerFailure, ServerFailures, excerpt},
     tls, zookeeper,
 };
 use crate::protocol::Encoding;
@@ -57,7 +57,7 @@ struct Round<'a, F> {
     body: Bytes,
     read: F,
     asked: Vec<Address>,
-    misses: Misses,
+    failures: ServerFailures,
 }
 
 impl Client {
@@ -76,20 +76,21 @@ impl Client {
     }
 
     /// Posts to one master after another, until `read` takes an answer that is no redirect.
-    pub(super) async fn ask_leader<T, Reading: Future<Output = Result<T, Miss>>>(
+    pub(super) async fn ask_leader<T, Reading: Future<Output = Result<T, ServerFailure>>>(
         &self,
         path: &'static str,
         body: Vec<u8>,
         read: impl Fn(Connection, Response<Incoming>) -> Reading,
     ) -> Result<T, Error> {
         let (transport, body) = (&self.transport, body.into());
-        let mut round = Round { transport, path, body, read, asked: Vec::new(), misses: Misses::default() };
+        let mut round =
+            Round { transport, path, body, read, asked: Vec::new(), failures: ServerFailures::default() };
         let last_leader = self.last_leader.lock().take();
         let mut found = round.ask_each(last_leader.as_slice()).await?;
         if found.is_none() {
             found = round.ask_each(&self.candidates().await?).await?;
         }
-        let Some(answer) = found else { return Err(round.misses.into_error()) };
+        let Some(answer) = found else { return Err(round.failures.into_error()) };
         *self.last_leader.lock() = round.asked.pop();
         Ok(answer)
     }
@@ -105,7 +106,7 @@ impl Client {
 impl<T, F, Reading> Round<'_, F>
 where
     F: Fn(Connection, Response<Incoming>) -> Reading,
-    Reading: Future<Output = Result<T, Miss>>,
+    Reading: Future<Output = Result<T, ServerFailure>>,
 {
     async fn ask_each(&mut self, masters: &[Address]) -> Result<Option<T>, Error> {
         for master in masters {
@@ -114,13 +115,13 @@ where
             }
             match self.follow(master.clone()).await {
                 Ok(answer) => return Ok(Some(answer)),
-                Err(miss) => self.misses.note(self.asked.last().unwrap_or(master), miss)?,
+                Err(failure) => self.failures.note(self.asked.last().unwrap_or(master), failure)?,
             }
         }
         Ok(None)
     }
 
-    async fn follow(&mut self, mut master: Address) -> Result<T, Miss> {
+    async fn follow(&mut self, mut master: Address) -> Result<T, ServerFailure> {
         let start = self.asked.len();
         loop {
             self.asked.push(master.clone());
@@ -135,10 +136,12 @@ where
                 .ok_or_else(|| connection.not_mesos(&format!("it redirects to `{}`", excerpt(location))))?;
             let chain = &self.asked[start..];
             if chain.contains(&master) || chain.len() > REDIRECTS_MAX {
-                return Err(Miss::Unavailable("the masters redirect to each other without end".into()));
+                return Err(ServerFailure::Unavailable(
+                    "the masters redirect to each other without end".into(),
+                ));
             }
             if self.asked.contains(&master) {
-                return Err(Miss::Unavailable(format!("it redirects to `{master}`")));
+                return Err(ServerFailure::Unavailable(format!("it redirects to `{master}`")));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Talks to the leading Mesos master: finds it, subscribes to its events, and sends it calls.
 //!
-//! Nothing here retries. Each error says by its [`Remedy`] what the caller should do next.
+//! Nothing here retries. Each error says by its [`Recovery`] what the caller should do next.
 
 mod error;
 mod refusal;
@@ -17,7 +17,7 @@ mod tests;
 
 pub use self::{
     backoff::Backoff,
-    error::{Error, Remedy},
+    error::{Error, Recovery},
     leader::{Client, Credential, Settings},
     subscription::{Calls, Events, Subscription},
 };

@@ -5,7 +5,7 @@ use hyper::body::Incoming;
 
 use super::{
     connection::{Connection, next_chunk, within},
-    error::{Error, Miss, excerpt},
+    error::{Error, ServerFailure, excerpt},
     leader::Client,
 };
 use crate::protocol::{
@@ -17,7 +17,7 @@ const PATH: &str = "/api/v1";
 /// The master cannot filter, so a list covers the whole cluster.
 const LIST_BYTES_MAX: usize = 256 << 20;
 /// A list may take this many times as long as a short answer.
-const LIST_PATIENCE: u32 = 4;
+const LIST_TIMEOUT_FACTOR: u32 = 4;
 
 impl Client {
     /// Lists the frameworks that the master knows.
@@ -48,10 +48,10 @@ impl Client {
                 return Err(connection.asked(what, None).answered(status, &text));
             }
             let encoding = connection.encoding_of(&response)?;
-            let limit = connection.transport.answer_timeout * LIST_PATIENCE;
+            let limit = connection.transport.answer_timeout * LIST_TIMEOUT_FACTOR;
             let body = within(limit, whole(response.into_body())).await?;
             let all = encoding.decode(&body).map_err(|error| {
-                Miss::Unavailable(format!("its answer cannot be read ({})", excerpt(&error.0)))
+                ServerFailure::Unavailable(format!("its answer cannot be read ({})", excerpt(&error.0)))
             })?;
             // An absent list is not an empty one, which would mean that the cluster does not exist.
             part(all).ok_or_else(|| connection.not_mesos(&format!("its answer to {kind} has no such list")))
@@ -60,11 +60,14 @@ impl Client {
     }
 }
 
-async fn whole(mut body: Incoming) -> Result<Vec<u8>, Miss> {
+async fn whole(mut body: Incoming) -> Result<Vec<u8>, ServerFailure> {
     let mut bytes = Vec::new();
     while let Some(chunk) = next_chunk(&mut body).await? {
         if bytes.len() + chunk.len() > LIST_BYTES_MAX {
-            return Err(Miss::Unavailable(format!("its answer exceeds {} MiB", LIST_BYTES_MAX >> 20)));
+            return Err(ServerFailure::Unavailable(format!(
+                "its answer exceeds {} MiB",
+                LIST_BYTES_MAX >> 20
+            )));
         }
         bytes.extend_from_slice(&chunk);
     }

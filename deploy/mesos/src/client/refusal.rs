@@ -3,7 +3,7 @@
 
 use http::StatusCode;
 
-use super::error::{Error, Miss, excerpt};
+use super::error::{Error, ServerFailure, excerpt};
 use crate::protocol::FrameworkId;
 
 const PROXY_OR_BUG: &str =
@@ -13,7 +13,7 @@ const PRINCIPAL: &str =
 const ACLS: &str = "ask the operator to allow it for `mesos.resourcemanager.framework.principal`";
 
 /// A request, as a message about its refusal describes it.
-pub(super) struct Asked {
+pub(super) struct RequestContext {
     pub master: String,
     /// Such as "the subscription".
     pub what: &'static str,
@@ -21,22 +21,22 @@ pub(super) struct Asked {
     pub has_credential: bool,
 }
 
-impl Asked {
+impl RequestContext {
     /// Explains an HTTP answer that is no success.
-    pub fn answered(&self, status: StatusCode, body: &str) -> Miss {
+    pub fn answered(&self, status: StatusCode, body: &str) -> ServerFailure {
         let said = if body.trim().is_empty() { status.to_string() } else { excerpt(body) };
         let advice = match status.as_u16() {
-            401 => return Miss::Final(self.unauthenticated()),
-            400 if body.starts_with("The stream ID") => return Miss::Final(self.failed_over()),
+            401 => return ServerFailure::Final(self.unauthenticated()),
+            400 if body.starts_with("The stream ID") => return ServerFailure::Final(self.failed_over()),
             403 if body.starts_with("Framework is not connected via HTTP") => {
-                return Miss::Final(self.failed_over());
+                return ServerFailure::Final(self.failed_over());
             }
             // A new leader does not know the framework yet. Whether it was removed, a subscription tells.
             400 if body.starts_with("Framework cannot be found") => return says(&said),
             403 if body.starts_with("Framework is not subscribed") => return says(&said),
-            307 | 308 => return Miss::Unavailable("it no longer leads".into()),
+            307 | 308 => return ServerFailure::Unavailable("it no longer leads".into()),
             // A master that starts listens before it has its routes.
-            404 => return Miss::Unavailable("it has no Mesos API (404 Not Found)".into()),
+            404 => return ServerFailure::Unavailable("it has no Mesos API (404 Not Found)".into()),
             408 | 429 | 500 | 502..=599 => return says(&said),
             400 if body.contains("does not match principal") => PRINCIPAL,
             403 => ACLS,
@@ -46,7 +46,7 @@ impl Asked {
             400 | 405 | 413 | 501 => PROXY_OR_BUG,
             _ => return not_mesos(&self.master, &format!("it answers {status}")),
         };
-        Miss::Final(self.refused(said, advice))
+        ServerFailure::Final(self.refused(said, advice))
     }
 
     /// Explains an `ERROR` event.
@@ -92,14 +92,14 @@ impl Asked {
     }
 }
 
-/// Returns the miss for a server that answers as no master does.
-pub(super) fn not_mesos(server: &str, evidence: &str) -> Miss {
-    Miss::Unusable(format!(
+/// Returns the failure for a server that answers as no master does.
+pub(super) fn not_mesos(server: &str, evidence: &str) -> ServerFailure {
+    ServerFailure::Unusable(format!(
         "`{server}` is not a Mesos master: {evidence}; set `mesos.master` to the masters, which listen on \
          port 5050 by default"
     ))
 }
 
-fn says(text: &str) -> Miss {
-    Miss::Unavailable(format!("it says \"{text}\""))
+fn says(text: &str) -> ServerFailure {
+    ServerFailure::Unavailable(format!("it says \"{text}\""))
 }

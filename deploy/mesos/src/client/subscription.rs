@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     address::Address,
     connection::{Connection, STREAM_ID, Transport, next_chunk, within},
-    error::{Error, Miss, excerpt},
+    error::{Error, ServerFailure, excerpt},
     leader::Client,
 };
 use crate::protocol::{self, Call, Encoding, Event, FrameworkId, FrameworkInfo, Record, Records, Subscribed};
@@ -77,7 +77,7 @@ impl Subscription {
         connection: Connection,
         response: Response<Incoming>,
         id: Option<&FrameworkId>,
-    ) -> Result<Self, Miss> {
+    ) -> Result<Self, ServerFailure> {
         let asked = connection.asked("the subscription", id);
         if response.status() != StatusCode::OK {
             return Err(asked.answered(response.status(), &connection.text_of(response).await));
@@ -93,7 +93,7 @@ impl Subscription {
         let Subscribed { framework_id, heartbeat_interval_seconds, .. } =
             within(transport.answer_timeout, stream.subscribed(id)).await?;
         if id.is_some_and(|id| *id != framework_id) {
-            return Err(Miss::Unavailable("it answers with the id of another framework".into()));
+            return Err(ServerFailure::Unavailable("it answers with the id of another framework".into()));
         }
         let silence_max = silence_max(heartbeat_interval_seconds);
         let deadline = Instant::now() + silence_max;
@@ -112,10 +112,13 @@ impl Events {
     pub async fn next(&mut self) -> Result<Event, Error> {
         loop {
             let record = timeout_at(self.deadline, self.stream.next()).await.unwrap_or_else(|_| {
-                Err(Miss::Unavailable(format!("it has sent no heartbeat for {:?}", self.silence_max)))
+                Err(ServerFailure::Unavailable(format!(
+                    "it has sent no heartbeat for {:?}",
+                    self.silence_max
+                )))
             });
             let connection = &self.stream.connection;
-            let record = record.map_err(|miss| miss.disconnected(&connection.master))?;
+            let record = record.map_err(|failure| failure.disconnected(&connection.master))?;
             self.deadline = Instant::now() + self.silence_max;
             match record {
                 Record::Event(event) => return Ok(event),
@@ -131,10 +134,10 @@ impl Events {
 impl Calls {
     /// Returns once the master has queued the call. It is never sent twice: if in doubt, it is an error.
     pub async fn send(&mut self, call: &Call) -> Result<(), Error> {
-        self.post(call).await.map_err(|miss| miss.disconnected(&self.master))
+        self.post(call).await.map_err(|failure| failure.disconnected(&self.master))
     }
 
-    async fn post(&mut self, call: &Call) -> Result<(), Miss> {
+    async fn post(&mut self, call: &Call) -> Result<(), ServerFailure> {
         // Taken, so that a call which is cancelled leaves no connection behind in the middle of a request.
         let mut idle = self.idle.take();
         let is_usable = match &mut idle {
@@ -157,34 +160,35 @@ impl Calls {
 }
 
 impl Stream {
-    async fn subscribed(&mut self, id: Option<&FrameworkId>) -> Result<Subscribed, Miss> {
+    async fn subscribed(&mut self, id: Option<&FrameworkId>) -> Result<Subscribed, ServerFailure> {
         loop {
             match self.next().await? {
                 Record::Subscribed(subscribed) => return Ok(subscribed),
                 Record::Error(message) => {
                     return Err(match self.connection.asked("the subscription", id).ended(&message) {
-                        Error::Disconnected { reason, .. } => Miss::Unavailable(reason),
-                        error => Miss::Final(error),
+                        Error::Disconnected { reason, .. } => ServerFailure::Unavailable(reason),
+                        error => ServerFailure::Final(error),
                     });
                 }
                 Record::Event(_) => {
-                    return Err(Miss::Unavailable("it sends events before SUBSCRIBED".into()));
+                    return Err(ServerFailure::Unavailable("it sends events before SUBSCRIBED".into()));
                 }
                 Record::Heartbeat | Record::Ignored => {}
             }
         }
     }
 
-    async fn next(&mut self) -> Result<Record, Miss> {
+    async fn next(&mut self) -> Result<Record, ServerFailure> {
         let malformed = |error: protocol::Malformed| {
-            Miss::Unavailable(format!("its events cannot be read ({})", excerpt(&error.0)))
+            ServerFailure::Unavailable(format!("its events cannot be read ({})", excerpt(&error.0)))
         };
         loop {
             if let Some(record) = self.records.pop().map_err(malformed)? {
                 return Record::decode(&record, self.encoding).map_err(malformed);
             }
             let chunk = next_chunk(&mut self.body).await?;
-            self.records.push(&chunk.ok_or_else(|| Miss::Unavailable("it has ended the stream".into()))?);
+            self.records
+                .push(&chunk.ok_or_else(|| ServerFailure::Unavailable("it has ended the stream".into()))?);
         }
     }
 }

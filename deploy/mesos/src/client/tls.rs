@@ -8,7 +8,7 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{
     address::Address,
-    error::{Error, Miss},
+    error::{Error, ServerFailure},
 };
 
 /// Where Debian, Red Hat, SUSE and Alpine keep their trusted certificates.
@@ -41,8 +41,8 @@ pub(super) async fn secure(
     connector: &TlsConnector,
     master: &Address,
     stream: TcpStream,
-) -> Result<TlsStream<TcpStream>, Miss> {
-    let name = ServerName::try_from(master.host.clone()).map_err(Miss::io)?;
+) -> Result<TlsStream<TcpStream>, ServerFailure> {
+    let name = ServerName::try_from(master.host.clone()).map_err(ServerFailure::io)?;
     connector.connect(name, stream).await.map_err(|error| explain(master, &error))
 }
 
@@ -52,14 +52,14 @@ fn system_bundle() -> Vec<u8> {
     paths.find_map(|path| fs::read(path).ok()).unwrap_or_default()
 }
 
-fn explain(master: &Address, error: &io::Error) -> Miss {
+fn explain(master: &Address, error: &io::Error) -> ServerFailure {
     let advice = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(_)) => {
             "check the host name, and set `mesos.ssl.ca-file` to a PEM file with the masters' CA"
         }
         Some(_) => "if it serves plain HTTP, use no `https://` in `mesos.master` and no `mesos.ssl` option",
         // A master without TLS just hangs up, but so does one that is ending.
-        None => return Miss::Unavailable(format!("it may not speak TLS ({error})")),
+        None => return ServerFailure::Unavailable(format!("it may not speak TLS ({error})")),
     };
-    Miss::Unusable(format!("cannot use TLS with the Mesos master `{master}`: {error}; {advice}"))
+    ServerFailure::Unusable(format!("cannot use TLS with the Mesos master `{master}`: {error}; {advice}"))
 }

@@ -14,7 +14,7 @@ use tokio::{
 use super::{
     address::{Address, Ensemble},
     connection::{Transport, within},
-    error::{Error, Miss, Misses},
+    error::{Error, ServerFailure, ServerFailures},
 };
 use crate::protocol::{Encoding, MasterInfo};
 
@@ -34,17 +34,17 @@ const AUTH_FAILED: i32 = -115;
 
 /// Returns the leading master, according to the first server that names one.
 pub(super) async fn leader(ensemble: &Ensemble, transport: &Transport) -> Result<Address, Error> {
-    let mut misses = Misses::default();
+    let mut failures = ServerFailures::default();
     for server in &ensemble.servers {
         match ask(server, ensemble, transport).await {
             Ok(leader) => return Ok(leader),
-            Err(miss) => misses.note(&format!("zk://{server}"), miss)?,
+            Err(failure) => failures.note(&format!("zk://{server}"), failure)?,
         }
     }
-    Err(misses.into_error())
+    Err(failures.into_error())
 }
 
-async fn ask(server: &Address, ensemble: &Ensemble, transport: &Transport) -> Result<Address, Miss> {
+async fn ask(server: &Address, ensemble: &Ensemble, transport: &Transport) -> Result<Address, ServerFailure> {
     let mut session = within(transport.connect_timeout, Session::open(server)).await?;
     let leader = within(transport.answer_timeout, session.leader(ensemble)).await;
     // Without this the session would only expire a little later.
@@ -59,9 +59,10 @@ struct Session {
 }
 
 impl Session {
-    async fn open(server: &Address) -> Result<Self, Miss> {
-        let stream = TcpStream::connect((server.host.as_str(), server.port)).await.map_err(Miss::io)?;
-        stream.set_nodelay(true).map_err(Miss::io)?;
+    async fn open(server: &Address) -> Result<Self, ServerFailure> {
+        let stream =
+            TcpStream::connect((server.host.as_str(), server.port)).await.map_err(ServerFailure::io)?;
+        stream.set_nodelay(true).map_err(ServerFailure::io)?;
         let (version, last_zxid, session_id, password, read_only) = (0, 0, 0, [0; 16], 0);
         let mut hello = Vec::new();
         hello.put_i32(version);
@@ -75,33 +76,34 @@ impl Session {
         Ok(session)
     }
 
-    async fn leader(&mut self, ensemble: &Ensemble) -> Result<Address, Miss> {
+    async fn leader(&mut self, ensemble: &Ensemble) -> Result<Address, ServerFailure> {
         let Ensemble { path, digest, .. } = ensemble;
         if let Some(digest) = digest {
             let login = [vec![0; 4], with_length(b"digest"), with_length(digest.0.as_bytes())].concat();
             self.request(AUTHENTICATE, &login).await?;
         }
         let Some(children) = self.read(GET_CHILDREN, path).await? else {
-            return Err(Miss::Unavailable(format!("it has no path `{path}`")));
+            return Err(ServerFailure::Unavailable(format!("it has no path `{path}`")));
         };
         for name in contenders(children)? {
             // A node that has gone since was that of a master which has ended.
             if let Some(mut node) = self.read(GET_DATA, &format!("{path}/{name}")).await? {
                 let master = Encoding::Json.decode(&take_buffer(&mut node)?).ok().and_then(address_of);
-                return master
-                    .ok_or_else(|| Miss::Unavailable(format!("`{path}/{name}` does not describe a master")));
+                return master.ok_or_else(|| {
+                    ServerFailure::Unavailable(format!("`{path}/{name}` does not describe a master"))
+                });
             }
         }
-        Err(Miss::Unavailable(format!("no master has registered under `{path}`")))
+        Err(ServerFailure::Unavailable(format!("no master has registered under `{path}`")))
     }
 
-    async fn read(&mut self, operation: i32, path: &str) -> Result<Option<Bytes>, Miss> {
+    async fn read(&mut self, operation: i32, path: &str) -> Result<Option<Bytes>, ServerFailure> {
         let no_watch = vec![0];
         self.request(operation, &[with_length(path.as_bytes()), no_watch].concat()).await
     }
 
     /// Returns the body of the reply, or `None` if the node does not exist.
-    async fn request(&mut self, operation: i32, body: &[u8]) -> Result<Option<Bytes>, Miss> {
+    async fn request(&mut self, operation: i32, body: &[u8]) -> Result<Option<Bytes>, ServerFailure> {
         self.xid += 1;
         let request = [&self.xid.to_be_bytes(), &operation.to_be_bytes(), body].concat();
         let mut reply = self.exchange(&request).await?;
@@ -113,30 +115,31 @@ impl Session {
             _ if xid != self.xid => Err(not_zookeeper()),
             0 => Ok(Some(reply)),
             NO_NODE => Ok(None),
-            NO_AUTH | AUTH_FAILED => Err(Miss::Final(Error::Settings(
+            NO_AUTH | AUTH_FAILED => Err(ServerFailure::Final(Error::Settings(
                 "ZooKeeper does not let this client read the masters' path; put a login that may into \
                  `mesos.master`, as in `zk://user:password@host:port/path`"
                     .into(),
             ))),
-            _ => Err(Miss::Unavailable(format!("it answers with error {code}"))),
+            _ => Err(ServerFailure::Unavailable(format!("it answers with error {code}"))),
         }
     }
 
-    async fn exchange(&mut self, packet: &[u8]) -> Result<Bytes, Miss> {
-        self.stream.write_all(&with_length(packet)).await.map_err(Miss::io)?;
+    async fn exchange(&mut self, packet: &[u8]) -> Result<Bytes, ServerFailure> {
+        self.stream.write_all(&with_length(packet)).await.map_err(ServerFailure::io)?;
         // A server without a quorum hangs up.
-        let length = self.stream.read_u32().await.map_err(|_| Miss::Unavailable("it hangs up".into()))?;
+        let length =
+            self.stream.read_u32().await.map_err(|_| ServerFailure::Unavailable("it hangs up".into()))?;
         if length > PACKET_BYTES_MAX {
             return Err(not_zookeeper());
         }
         let mut reply = vec![0; length as usize];
-        self.stream.read_exact(&mut reply).await.map_err(Miss::io)?;
+        self.stream.read_exact(&mut reply).await.map_err(ServerFailure::io)?;
         Ok(reply.into())
     }
 }
 
 /// Returns the masters' nodes, the leader's first. The path also holds `log_replicas`.
-fn contenders(mut children: Bytes) -> Result<Vec<String>, Miss> {
+fn contenders(mut children: Bytes) -> Result<Vec<String>, ServerFailure> {
     let mut contenders = Vec::new();
     for _ in 0..children.try_get_i32().map_err(|_| not_zookeeper())? {
         let name = String::from_utf8_lossy(&take_buffer(&mut children)?).into_owned();
@@ -162,7 +165,7 @@ fn with_length(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Takes a string or a buffer. A negative length means null.
-fn take_buffer(reply: &mut Bytes) -> Result<Bytes, Miss> {
+fn take_buffer(reply: &mut Bytes) -> Result<Bytes, ServerFailure> {
     let length = reply.try_get_i32().map_err(|_| not_zookeeper())?.try_into().unwrap_or(0);
     if length > reply.len() {
         return Err(not_zookeeper());
@@ -170,6 +173,6 @@ fn take_buffer(reply: &mut Bytes) -> Result<Bytes, Miss> {
     Ok(reply.split_to(length))
 }
 
-fn not_zookeeper() -> Miss {
-    Miss::Unavailable("it does not answer as ZooKeeper does".into())
+fn not_zookeeper() -> ServerFailure {
+    ServerFailure::Unavailable("it does not answer as ZooKeeper does".into())
 }

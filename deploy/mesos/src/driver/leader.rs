@@ -8,18 +8,18 @@ use futures::{
     future::{BoxFuture, Fuse, FusedFuture as _},
 };
 use serde::{Deserialize, Serialize};
-use thalweg_deploy::system::{Deposed, Link, Report};
+use thalweg_deploy::system::{LeadershipLost, Link, Report};
 use thalweg_graph::failure;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
 };
 
-use super::scheduler::{News, Scheduler};
+use super::scheduler::{PendingReport, Scheduler};
 use crate::{
     artifact::Artifact,
-    charter::Charter,
     client::{self, Backoff},
+    descriptor::ClusterDescriptor,
     launcher::{Workers, bind_host},
     protocol::{Call, FrameworkId, FrameworkInfo},
     session::{Clock, Session},
@@ -35,7 +35,7 @@ const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// What a JobManager leads with.
 pub struct Context {
     pub workers: Workers,
-    pub charter: Option<Arc<Charter>>,
+    pub descriptor: Option<Arc<ClusterDescriptor>>,
     /// Without an id.
     pub framework: FrameworkInfo,
     /// This JobManager's host, and its control port.
@@ -68,7 +68,7 @@ pub struct Leader<'a> {
     framework: Option<FrameworkId>,
     scheduler: Scheduler,
     /// The commit that is under way. It yields the acknowledgements that wait for it.
-    commit: Fuse<BoxFuture<'static, Result<Vec<Call>, Deposed>>>,
+    commit: Fuse<BoxFuture<'static, Result<Vec<Call>, LeadershipLost>>>,
     /// Serves the binary for the task that removes the cluster. The control port may be closed by then.
     artifact: Option<Artifact>,
     wait_reason: Option<String>,
@@ -83,15 +83,15 @@ enum End {
 impl<'a> Leader<'a> {
     pub fn new(context: &'a Context, link: Link, stage: &'a watch::Sender<Stage>) -> Self {
         let noted = link.notes.get(FRAMEWORK_NOTE).and_then(|note| serde_json::from_slice(note).ok());
-        let chartered = context.charter.as_ref().map(|charter| charter.framework.clone());
+        let chartered = context.descriptor.as_ref().map(|descriptor| descriptor.framework.clone());
         let framework = chartered.or(noted.map(|Note { id }| id));
-        let scheduler = Scheduler::new(context.workers.clone(), context.charter.clone(), &link.containers);
+        let scheduler = Scheduler::new(context.workers.clone(), context.descriptor.clone(), &link.containers);
         let (clock, commit) = (Clock::start(), Fuse::terminated());
         Self { context, link, stage, clock, framework, scheduler, commit, artifact: None, wait_reason: None }
     }
 
     /// Returns `Ok` once the framework is torn down.
-    pub async fn run(mut self) -> Result<(), Deposed> {
+    pub async fn run(mut self) -> Result<(), LeadershipLost> {
         let mut backoff = Backoff::default();
         while self.framework.is_some() || *self.stage.borrow() == Stage::Serving {
             let start = Instant::now();
@@ -101,7 +101,7 @@ impl<'a> Leader<'a> {
             }
             match error {
                 // Mesos has killed the tasks, and will say so when the new framework asks about them.
-                client::Error::Removed { id } if self.context.charter.is_none() => {
+                client::Error::Removed { id } if self.context.descriptor.is_none() => {
                     tracing::warn!(framework = id.value, "Mesos has removed the framework and its tasks");
                     self.framework = None;
                 }
@@ -118,7 +118,7 @@ impl<'a> Leader<'a> {
         Ok(())
     }
 
-    async fn subscribe(&mut self) -> Result<End, Deposed> {
+    async fn subscribe(&mut self) -> Result<End, LeadershipLost> {
         let info = FrameworkInfo { id: self.framework.clone(), ..self.context.framework.clone() };
         let mut session =
             match Session::open(&self.context.workers.launcher.settings.client, &info, true).await {
@@ -148,13 +148,13 @@ impl<'a> Leader<'a> {
     }
 
     /// Runs the scheduler until the subscription fails, or returns `None` when it is time to tear down.
-    async fn schedule(&mut self, session: &mut Session) -> Result<Option<client::Error>, Deposed> {
+    async fn schedule(&mut self, session: &mut Session) -> Result<Option<client::Error>, LeadershipLost> {
         let (mut stage, mut orders) = (self.stage.subscribe(), Vec::new());
         let mut next_tick = Instant::now();
         self.scheduler.subscribed(self.clock.now());
         loop {
             if *stage.borrow_and_update() != Stage::Serving {
-                match self.context.charter {
+                match self.context.descriptor {
                     Some(_) => self.start_removal().await,
                     None => return Ok(None),
                 }
@@ -168,7 +168,7 @@ impl<'a> Leader<'a> {
                 biased;
                 count = self.link.orders.recv_many(&mut orders, usize::MAX) => {
                     if count == 0 {
-                        return Err(Deposed);
+                        return Err(LeadershipLost);
                     }
                     self.list_job_managers();
                     orders.drain(..).for_each(|order| self.scheduler.order(order, self.clock.now()));
@@ -192,7 +192,7 @@ impl<'a> Leader<'a> {
         if !self.commit.is_terminated() {
             return;
         }
-        let News { events, acknowledgements } = self.scheduler.take_news();
+        let PendingReport { events, acknowledgements } = self.scheduler.take_report();
         if events.is_empty() {
             return session.send(acknowledgements);
         }
@@ -201,14 +201,14 @@ impl<'a> Leader<'a> {
     }
 
     /// Commits what is left, even if that is nothing. The last subscriber wins, so a leader that has been
-    /// deposed must not subscribe again. Agents repeat the updates that are not acknowledged.
-    async fn prove_leadership(&mut self) -> Result<(), Deposed> {
+    /// replaced must not subscribe again. Agents repeat the updates that are not acknowledged.
+    async fn prove_leadership(&mut self) -> Result<(), LeadershipLost> {
         if !self.commit.is_terminated() {
             (&mut self.commit).await?;
         }
         self.link
             .journal
-            .commit(Report { events: self.scheduler.take_news().events, ..Report::default() })
+            .commit(Report { events: self.scheduler.take_report().events, ..Report::default() })
             .await
     }
 

@@ -15,14 +15,14 @@ use async_trait::async_trait;
 use thalweg_deploy::{
     application::Outcome,
     launch,
-    system::{ContainerSystem, Deposed, FILE_PATH, Link, Setup},
+    system::{ContainerSystem, FILE_PATH, LeadershipLost, Link, Setup},
 };
 use thalweg_graph::options::{self, HighAvailability};
 use tokio::{sync::watch, time::timeout};
 
 use self::leader::{Context, Leader, Stage};
 use crate::{
-    charter::Charter,
+    descriptor::ClusterDescriptor,
     error::Error,
     launcher::{Launcher, Workers},
     protocol::FrameworkInfo,
@@ -39,8 +39,9 @@ const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 /// Creates the driver of a JobManager. It talks to Mesos only while that leads.
 pub async fn driver(setup: Setup) -> Result<Arc<dyn ContainerSystem>, Error> {
     let Setup { options, address, insecure, binary } = setup;
-    let charter = Charter::inherited()?;
-    let mut settings = Settings::read(&options, charter.as_ref().and_then(|charter| charter.ca_pem.clone()))?;
+    let descriptor = ClusterDescriptor::inherited()?;
+    let mut settings =
+        Settings::read(&options, descriptor.as_ref().and_then(|descriptor| descriptor.ca_pem.clone()))?;
     let is_alone = options.choice::<HighAvailability>()? == HighAvailability::None;
     if is_alone && !options.0.contains_key(options::MESOS_FAILOVER_TIMEOUT_SECONDS.name) {
         settings.failover_timeout = LONE_FAILOVER_TIMEOUT;
@@ -57,7 +58,7 @@ pub async fn driver(setup: Setup) -> Result<Arc<dyn ContainerSystem>, Error> {
     let launcher = Launcher::new(Arc::new(settings), &format!("{url}{FILE_PATH}/{binary_name}"));
     let (options, job_managers) = (launch::shared_options(&options), vec![address.clone()]);
     let workers = Workers { launcher, options, insecure, job_managers };
-    let context = Context { workers, charter: charter.map(Arc::new), framework, host, address, binary };
+    let context = Context { workers, descriptor: descriptor.map(Arc::new), framework, host, address, binary };
     Ok(Arc::new(Driver { context, binary_name, is_alone, stage: watch::Sender::default() }))
 }
 
@@ -75,11 +76,11 @@ impl ContainerSystem for Driver {
         "mesos"
     }
 
-    async fn lead(&self, link: Link) -> Deposed {
+    async fn lead(&self, link: Link) -> LeadershipLost {
         let stage = Arc::new(watch::Sender::new(Stage::Serving));
         self.stage.send_replace(Arc::downgrade(&stage));
-        if let Err(deposed) = Leader::new(&self.context, link, &stage).run().await {
-            return deposed;
+        if let Err(leadership_lost) = Leader::new(&self.context, link, &stage).run().await {
+            return leadership_lost;
         }
         stage.send_replace(Stage::Finished);
         // A driver that returns is started again, and would register a new framework.
@@ -91,7 +92,7 @@ impl ContainerSystem for Driver {
         (is_served && name == self.binary_name).then(|| self.context.binary.clone())
     }
 
-    async fn finish(&self, _: Outcome) -> Result<(), Deposed> {
+    async fn finish(&self, _: Outcome) -> Result<(), LeadershipLost> {
         _ = timeout(TAKE_OVER_WAIT, self.stage.subscribe().wait_for(|stage| stage.strong_count() > 0)).await;
         self.end().await
     }
@@ -106,15 +107,16 @@ impl ContainerSystem for Driver {
 }
 
 impl Driver {
-    async fn end(&self) -> Result<(), Deposed> {
+    async fn end(&self) -> Result<(), LeadershipLost> {
         let mut stage = {
-            let stage = self.stage.borrow().upgrade().ok_or(Deposed)?;
+            let stage = self.stage.borrow().upgrade().ok_or(LeadershipLost)?;
             stage.send_modify(|stage| *stage = Stage::Finishing.max(*stage));
             stage.subscribe()
         };
-        let finished =
-            async { stage.wait_for(|stage| *stage == Stage::Finished).await.map(drop).or(Err(Deposed)) };
-        if self.context.charter.is_some() {
+        let finished = async {
+            stage.wait_for(|stage| *stage == Stage::Finished).await.map(drop).or(Err(LeadershipLost))
+        };
+        if self.context.descriptor.is_some() {
             return finished.await;
         }
         timeout(TEARDOWN_TIMEOUT, finished).await.unwrap_or_else(|_| {

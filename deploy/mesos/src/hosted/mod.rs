@@ -4,8 +4,8 @@
 //! leader is the next, and the command that removes it is the last.
 
 mod record;
-mod survey;
-mod founding;
+mod snapshot;
+mod bootstrap;
 mod start;
 mod removal;
 #[cfg(test)]
@@ -15,17 +15,18 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use thalweg_deploy::hosted::{self, Blueprint, ContainerStatus, Endpoints, HostedCluster, Progress};
+use thalweg_deploy::hosted::{self, ClusterSpec, ContainerStatus, Endpoints, HostedCluster, Progress};
 use thalweg_graph::{Options, failure, options};
 use tokio::time::timeout;
 
 use self::{
     record::Record,
+    snapshot::{FrameworkSnapshot, FrameworkStatus},
     start::Start,
-    survey::{Standing, Survey},
 };
 use crate::{
-    charter::Charter, error::Error, protocol::FrameworkId, seat::Seat, session::retry, settings::Settings,
+    descriptor::ClusterDescriptor, error::Error, member_reservation::MemberReservation,
+    protocol::FrameworkId, session::retry, settings::Settings,
 };
 
 /// Prefixes of the options that a command may change for an existing cluster.
@@ -57,8 +58,8 @@ struct Cluster {
 }
 
 /// A cluster that has been started, and may have ended since.
-struct Known {
-    charter: Charter,
+struct StartedCluster {
+    descriptor: ClusterDescriptor,
     settings: Arc<Settings>,
 }
 
@@ -68,18 +69,18 @@ impl HostedCluster for Cluster {
         &self.name
     }
 
-    async fn create(&self, blueprint: &Blueprint, progress: Progress) -> Result<Endpoints, hosted::Error> {
-        let Some(known) = self.known()? else { return self.found(blueprint, progress).await };
-        let (survey, charter) = (self.survey(&known).await?, &known.charter);
-        let has_stalled = !charter.seats.is_empty() && survey.members() < charter.majority();
-        if survey.standing.is_live() && has_stalled && blueprint.script.is_none() {
+    async fn create(&self, spec: &ClusterSpec, progress: Progress) -> Result<Endpoints, hosted::Error> {
+        let Some(known) = self.known()? else { return self.found(spec, progress).await };
+        let (snapshot, descriptor) = (self.snapshot(&known).await?, &known.descriptor);
+        let has_stalled = !descriptor.reservations.is_empty() && snapshot.members() < descriptor.majority();
+        if snapshot.status.is_live() && has_stalled && spec.script.is_none() {
             progress("Most JobManagers are down. Starting them again, with the options that they had");
-            return Ok(self.revive(known, &survey, blueprint, progress).await?);
+            return Ok(self.revive(known, &snapshot, spec, progress).await?);
         }
-        let state = match exists(charter, &survey).await {
+        let state = match exists(descriptor, &snapshot).await {
             true => "exists already",
-            false if survey.reservations().next().is_some() => "has ended, but still holds volumes",
-            false => return self.found(blueprint, progress).await,
+            false if snapshot.reservations().next().is_some() => "has ended, but still holds volumes",
+            false => return self.found(spec, progress).await,
         };
         Err(hosted::Error::Exists(format!(
             "cluster `{0}` {state}. Remove it with `thalweg mesos stop {0}`, or choose another name",
@@ -89,48 +90,48 @@ impl HostedCluster for Cluster {
 
     async fn locate(&self) -> Result<Endpoints, hosted::Error> {
         let known = self.known()?.ok_or_else(|| self.unknown())?;
-        let (Known { charter, settings }, name) = (&known, &self.name);
+        let (StartedCluster { descriptor, settings }, name) = (&known, &self.name);
         let exists = match timeout(LOOKUP_TIMEOUT, settings.client.frameworks()).await {
-            Ok(Ok(frameworks)) if Standing::of(&charter.framework, &frameworks).is_live() => true,
+            Ok(Ok(frameworks)) if FrameworkStatus::of(&descriptor.framework, &frameworks).is_live() => true,
             // Jobs go on while the masters are down.
-            Ok(Err(_)) | Err(_) if any_answers(charter.seats.iter()).await => true,
-            _ => exists(charter, &self.survey(&known).await?).await,
+            Ok(Err(_)) | Err(_) if any_answers(descriptor.reservations.iter()).await => true,
+            _ => exists(descriptor, &self.snapshot(&known).await?).await,
         };
         if !exists {
             let text = format!("cluster `{name}` has ended. `thalweg mesos start {name}` starts a new one");
             return Err(hosted::Error::Absent(text));
         }
-        if charter.seats.is_empty() {
+        if descriptor.reservations.is_empty() {
             return Err(Error::Unseated { name: name.clone() }.into());
         }
-        Ok(endpoints(charter)?)
+        Ok(endpoints(descriptor)?)
     }
 
     async fn containers(&self) -> Result<Vec<ContainerStatus>, hosted::Error> {
         let known = self.known()?.ok_or_else(|| self.unknown())?;
-        Ok(self.survey(&known).await?.containers(&known.charter))
+        Ok(self.snapshot(&known).await?.containers(&known.descriptor))
     }
 
     async fn delete(&self, progress: Progress) -> Result<(), hosted::Error> {
         let id = self.options.get(&options::MESOS_FRAMEWORK_ID).map_err(Error::from)?;
         let known = match self.known()? {
-            Some(known) if id.is_empty() || id == known.charter.framework.value => known,
+            Some(known) if id.is_empty() || id == known.descriptor.framework.value => known,
             None if id.is_empty() => return Ok(()),
             _ => self.draft(id.as_str().into(), self.options.clone())?,
         };
-        self.survey(&known).await?;
-        removal::remove(&known.settings, &known.charter, progress).await?;
-        self.record.forget(&known.charter);
+        self.snapshot(&known).await?;
+        removal::remove(&known.settings, &known.descriptor, progress).await?;
+        self.record.forget(&known.descriptor);
         Ok(())
     }
 }
 
 impl Cluster {
-    async fn found(&self, blueprint: &Blueprint, progress: Progress) -> Result<Endpoints, hosted::Error> {
-        let Known { mut charter, settings } =
-            self.draft(FrameworkId::default(), blueprint.options.clone())?;
-        charter.script = blueprint.script.clone();
-        charter.check_size()?;
+    async fn found(&self, spec: &ClusterSpec, progress: Progress) -> Result<Endpoints, hosted::Error> {
+        let StartedCluster { mut descriptor, settings } =
+            self.draft(FrameworkId::default(), spec.options.clone())?;
+        descriptor.script = spec.script.clone();
+        descriptor.check_size()?;
         if settings.role == "*" {
             return Err(
                 Error::invalid(options::MESOS_ROLE.name, "*", "a role that can reserve resources").into()
@@ -139,7 +140,7 @@ impl Cluster {
         let client = &settings.client;
         let look = || async { tokio::try_join!(client.frameworks(), client.agents()) };
         let (frameworks, agents) = retry(settings.client_timeout, look).await.map_err(Error::from)?;
-        self.record.sweep(|charter| survey::is_gone(charter, &frameworks, &agents));
+        self.record.sweep(|descriptor| snapshot::is_gone(descriptor, &frameworks, &agents));
         if let Some(other) = frameworks.frameworks.iter().find(|it| it.framework_info.name == self.name) {
             let (name, id) = (&self.name, other.framework_info.id.clone().unwrap_or_default());
             return Err(hosted::Error::Exists(format!(
@@ -149,20 +150,20 @@ impl Cluster {
             )));
         }
         let session = start::subscribe(&settings, None).await.map_err(Error::from)?;
-        charter.framework = session.framework.clone();
-        progress(&format!("Registered the Mesos framework {}", charter.framework));
+        descriptor.framework = session.framework.clone();
+        progress(&format!("Registered the Mesos framework {}", descriptor.framework));
         let started = async {
-            self.record.write(&charter)?;
-            let (record, binary) = (&self.record, &blueprint.binary);
+            self.record.write(&descriptor)?;
+            let (record, binary) = (&self.record, &spec.binary);
             let start = Start { settings: &settings, agents: &agents, record, binary, progress };
-            start.run(session, charter.clone()).await
+            start.run(session, descriptor.clone()).await
         };
         let error = match started.await {
-            Ok(charter) => return Ok(endpoints(&charter)?),
+            Ok(descriptor) => return Ok(endpoints(&descriptor)?),
             Err(error) => error,
         };
-        match removal::remove(&settings, &charter, progress).await {
-            Ok(()) => self.record.forget(&charter),
+        match removal::remove(&settings, &descriptor, progress).await {
+            Ok(()) => self.record.forget(&descriptor),
             Err(error) => progress(&format!(
                 "`thalweg mesos stop {}` removes what is left: {}",
                 self.name,
@@ -175,52 +176,62 @@ impl Cluster {
     /// A failure removes nothing, because the volumes hold the cluster's jobs.
     async fn revive(
         &self,
-        Known { charter, settings }: Known,
-        survey: &Survey,
-        blueprint: &Blueprint,
+        StartedCluster { descriptor, settings }: StartedCluster,
+        snapshot: &FrameworkSnapshot,
+        spec: &ClusterSpec,
         progress: Progress,
     ) -> Result<Endpoints, Error> {
-        let session = start::subscribe(&settings, Some(charter.framework.clone())).await?;
-        let (agents, record, binary) = (&survey.agents, &self.record, &blueprint.binary);
+        let session = start::subscribe(&settings, Some(descriptor.framework.clone())).await?;
+        let (agents, record, binary) = (&snapshot.agents, &self.record, &spec.binary);
         let start = Start { settings: &settings, agents, record, binary, progress };
-        endpoints(&start.run(session, charter).await?)
+        endpoints(&start.run(session, descriptor).await?)
     }
 
-    /// Returns a charter without seats. Its options do not depend on this host or user.
-    fn draft(&self, framework: FrameworkId, mut options: Options) -> Result<Known, Error> {
+    /// Returns a descriptor without reservations. Its options do not depend on this host or user.
+    fn draft(&self, framework: FrameworkId, mut options: Options) -> Result<StartedCluster, Error> {
         let settings = Settings::read(&options, None)?;
         options.0.insert(options::MESOS_USER.name.to_owned(), settings.user.clone());
         for key in [options::MESOS_SSL_CA, options::MESOS_FRAMEWORK_ID] {
             options.0.remove(key.name);
         }
-        let charter =
-            Charter { framework, seats: Vec::new(), options, ca_pem: settings.ca_pem.clone(), script: None };
-        Ok(Known { charter, settings: Arc::new(settings) })
+        let descriptor = ClusterDescriptor {
+            framework,
+            reservations: Vec::new(),
+            options,
+            ca_pem: settings.ca_pem.clone(),
+            script: None,
+        };
+        Ok(StartedCluster { descriptor, settings: Arc::new(settings) })
     }
 
-    fn known(&self) -> Result<Option<Known>, Error> {
-        let charter = match Charter::inherited()? {
-            Some(charter) => Some(charter),
+    fn known(&self) -> Result<Option<StartedCluster>, Error> {
+        let descriptor = match ClusterDescriptor::inherited()? {
+            Some(descriptor) => Some(descriptor),
             None => self.record.read()?,
         };
-        let Some(charter) = charter else { return Ok(None) };
+        let Some(descriptor) = descriptor else { return Ok(None) };
         let changes =
             self.options.0.iter().filter(|(name, _)| CONNECTION.iter().any(|it| name.starts_with(it)));
         let settings =
-            Settings::read(&charter.options.overridden_by(&changes.collect()), charter.ca_pem.clone())?;
-        Ok(Some(Known { charter, settings: Arc::new(settings) }))
+            Settings::read(&descriptor.options.overridden_by(&changes.collect()), descriptor.ca_pem.clone())?;
+        Ok(Some(StartedCluster { descriptor, settings: Arc::new(settings) }))
     }
 
-    async fn survey(&self, Known { charter, settings }: &Known) -> Result<Survey, Error> {
-        let survey =
-            retry(settings.client_timeout, || Survey::take(&settings.client, &charter.framework)).await?;
+    async fn snapshot(
+        &self,
+        StartedCluster { descriptor, settings }: &StartedCluster,
+    ) -> Result<FrameworkSnapshot, Error> {
+        let snapshot = retry(settings.client_timeout, || {
+            FrameworkSnapshot::take(&settings.client, &descriptor.framework)
+        })
+        .await?;
         // Another Mesos must not make a running cluster look ended, or its record would be lost.
-        let master = charter.options.get(&options::MESOS_MASTER)?;
+        let master = descriptor.options.get(&options::MESOS_MASTER)?;
         match self.options.get_optional(&options::MESOS_MASTER)? {
-            Some(given) if given != master && survey.standing == Standing::Unknown => {
+            Some(given) if given != master && snapshot.status == FrameworkStatus::Unknown => {
                 Err(Error::OtherMaster { name: self.name.clone(), master: without_password(&master) })
             }
-            _ => Ok(survey),
+            _ => Ok(snapshot),
         }
     }
 
@@ -235,18 +246,19 @@ impl Cluster {
 }
 
 /// A new master knows nothing of a cluster until one of its agents has returned.
-async fn exists(charter: &Charter, survey: &Survey) -> bool {
-    let away = charter.seats.iter().filter(|seat| survey.agent(&seat.agent).is_none());
-    survey.standing.is_live() || (survey.standing == Standing::Unknown && any_answers(away).await)
+async fn exists(descriptor: &ClusterDescriptor, snapshot: &FrameworkSnapshot) -> bool {
+    let away =
+        descriptor.reservations.iter().filter(|reservation| snapshot.agent(&reservation.agent).is_none());
+    snapshot.status.is_live() || (snapshot.status == FrameworkStatus::Unknown && any_answers(away).await)
 }
 
-async fn any_answers(seats: impl Iterator<Item = &Seat>) -> bool {
-    join_all(seats.map(start::answers)).await.contains(&true)
+async fn any_answers(reservations: impl Iterator<Item = &MemberReservation>) -> bool {
+    join_all(reservations.map(start::answers)).await.contains(&true)
 }
 
-fn endpoints(charter: &Charter) -> Result<Endpoints, Error> {
-    let job_managers = charter.seats.iter().map(Seat::address).collect();
-    Ok(Endpoints { job_managers, token: charter.options.get(&options::ADMIN_TOKEN)? })
+fn endpoints(descriptor: &ClusterDescriptor) -> Result<Endpoints, Error> {
+    let job_managers = descriptor.reservations.iter().map(MemberReservation::address).collect();
+    Ok(Endpoints { job_managers, token: descriptor.options.get(&options::ADMIN_TOKEN)? })
 }
 
 fn without_password(master: &str) -> String {

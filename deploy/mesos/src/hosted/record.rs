@@ -8,9 +8,9 @@ use std::{
     path::PathBuf,
 };
 
-use crate::{charter::Charter, error::Error};
+use crate::{descriptor::ClusterDescriptor, error::Error};
 
-/// Where one cluster's charter is kept. A task has no home, and needs no record.
+/// Where one cluster's descriptor is kept. A task has no home, and needs no record.
 #[derive(Debug)]
 pub struct Record(Option<PathBuf>);
 
@@ -20,17 +20,17 @@ impl Record {
         Self(env::home_dir().map(|home| home.join(".thalweg/mesos").join(format!("{name}.json"))))
     }
 
-    pub fn read(&self) -> Result<Option<Charter>, Error> {
+    pub fn read(&self) -> Result<Option<ClusterDescriptor>, Error> {
         let Some(path) = &self.0 else { return Ok(None) };
         match fs::read_to_string(path) {
-            Ok(text) => Charter::decode(&text, format!("`{}`", path.display())).map(Some),
+            Ok(text) => ClusterDescriptor::decode(&text, format!("`{}`", path.display())).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(Error::File { action: "read", path: path.clone(), source }),
         }
     }
 
     /// Replaces the file atomically.
-    pub fn write(&self, charter: &Charter) -> Result<(), Error> {
+    pub fn write(&self, descriptor: &ClusterDescriptor) -> Result<(), Error> {
         let path = self.0.as_ref().ok_or(Error::NoHome)?;
         let write = || -> io::Result<()> {
             DirBuilder::new()
@@ -39,7 +39,7 @@ impl Record {
                 .create(path.parent().expect("it is in a folder"))?;
             let draft = path.with_extension(format!("{:x}", rand::random::<u64>()));
             let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-            file.write_all(charter.encode().as_bytes())?;
+            file.write_all(descriptor.encode().as_bytes())?;
             file.sync_all()?;
             fs::rename(draft, path)
         };
@@ -47,21 +47,23 @@ impl Record {
     }
 
     /// Removes the records of the user's clusters that are gone. A detached application cannot remove its own.
-    pub fn sweep(&self, is_gone: impl Fn(&Charter) -> bool) {
+    pub fn sweep(&self, is_gone: impl Fn(&ClusterDescriptor) -> bool) {
         let entries = self.0.as_ref().and_then(|path| fs::read_dir(path.parent()?).ok());
         for record in entries.into_iter().flatten().flatten().map(|entry| Self(Some(entry.path()))) {
-            if let Ok(Some(charter)) = record.read()
-                && is_gone(&charter)
+            if let Ok(Some(descriptor)) = record.read()
+                && is_gone(&descriptor)
             {
-                record.forget(&charter);
+                record.forget(&descriptor);
             }
         }
     }
 
     /// Removes the file, unless it is of another cluster by now.
-    pub fn forget(&self, charter: &Charter) {
+    pub fn forget(&self, descriptor: &ClusterDescriptor) {
         if let Some(path) = &self.0
-            && self.read().is_ok_and(|noted| noted.is_some_and(|noted| noted.framework == charter.framework))
+            && self
+                .read()
+                .is_ok_and(|noted| noted.is_some_and(|noted| noted.framework == descriptor.framework))
         {
             // A stale record only leads to the answer that the cluster has ended.
             _ = fs::remove_file(path);
@@ -83,15 +85,16 @@ mod tests {
     fn a_record_is_private_and_outlives_an_older_cluster_of_its_name() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("new/a.json");
-        let (record, charter) = (Record(Some(path.clone())), Charter::decode(STORED, String::new()).unwrap());
-        record.write(&charter).unwrap();
+        let (record, descriptor) =
+            (Record(Some(path.clone())), ClusterDescriptor::decode(STORED, String::new()).unwrap());
+        record.write(&descriptor).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        record.forget(&Charter { framework: "older".into(), ..charter.clone() });
-        assert_eq!(record.read().unwrap().unwrap().seats[0].address(), "[::1]:31000");
-        record.forget(&charter);
+        record.forget(&ClusterDescriptor { framework: "older".into(), ..descriptor.clone() });
+        assert_eq!(record.read().unwrap().unwrap().reservations[0].address(), "[::1]:31000");
+        record.forget(&descriptor);
         assert!(record.read().unwrap().is_none());
 
-        record.write(&charter).unwrap();
+        record.write(&descriptor).unwrap();
         let other = Record(Some(path.with_file_name("b.json")));
         other.sweep(|_| false);
         assert!(path.exists());

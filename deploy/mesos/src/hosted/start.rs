@@ -11,15 +11,15 @@ use tokio::{
     time::{Instant, interval_at, sleep, timeout},
 };
 
-use super::{founding::Founding, record::Record, survey::is_offered};
+use super::{bootstrap::Bootstrap, record::Record, snapshot::is_offered};
 use crate::{
     artifact::Artifact,
-    charter::Charter,
-    client::{self, Remedy},
+    client::{self, Recovery},
+    descriptor::ClusterDescriptor,
     error::Error,
     launcher::bind_host,
+    member_reservation::MemberReservation,
     protocol::{Agent, FrameworkId},
-    seat::Seat,
     session::{Clock, Session, retry},
     settings::Settings,
 };
@@ -47,8 +47,13 @@ pub struct Start<'a> {
 }
 
 impl Start<'_> {
-    /// Starts the members, in new seats if the charter has none, and returns it with the seats.
-    pub async fn run(&self, session: Session, charter: Charter) -> Result<Charter, Error> {
+    /// Starts the members, on new reservations if the descriptor has none, and returns it with the
+    /// reservations.
+    pub async fn run(
+        &self,
+        session: Session,
+        descriptor: ClusterDescriptor,
+    ) -> Result<ClusterDescriptor, Error> {
         let Self { settings, agents, binary, .. } = *self;
         let (host, bound) = match &settings.artifact_host {
             Some(host) => (host.clone(), bind_host(host)),
@@ -57,27 +62,27 @@ impl Start<'_> {
         let artifact = Artifact::serve(settings.clone(), binary, &host, &bound).await?;
         let is_fit = |it: &&Agent| is_offered(it) && settings.constraints.admit(&it.agent_info.attributes);
         let (fit, clock) = (agents.iter().filter(is_fit).count(), Clock::start());
-        let mut founding = Founding::new(charter, artifact.launcher.clone(), fit, clock.now());
-        let seated = watch::Sender::new(Vec::new());
+        let mut bootstrap = Bootstrap::new(descriptor, artifact.launcher.clone(), fit, clock.now());
+        let reserved = watch::Sender::new(Vec::new());
         let started = async {
             tokio::select! {
-                Err(error) = self.schedule(session, &mut founding, &seated, clock) => Err(error),
-                () = wait_for_members(seated.subscribe()) => Ok(()),
+                Err(error) = self.schedule(session, &mut bootstrap, &reserved, clock) => Err(error),
+                () = wait_for_members(reserved.subscribe()) => Ok(()),
             }
         };
         let Ok(started) = timeout(settings.cluster_timeout, started).await else {
-            let (timeout, reason) = (settings.cluster_timeout, founding.wait_reason());
+            let (timeout, reason) = (settings.cluster_timeout, bootstrap.wait_reason());
             return Err(Error::Timeout { goal: "started", timeout, reason });
         };
-        started.map(|()| founding.charter)
+        started.map(|()| bootstrap.descriptor)
     }
 
     /// Answers the master until the members' leader takes over.
     async fn schedule(
         &self,
         mut session: Session,
-        founding: &mut Founding,
-        seated: &watch::Sender<Vec<Seat>>,
+        bootstrap: &mut Bootstrap,
+        reserved: &watch::Sender<Vec<MemberReservation>>,
         clock: Clock,
     ) -> Result<(), Error> {
         let mut explanations = interval_at(Instant::now() + EXPLAIN_AFTER, 6 * EXPLAIN_AFTER);
@@ -85,55 +90,60 @@ impl Start<'_> {
             let event = tokio::select! {
                 event = session.next() => event,
                 _ = explanations.tick() => {
-                    (self.progress)(&format!("Still waiting: {}", founding.wait_reason()));
+                    (self.progress)(&format!("Still waiting: {}", bootstrap.wait_reason()));
                     continue;
                 }
             };
             match event {
                 Ok(event) => {
-                    let calls = founding.event(event, clock.now())?;
-                    if founding.is_seated() && seated.borrow().is_empty() {
-                        self.record.write(&founding.charter)?;
-                        announce(&founding.charter.seats, self.progress);
-                        seated.send_replace(founding.charter.seats.clone());
+                    let calls = bootstrap.event(event, clock.now())?;
+                    if bootstrap.is_reserved() && reserved.borrow().is_empty() {
+                        self.record.write(&bootstrap.descriptor)?;
+                        announce(&bootstrap.descriptor.reservations, self.progress);
+                        reserved.send_replace(bootstrap.descriptor.reservations.clone());
                     }
                     session.send(calls);
                 }
-                Err(client::Error::FailedOver { .. }) if founding.is_seated() => return Ok(()),
-                Err(error) if error.remedy() == Remedy::Fatal => return Err(error.into()),
+                Err(client::Error::FailedOver { .. }) if bootstrap.is_reserved() => return Ok(()),
+                Err(error) if error.recovery() == Recovery::Fatal => return Err(error.into()),
                 Err(_) => {
                     sleep(PROBE_PAUSE).await;
-                    session = subscribe(self.settings, Some(founding.charter.framework.clone())).await?;
+                    session = subscribe(self.settings, Some(bootstrap.descriptor.framework.clone())).await?;
                 }
             }
         }
     }
 }
 
-fn announce(seats: &[Seat], progress: Progress) {
-    let hosts: Vec<_> = seats.iter().map(|seat| seat.host.as_str()).collect();
+fn announce(reservations: &[MemberReservation], progress: Progress) {
+    let hosts: Vec<_> = reservations.iter().map(|reservation| reservation.host.as_str()).collect();
     progress(&format!("Starting JobManagers on {}", hosts.join(", ")));
-    if BTreeSet::from_iter(seats.iter().map(|seat| &seat.agent)).len() < seats.len() {
+    if BTreeSet::from_iter(reservations.iter().map(|reservation| &reservation.agent)).len()
+        < reservations.len()
+    {
         progress("Some JobManagers share an agent, because no other was offered");
     }
 }
 
-async fn wait_for_members(mut seated: watch::Receiver<Vec<Seat>>) {
+async fn wait_for_members(mut reserved: watch::Receiver<Vec<MemberReservation>>) {
     // The sender outlives this.
-    let seats =
-        seated.wait_for(|seats| !seats.is_empty()).await.map(|seats| seats.clone()).unwrap_or_default();
-    let answered = |seat: Seat| async move {
-        while !answers(&seat).await {
+    let reservations = reserved
+        .wait_for(|reservations| !reservations.is_empty())
+        .await
+        .map(|reservations| reservations.clone())
+        .unwrap_or_default();
+    let answered = |reservation: MemberReservation| async move {
+        while !answers(&reservation).await {
             sleep(PROBE_PAUSE).await;
         }
     };
-    let majority = seats.len() / 2 + 1;
-    let mut members: FuturesUnordered<_> = seats.into_iter().map(answered).collect();
+    let majority = reservations.len() / 2 + 1;
+    let mut members: FuturesUnordered<_> = reservations.into_iter().map(answered).collect();
     members.by_ref().take(majority).count().await;
     _ = timeout(STRAGGLER_WAIT, members.count()).await;
 }
 
-/// Returns whether a seat's port is open.
-pub async fn answers(seat: &Seat) -> bool {
-    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(seat.address())).await, Ok(Ok(_)))
+/// Returns whether a reservation's port is open.
+pub async fn answers(reservation: &MemberReservation) -> bool {
+    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(reservation.address())).await, Ok(Ok(_)))
 }

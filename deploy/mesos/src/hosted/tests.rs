@@ -1,22 +1,22 @@
-//! The founding and the end of a cluster. The tests play the master.
+//! The bootstrap and the end of a cluster. The tests play the master.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use thalweg_deploy::application::Script;
 
-use super::{founding::Founding, survey::is_gone};
+use super::{bootstrap::Bootstrap, snapshot::is_gone};
 use crate::{
-    charter::Charter,
+    descriptor::ClusterDescriptor,
     protocol::{Agent, AgentInfo, Call, Event, Framework, FrameworkInfo, Frameworks, Offer, TaskState},
     testing::*,
 };
 
-fn founding(agents: usize) -> Founding {
-    Founding::new(empty_charter(), launcher(&[]), agents, at(0))
+fn bootstrap(agents: usize) -> Bootstrap {
+    Bootstrap::new(empty_descriptor(), launcher(&[]), agents, at(0))
 }
 
-fn answer(founding: &mut Founding, offers: impl Into<Vec<Offer>>, ms: u64) -> Vec<Call> {
-    founding.event(Event::Offers(offers.into()), at(ms)).unwrap()
+fn answer(bootstrap: &mut Bootstrap, offers: impl Into<Vec<Offer>>, ms: u64) -> Vec<Call> {
+    bootstrap.event(Event::Offers(offers.into()), at(ms)).unwrap()
 }
 
 /// Offers what a call has reserved.
@@ -24,22 +24,22 @@ fn reserved(id: &str, host: &str, call: &Call) -> Offer {
     Offer { resources: reserved_by(operations(call)), ..offer(id, host, 0.0) }
 }
 
-fn hosts(founding: &Founding) -> Vec<&str> {
-    founding.charter.seats.iter().map(|seat| seat.host.as_str()).collect()
+fn hosts(bootstrap: &Bootstrap) -> Vec<&str> {
+    bootstrap.descriptor.reservations.iter().map(|reservation| reservation.host.as_str()).collect()
 }
 
 #[test]
-fn members_are_launched_once_all_seats_have_come_back() {
-    let founding = &mut founding(4);
-    let calls = answer(founding, ["n1", "n2", "n3", "n4"].map(|host| offer(host, host, 8.0)), 0);
+fn members_are_launched_once_all_reservations_have_come_back() {
+    let bootstrap = &mut bootstrap(4);
+    let calls = answer(bootstrap, ["n1", "n2", "n3", "n4"].map(|host| offer(host, host, 8.0)), 0);
     assert_eq!(
         describe(&calls),
         "accept n1 RESERVE CREATE; accept n2 RESERVE CREATE; accept n3 RESERVE CREATE; decline n4 for 100ms"
     );
-    let seats =
+    let reservations =
         [reserved("a", "n1", &calls[0]), reserved("b", "n2", &calls[1]), reserved("c", "n3", &calls[2])];
-    assert_eq!(describe(&answer(founding, &seats[..1], 1)), "decline a for 100ms");
-    let tasks = launched(&answer(founding, seats, 2));
+    assert_eq!(describe(&answer(bootstrap, &reservations[..1], 1)), "decline a for 100ms");
+    let tasks = launched(&answer(bootstrap, reservations, 2));
     assert_eq!(tasks.len(), 3);
     assert_eq!(
         tasks[1].command.arguments.join(" "),
@@ -50,12 +50,15 @@ fn members_are_launched_once_all_seats_have_come_back() {
 }
 
 #[test]
-fn seats_share_an_agent_only_if_there_is_no_other_or_none_is_offered() {
-    let lone = &mut founding(1);
+fn reservations_share_an_agent_only_if_there_is_no_other_or_none_is_offered() {
+    let lone = &mut bootstrap(1);
     answer(lone, [offer("a", "n1", 8.0)], 0);
-    assert_eq!(Vec::from_iter(lone.charter.seats.iter().map(|seat| seat.port)), [31000, 31001, 31002]);
+    assert_eq!(
+        Vec::from_iter(lone.descriptor.reservations.iter().map(|reservation| reservation.port)),
+        [31000, 31001, 31002]
+    );
 
-    let busy = &mut founding(3);
+    let busy = &mut bootstrap(3);
     let first = answer(busy, [offer("a", "n1", 8.0)], 0);
     answer(busy, [reserved("b", "n1", &first[0]), offer("c", "n1", 7.0)], 14_000);
     assert_eq!(hosts(busy), ["n1"]);
@@ -65,24 +68,24 @@ fn seats_share_an_agent_only_if_there_is_no_other_or_none_is_offered() {
 
 #[test]
 fn a_reservation_that_does_not_come_back_is_made_again_and_freed_if_it_is_late() {
-    let founding =
-        &mut Founding::new(empty_charter(), launcher(&[("mesos.jobmanager.replicas", "1")]), 2, at(0));
-    answer(founding, [offer("small", "n1", 0.5)], 0);
-    assert!(founding.wait_reason().ends_with("from `n1`, has 0.5 `cpus` of the 1 needed"));
-    let first = answer(founding, [offer("a", "n1", 8.0)], 0);
-    assert_eq!(describe(&answer(founding, [offer("b", "n2", 8.0)], 15_000)), "accept b RESERVE CREATE");
-    assert!(founding.wait_reason().contains("ACLs"));
+    let bootstrap =
+        &mut Bootstrap::new(empty_descriptor(), launcher(&[("mesos.jobmanager.replicas", "1")]), 2, at(0));
+    answer(bootstrap, [offer("small", "n1", 0.5)], 0);
+    assert!(bootstrap.wait_reason().ends_with("from `n1`, has 0.5 `cpus` of the 1 needed"));
+    let first = answer(bootstrap, [offer("a", "n1", 8.0)], 0);
+    assert_eq!(describe(&answer(bootstrap, [offer("b", "n2", 8.0)], 15_000)), "accept b RESERVE CREATE");
+    assert!(bootstrap.wait_reason().contains("ACLs"));
     assert_eq!(
-        describe(&answer(founding, [reserved("c", "n1", &first[0])], 15_001)),
+        describe(&answer(bootstrap, [reserved("c", "n1", &first[0])], 15_001)),
         "accept c DESTROY UNRESERVE"
     );
-    assert_eq!((hosts(founding), founding.is_seated()), (vec!["n2"], false));
+    assert_eq!((hosts(bootstrap), bootstrap.is_reserved()), (vec!["n2"], false));
 }
 
 #[test]
 fn the_third_failure_of_a_member_fails_the_start() {
-    let founding = &mut Founding::new(charter(&["n1"]).0, launcher(&[]), 1, at(0));
-    let mut fail = |task| founding.event(update(task, TaskState::Failed), at(0));
+    let bootstrap = &mut Bootstrap::new(descriptor(&["n1"]).0, launcher(&[]), 1, at(0));
+    let mut fail = |task| bootstrap.event(update(task, TaskState::Failed), at(0));
     for task in ["jobmanager-1.a", "jobmanager-1.a", "jobmanager-1.b"] {
         assert_eq!(describe(&fail(task).unwrap()), format!("acknowledge {task}"));
     }
@@ -94,9 +97,9 @@ fn the_third_failure_of_a_member_fails_the_start() {
 fn a_script_reaches_its_member_unchanged_and_unseen() {
     let text = "SELECT '$HOME `id` %s \\n \"s3cret\"';\n\n";
     let script = Some(Script { name: "a b.sql".into(), text: text.into(), attached: true });
-    let charter = Charter { script, ..charter(&["n1"]).0 };
+    let descriptor = ClusterDescriptor { script, ..descriptor(&["n1"]).0 };
     let launcher = launcher(&[("mesos.resourcemanager.tasks.binary", "/bin/echo")]);
-    let process = charter.member(&charter.seats[0], "t".into(), &launcher);
+    let process = descriptor.member(&descriptor.reservations[0], "t".into(), &launcher);
     assert!(!process.arguments.concat().contains("s3cret"));
 
     let sandbox = tempfile::tempdir().unwrap();
@@ -112,21 +115,23 @@ fn a_script_reaches_its_member_unchanged_and_unseen() {
     assert_eq!(fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
 
     let script = Some(Script { name: String::new(), text: "-".repeat(128 << 10), attached: false });
-    assert!(charter.check_size().is_ok() && Charter { script, ..charter }.check_size().is_err());
+    assert!(
+        descriptor.check_size().is_ok() && ClusterDescriptor { script, ..descriptor }.check_size().is_err()
+    );
 }
 
 #[test]
-fn a_cluster_is_gone_only_if_the_master_shows_each_seat_free() {
-    let (charter, mut reserved) = charter(&["n1"]);
-    let framework_info = FrameworkInfo { id: Some(charter.framework.clone()), ..FrameworkInfo::default() };
+fn a_cluster_is_gone_only_if_the_master_shows_each_reservation_free() {
+    let (descriptor, mut reserved) = descriptor(&["n1"]);
+    let framework_info = FrameworkInfo { id: Some(descriptor.framework.clone()), ..FrameworkInfo::default() };
     let completed_frameworks = vec![Framework { framework_info, ..Framework::default() }];
     let removed = Frameworks { completed_frameworks, ..Frameworks::default() };
     let agent = |total_resources| {
-        let agent_info = AgentInfo { id: charter.seats[0].agent.clone(), ..AgentInfo::default() };
+        let agent_info = AgentInfo { id: descriptor.reservations[0].agent.clone(), ..AgentInfo::default() };
         [Agent { agent_info, total_resources, ..Agent::default() }]
     };
-    assert!(is_gone(&charter, &removed, &agent(Vec::new())));
-    assert!(!is_gone(&charter, &removed, &agent(reserved.remove(0))));
-    assert!(!is_gone(&charter, &removed, &[]));
-    assert!(!is_gone(&charter, &Frameworks::default(), &agent(Vec::new())));
+    assert!(is_gone(&descriptor, &removed, &agent(Vec::new())));
+    assert!(!is_gone(&descriptor, &removed, &agent(reserved.remove(0))));
+    assert!(!is_gone(&descriptor, &removed, &[]));
+    assert!(!is_gone(&descriptor, &Frameworks::default(), &agent(Vec::new())));
 }

@@ -26,18 +26,19 @@ pub(crate) struct Reply<T> {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct NotLeader;
 
-/// Asks for a seat in the quorum. Every JobManager repeats it as its sign of life.
+/// Asks for membership in the quorum. Every JobManager repeats it as its sign of life.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Join {
     pub container: ContainerId,
     pub address: String,
     /// Only the anchor has one.
-    pub mandate: Option<Mandate>,
+    #[serde(rename = "mandate")]
+    pub attempt_credentials: Option<AttemptCredentials>,
 }
 
 /// The right to speak to the ResourceManager for one application attempt.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Mandate {
+pub(crate) struct AttemptCredentials {
     /// The NodeManager of the attempt's anchor, as `host:port`.
     pub node: String,
     #[serde(with = "token_bytes")]

@@ -10,12 +10,12 @@ use http::{Method, StatusCode};
 use parking_lot::Mutex;
 pub use thalweg_deploy::application::{FinalStatus, Outcome};
 use thalweg_deploy::system::CALL_PATH;
-use thalweg_rpc::{Trust, upgrade};
+use thalweg_rpc::{Security, upgrade};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::{
     messages::{Call, Finish, REPLY, Reply},
-    seal::Seal,
+    seal::Cipher,
 };
 
 /// Well below `heartbeat.timeout`: a call to a frozen leader must not make the caller silent to the next.
@@ -41,8 +41,8 @@ pub enum Error {
 
 /// Ends the application that `job_managers` belong to. Returns once its outcome is committed, which is an
 /// earlier one if the application was already ending.
-pub async fn finish(trust: &Trust, job_managers: &[String], outcome: Outcome) -> Result<(), Error> {
-    let (caller, call) = (Caller::new(trust.clone())?, Finish(outcome));
+pub async fn finish(security: &Security, job_managers: &[String], outcome: Outcome) -> Result<(), Error> {
+    let (caller, call) = (Caller::new(security.clone())?, Finish(outcome));
     caller.learn(job_managers.iter().cloned());
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
@@ -55,21 +55,21 @@ pub async fn finish(trust: &Trust, job_managers: &[String], outcome: Outcome) ->
 
 /// Calls JobManagers, and keeps track of where they are.
 pub(crate) struct Caller {
-    pub seal: Seal,
-    trust: Trust,
-    known: Mutex<Known>,
+    pub seal: Cipher,
+    security: Security,
+    known: Mutex<KnownAddresses>,
 }
 
 #[derive(Clone, Default)]
-struct Known {
+struct KnownAddresses {
     leader: Option<String>,
     job_managers: BTreeSet<String>,
 }
 
 impl Caller {
-    pub fn new(trust: Trust) -> Result<Self, Error> {
-        let seal = Seal::new(trust.secret.as_ref().ok_or(Error::NoSecret)?);
-        Ok(Self { seal, trust, known: Mutex::default() })
+    pub fn new(security: Security) -> Result<Self, Error> {
+        let seal = Cipher::new(security.secret.as_ref().ok_or(Error::NoSecret)?);
+        Ok(Self { seal, security, known: Mutex::default() })
     }
 
     /// Adds addresses at which to look for the leader.
@@ -79,7 +79,7 @@ impl Caller {
 
     /// Tries each known JobManager once, and those that they name. A silent one delays no other.
     pub async fn call_leader<C: Call>(&self, call: &C) -> Result<C::Answer, Error> {
-        let Known { leader, job_managers: mut asked } = self.known.lock().clone();
+        let KnownAddresses { leader, job_managers: mut asked } = self.known.lock().clone();
         let leader = leader.as_ref();
         let ask = |address: String| async move {
             if leader.is_some_and(|leader| *leader != address) {
@@ -93,7 +93,7 @@ impl Caller {
             match reply {
                 Ok(Reply { answer: Ok(answer), job_managers }) => {
                     let job_managers = job_managers.into_iter().chain([address.clone()]).collect();
-                    *self.known.lock() = Known { leader: Some(address), job_managers };
+                    *self.known.lock() = KnownAddresses { leader: Some(address), job_managers };
                     return Ok(answer);
                 }
                 Ok(Reply { job_managers, .. }) => {
@@ -109,7 +109,7 @@ impl Caller {
     pub async fn call<C: Call>(&self, address: &str, call: &C) -> Result<Reply<C::Answer>, Error> {
         let failed = |reason: &str| Error::Failed { address: address.to_owned(), reason: reason.to_owned() };
         let (path, body) = (format!("{CALL_PATH}/{}", C::NAME), self.seal.close(C::NAME, call));
-        let calling = thalweg_rpc::call::call(address, &self.trust, Method::POST, &path, body);
+        let calling = thalweg_rpc::call::call(address, &self.security, Method::POST, &path, body);
         let response = timeout(CALL_TIMEOUT, calling).await.map_err(|_| failed("it did not answer"))??;
         if response.status != StatusCode::OK {
             return Err(failed(&String::from_utf8_lossy(&response.body)));

@@ -12,9 +12,9 @@ use serde::{Serialize, de::DeserializeOwned};
 use thalweg_rpc::secret::ClusterSecret;
 
 #[derive(Clone)]
-pub(crate) struct Seal(LessSafeKey);
+pub(crate) struct Cipher(LessSafeKey);
 
-impl Seal {
+impl Cipher {
     pub fn new(secret: &ClusterSecret) -> Self {
         let key = UnboundKey::new(&CHACHA20_POLY1305, &secret.proof(&[b"thalweg yarn seal 1"]));
         Self(LessSafeKey::new(key.expect("a proof is as long as a key")))
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn only_the_same_secret_and_purpose_open_intact_bytes() {
-        let seal = |secret: &str| Seal::new(&ClusterSecret::new(&secret.repeat(16)).unwrap());
+        let seal = |secret: &str| Cipher::new(&ClusterSecret::new(&secret.repeat(16)).unwrap());
         let sealed = seal("a").close("join", &"password");
         assert!(!sealed.windows(8).any(|window| window == b"password"));
         assert_ne!(sealed, seal("a").close("join", &"password"));

@@ -65,7 +65,7 @@ async fn fetch_and_store<E: Display>(
     spawn_blocking(move || store(&path, latest)).await?
 }
 
-/// Atomically adds the tokens that are newer than the file's, and returns whether there were any. A deposed
+/// Atomically adds the tokens that are newer than the file's, and returns whether there were any. A former
 /// leader may answer with older ones.
 fn store(path: &Path, mut latest: Credentials) -> io::Result<bool> {
     let mut stored = Credentials::read(path)?;

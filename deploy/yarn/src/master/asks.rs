@@ -12,7 +12,7 @@ use std::{
 use thalweg_deploy::system::{IntentId, Role, Shape};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{ledger::Requested, settings::Settings, topology::Place};
+use super::{ledger::Requested, settings::Settings, topology::Locality};
 use crate::proto::{PriorityProto, ResourceProto, ResourceRequestProto};
 
 const ANYWHERE: &str = "*";
@@ -30,13 +30,13 @@ pub(super) struct AskTable {
 
 struct Group {
     shape: Shape,
-    place: Place,
+    place: Locality,
     intents: VecDeque<IntentId>,
 }
 
 impl AskTable {
     /// Replaces what is wanted.
-    pub fn want(&mut self, asks: impl IntoIterator<Item = (IntentId, Shape, Place)>) {
+    pub fn want(&mut self, asks: impl IntoIterator<Item = (IntentId, Shape, Locality)>) {
         self.wanted.clear();
         for (intent, shape, place) in asks {
             let group = self.wanted.entry(request_id(shape, &place));
@@ -143,7 +143,7 @@ fn cancellation(id: i64, priority: i32) -> ResourceRequestProto {
 }
 
 /// Every leader derives the same id, and so continues its predecessor's groups.
-fn request_id(shape: Shape, place: &Place) -> i64 {
+fn request_id(shape: Shape, place: &Locality) -> i64 {
     let mut hasher = Xxh3::new();
     (shape, place).hash(&mut hasher);
     (hasher.finish() >> 1) as i64

@@ -4,13 +4,13 @@
 use std::{future, sync::Arc, time::Duration};
 
 use thalweg_hadoop::{credentials::Credentials, rpc, token::Token};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     driver::YarnDriver,
     error::{Error, chain},
-    process::{Membership, Resident, clean_up},
+    process::{ManagedMember, Membership, clean_up},
     resource_manager::ResourceManager,
 };
 use crate::{
@@ -33,37 +33,43 @@ impl YarnDriver {
     /// Keeps a JobManager in its application's quorum. Its process must exit when this returns, which is with
     /// `Ok` if the application has ended. Outside YARN there is nothing to do, and it never returns.
     pub async fn attend(&self, membership: Arc<dyn Membership>) -> Result<(), Error> {
-        let Some(resident) = self.process.resident() else { return future::pending().await };
+        let Some(managed) = self.process.managed() else { return future::pending().await };
         self.process.membership.get_or_init(|| membership);
         let refreshing = async {
-            hdfs_tokens::refresh(|| fetch_tokens(&self.process.caller, &resident.directory)).await;
+            hdfs_tokens::refresh(|| fetch_tokens(&self.process.caller, &managed.directory)).await;
             future::pending().await
         };
         tokio::select! {
             biased;
             () = self.process.ended.cancelled() => Ok(()),
-            error = self.keep_joining(resident) => Err(error),
+            error = self.keep_joining(managed) => Err(error),
             never = refreshing => never,
         }
     }
 
-    async fn keep_joining(&self, resident: &Resident) -> Error {
-        let (settings, mut join) = (&self.process.settings, resident.join.clone());
-        if let Some(mandate) = join.mandate.take_if(|_| !resident.founds && settings.replicas == 1) {
-            return self.fail(resident, &self.connect(mandate.token), Error::OnlyJobManagerLost).await;
+    async fn keep_joining(&self, managed: &ManagedMember) -> Error {
+        let (settings, mut join) = (&self.process.settings, managed.join.clone());
+        if let Some(attempt_credentials) =
+            join.attempt_credentials.take_if(|_| !managed.bootstraps && settings.replicas == 1)
+        {
+            return self
+                .fail(managed, &self.connect(attempt_credentials.token), Error::OnlyJobManagerLost)
+                .await;
         }
-        if resident.founds {
+        if managed.bootstraps {
             // It is about to lead, so looking for a leader would only slow its start.
             sleep(settings.join_interval).await;
         }
         let mut leaderless_since = None;
         loop {
-            match self.join(resident, &join).await {
+            match self.join(managed, &join).await {
                 Ok(Admission::Dismissed) => return Error::Dismissed,
                 Ok(admission) => {
                     leaderless_since = None;
-                    if let (Admission::Renewed(token), Some(mandate)) = (admission, &mut join.mandate) {
-                        mandate.token = token;
+                    if let (Admission::Renewed(token), Some(attempt_credentials)) =
+                        (admission, &mut join.attempt_credentials)
+                    {
+                        attempt_credentials.token = token;
                     }
                 }
                 Err(error) if leaderless_since.is_none() => {
@@ -73,39 +79,39 @@ impl YarnDriver {
                 Err(_) => {}
             }
             if leaderless_since.is_some_and(|since| since.elapsed() >= settings.quorum_timeout) {
-                return self.give_up(resident, join).await;
+                return self.give_up(managed, join).await;
             }
             sleep(settings.join_interval).await;
         }
     }
 
-    async fn join(&self, resident: &Resident, join: &Join) -> Result<Admission, calls::Error> {
+    async fn join(&self, managed: &ManagedMember, join: &Join) -> Result<Admission, calls::Error> {
         let process = &self.process;
         process.caller.learn(process.addresses());
         process.caller.learn(process.membership.get().and_then(|membership| membership.leader()));
         if let Ok(leader) = self.leader() {
             return Ok(leader.join(join.clone()));
         }
-        call_leader(&process.caller, &resident.directory, join).await
+        call_leader(&process.caller, &managed.directory, join).await
     }
 
     /// An anchor that is merely cut off from the leader must not fail a healthy application.
-    async fn give_up(&self, resident: &Resident, join: Join) -> Error {
+    async fn give_up(&self, managed: &ManagedMember, join: Join) -> Error {
         let settings = &self.process.settings;
         let lost = Error::QuorumLost(settings.quorum_timeout);
-        let Some(mandate) = join.mandate else { return lost };
-        let yarn = self.connect(mandate.token);
+        let Some(attempt_credentials) = join.attempt_credentials else { return lost };
+        let yarn = self.connect(attempt_credentials.token);
         if let Some(before) = yarn.peek_response_id().await {
             sleep(settings.heartbeat_interval * WATCHED_HEARTBEATS).await;
             if yarn.peek_response_id().await.is_some_and(|after| after != before) {
                 return Error::CutOff;
             }
         }
-        self.fail(resident, &yarn, lost).await
+        self.fail(managed, &yarn, lost).await
     }
 
     /// Unregisters with `cause` as the diagnostics. Merely exiting would make YARN start another attempt.
-    async fn fail(&self, resident: &Resident, yarn: &ResourceManager, cause: Error) -> Error {
+    async fn fail(&self, managed: &ManagedMember, yarn: &ResourceManager, cause: Error) -> Error {
         let outcome = Outcome { status: FinalStatus::Failed, diagnostics: cause.to_string() };
         let unregistered: Result<(), rpc::Error> = async {
             yarn.register(&self.process.address, &self.process.tracking_url).await?;
@@ -113,7 +119,7 @@ impl YarnDriver {
         }
         .await;
         match unregistered {
-            Ok(()) => clean_up(&resident.directory).await,
+            Ok(()) => clean_up(&managed.directory).await,
             Err(error) => tracing::warn!(error = chain(&error), "the next attempt must fail the application"),
         }
         cause
@@ -125,10 +131,10 @@ impl YarnDriver {
 }
 
 /// Keeps the HDFS tokens of a worker's container fresh. Returns at once if it has none.
-pub async fn follow_tokens(manifest: Manifest, trust: Trust, job_managers: Vec<String>) {
+pub async fn follow_tokens(manifest: Manifest, security: Security, job_managers: Vec<String>) {
     let following = async {
         let directory = Directory::open(&Site::load(&manifest.options)?, &manifest.directory)?;
-        let caller = Caller::new(trust)?;
+        let caller = Caller::new(security)?;
         caller.learn(job_managers);
         hdfs_tokens::refresh(|| fetch_tokens(&caller, &directory)).await;
         Ok::<_, Error>(())

@@ -9,14 +9,14 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use thalweg_deploy::system::{ContainerSystem, Deposed, Link};
+use thalweg_deploy::system::{ContainerSystem, LeadershipLost, Link};
 use tokio::{sync::watch, time::timeout};
 
 use super::{
     error::Error,
     leader::{Leader, Stage},
-    process::{Form, Process, Resident, Setup},
-    roster::member_id,
+    process::{ManagedMember, MasterMode, Process, Setup},
+    quorum_planner::member_id,
     unmanaged::Submitter,
 };
 use crate::{
@@ -49,40 +49,40 @@ impl YarnDriver {
         job_managers: Vec<String>,
     ) -> Result<Arc<Self>, Error> {
         let site = Site::load(&setup.options)?;
-        let resident = Resident::arrive(&site, manifest, setup.address.clone()).await?;
-        let process = Process::new(setup, site, Form::Managed(resident))?;
+        let managed = ManagedMember::arrive(&site, manifest, setup.address.clone()).await?;
+        let process = Process::new(setup, site, MasterMode::Managed(managed))?;
         process.caller.learn(job_managers);
         Ok(Self::new(process))
     }
 
     /// Creates the driver of a JobManager outside YARN, whose workers run `binary`.
     pub async fn unmanaged(setup: Setup, binary: PathBuf) -> Result<Arc<Self>, Error> {
-        setup.trust.secret.as_ref().ok_or(calls::Error::NoSecret)?;
+        setup.security.secret.as_ref().ok_or(calls::Error::NoSecret)?;
         Self::unmanaged_with(&Client::connect(&setup.options).await?, setup, binary)
     }
 
     /// Like [`unmanaged`](Self::unmanaged), but on the cluster of `client` instead of `HADOOP_CONF_DIR`.
     pub fn unmanaged_with(client: &Client, setup: Setup, binary: PathBuf) -> Result<Arc<Self>, Error> {
         let (site, client) = (client.site().clone(), client.impersonating());
-        Ok(Self::new(Process::new(setup, site, Form::Unmanaged(Submitter { client, binary }))?))
+        Ok(Self::new(Process::new(setup, site, MasterMode::Unmanaged(Submitter { client, binary }))?))
     }
 
     /// Returns the Raft id of a JobManager in a container, or 0 outside YARN.
     pub fn member(&self) -> u64 {
-        self.process.resident().map_or(0, |resident| member_id(resident.join.container))
+        self.process.managed().map_or(0, |managed| member_id(managed.join.container))
     }
 
-    /// Returns whether this JobManager founds the quorum. If not, it waits to be added.
-    pub fn founds(&self) -> bool {
-        self.process.resident().is_some_and(|resident| resident.founds)
+    /// Returns whether this JobManager bootstraps the quorum. If not, it waits to be added.
+    pub fn bootstraps(&self) -> bool {
+        self.process.managed().is_some_and(|managed| managed.bootstraps)
     }
 
     /// Ends the application, and returns once it is unregistered and its files are removed. Only the leader
     /// can. The first outcome that is committed counts.
-    pub async fn finish(&self, outcome: Outcome) -> Result<(), Deposed> {
+    pub async fn finish(&self, outcome: Outcome) -> Result<(), LeadershipLost> {
         let mut leaders = self.leader.subscribe();
         _ = timeout(TAKE_OVER_WAIT, leaders.wait_for(|leader| leader.strong_count() > 0)).await;
-        self.end(outcome, Stage::Ended).await.map_err(|NotLeader| Deposed)
+        self.end(outcome, Stage::Ended).await.map_err(|NotLeader| LeadershipLost)
     }
 
     pub(super) fn leader(&self) -> Result<Arc<Leader>, NotLeader> {
@@ -116,18 +116,18 @@ impl ContainerSystem for YarnDriver {
         "yarn"
     }
 
-    async fn lead(&self, link: Link) -> Deposed {
+    async fn lead(&self, link: Link) -> LeadershipLost {
         let leader = Arc::new(Leader::new(self.process.clone(), link));
         self.leader.send_replace(Arc::downgrade(&leader));
         leader.run().await
     }
 
-    async fn finish(&self, outcome: Outcome) -> Result<(), Deposed> {
+    async fn finish(&self, outcome: Outcome) -> Result<(), LeadershipLost> {
         YarnDriver::finish(self, outcome).await
     }
 
     async fn answer(&self, call: &str, body: Bytes) -> Result<Bytes, String> {
-        let is_managed = self.process.resident().is_some();
+        let is_managed = self.process.managed().is_some();
         Ok(match call {
             Join::NAME if is_managed => {
                 let join = self.open(&body)?;
@@ -152,8 +152,7 @@ impl ContainerSystem for YarnDriver {
 
     /// Ends an unmanaged application that no other JobManager can take over.
     async fn stop(&self) {
-        if self.process.resident().is_none()
-            && self.leader().is_ok_and(|leader| !leader.is_highly_available())
+        if self.process.managed().is_none() && self.leader().is_ok_and(|leader| !leader.is_highly_available())
         {
             let outcome = Outcome {
                 status: FinalStatus::Succeeded,

@@ -2,7 +2,7 @@
 
 use std::{io, iter, time::Duration};
 
-use thalweg_deploy::system::Deposed;
+use thalweg_deploy::system::LeadershipLost;
 use thalweg_graph::options::InvalidValue;
 use thalweg_hadoop::{conf, rpc};
 
@@ -31,7 +31,7 @@ pub enum Error {
     #[error("another JobManager leads, but this one cannot reach it: check the network between the nodes")]
     CutOff,
     #[error(transparent)]
-    Deposed(#[from] Deposed),
+    LeadershipLost(#[from] LeadershipLost),
     #[error(transparent)]
     Option(#[from] InvalidValue),
     #[error(transparent)]

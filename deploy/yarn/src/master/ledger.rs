@@ -11,7 +11,7 @@ use thalweg_hadoop::token::Token;
 use crate::{
     calls::{
         Outcome,
-        seal::{Seal, token_bytes},
+        seal::{Cipher, token_bytes},
     },
     id::{ApplicationId, ContainerId},
 };
@@ -67,7 +67,7 @@ pub(super) struct NodeToken(#[serde(with = "token_bytes")] pub Token);
 
 impl Ledger {
     /// Returns `None` if the notes were sealed with another secret.
-    pub fn read(notes: &Notes, seal: &Seal) -> Option<Self> {
+    pub fn read(notes: &Notes, seal: &Cipher) -> Option<Self> {
         let node_tokens = notes.iter().filter_map(|(name, note)| {
             let node = name.strip_prefix(NODE_TOKEN_PREFIX)?;
             Some((node.to_owned(), seal.open(name, note)?))
@@ -86,7 +86,7 @@ impl Ledger {
     }
 
     /// Makes this ledger equal to `new`, and returns the changes to the notes.
-    pub fn catch_up(&mut self, new: &Self, seal: &Seal) -> BTreeMap<String, Option<Bytes>> {
+    pub fn catch_up(&mut self, new: &Self, seal: &Cipher) -> BTreeMap<String, Option<Bytes>> {
         let parts = [
             update(seal, "application", &mut self.application, &new.application),
             update(seal, "attempt", &mut self.attempt, &new.attempt),
@@ -111,11 +111,11 @@ impl Ledger {
     }
 }
 
-fn read<T: DeserializeOwned + Default>(notes: &Notes, seal: &Seal, name: &str) -> Option<T> {
+fn read<T: DeserializeOwned + Default>(notes: &Notes, seal: &Cipher, name: &str) -> Option<T> {
     notes.get(name).map_or_else(|| Some(T::default()), |note| seal.open(name, note))
 }
 
-fn update<T>(seal: &Seal, name: &str, old: &mut T, new: &T) -> Option<(String, Option<Bytes>)>
+fn update<T>(seal: &Cipher, name: &str, old: &mut T, new: &T) -> Option<(String, Option<Bytes>)>
 where
     T: Serialize + Clone + Default + PartialEq,
 {

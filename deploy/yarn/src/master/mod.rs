@@ -14,7 +14,7 @@ mod topology;
 mod asks;
 mod releases;
 mod events;
-mod roster;
+mod quorum_planner;
 mod negotiation;
 mod resource_manager;
 mod node_manager;
@@ -29,6 +29,6 @@ pub use self::{
     driver::YarnDriver,
     error::Error,
     process::{Membership, Setup},
-    roster::Member,
+    quorum_planner::Member,
 };
 pub use crate::calls::{FinalStatus, Outcome};

@@ -14,19 +14,19 @@ use thalweg_hadoop::{
     credentials::{self, Credentials},
     rpc,
 };
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     error::{Error, chain},
-    roster::Member,
+    quorum_planner::Member,
     settings::Settings,
     unmanaged::Submitter,
 };
 use crate::{
     calls::{
         Caller,
-        messages::{Join, Mandate},
+        messages::{AttemptCredentials, Join},
     },
     hdfs_tokens::{self, Renewer},
     launch::Manifest,
@@ -40,7 +40,7 @@ const ATTEMPT_TOKEN_KIND: &str = "YARN_AM_RM_TOKEN";
 pub struct Setup {
     pub options: Options,
     /// It must have the cluster secret.
-    pub trust: Trust,
+    pub security: Security,
     /// The advertised control port, as `host:port`.
     pub address: String,
     /// The page that YARN links to while this JobManager leads.
@@ -67,7 +67,7 @@ pub trait Membership: Send + Sync {
 }
 
 pub(super) struct Process {
-    pub form: Form,
+    pub form: MasterMode,
     pub address: String,
     pub tracking_url: String,
     pub settings: Settings,
@@ -82,24 +82,24 @@ pub(super) struct Process {
     pub ended: CancellationToken,
 }
 
-pub(super) enum Form {
-    Managed(Resident),
+pub(super) enum MasterMode {
+    Managed(ManagedMember),
     Unmanaged(Submitter),
 }
 
 /// A JobManager that runs in a container of its application.
-pub(super) struct Resident {
+pub(super) struct ManagedMember {
     pub manifest: Arc<Manifest>,
     pub directory: Directory,
     pub join: Join,
-    pub founds: bool,
+    pub bootstraps: bool,
 }
 
 impl Process {
     pub fn new(
-        Setup { options, trust, address, tracking_url }: Setup,
+        Setup { options, security, address, tracking_url }: Setup,
         site: Site,
-        form: Form,
+        form: MasterMode,
     ) -> Result<Self, Error> {
         Ok(Self {
             form,
@@ -107,7 +107,7 @@ impl Process {
             address,
             settings: Settings::from_options(&options)?,
             rpc: rpc::Settings::from_conf(site.conf())?,
-            caller: Caller::new(trust)?,
+            caller: Caller::new(security)?,
             renewer: Renewer::new(site.conf(), &options)?,
             first_tokens: hdfs_tokens::of_container()?,
             site,
@@ -116,10 +116,10 @@ impl Process {
         })
     }
 
-    pub fn resident(&self) -> Option<&Resident> {
+    pub fn managed(&self) -> Option<&ManagedMember> {
         match &self.form {
-            Form::Managed(resident) => Some(resident),
-            Form::Unmanaged(_) => None,
+            MasterMode::Managed(managed) => Some(managed),
+            MasterMode::Unmanaged(_) => None,
         }
     }
 
@@ -133,19 +133,22 @@ impl Process {
     }
 }
 
-impl Resident {
+impl ManagedMember {
     /// Reads what the NodeManager says about this container, and announces `address`.
     ///
     /// A founder announces itself before it founds. So if nobody has, no job has ever run, and a later anchor
     /// may found the quorum. Otherwise it must join, because a second quorum would run the jobs again.
     pub async fn arrive(site: &Site, manifest: Manifest, address: String) -> Result<Self, Error> {
-        let join =
-            Join { container: variable("CONTAINER_ID")?, address: address.clone(), mandate: mandate()? };
+        let join = Join {
+            container: variable("CONTAINER_ID")?,
+            address: address.clone(),
+            attempt_credentials: attempt_credentials()?,
+        };
         let directory = Directory::open(site, &manifest.directory)?;
-        let founds =
-            join.mandate.is_some() && (join.container.attempt == 1 || directory.members().await?.is_empty());
+        let bootstraps = join.attempt_credentials.is_some()
+            && (join.container.attempt == 1 || directory.members().await?.is_empty());
         directory.announce(&staging::Member { container: join.container, address }).await?;
-        Ok(Self { manifest: Arc::new(manifest), directory, join, founds })
+        Ok(Self { manifest: Arc::new(manifest), directory, join, bootstraps })
     }
 }
 
@@ -157,11 +160,13 @@ pub(super) async fn clean_up(directory: &Directory) {
 }
 
 /// Returns the attempt's token if this is the anchor's container. YARN gives it to no other.
-fn mandate() -> Result<Option<Mandate>, Error> {
+fn attempt_credentials() -> Result<Option<AttemptCredentials>, Error> {
     let file: PathBuf = variable(credentials::FILE_VARIABLE)?;
     let credentials = Credentials::read(&file).map_err(Error::TokenFile)?;
     let node = format!("{}:{}", variable::<String>("NM_HOST")?, variable::<u16>("NM_PORT")?);
-    Ok(credentials.token_of_kind(ATTEMPT_TOKEN_KIND).map(|token| Mandate { node, token: token.clone() }))
+    Ok(credentials
+        .token_of_kind(ATTEMPT_TOKEN_KIND)
+        .map(|token| AttemptCredentials { node, token: token.clone() }))
 }
 
 fn variable<T: FromStr>(name: &'static str) -> Result<T, Error> {

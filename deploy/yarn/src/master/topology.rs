@@ -19,7 +19,7 @@ pub(super) struct Topology {
 
 /// Where a container may run. The default is anywhere.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub(super) struct Place {
+pub(super) struct Locality {
     /// Each node as both `host` and `host:port`. Which of them matches depends on the ResourceManager's
     /// `yarn.scheduler.include-port-in-node-name`, which a client's configuration need not have.
     pub nodes: BTreeSet<String>,
@@ -28,7 +28,7 @@ pub(super) struct Place {
 
 impl Topology {
     /// Returns the nodes on `hosts`, or anywhere if none of them runs a NodeManager.
-    pub fn near(&self, hosts: &[String]) -> Place {
+    pub fn near(&self, hosts: &[String]) -> Locality {
         place(hosts.iter().flat_map(|wanted| {
             let prefix = first_label(wanted);
             let similar = self.racks.range(prefix.to_owned()..);
@@ -38,7 +38,7 @@ impl Topology {
     }
 
     /// Returns the nodes that share a host, and then a NodeManager, with the fewest of `taken`.
-    pub fn apart_from(&self, taken: &[&str], excluded_hosts: &BTreeSet<String>) -> Place {
+    pub fn apart_from(&self, taken: &[&str], excluded_hosts: &BTreeSet<String>) -> Locality {
         let crowd = |node: &str| {
             let on_host = taken.iter().filter(|other| host_of(other) == host_of(node));
             (
@@ -68,8 +68,8 @@ pub(super) fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-fn place<'a>(nodes: impl Iterator<Item = (&'a String, &'a String)>) -> Place {
-    let mut place = Place::default();
+fn place<'a>(nodes: impl Iterator<Item = (&'a String, &'a String)>) -> Locality {
+    let mut place = Locality::default();
     for (node, rack) in nodes {
         place.nodes.extend([node.clone(), host_of(node).to_owned()]);
         place.racks.insert(rack.clone());

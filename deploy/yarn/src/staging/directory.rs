@@ -38,7 +38,7 @@ impl Directory {
     }
 
     /// Removes an announcement, if it exists.
-    pub async fn withdraw(&self, member: &Member) -> Result<(), Error> {
+    pub async fn unregister(&self, member: &Member) -> Result<(), Error> {
         self.announcement(member).remove().await
     }
 

@@ -11,9 +11,9 @@
 
 mod directory;
 pub(crate) mod binary;
-mod shipment;
+mod ship_files;
 mod sweep;
 
 pub use directory::{Directory, Member};
-pub(crate) use shipment::Shipment;
+pub(crate) use ship_files::ShipFiles;
 pub(crate) use sweep::sweep;

@@ -64,7 +64,7 @@ pub async fn unmanaged(application: &Application, binary: &Path) -> Result<Manif
         let package = Package::new(application, cluster_secret(&client.options)?, None).await?;
         package.stage(binary, &mut |step| tracing::info!("{step}")).await?;
     }
-    // If a deposed leader was staging too, the manifest in HDFS is the one that counts.
+    // If a former leader was staging too, the manifest in HDFS is the one that counts.
     let manifest = directory.manifest().await?;
     context["priority"] = priority(client).await?.into();
     context["unmanaged-AM"] = true.into();

@@ -14,7 +14,7 @@ use crate::{
     error::Error,
     hdfs::{HdfsPath, now_ms},
     launch::{BINARY, Keytab, Manifest, Script},
-    staging::{Shipment, binary},
+    staging::{ShipFiles, binary},
 };
 
 /// Options that name a local file which containers need too, with its name there.
@@ -28,7 +28,7 @@ const TLS_FILES: [(Key<String>, &str); 3] = [
 pub struct Package<'a> {
     application: &'a Application,
     manifest: Manifest,
-    shipment: Shipment,
+    ship_files: ShipFiles,
 }
 
 impl<'a> Package<'a> {
@@ -55,7 +55,7 @@ impl<'a> Package<'a> {
             timestamp_ms: now_ms(),
             size_bytes: 0,
         };
-        let mut package = Self { application, manifest, shipment: Shipment::default() };
+        let mut package = Self { application, manifest, ship_files: ShipFiles::default() };
         package.add_shipped_files().await?;
         package.add_tls_files()?;
         Ok(package)
@@ -74,7 +74,7 @@ impl<'a> Package<'a> {
                 let expected = "a file name without a directory, because the keytab is shipped";
                 return Err(Error::option(options::YARN_KEYTAB_PATH.name, path, expected));
             }
-            self.shipment.add_local(&path, local.as_ref(), false)?;
+            self.ship_files.add_local(&path, local.as_ref(), false)?;
         }
         self.manifest.keytab = Some(Keytab { principal: options.get(&options::KERBEROS_PRINCIPAL)?, path });
         Ok(())
@@ -86,7 +86,7 @@ impl<'a> Package<'a> {
         local_binary: &Path,
         progress: &mut impl FnMut(&str),
     ) -> Result<Manifest, Error> {
-        let Self { application, mut manifest, shipment } = self;
+        let Self { application, mut manifest, ship_files } = self;
         let (client, directory) = (&application.client, application.directory());
         let replication = replication(&client.options)?;
         let provided = paths(&client.options, &options::YARN_PROVIDED_LIB_DIRS)?;
@@ -96,7 +96,7 @@ impl<'a> Package<'a> {
         // A failure does not cancel the others, so that the binary's upload can clean up after itself.
         let (binary, shipped, nodes) = tokio::join!(
             binary::stage(local_binary, &application.root, &provided, replication, progress),
-            shipment.upload(directory, replication),
+            ship_files.upload(directory, replication),
             client.resource_manager().nodes(),
         );
         manifest.resources = shipped?;
@@ -110,12 +110,12 @@ impl<'a> Package<'a> {
         let client = &self.application.client;
         for (key, is_archive) in [(options::YARN_SHIP_FILES, false), (options::YARN_SHIP_ARCHIVES, true)] {
             for source in paths(&client.options, &key)? {
-                self.shipment.add(client.site(), &source, is_archive).await?;
+                self.ship_files.add(client.site(), &source, is_archive).await?;
             }
         }
-        self.manifest.shipped = self.shipment.names();
+        self.manifest.shipped = self.ship_files.names();
         let keytab = client.options.get(&options::KERBEROS_KEYTAB)?;
-        if self.shipment.contains(keytab.as_ref()) {
+        if self.ship_files.contains(keytab.as_ref()) {
             return Err(Error::Invalid(format!(
                 "`yarn.ship-files` would give the keytab `{keytab}` to the workers; move it out of what is \
                  shipped"
@@ -129,7 +129,7 @@ impl<'a> Package<'a> {
         let is_enabled = options.get(&options::SSL_ENABLED)?;
         for (key, name) in TLS_FILES {
             if let Some(path) = options.0.remove(key.name).filter(|path| is_enabled && !path.is_empty()) {
-                self.shipment.add_local(name, path.as_ref(), false)?;
+                self.ship_files.add_local(name, path.as_ref(), false)?;
                 options.0.insert(key.name.into(), name.into());
             }
         }

@@ -1,12 +1,12 @@
 //! Every option with its type and default. The doc comments become the table in
 //! `docs/operations/configuration.md`.
 
-use super::{Known, Value};
+use super::{KnownOption, Value};
 
 /// Declares options, and lists them in `LIST`.
 macro_rules! keys {
     ($($(#[doc = $doc:literal])+ $ident:ident: $type:ty $(as $choice:ty)? = $name:literal, $default:literal;)*) => {
-        use crate::options::{Key, Known, Value, keys::expected};
+        use crate::options::{Key, KnownOption, Value, keys::expected};
 
         $($(#[doc = $doc])+ pub const $ident: Key<$type> =
             Key { name: $name, default: $default, doc: concat!($($doc),+), parse: <$type as Value>::parse };)*
@@ -15,7 +15,7 @@ macro_rules! keys {
             const KEY: Key<String> = $ident;
         })?)*
 
-        pub(super) const LIST: &[Known] = &[$(Known {
+        pub(super) const LIST: &[KnownOption] = &[$(KnownOption {
             name: $name,
             default: $default,
             doc: concat!($($doc),+),
@@ -35,7 +35,7 @@ pub use kubernetes::*;
 pub use mesos::*;
 
 /// All options that the engine knows.
-pub const KNOWN: &[Known] = &{
+pub const KNOWN: &[KnownOption] = &{
     const LEN: usize = engine::LIST.len() + mesos::LIST.len() + kubernetes::LIST.len() + alerts::LIST.len();
     let mut all = [engine::LIST[0]; LEN];
     let (of_engine, rest) = all.split_at_mut(engine::LIST.len());

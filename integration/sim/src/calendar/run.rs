@@ -9,7 +9,8 @@ use thalweg_scheduler::{
     JobEnd,
     clock::Timestamp,
     schedules::{
-        Agenda, Changed, Command, Look, Poller, RerunRequest, RunStatus, Schedules, Seen, Start, Todo,
+        Changed, Command, DueQueue, Look, Poller, ProbeResult, RerunRequest, RunStatus, ScheduleAction,
+        Schedules, Start,
     },
 };
 
@@ -62,7 +63,7 @@ enum Event {
 
 #[derive(Default)]
 struct Leader {
-    agenda: Agenda,
+    due_queue: DueQueue,
     poller: Poller,
 }
 
@@ -136,14 +137,14 @@ impl World {
             _ => ms.next_multiple_of(POLL_PERIOD_MS),
         };
         let leader = self.leader.as_ref();
-        let agenda_ms = leader.and_then(|leader| leader.agenda.deadline()).map_or(u64::MAX, true_time);
+        let due_queue_ms = leader.and_then(|leader| leader.due_queue.deadline()).map_or(u64::MAX, true_time);
         let poller_ms = leader.and_then(|leader| leader.poller.deadline());
         let poller_ms = poller_ms.map_or(u64::MAX, |wall| in_burst(true_time(wall)));
         let event_ms = self.events.first_key_value().map_or(u64::MAX, |((at, _), _)| *at);
-        self.now_ms = agenda_ms.min(poller_ms).min(event_ms);
+        self.now_ms = due_queue_ms.min(poller_ms).min(event_ms);
         self.shown_ms = self.shown_ms.max(self.wall().0);
-        if self.now_ms == agenda_ms {
-            self.attend_agenda();
+        if self.now_ms == due_queue_ms {
+            self.serve_due_queue();
         } else if self.now_ms == poller_ms {
             self.attend_poller();
         } else if let Some((_, event)) = self.events.pop_first() {
@@ -154,15 +155,15 @@ impl World {
         Ok(())
     }
 
-    fn attend_agenda(&mut self) {
+    fn serve_due_queue(&mut self) {
         let wall = self.wall();
         let Some(leader) = &mut self.leader else { return };
         let mut entries = Vec::new();
-        for todo in leader.agenda.due(&self.schedules, wall) {
+        for todo in leader.due_queue.due(&self.schedules, wall) {
             entries.push(match todo {
-                Todo::Propose(command) => Event::Commit(command),
-                Todo::Start(start) => {
-                    leader.agenda.proposed(&start, wall);
+                ScheduleAction::Propose(command) => Event::Commit(command),
+                ScheduleAction::Start(start) => {
+                    leader.due_queue.proposed(&start, wall);
                     Event::Accept(start)
                 }
             });
@@ -219,7 +220,7 @@ impl World {
                 self.skew_ms = skew_ms;
                 let wall = self.wall();
                 if let Some(leader) = &mut self.leader {
-                    leader.agenda.observe(wall);
+                    leader.due_queue.observe(wall);
                     self.attend_poller();
                 }
             }
@@ -241,15 +242,15 @@ impl World {
         self.committed(changed.context("the run is gone")?)
     }
 
-    fn look(&mut self, look: &Look) -> Result<Seen> {
+    fn look(&mut self, look: &Look) -> Result<ProbeResult> {
         let path = look.probe.condition.path().context("a condition without a path")?;
         let [time, feed, _] = path.rsplitn(3, '/').collect::<Vec<_>>()[..] else { bail!("a path `{path}`") };
         Ok(if self.random.random_bool(0.01) {
-            Seen::Failed("the NameNode is down".to_owned())
+            ProbeResult::Failed("the NameNode is down".to_owned())
         } else if self.ledger.arrival_ms(feed.parse()?, time.parse()?) <= self.now_ms {
-            Seen::Holds
+            ProbeResult::Holds
         } else {
-            Seen::NotYet(format!("waits for `{path}`"))
+            ProbeResult::NotYet(format!("waits for `{path}`"))
         })
     }
 
@@ -258,7 +259,7 @@ impl World {
         let wall = self.wall();
         let Some(leader) = &mut self.leader else { return Ok(()) };
         for name in &changed.schedules {
-            leader.agenda.changed(name, changed.reach);
+            leader.due_queue.changed(name, changed.reach);
             leader.poller.follow(&self.schedules, name, wall);
         }
         if self.now_ms < END_MS && self.random.random_bool(FAULT_CHANCE) {
@@ -290,7 +291,7 @@ impl World {
         }
         let mut leader = Leader::default();
         for (name, _) in self.schedules.iter() {
-            leader.agenda.look_at(name);
+            leader.due_queue.look_at(name);
             leader.poller.follow(&self.schedules, name, self.wall());
         }
         self.leader = Some(leader);

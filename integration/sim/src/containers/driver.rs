@@ -1,11 +1,11 @@
-//! The driver that the leading JobManager runs against the pool. Partitions do not cut it off, so a deposed
+//! The driver that the leading JobManager runs against the pool. Partitions do not cut it off, so a former
 //! leader can still act on the system beside its successor.
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
 use async_trait::async_trait;
 use rand::Rng as _;
-use thalweg_deploy::system::{ContainerSystem, Deposed, Link, Order, Report};
+use thalweg_deploy::system::{ContainerSystem, LeadershipLost, Link, Order, Report};
 
 use super::pool::Pool;
 
@@ -18,7 +18,7 @@ impl ContainerSystem for Pool {
         "simulated"
     }
 
-    async fn lead(&self, mut link: Link) -> Deposed {
+    async fn lead(&self, mut link: Link) -> LeadershipLost {
         let driver = self.lock().next_id();
         let latency = || Duration::from_millis(self.lock().random.random_range(LATENCY_MS));
         let (mut wanted, mut excluded) = (Vec::new(), BTreeSet::new());
@@ -36,7 +36,7 @@ impl ContainerSystem for Pool {
             if !events.is_empty()
                 && link.journal.commit(Report { events, ..Report::default() }).await.is_err()
             {
-                return Deposed;
+                return LeadershipLost;
             }
         }
     }

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 use thalweg_deploy::{
     fleet::{Change, Decision, Effect, Fleet, Phase, Tenure},
-    system::{Cause, ContainerSystem, Deposed, Event, Journal, Link, Order, Report, Role, Shape},
+    system::{Cause, ContainerSystem, Event, Journal, LeadershipLost, Link, Order, Report, Role, Shape},
 };
 use thalweg_graph::Options;
 use thalweg_hadoop::conf::Conf;
 use thalweg_integration::{wait::until, yarn::Yarn};
-use thalweg_rpc::Trust;
+use thalweg_rpc::Security;
 use thalweg_yarn::{
     application::Client,
     id::ContainerId,
@@ -117,8 +117,9 @@ impl<'a> Quorum<'a> {
         ]);
         let site = Site::new(Conf::load(Some(&yarn.hdfs.conf_dir())).unwrap(), &options).unwrap();
         let client = Client::connect_to(site, &options).await.unwrap();
-        let trust = Trust::from_options(&options).unwrap();
-        let setup = Setup { options, trust, address: "127.0.0.1:0".to_owned(), tracking_url: String::new() };
+        let security = Security::from_options(&options).unwrap();
+        let setup =
+            Setup { options, security, address: "127.0.0.1:0".to_owned(), tracking_url: String::new() };
         Self {
             yarn,
             driver: YarnDriver::unmanaged_with(&client, setup, binary).unwrap(),
@@ -229,7 +230,7 @@ impl State {
 
 #[async_trait]
 impl Journal for Log {
-    async fn commit(&self, report: Report) -> Result<(), Deposed> {
+    async fn commit(&self, report: Report) -> Result<(), LeadershipLost> {
         let mut state = self.0.lock();
         let crash = state.crash.filter(|(Crash::Before(hits) | Crash::After(hits))| hits(&report));
         state.orders.take_if(|_| crash.is_some());
@@ -237,7 +238,7 @@ impl Journal for Log {
             state.events.extend_from_slice(&report.events);
             state.apply(Change::Report(report));
         }
-        crash.map_or(Ok(()), |_| Err(Deposed))
+        crash.map_or(Ok(()), |_| Err(LeadershipLost))
     }
 
     fn explain_wait(&self, _reason: Option<String>) {}

@@ -14,10 +14,10 @@ use thalweg_graph::{JobEpoch, JobId, JobStatus, Term, WorkerId};
 use super::{Cluster, Effect, timers::Timers};
 use crate::{
     clock::Timestamp,
-    job_master::{Event, JobMaster, Remembered, SavepointOrder},
+    job_master::{Event, JobMaster, RecoveredJob, SavepointRequest},
     quorum::{self, Command, JobRecord},
-    schedules::Reach,
-    schedules::{Agenda, Rounds},
+    schedules::ChangeScope,
+    schedules::{DeliveryQueue, DueQueue},
     view::{EndedJob, JobEnd},
 };
 
@@ -71,7 +71,7 @@ impl Cluster {
         let scripts: Vec<_> = self.state.scripts().cloned().map(Box::new).collect();
         self.effects.extend(scripts.into_iter().map(Effect::ResumeScript));
         let schedules: Vec<_> = self.state.schedules().iter().map(|(schedule, _)| schedule.clone()).collect();
-        schedules.iter().for_each(|schedule| self.look_at_schedule(schedule, Reach::Own));
+        schedules.iter().for_each(|schedule| self.look_at_schedule(schedule, ChangeScope::Own));
         self.end_reconciliation_if_due(now);
     }
 
@@ -96,8 +96,8 @@ impl Cluster {
 
     fn take_over(&mut self, job: JobId, now: Timestamp) {
         let Some(record) = self.state.job(job) else { return };
-        let (remembered, is_query, cancel) =
-            (remembered(record, self.state.term()), record.is_query, record.cancel_wished);
+        let (recovered, is_query, cancel) =
+            (recovered(record, self.state.term()), record.is_query, record.cancel_requested);
         let (stored, fulfilled) = (record.stored, record.fulfilled_order());
         let Some(graph) = record.graph.clone() else {
             if is_query {
@@ -108,12 +108,12 @@ impl Cluster {
             }
             return;
         };
-        let withdrawing = record.withdrawing.clone();
-        self.effects.extend(withdrawing.map(|damaged| Effect::WithdrawOutput(job, damaged)));
+        let rolling_back = record.rolling_back.clone();
+        self.effects.extend(rolling_back.map(|damaged| Effect::RollBackOutput(job, damaged)));
         let Some(settings) = self.settings_of(&graph, now) else { return };
         self.expect_rows(&graph);
         self.resources.introduce(job, settings.class.clone());
-        let master = JobMaster::take_over(graph, JobEpoch::default(), settings, remembered, now);
+        let master = JobMaster::take_over(graph, JobEpoch::default(), settings, recovered, now);
         self.masters.insert(job, master.with_stored(stored).with_fulfilled(fulfilled));
     }
 
@@ -122,10 +122,10 @@ impl Cluster {
         self.role = Role::Follower;
         self.leave_fleet();
         self.masters.clear();
-        self.agenda = Agenda::default();
+        self.due_queue = DueQueue::default();
         self.poller.clear();
         self.unfollowed.clear();
-        self.rounds = Rounds::default();
+        self.delivery_queue = DeliveryQueue::default();
         self.timers = Timers::default();
         self.deployments.clear();
         self.departures = Default::default();
@@ -185,14 +185,14 @@ impl Cluster {
 
 /// Appends the term to a savepoint's directory. The previous leader may have started writing to the original
 /// one.
-fn with_new_directory(order: SavepointOrder, Term(term): Term) -> SavepointOrder {
-    let folder = order.folder.map(|folder| format!("{}-{term}", folder.trim_end_matches('/')));
-    SavepointOrder { folder, ..order }
+fn with_new_directory(request: SavepointRequest, Term(term): Term) -> SavepointRequest {
+    let folder = request.folder.map(|folder| format!("{}-{term}", folder.trim_end_matches('/')));
+    SavepointRequest { folder, ..request }
 }
 
 /// Extracts what a new job master needs from the job's replicated record.
-fn remembered(record: &JobRecord, term: Term) -> Remembered {
-    Remembered {
+fn recovered(record: &JobRecord, term: Term) -> RecoveredJob {
+    RecoveredJob {
         generation: record.generation,
         graph_since: record.graph_since,
         restarts: record.restarts,
@@ -202,14 +202,14 @@ fn remembered(record: &JobRecord, term: Term) -> Remembered {
         complete_upto: record.complete_upto,
         restored: record.restored.clone(),
         open_commit: record.open_commits.last_key_value().map(|(id, sinks)| (*id, sinks.clone())),
-        withdrawing: record.withdrawing.as_ref().map(|withdrawing| withdrawing.checkpoint),
+        rolling_back: record.rolling_back.as_ref().map(|rolling_back| rolling_back.checkpoint),
         commit: record.commit.clone(),
         ending: record.ending.as_ref().map(|end| (end.status, end.failure.clone())),
-        cancel_wished: record.cancel_wished,
+        cancel_requested: record.cancel_requested,
         savepoints: record
             .open_savepoints()
             .into_iter()
-            .map(|order| with_new_directory(order, term))
+            .map(|request| with_new_directory(request, term))
             .collect(),
     }
 }

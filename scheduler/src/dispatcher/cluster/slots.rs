@@ -8,7 +8,7 @@ use super::{Cluster, Effect};
 use crate::{
     clock::Timestamp,
     job_master::{Event, JobMaster},
-    resource_manager::{GrantedSlot, RegionId, SlotWish, Usage},
+    resource_manager::{GrantedSlot, RegionId, SlotPreference, Usage},
 };
 
 impl Cluster {
@@ -16,13 +16,13 @@ impl Cluster {
         &mut self,
         job: JobId,
         region: RegionId,
-        wishes: Vec<SlotWish>,
+        preferences: Vec<SlotPreference>,
         may_shrink: bool,
         now: Timestamp,
     ) {
         let Some(master) = self.masters.get_mut(&job) else { return };
         self.resources.set_needs(job, master.slot_needs());
-        self.resources.request(job, region, wishes, may_shrink, master.slot_timeout(), now);
+        self.resources.request(job, region, preferences, may_shrink, master.slot_timeout(), now);
     }
 
     pub(super) fn slots_granted(

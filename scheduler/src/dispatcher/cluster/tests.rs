@@ -628,7 +628,7 @@ fn nothing_is_deployed_again_before_the_quorum_knows_of_the_restart() {
 
 /// Accepts a script with one job, which is not planned yet.
 fn accept(world: &mut World, job: u128) {
-    let later = quorum::PlannedLater {
+    let later = quorum::UnplannedJob {
         job: JobId(job),
         name: "j".to_owned(),
         statement: "INSERT".to_owned(),

@@ -6,7 +6,7 @@ use crate::{
     clock::Timestamp,
     job_master::event_time,
     quorum::Command,
-    schedules::{Condition, LookId, Seen},
+    schedules::{Condition, LookId, ProbeResult},
     sensor::shown_in_utc,
 };
 
@@ -41,17 +41,17 @@ impl Cluster {
     }
 
     /// Takes the answer to an `Effect::Look`, at the wall-clock time `now`.
-    pub fn looked(&mut self, look: LookId, seen: Seen, now: Timestamp) {
+    pub fn looked(&mut self, look: LookId, seen: ProbeResult, now: Timestamp) {
         self.poller.answer(self.state.schedules(), look, seen, now);
     }
 
     /// Holds if the watermark has reached `time` at the sinks of every running job called `name`.
-    fn look_at_watermark(&self, name: &str, time: Timestamp) -> Seen {
+    fn look_at_watermark(&self, name: &str, time: Timestamp) -> ProbeResult {
         let named =
             self.masters.iter().filter(|(job, _)| self.state.job(**job).is_some_and(|job| job.name == name));
         let wanted_ms = time.0.try_into().unwrap_or(i64::MAX);
-        Seen::NotYet(match named.map(|(_, master)| event_time::at_sinks(master.execution())).min() {
-            Some(Some(reached_ms)) if reached_ms >= wanted_ms => return Seen::Holds,
+        ProbeResult::NotYet(match named.map(|(_, master)| event_time::at_sinks(master.execution())).min() {
+            Some(Some(reached_ms)) if reached_ms >= wanted_ms => return ProbeResult::Holds,
             Some(Some(reached_ms)) => format!(
                 "the watermark of job `{name}` is at {}, before {}",
                 shown_in_utc(reached_ms),

@@ -13,10 +13,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::super::{DispatcherHandle, Error, input::Input};
 use crate::{
-    beside::beside,
+    blocking::run_blocking,
     catalogs::Author,
     planner::{Planner, Script, StatementOutcome},
-    quorum::{AcceptedScript, PlannedLater, ScriptRecord},
+    quorum::{AcceptedScript, ScriptRecord, UnplannedJob},
     view::JobEnd,
 };
 
@@ -37,7 +37,7 @@ pub(in crate::dispatcher) async fn open(
     options: Options,
     slots: u32,
 ) -> Result<Box<dyn Script>, SqlError> {
-    let opening = beside(move || planner.open(&text, &options, slots));
+    let opening = run_blocking(move || planner.open(&text, &options, slots));
     opening.await.unwrap_or_else(|error| {
         Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
     })
@@ -178,7 +178,7 @@ impl Runner {
 
     /// Returns whether nothing is left to plan: a previous leader submitted the last job, or all jobs were
     /// cancelled while they waited.
-    async fn is_fully_planned(&self, jobs: &[PlannedLater]) -> Result<bool, Abandoned> {
+    async fn is_fully_planned(&self, jobs: &[UnplannedJob]) -> Result<bool, Abandoned> {
         let Some((last, before)) = jobs.split_last() else { return Ok(true) };
         for entry in before {
             let status = self.dispatcher.status(entry.job).await.map_err(|_| Abandoned)?;
@@ -255,7 +255,7 @@ fn script_failure(ended: Result<JobEnd, Error>) -> Result<Option<Failure>, Aband
 async fn fail_rest(
     handle: &DispatcherHandle,
     job: Option<JobId>,
-    mut jobs: VecDeque<PlannedLater>,
+    mut jobs: VecDeque<UnplannedJob>,
     line: u64,
     failure: Failure,
 ) {

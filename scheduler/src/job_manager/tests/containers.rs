@@ -8,7 +8,7 @@ use http::Method;
 use serde_json::json;
 use thalweg_deploy::{
     scaler::Policy,
-    system::{Ask, Cause, ContainerId, ContainerSystem, Deposed, Event, Grant, Link, Order, Report},
+    system::{Ask, Cause, ContainerId, ContainerSystem, Event, Grant, LeadershipLost, Link, Order, Report},
 };
 use thalweg_graph::JobStatus;
 use thalweg_rpc::ToWorker;
@@ -32,7 +32,7 @@ impl ContainerSystem for FakeSystem {
         "fake"
     }
 
-    async fn lead(&self, link: Link) -> Deposed {
+    async fn lead(&self, link: Link) -> LeadershipLost {
         let _ = self.links.send(link);
         self.crash.notified().await;
         panic!("a bug in the driver");
@@ -135,7 +135,7 @@ async fn a_crashed_driver_is_fenced_and_its_successor_gets_its_state() {
     old.journal.commit(note.clone()).await.unwrap();
     system.crash.notify_one();
     let mut new = links.recv().await.unwrap();
-    assert_eq!(old.journal.commit(note).await, Err(Deposed));
+    assert_eq!(old.journal.commit(note).await, Err(LeadershipLost));
     assert_eq!((&new.notes["token"][..], &new.containers[0].container), (&b"t"[..], &id("a")));
     while !matches!(new.orders.recv().await.unwrap(), Order::Launch { .. }) {}
 }

@@ -102,7 +102,7 @@ impl Committer for Recorder {
         Ok(())
     }
 
-    async fn withdraw(&self, _: &SinkDescriptor, _: &[Committable]) -> Result<bool, Failure> {
+    async fn roll_back(&self, _: &SinkDescriptor, _: &[Committable]) -> Result<bool, Failure> {
         Ok(false)
     }
 

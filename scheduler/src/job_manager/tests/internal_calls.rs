@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use thalweg_rpc::{
-    LEADER_PATH, ToLeader, ToWorker, Trust, WORKER_SESSION_PATH, call, handshake::OPENING,
+    LEADER_PATH, Security, ToLeader, ToWorker, WORKER_SESSION_PATH, call, handshake::OPENING,
     secret::ClusterSecret, upgrade,
 };
 use tokio::{
@@ -19,36 +19,36 @@ use crate::{
     testing::registration,
 };
 
-fn trust_with_secret(secret: &str) -> Trust {
-    Trust { secret: Some(ClusterSecret::new(secret).unwrap()), ..Trust::default() }
+fn security_with_secret(secret: &str) -> Security {
+    Security { secret: Some(ClusterSecret::new(secret).unwrap()), ..Security::default() }
 }
 
-async fn server(trust: Trust) -> Server {
-    let config = JobManagerConfig { trust, ..JobManagerConfig::default() };
+async fn server(security: Security) -> Server {
+    let config = JobManagerConfig { security, ..JobManagerConfig::default() };
     let connections = Connections { head_time: Duration::from_millis(300), ..Connections::default() };
     Server::start_with_config(config, connections, Times::default()).await
 }
 
 #[tokio::test]
 async fn a_worker_needs_the_right_secret() {
-    let ours = trust_with_secret("0123456789abcdef");
+    let ours = security_with_secret("0123456789abcdef");
     let server = server(ours.clone()).await;
     let address = server.address.to_string();
     let mut session = upgrade::connect(&address, &ours).await.unwrap();
     session.sender.send(ToLeader::Register(registration("remote", 1))).await.unwrap();
     assert!(matches!(session.receiver.recv().await, Some(ToWorker::Welcome { .. })));
 
-    for (trust, expected) in [
-        (trust_with_secret("0123456789abcdeg"), "differs between the two sides"),
-        (Trust::default(), "set `security.cluster.secret-file`"),
+    for (security, expected) in [
+        (security_with_secret("0123456789abcdeg"), "differs between the two sides"),
+        (Security::default(), "set `security.cluster.secret-file`"),
     ] {
-        let error = upgrade::connect(&address, &trust).await.err().unwrap();
+        let error = upgrade::connect(&address, &security).await.err().unwrap();
         assert!(error.is_refusal(), "{error:?}");
         let text = format!("{error:?} {:?}", std::error::Error::source(&error).map(ToString::to_string));
         assert!(text.contains(expected), "{text}");
     }
     assert!(call::leader(&address, &ours).await.unwrap().is_none());
-    let error = call::leader(&address, &trust_with_secret("0123456789abcdeg")).await.unwrap_err();
+    let error = call::leader(&address, &security_with_secret("0123456789abcdeg")).await.unwrap_err();
     assert!(error.is_refusal(), "{error:?}");
     // The public API does not need the secret.
     assert_eq!(server.get("/v1/overview").await.0, 200);
@@ -56,8 +56,8 @@ async fn a_worker_needs_the_right_secret() {
 
 #[tokio::test]
 async fn a_worker_learns_that_the_jobmanager_has_no_secret() {
-    let server = server(Trust::default()).await;
-    let error = upgrade::connect(&server.address.to_string(), &trust_with_secret("0123456789abcdef"))
+    let server = server(Security::default()).await;
+    let error = upgrade::connect(&server.address.to_string(), &security_with_secret("0123456789abcdef"))
         .await
         .err()
         .unwrap();
@@ -67,7 +67,7 @@ async fn a_worker_learns_that_the_jobmanager_has_no_secret() {
 
 #[tokio::test]
 async fn every_internal_path_asks_for_the_secret() {
-    let server = server(trust_with_secret("0123456789abcdef")).await;
+    let server = server(security_with_secret("0123456789abcdef")).await;
     for (method, path) in [
         ("GET", WORKER_SESSION_PATH),
         ("GET", LEADER_PATH),
@@ -86,7 +86,7 @@ async fn every_internal_path_asks_for_the_secret() {
 
 #[tokio::test]
 async fn a_stalled_or_malformed_handshake_is_closed() {
-    let server = server(trust_with_secret("0123456789abcdef")).await;
+    let server = server(security_with_secret("0123456789abcdef")).await;
     let garbage = [&OPENING[..], &[1, 1], &[0; 64]].concat();
     for bytes in [&OPENING[..3], &OPENING, &garbage] {
         let began = Instant::now();

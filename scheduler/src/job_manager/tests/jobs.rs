@@ -78,7 +78,7 @@ async fn a_worker_that_registers_again_at_once_keeps_its_tasks() {
 }
 
 #[tokio::test]
-async fn cancel_stops_the_tasks_and_withdraws_the_output() {
+async fn cancel_stops_the_tasks_and_rolls_back_the_output() {
     let (manager, recorder) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 1).await;
     let job = manager.dispatcher().submit(graph(7, &[1], &[], &[])).await.unwrap();

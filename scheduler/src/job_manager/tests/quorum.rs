@@ -10,7 +10,7 @@ use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use thalweg_graph::{JobId, JobStatus, VertexId};
-use thalweg_rpc::{Trust, secret::ClusterSecret};
+use thalweg_rpc::{Security, secret::ClusterSecret};
 use tokio::{net::TcpListener, task::JoinHandle};
 
 use super::fakes::{FakePlanner, FakeWorker, LARGE_PLAN, Recorder};
@@ -34,19 +34,19 @@ struct Member {
 }
 
 /// Returns the cluster secret that all members share.
-fn trust() -> Trust {
-    Trust { secret: Some(ClusterSecret::new("the secret of all members").unwrap()), ..Trust::default() }
+fn security() -> Security {
+    Security { secret: Some(ClusterSecret::new("the secret of all members").unwrap()), ..Security::default() }
 }
 
 impl Member {
     async fn start(config: MemberConfig, listener: TcpListener) -> Member {
-        Self::start_with(config, listener, trust(), None).await
+        Self::start_with(config, listener, security(), None).await
     }
 
     async fn start_with(
         config: MemberConfig,
         listener: TcpListener,
-        trust: Trust,
+        security: Security,
         shared: Option<Arc<FolderInMemory>>,
     ) -> Member {
         let recorder = Arc::new(Recorder::default());
@@ -56,7 +56,7 @@ impl Member {
         let artifacts = shared.clone().map(|folder| SharedArtifacts::new(folder));
         let history = shared.map(|folder| History::open(folder, 100));
         let manager_config =
-            JobManagerConfig { options, quorum, trust, history, graphs, artifacts, ..Default::default() };
+            JobManagerConfig { options, quorum, security, history, graphs, artifacts, ..Default::default() };
         let starting =
             JobManager::start(manager_config, Arc::new(FakePlanner), recorder.clone(), recorder.clone());
         let manager = Arc::new(starting.await.unwrap());
@@ -103,12 +103,12 @@ impl Member {
 }
 
 async fn start_quorum(folder: &TempDir) -> Vec<Member> {
-    start_quorum_with(folder, [trust(), trust(), trust()], None).await
+    start_quorum_with(folder, [security(), security(), security()], None).await
 }
 
 async fn start_quorum_with(
     folder: &TempDir,
-    trusts: [Trust; 3],
+    trusts: [Security; 3],
     shared: Option<Arc<FolderInMemory>>,
 ) -> Vec<Member> {
     let mut listeners = Vec::new();
@@ -121,7 +121,7 @@ async fn start_quorum_with(
         .map(|(member, listener)| MemberAddress { member, address: address(listener) })
         .collect();
     let mut started = Vec::new();
-    for ((member, listener), trust) in (1..).zip(listeners).zip(trusts) {
+    for ((member, listener), security) in (1..).zip(listeners).zip(trusts) {
         let folder = folder.path().join(member.to_string());
         let config = MemberConfig {
             member,
@@ -131,7 +131,7 @@ async fn start_quorum_with(
             election_timeout: Duration::from_secs(2),
             log: LogLimits::default(),
         };
-        started.push(Member::start_with(config, listener, trust, shared.clone()).await);
+        started.push(Member::start_with(config, listener, security, shared.clone()).await);
     }
     started
 }
@@ -220,7 +220,7 @@ async fn job_views(dispatcher: &DispatcherHandle, job: JobId) -> Value {
 async fn an_ended_job_looks_the_same_after_a_failover() {
     let folder = tempfile::tempdir().unwrap();
     let history = Some(Arc::new(FolderInMemory::default()));
-    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], history).await;
+    let mut members = start_quorum_with(&folder, [security(), security(), security()], history).await;
     let (first, accepted) = submit(&mut members, "insert").await;
     let job = accepted.jobs[0].jobid;
     let mut worker = FakeWorker::attach(&first.manager, "a", 1).await;
@@ -246,7 +246,8 @@ async fn a_large_graph_survives_a_failover_and_is_deleted_with_its_job() {
     let folder = tempfile::tempdir().unwrap();
     let shared = Arc::new(FolderInMemory::default());
     let graphs = || shared.files.lock().keys().filter(|name| !name.starts_with("jobs-")).count();
-    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], Some(shared.clone())).await;
+    let mut members =
+        start_quorum_with(&folder, [security(), security(), security()], Some(shared.clone())).await;
     let (first, accepted) = submit(&mut members, "large").await;
     let mut worker = FakeWorker::attach(&first.manager, "a", 1).await;
     let task = worker.tasks().await.remove(0);
@@ -271,7 +272,7 @@ async fn a_large_graph_survives_a_failover_and_is_deleted_with_its_job() {
 async fn an_artifact_survives_a_failover() {
     let folder = tempfile::tempdir().unwrap();
     let shared = Arc::new(FolderInMemory::default());
-    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], Some(shared)).await;
+    let mut members = start_quorum_with(&folder, [security(), security(), security()], Some(shared)).await;
     let first = take_leader(&mut members).await;
     let mut upload = first.manager.api.artifacts.begin("daily.sql").await.unwrap();
     upload.write(b"insert").await.unwrap();
@@ -289,7 +290,8 @@ async fn an_artifact_survives_a_failover() {
 async fn a_job_whose_graph_is_lost_fails_and_nothing_else_does() {
     let folder = tempfile::tempdir().unwrap();
     let shared = Arc::new(FolderInMemory::default());
-    let mut members = start_quorum_with(&folder, [trust(), trust(), trust()], Some(shared.clone())).await;
+    let mut members =
+        start_quorum_with(&folder, [security(), security(), security()], Some(shared.clone())).await;
     let (first, accepted) = submit(&mut members, "large").await;
     let job = accepted.jobs[0].jobid;
     while first.manager.dispatcher().job(job).await.unwrap().mode.is_none() {
@@ -337,10 +339,12 @@ async fn accepted_jobs_survive_a_restart_of_all_members() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_quorum_forms_without_a_member_that_has_the_wrong_secret() {
     let folder = tempfile::tempdir().unwrap();
-    let other =
-        Trust { secret: Some(ClusterSecret::new("another secret than theirs").unwrap()), ..Trust::default() };
+    let other = Security {
+        secret: Some(ClusterSecret::new("another secret than theirs").unwrap()),
+        ..Security::default()
+    };
     // Member 1 gets the wrong secret, because it is the one that would bootstrap the quorum.
-    let mut members = start_quorum_with(&folder, [other, trust(), trust()], None).await;
+    let mut members = start_quorum_with(&folder, [other, security(), security()], None).await;
     let leader = take_leader(&mut members).await;
     assert_ne!(leader.config.member, 1);
     let stranger = members.iter().find(|member| member.config.member == 1).unwrap();
@@ -452,9 +456,9 @@ async fn an_unreachable_learner_is_not_promoted_and_can_be_removed() {
     let (learner, address) = start_single(&folder, 2).await;
     quorum.add_learner(address.clone()).await.unwrap();
     learner.crash().await;
-    let patience = Duration::from_secs(2);
-    tokio::time::timeout(patience, quorum.add(address)).await.unwrap_err();
-    tokio::time::timeout(patience, quorum.set_voters([1, 2].into())).await.unwrap_err();
+    let time_limit = Duration::from_secs(2);
+    tokio::time::timeout(time_limit, quorum.add(address)).await.unwrap_err();
+    tokio::time::timeout(time_limit, quorum.set_voters([1, 2].into())).await.unwrap_err();
     assert!(!quorum.status().members[1].votes);
     quorum.remove(2).await.unwrap();
     assert_eq!(quorum.status().members.len(), 1);

@@ -1,9 +1,12 @@
 //! Checks `docs/operations/rest.md` and the OpenAPI document against the route table.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs};
 
 use super::server::Server;
-use crate::rest::{route::Responder, routes::ROUTES};
+use crate::{
+    rest::{route::Responder, routes::ROUTES},
+    testing::in_crate,
+};
 
 fn served() -> BTreeSet<String> {
     ROUTES.iter().map(|route| format!("{} {}", route.method.to_uppercase(), route.path)).collect()
@@ -11,7 +14,7 @@ fn served() -> BTreeSet<String> {
 
 #[test]
 fn the_page_lists_every_operation_and_no_other() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/rest.md");
+    let path = in_crate("../docs/operations/rest.md");
     let page = fs::read_to_string(&path).unwrap();
     let quoted = page.split('`').skip(1).step_by(2);
     let is_operation = |text: &&str| {

@@ -84,8 +84,8 @@ impl World {
 
     fn act(&mut self, action: Action) {
         match action {
-            Action::RequestSlots { region, wishes, .. } => {
-                assert!(self.requests.insert(region, wishes.len()).is_none(), "asked twice");
+            Action::RequestSlots { region, preferences, .. } => {
+                assert!(self.requests.insert(region, preferences.len()).is_none(), "asked twice");
             }
             Action::CancelRequest(region) => drop(self.requests.remove(&region)),
             Action::ReleaseSlot(id) => assert!(self.slots.remove(&id).is_some(), "a slot given back twice"),

@@ -47,15 +47,15 @@ fn a_subtask_gets_its_splits_and_prefers_their_host() {
         Settings::read(&graph.options).unwrap(),
         Timestamp(0),
     );
-    let wishes: Vec<_> = master
+    let preferences: Vec<_> = master
         .handle(Event::Start, Timestamp(0))
         .into_iter()
         .map(|action| match action {
-            Action::RequestSlots { wishes, .. } => wishes[0].preferred_hosts.clone(),
+            Action::RequestSlots { preferences, .. } => preferences[0].preferred_hosts.clone(),
             other => panic!("{other:?}"),
         })
         .collect();
-    assert_eq!(wishes, [["a"], ["b"]]);
+    assert_eq!(preferences, [["a"], ["b"]]);
     let mut world = World::start(graph, 1);
     world.grant();
     for index in 0..parallelism {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::quorum::{
     command::MemberId,
-    status::{Answer, MemberState},
+    status::{MemberState, ReportOutcome},
     types::LogId,
 };
 
@@ -93,10 +93,10 @@ impl QuorumMember {
     async fn check_newcomer(&self, new: &MemberAddress) -> Result<bool, Error> {
         let MemberAddress { member, address } = new;
         let report = match self.calls.report(*member, address).await {
-            Answer::Report(report) => report,
-            Answer::EarlierRelease => return Ok(true),
-            Answer::Absent => return Ok(false),
-            Answer::Unusable => {
+            ReportOutcome::Report(report) => report,
+            ReportOutcome::EarlierRelease => return Ok(true),
+            ReportOutcome::Absent => return Ok(false),
+            ReportOutcome::Unusable => {
                 return Err(Error::Change(format!(
                     "what listens at {address} does not answer as a member. Check that it has started, with \
                      `high-availability.type: raft` and this cluster's secret"
@@ -126,9 +126,9 @@ impl QuorumMember {
             return Ok(());
         }
         let is_gone = match self.calls.report(*member, address).await {
-            Answer::Report(report) => !report.is_from(*member, self.lineage()),
-            Answer::Absent => true,
-            Answer::EarlierRelease | Answer::Unusable => false,
+            ReportOutcome::Report(report) => !report.is_from(*member, self.lineage()),
+            ReportOutcome::Absent => true,
+            ReportOutcome::EarlierRelease | ReportOutcome::Unusable => false,
         };
         if !is_gone {
             return Err(Error::Change(format!(
@@ -147,7 +147,7 @@ impl QuorumMember {
 
     async fn is_own_address(&self, address: &str) -> bool {
         let member = self.config.member;
-        let Answer::Report(report) = self.calls.report(member, address).await else { return false };
+        let ReportOutcome::Report(report) = self.calls.report(member, address).await else { return false };
         report.is_from(member, self.lineage()) && report.state == MemberState::Leader
     }
 

@@ -8,7 +8,7 @@ use tokio::{sync::watch, time::sleep};
 use super::{Error, QuorumMember};
 use crate::quorum::{
     lineage::Lineage,
-    status::{Answer, MemberState, QuorumStatus},
+    status::{MemberState, QuorumStatus, ReportOutcome},
 };
 
 /// The time between two looks, unless the election timeout is longer.
@@ -41,7 +41,7 @@ async fn successor(member: &QuorumMember) -> String {
         let status = member.status();
         let own = status.members.iter().find(|known| known.member == status.member);
         for (other, answer) in status.members.iter().zip(member.ask_all(&status).await) {
-            if let (Some(own), Answer::Report(report)) = (own, answer)
+            if let (Some(own), ReportOutcome::Report(report)) = (own, answer)
                 && report.lineage.supersedes(member.lineage(), own.member, &own.address)
             {
                 return other.address.clone();

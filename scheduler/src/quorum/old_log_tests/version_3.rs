@@ -3,12 +3,14 @@
 use serde_json::{Value, json};
 use thalweg_graph::{JobId, JobStatus, Term};
 
-use super::{Command, Format, JobEnd, PlannedLater, ScriptRecord, State, Timestamp, bytes, encoding, hex};
+use super::{
+    Command, Format, JobEnd, ScriptRecord, State, Timestamp, UnplannedJob, bytes, encoding, hex, in_crate,
+};
 use crate::schedules::{self, RunStatus, Schedule};
 
 /// The commands as version 3 encoded them, followed by the state that they lead to.
 /// `THALWEG_UPDATE_OLD_LOG=1` writes the file if it is missing.
-const VERSION_3: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/quorum/old_log_v3.hex");
+const VERSION_3: &str = "src/quorum/old_log_v3.hex";
 
 fn change(command: Value) -> Command {
     Command::Schedule(serde_json::from_value(command).unwrap())
@@ -17,7 +19,7 @@ fn change(command: Value) -> Command {
 /// Returns the start of an attempt with one job for each of `statements`, and the ends of those jobs.
 fn attempt(number: u64, skipped: u32, statements: &[(&str, JobStatus)]) -> Vec<Command> {
     let (at, job) = (Timestamp(60_010), |index: usize| JobId(u128::from(number) * 10 + index as u128));
-    let jobs = statements.iter().enumerate().map(|(index, (text, _))| PlannedLater {
+    let jobs = statements.iter().enumerate().map(|(index, (text, _))| UnplannedJob {
         job: job(index),
         name: "orders".to_owned(),
         statement: (*text).to_owned(),
@@ -87,12 +89,13 @@ fn commands() -> Vec<Command> {
 fn the_waiting_schedules_of_an_earlier_build_are_read() {
     let (commands, mut state) = (commands(), State::default());
     commands.iter().for_each(|command| drop(state.apply(command.clone(), Term(1)).unwrap()));
-    if std::env::var_os("THALWEG_UPDATE_OLD_LOG").is_some() && !std::path::Path::new(VERSION_3).exists() {
+    if std::env::var_os("THALWEG_UPDATE_OLD_LOG").is_some() && !in_crate(VERSION_3).exists() {
         let log = commands.iter().map(|command| encoding::encode_as(Format::of_command(command), command));
         let all = log.chain([encoding::encode_as(Format::of_state(&state), &state)]);
-        std::fs::write(VERSION_3, all.map(|bytes| hex(&bytes.unwrap()) + "\n").collect::<String>()).unwrap();
+        std::fs::write(in_crate(VERSION_3), all.map(|bytes| hex(&bytes.unwrap()) + "\n").collect::<String>())
+            .unwrap();
     }
-    let kept = std::fs::read_to_string(VERSION_3).unwrap();
+    let kept = std::fs::read_to_string(in_crate(VERSION_3)).unwrap();
     let mut kept = kept.lines().map(bytes);
     for command in commands {
         let bytes = kept.next().unwrap();

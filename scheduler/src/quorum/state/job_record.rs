@@ -15,7 +15,7 @@ use thalweg_graph::{
 use crate::{
     clock::Timestamp,
     graph_store::StoredGraph,
-    job_master::SavepointOrder,
+    job_master::SavepointRequest,
     view::{JobEnd, RestoredCheckpoint},
 };
 
@@ -35,13 +35,14 @@ pub struct JobRecord {
     /// The script's idempotency key.
     #[serde(default)]
     pub key: Option<String>,
-    /// The graph or its outline. `None` before planning and after the job has ended.
+    /// The graph or its topology. `None` before planning and after the job has ended.
     pub graph: Option<Arc<JobGraph>>,
-    /// Set if `graph` is only an outline.
+    /// Set if `graph` is only a topology.
     #[serde(default)]
     pub stored: Option<StoredGraph>,
     /// Whether cancellation was requested.
-    pub cancel_wished: bool,
+    #[serde(rename = "cancel_wished")]
+    pub cancel_requested: bool,
     /// The highest attempt number that may be deployed. Increases with every restart or rescale.
     pub generation: u32,
     /// The generation of the last rescale. Lower attempt numbers belong to a replaced graph.
@@ -69,8 +70,8 @@ pub struct JobRecord {
     /// The output of completed checkpoints that may not be committed yet.
     pub open_commits: BTreeMap<CheckpointId, Vec<SinkOutput>>,
     /// A corrupt checkpoint whose output may not be rolled back yet.
-    #[serde(default)]
-    pub withdrawing: Option<CompletedCheckpoint>,
+    #[serde(default, rename = "withdrawing")]
+    pub rolling_back: Option<CompletedCheckpoint>,
     pub end: Option<(JobEnd, Timestamp)>,
     /// The checkpoint directory to delete after the job has ended. Stored so that a new leader can repeat an
     /// interrupted cleanup.
@@ -83,7 +84,8 @@ pub struct JobRecord {
 pub struct SavepointRecord {
     /// A sequence number among the job's savepoint requests.
     pub number: u64,
-    pub order: SavepointOrder,
+    #[serde(rename = "order")]
+    pub request: SavepointRequest,
     /// The savepoint's directory or the error message. `None` while the request is pending.
     pub outcome: Option<Result<String, String>>,
 }
@@ -92,10 +94,10 @@ pub struct SavepointRecord {
 const SAVEPOINTS_MAX: usize = 64;
 
 impl JobRecord {
-    pub(super) fn order_savepoint(&mut self, order: &SavepointOrder) {
+    pub(super) fn request_savepoint(&mut self, request: &SavepointRequest) {
         let number = self.savepoints.values().map(|savepoint| savepoint.number + 1).max().unwrap_or(0);
-        let record = SavepointRecord { number, order: order.clone(), outcome: None };
-        self.savepoints.insert(order.trigger.clone(), record);
+        let record = SavepointRecord { number, request: request.clone(), outcome: None };
+        self.savepoints.insert(request.trigger.clone(), record);
         let ended = self.savepoints.iter().filter(|(_, savepoint)| savepoint.outcome.is_some());
         let oldest = ended.min_by_key(|(_, savepoint)| savepoint.number).map(|(trigger, _)| trigger.clone());
         if self.savepoints.len() > SAVEPOINTS_MAX
@@ -106,20 +108,21 @@ impl JobRecord {
     }
 
     /// Returns the pending savepoint requests, oldest first.
-    pub fn open_savepoints(&self) -> Vec<SavepointOrder> {
+    pub fn open_savepoints(&self) -> Vec<SavepointRequest> {
         let mut open: Vec<_> =
             self.savepoints.values().filter(|savepoint| savepoint.outcome.is_none()).collect();
         open.sort_by_key(|savepoint| savepoint.number);
-        open.into_iter().map(|savepoint| savepoint.order.clone()).collect()
+        open.into_iter().map(|savepoint| savepoint.request.clone()).collect()
     }
 
     /// Returns the request that led to the latest completed checkpoint or savepoint, if any did.
-    pub(crate) fn fulfilled_order(&self) -> Option<SavepointOrder> {
+    pub(crate) fn fulfilled_order(&self) -> Option<SavepointRequest> {
         let folder = self.restored.as_ref()?.strip_suffix("/_metadata")?.to_owned();
         let outcome = Some(Ok(folder.clone()));
-        let order = self.savepoints.values().find(|savepoint| savepoint.outcome == outcome)?.order.clone();
+        let request =
+            self.savepoints.values().find(|savepoint| savepoint.outcome == outcome)?.request.clone();
         // A leader that inherits a request writes to another directory than the one that was ordered.
-        Some(SavepointOrder { folder: order.folder.and(Some(folder)), ..order })
+        Some(SavepointRequest { folder: request.folder.and(Some(folder)), ..request })
     }
 
     /// Returns the directory from which another job would go on where this one is, or has ended. There is none
@@ -127,7 +130,7 @@ impl JobRecord {
     pub fn restore_point(&self) -> Option<String> {
         if self.status() == JobStatus::Finished {
             let stops =
-                self.savepoints.values().filter(|savepoint| savepoint.order.then != AfterBarrier::GoOn);
+                self.savepoints.values().filter(|savepoint| savepoint.request.then != AfterBarrier::GoOn);
             return stops.filter_map(|stop| stop.outcome.clone()?.ok()).next();
         }
         Some(self.restored.as_ref()?.trim_end_matches("/_metadata").to_owned())

@@ -30,7 +30,7 @@ impl State {
             key: None,
             graph: None,
             stored: None,
-            cancel_wished: false,
+            cancel_requested: false,
             generation: 0,
             graph_since: 0,
             restarts: 0,
@@ -42,7 +42,7 @@ impl State {
             restored: None,
             savepoints: BTreeMap::new(),
             open_commits: BTreeMap::new(),
-            withdrawing: None,
+            rolling_back: None,
             end: None,
             removable: None,
         };
@@ -63,7 +63,7 @@ impl State {
             }
             Some(record) if record.graph.is_some() => return Err(Refusal::JobExists(job)),
             // The job was cancelled or failed while it was being planned.
-            Some(record) if record.end.is_some() || record.cancel_wished => {
+            Some(record) if record.end.is_some() || record.cancel_requested => {
                 return Err(Refusal::JobEnded(job));
             }
             Some(record) => record,
@@ -81,7 +81,7 @@ impl State {
     ) -> Result<Vec<Effect>, Refusal> {
         let job = graph.job;
         let record = self.open_job_mut(job)?;
-        if record.commit.is_some() || record.ending.is_some() || record.cancel_wished {
+        if record.commit.is_some() || record.ending.is_some() || record.cancel_requested {
             return Err(Refusal::JobEnded(job));
         }
         // No attempt has this number yet, because a generation is recorded here before it is deployed.
@@ -96,10 +96,10 @@ impl State {
 
     pub(super) fn cancel(&mut self, job: JobId) -> Result<Vec<Effect>, Refusal> {
         let record = self.jobs.get_mut(&job).ok_or(Refusal::UnknownJob(job))?;
-        if record.end.is_some() || record.cancel_wished {
+        if record.end.is_some() || record.cancel_requested {
             return Ok(Vec::new());
         }
-        record.cancel_wished = true;
+        record.cancel_requested = true;
         Ok(vec![Effect::Cancel(job)])
     }
 

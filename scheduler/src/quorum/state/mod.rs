@@ -2,7 +2,7 @@
 //! is deterministic, so every member reaches the same state.
 //!
 //! A job is *open* until it has ended. Its *generation* is the attempt number of its latest restart or
-//! rescale. For a large job graph, the state holds only an *outline*: the graph without plans and splits.
+//! rescale. For a large job graph, the state holds only a *topology*: the graph without plans and splits.
 
 mod outcome;
 mod job_record;
@@ -17,7 +17,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use thalweg_deploy::{
     fleet::{self, Change, Fleet, Tenure},
-    system::Deposed,
+    system::LeadershipLost,
 };
 use thalweg_graph::{JobId, Term, WorkerId};
 
@@ -74,7 +74,7 @@ impl State {
             }
             Command::AcceptScript { key, script, jobs, at } => self.accept_script(key, script, jobs, at),
             Command::SubmitJob { graph, at } => self.submit(graph, None, at),
-            Command::SubmitLargeJob { outline, stored, at } => self.submit(outline, Some(stored), at),
+            Command::SubmitLargeJob { topology, stored, at } => self.submit(topology, Some(stored), at),
             Command::CancelJob { job } => self.cancel(job),
             Command::RestartJob { job, generation, restarts, restored } => {
                 let record = self.open_job_mut(job)?;
@@ -84,7 +84,7 @@ impl State {
                 Ok(vec![Effect::Restarted(job, generation)])
             }
             Command::RescaleJob { graph } => self.rescale(graph, None),
-            Command::RescaleLargeJob { outline, stored } => self.rescale(outline, Some(stored)),
+            Command::RescaleLargeJob { topology, stored } => self.rescale(topology, Some(stored)),
             Command::DecideCommit { job, sinks } => {
                 self.open_job_mut(job)?.commit = Some(sinks.clone());
                 Ok(vec![Effect::Commit(job, sinks)])
@@ -96,9 +96,9 @@ impl State {
             Command::CompleteCheckpoint { job, completed, sinks, trigger } => {
                 self.complete_checkpoint(job, completed, sinks, trigger)
             }
-            Command::OrderSavepoint { job, order } => {
-                self.open_job_mut(job)?.order_savepoint(&order);
-                Ok(vec![Effect::TakeSavepoint(job, order)])
+            Command::RequestSavepoint { job, request } => {
+                self.open_job_mut(job)?.request_savepoint(&request);
+                Ok(vec![Effect::TakeSavepoint(job, request)])
             }
             Command::RefuseSavepoint { job, trigger, why } => {
                 if let Some(savepoint) = self.open_job_mut(job)?.savepoints.get_mut(&trigger) {
@@ -112,12 +112,12 @@ impl State {
                 record.restored = Some(restored);
                 // A new leader must not commit this output again.
                 record.open_commits.remove(&damaged.checkpoint);
-                record.withdrawing = Some(damaged.clone());
-                Ok(vec![Effect::WithdrawOutput(job, damaged)])
+                record.rolling_back = Some(damaged.clone());
+                Ok(vec![Effect::RollBackOutput(job, damaged)])
             }
-            Command::OutputWithdrawn { job, checkpoint } => {
+            Command::OutputRolledBack { job, checkpoint } => {
                 let record = self.open_job_mut(job)?;
-                record.withdrawing.take_if(|withdrawing| withdrawing.checkpoint == checkpoint);
+                record.rolling_back.take_if(|rolling_back| rolling_back.checkpoint == checkpoint);
                 Ok(Vec::new())
             }
             Command::CheckpointVisible { job, checkpoint } => {
@@ -146,7 +146,7 @@ impl State {
     }
 
     fn change_fleet(&mut self, tenure: Tenure, change: Change) -> Result<Vec<Effect>, Refusal> {
-        let effects = self.fleet.apply(tenure, change).map_err(|Deposed| Refusal::Deposed)?;
+        let effects = self.fleet.apply(tenure, change).map_err(|LeadershipLost| Refusal::LeadershipLost)?;
         for effect in &effects {
             // In the same entry, so that no later leader waits for the worker.
             if let fleet::Effect::Retired { grant, .. } = effect {

@@ -7,7 +7,7 @@ use thalweg_deploy::fleet;
 use thalweg_graph::{CheckpointId, JobGraph, JobId, checkpoint::CompletedCheckpoint, table::SinkOutput};
 
 use crate::{
-    catalogs, graph_store::StoredGraph, job_master::SavepointOrder, quorum::command::MemberId, schedules,
+    catalogs, graph_store::StoredGraph, job_master::SavepointRequest, quorum::command::MemberId, schedules,
 };
 
 /// A consequence of an applied command, for the leader to act on. Followers act only on `Led` and
@@ -24,7 +24,7 @@ pub enum Effect {
     Rescale(Arc<JobGraph>, u32),
     /// The job's failure or cancellation is recorded, so its staged output may be discarded.
     EndDecided(JobId),
-    TakeSavepoint(JobId, SavepointOrder),
+    TakeSavepoint(JobId, SavepointRequest),
     /// Delete a graph from the graph store.
     DropGraph(JobId, StoredGraph),
     /// Create a job master and start the job.
@@ -35,12 +35,12 @@ pub enum Effect {
     /// Commit a checkpoint's output.
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
     /// Roll back the output of a corrupt checkpoint.
-    WithdrawOutput(JobId, CompletedCheckpoint),
+    RollBackOutput(JobId, CompletedCheckpoint),
     Ended(JobId),
     /// The ended job was evicted, because too many jobs ended after it.
     Forgotten(JobId),
     /// This schedule changed, so check what is due for it.
-    LookAtSchedule(String, schedules::Reach),
+    LookAtSchedule(String, schedules::ChangeScope),
     Fleet(fleet::Effect),
 }
 
@@ -66,7 +66,8 @@ pub enum Refusal {
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
     #[error("another leader has taken over the containers")]
-    Deposed,
+    #[serde(rename = "Deposed")]
+    LeadershipLost,
     #[error(transparent)]
     Catalog(#[from] catalogs::Refusal),
 }

@@ -6,7 +6,7 @@ use thalweg_graph::JobId;
 use super::{Effect, Refusal, State};
 use crate::{
     clock::Timestamp,
-    quorum::command::{PlannedLater, ScriptRecord},
+    quorum::command::{ScriptRecord, UnplannedJob},
     schedules::RunId,
 };
 
@@ -15,7 +15,7 @@ use crate::{
 pub struct KeyRecord {
     /// A hash of the request, to detect reuse of the key for another script.
     pub fingerprint: u64,
-    pub jobs: Vec<PlannedLater>,
+    pub jobs: Vec<UnplannedJob>,
 }
 
 /// A script that the quorum has accepted, with its jobs.
@@ -23,7 +23,7 @@ pub struct KeyRecord {
 pub struct AcceptedScript {
     pub script: Box<ScriptRecord>,
     /// In the order in which they run.
-    pub jobs: Vec<PlannedLater>,
+    pub jobs: Vec<UnplannedJob>,
 }
 
 impl State {
@@ -31,7 +31,7 @@ impl State {
         &mut self,
         key: Option<(String, u64)>,
         script: Box<ScriptRecord>,
-        jobs: Vec<PlannedLater>,
+        jobs: Vec<UnplannedJob>,
         at: Timestamp,
     ) -> Result<Vec<Effect>, Refusal> {
         if let Some(job) = jobs.iter().find(|job| self.jobs.contains_key(&job.job)) {
@@ -41,7 +41,7 @@ impl State {
             return Err(Refusal::KeyUsed(key.clone()));
         }
         let first = jobs.first().map(|job| job.job);
-        for PlannedLater { job, name, statement, is_query, .. } in jobs.clone() {
+        for UnplannedJob { job, name, statement, is_query, .. } in jobs.clone() {
             let record = self.insert(job, name, statement, is_query, at);
             record.script = first;
             record.key = key.as_ref().map(|(key, _)| key.clone());
@@ -64,7 +64,7 @@ impl State {
         run: RunId,
         attempt: u32,
         script: Box<ScriptRecord>,
-        jobs: Vec<PlannedLater>,
+        jobs: Vec<UnplannedJob>,
         at: Timestamp,
     ) -> Result<Vec<Effect>, Refusal> {
         self.schedules.check_awaited(&run, attempt)?;
@@ -80,7 +80,7 @@ impl State {
     pub(super) fn drop_script(&mut self, first: Option<JobId>) {
         let jobs = &self.jobs;
         let has_ended =
-            |script_job: &PlannedLater| jobs.get(&script_job.job).is_none_or(|record| record.end.is_some());
+            |script_job: &UnplannedJob| jobs.get(&script_job.job).is_none_or(|record| record.end.is_some());
         let is_over = |accepted: &AcceptedScript| accepted.jobs.iter().all(has_ended);
         match first {
             Some(first) if self.scripts.get(&first).is_some_and(is_over) => {

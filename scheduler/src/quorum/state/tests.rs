@@ -6,14 +6,14 @@ use super::*;
 use crate::{
     access::{Role, TokenDigest},
     clock::Timestamp,
-    quorum::command::{PlannedLater, ScriptRecord},
+    quorum::command::{ScriptRecord, UnplannedJob},
 };
 
 const TERM: Term = Term(1);
 
-fn script_job(job: u128) -> PlannedLater {
+fn script_job(job: u128) -> UnplannedJob {
     let (name, statement) = ("j".to_owned(), "INSERT".to_owned());
-    PlannedLater { job: JobId(job), name, statement, line: 1, is_query: false }
+    UnplannedJob { job: JobId(job), name, statement, line: 1, is_query: false }
 }
 
 fn accept(state: &mut State, key: &str, job: u128) -> Result<Vec<Effect>, Refusal> {
@@ -105,11 +105,11 @@ fn an_ended_job_keeps_its_restore_point_unless_it_has_read_all_its_input() {
         let (mut state, job, trigger) = (State::default(), JobId(1), "t".to_owned());
         accept(&mut state, "a", 1).unwrap();
         assert_eq!(state.job(job).unwrap().restore_point(), None);
-        let order = crate::job_master::SavepointOrder { trigger: trigger.clone(), folder: None, then };
+        let request = crate::job_master::SavepointRequest { trigger: trigger.clone(), folder: None, then };
         let manifest = "file:///s/_metadata".to_owned();
         let completed = CompletedCheckpoint { checkpoint: CheckpointId(1), manifest, savepoint: true };
         for command in [
-            Command::OrderSavepoint { job, order },
+            Command::RequestSavepoint { job, request },
             Command::CompleteCheckpoint { job, completed, sinks: Vec::new(), trigger: Some(trigger) },
             Command::EndJob { job, end: JobEnd { status, failure: None }, at: Timestamp(2), ended_max: 9 },
         ] {

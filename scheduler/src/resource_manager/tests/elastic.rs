@@ -8,11 +8,11 @@ use crate::resource_manager::{demand::DEMAND_SLOTS_MAX, elastic::RETRY_AFTER, re
 const GIB: u64 = 1 << 30;
 const LOCALITY_WAIT: Duration = Duration::from_secs(3);
 
-const PLAIN: Needs =
-    Needs { slot_memory_bytes: 0, locality_wait: Duration::ZERO, has_default_parallelism: false };
-const LARGE: Needs = Needs { slot_memory_bytes: 4 * GIB, ..PLAIN };
-const LOCAL: Needs = Needs { locality_wait: LOCALITY_WAIT, ..PLAIN };
-const FLEXIBLE: Needs = Needs { has_default_parallelism: true, ..PLAIN };
+const PLAIN: JobRequirements =
+    JobRequirements { slot_memory_bytes: 0, locality_wait: Duration::ZERO, has_default_parallelism: false };
+const LARGE: JobRequirements = JobRequirements { slot_memory_bytes: 4 * GIB, ..PLAIN };
+const LOCAL: JobRequirements = JobRequirements { locality_wait: LOCALITY_WAIT, ..PLAIN };
+const FLEXIBLE: JobRequirements = JobRequirements { has_default_parallelism: true, ..PLAIN };
 
 fn policy(slots_max: u32) -> Policy {
     Policy { slots_max, ..Policy::from_options(&Default::default()).unwrap() }
@@ -33,14 +33,15 @@ fn add(manager: &mut ResourceManager, name: &str, memory_bytes: u64) {
 }
 
 /// Requests a slot for each entry of `hosts`, which lists its preferred hosts.
-fn ask(manager: &mut ResourceManager, job: u128, region: u32, needs: Needs, hosts: &[&str]) {
-    let wish =
-        |hosts: &&str| SlotWish { preferred_hosts: hosts.split_whitespace().map(String::from).collect() };
+fn ask(manager: &mut ResourceManager, job: u128, region: u32, needs: JobRequirements, hosts: &[&str]) {
+    let preference = |hosts: &&str| SlotPreference {
+        preferred_hosts: hosts.split_whitespace().map(String::from).collect(),
+    };
     manager.set_needs(JobId(job), needs);
     manager.request(
         JobId(job),
         RegionId(region),
-        hosts.iter().map(wish).collect(),
+        hosts.iter().map(preference).collect(),
         false,
         TIMEOUT,
         manager.now,
@@ -230,7 +231,7 @@ fn a_fixed_cluster_neither_waits_for_hosts_nor_shrinks_a_new_job() {
     assert_eq!((granted(&mut manager), demand(&manager)), (vec![2], vec![]));
 }
 
-fn needs_of(job: u128) -> Needs {
+fn needs_of(job: u128) -> JobRequirements {
     [PLAIN, LARGE, LOCAL, FLEXIBLE][job as usize / 2]
 }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::view;
 use crate::{
     access::Caller,
-    beside::beside,
+    blocking::run_blocking,
     dispatcher::Error,
     rest::{api::Api, error::ApiError, ids::SchedulePath, parameters},
     schedules::{Refusal, ScheduleRecord, Schedules},
@@ -79,7 +79,8 @@ fn related(all: &Schedules, name: &str) -> Result<Vec<Arc<ScheduleRecord>>, Refu
 /// Each entry evaluates a cron expression, so a long list must not hold up the thread that serves heartbeats.
 async fn summaries(api: &Api, records: Vec<Arc<ScheduleRecord>>) -> Result<Value, ApiError> {
     let now = (api.wall_clock)();
-    let entries = beside(move || records.iter().map(|record| view::summary(record, now)).collect()).await;
+    let entries =
+        run_blocking(move || records.iter().map(|record| view::summary(record, now)).collect()).await;
     let entries: Value =
         entries.map_err(|error| ApiError::internal(format!("cannot list the schedules: {error}")))?;
     // Unlike `json!`, this does not copy the entries.

@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::definition;
 use crate::{
     clock::Timestamp,
-    courier,
     dispatcher::{Error, ScriptRequest},
+    notifier,
     rest::{api::Api, error::ApiError, sql},
     schedules::{
         self, Notify, Probe, Refusal, Refused, Schedule, ScheduleRecord, place_in_script, substitute,
@@ -132,7 +132,7 @@ fn check_definition(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<()
     definition::refuse_masks(schedule)?;
     schedule.check(now).map_err(|error| placed(error, schedule))?;
     for (index, notify) in schedule.notify.iter().enumerate() {
-        courier::admit(api.courier.as_ref(), std::slice::from_ref(notify)).map_err(|why| {
+        notifier::admit(api.notifier.as_ref(), std::slice::from_ref(notify)).map_err(|why| {
             ApiError::bad_request("target-not-allowed", why).in_field(format!("notify[{index}]"))
         })?;
     }

@@ -25,7 +25,8 @@ pub struct Match {
     pub path: String,
     /// A partition's keys and values, in the order of the condition. Empty for other matches.
     pub partition: Vec<(String, String)>,
-    /// When it was last written. It may be left at zero for a match that is [`Known`](super::Known).
+    /// When it was last written. It may be left at zero for a match that is in
+    /// [`KnownMatches`](super::KnownMatches).
     pub modified: Timestamp,
 }
 

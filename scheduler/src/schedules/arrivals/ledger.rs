@@ -22,7 +22,7 @@ pub struct Arrivals {
     pub(super) round: u64,
     /// Whether the matches from before `since` are among the known ones.
     pub(super) has_baseline: bool,
-    pub(super) known: Known,
+    pub(super) known: KnownMatches,
     /// The time of the newest run whose arrival had no time of its own.
     newest: Timestamp,
     problem: Option<String>,
@@ -30,9 +30,9 @@ pub struct Arrivals {
 
 /// The matches that will start no run. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known(pub(super) Arc<BTreeSet<u64>>);
+pub struct KnownMatches(pub(super) Arc<BTreeSet<u64>>);
 
-impl Known {
+impl KnownMatches {
     /// Returns whether a [`Match`](super::Match) with these fields is known. A listing need not confirm it.
     pub fn contains(&self, path: &str, partition: &[(String, String)]) -> bool {
         self.0.contains(&id_of(path, partition))
@@ -81,7 +81,7 @@ impl Arrivals {
     }
 
     /// Returns the matches that will start no run.
-    pub fn known(&self) -> &Known {
+    pub fn known(&self) -> &KnownMatches {
         &self.known
     }
 

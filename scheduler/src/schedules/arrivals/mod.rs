@@ -14,7 +14,7 @@ mod tests;
 
 pub use self::{
     arrival::{Arrival, Match},
-    ledger::{Arrivals, Known, MATCHES_MAX, Report},
+    ledger::{Arrivals, KnownMatches, MATCHES_MAX, Report},
 };
 pub(super) use self::{
     arrival::{sample, value},

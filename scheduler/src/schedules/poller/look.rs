@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use super::super::{
-    arrivals::{self, Arrival, Known, Match, Source},
+    arrivals::{self, Arrival, KnownMatches, Match, Source},
     condition::Condition,
     schedule::Schedule,
     timing::Timing,
@@ -49,13 +49,14 @@ pub struct LookId(pub(super) u64);
 pub struct Look {
     pub id: LookId,
     pub probe: Arc<Probe>,
-    /// Set if all matches are to be listed. The answer is then [`Seen::Found`] or [`Seen::Failed`].
-    pub known: Option<Known>,
+    /// Set if all matches are to be listed. The answer is then [`ProbeResult::Found`] or
+    /// [`ProbeResult::Failed`].
+    pub known: Option<KnownMatches>,
 }
 
 /// The answer to a look.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Seen {
+pub enum ProbeResult {
     Holds,
     /// The condition does not hold. The text is a sentence that says what is missing.
     NotYet(String),
@@ -83,14 +84,14 @@ impl Refused {
 
 /// What the variables in a condition are filled from.
 #[derive(Clone, Copy)]
-pub(super) struct Occasion<'a> {
+pub(super) struct VariableValues<'a> {
     pub(super) schedule: &'a Schedule,
     pub(super) timing: &'a Timing,
     pub(super) time: Timestamp,
     pub(super) arrival: Option<&'a Arrival>,
 }
 
-impl Occasion<'_> {
+impl VariableValues<'_> {
     pub(super) fn probe(self, condition: &Condition) -> Result<Probe, String> {
         let is_timed = matches!(condition, Condition::Topic { .. } | Condition::Watermark { .. });
         Ok(Probe {
@@ -129,13 +130,13 @@ impl Probe {
     /// Validates a schedule's conditions, and returns one probe for each as a run at `time` would have them.
     pub fn samples(schedule: &Schedule, timing: &Timing, time: Timestamp) -> Result<Vec<Probe>, Refused> {
         let arrival = arrivals::sample(timing);
-        let occasion = Occasion { schedule, timing, time, arrival: arrival.as_ref() };
+        let values = VariableValues { schedule, timing, time, arrival: arrival.as_ref() };
         let sample = |index: usize, condition: &Condition| {
             condition.check()?;
             if index > 0 || !schedule.runs_on_arrival() {
-                return occasion.probe(condition);
+                return values.probe(condition);
             }
-            occasion.source_probe(&Source::of(schedule)?)
+            values.source_probe(&Source::of(schedule)?)
         };
         let numbered = schedule.when.iter().enumerate();
         numbered

@@ -5,7 +5,7 @@
 
 mod look;
 mod rate;
-mod turns;
+mod look_queue;
 mod folders;
 mod watches;
 mod reasons;
@@ -15,6 +15,6 @@ mod polling;
 mod tests;
 
 pub use self::{
-    look::{Look, LookId, Probe, Refused, Scope, Seen},
+    look::{Look, LookId, Probe, ProbeResult, Refused, Scope},
     polling::Poller,
 };

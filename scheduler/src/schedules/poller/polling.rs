@@ -10,13 +10,13 @@ use std::{
 use super::{
     super::{
         Command, RunId, ScheduleRecord, Schedules,
-        arrivals::{Known, Match},
+        arrivals::{KnownMatches, Match},
         run::truncated,
     },
-    look::{Look, LookId, Seen},
+    look::{Look, LookId, ProbeResult},
     reasons::Reasons,
     waiter::Waiter,
-    watches::{Watches, Who},
+    watches::{WaiterId, Watches},
 };
 use crate::clock::Timestamp;
 
@@ -29,10 +29,10 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// other methods.
 #[derive(Debug, Default)]
 pub struct Poller {
-    waiters: BTreeMap<Who, Waiter>,
+    waiters: BTreeMap<WaiterId, Waiter>,
     watches: Watches,
     /// The waiters whose proposal is under way, by `rests_until`.
-    resting: BTreeSet<(Timestamp, Who)>,
+    resting: BTreeSet<(Timestamp, WaiterId)>,
     reasons: Reasons,
     proposals: Vec<Command>,
     wall: Timestamp,
@@ -45,22 +45,22 @@ impl Poller {
     pub fn follow(&mut self, schedules: &Schedules, name: &str, now: Timestamp) {
         self.set_time(now);
         let (record, schedule) = (schedules.get(name), Arc::<str>::from(name));
-        let who = |run| Who { schedule: schedule.clone(), run };
+        let waiter_id = |run| WaiterId { schedule: schedule.clone(), run };
         let mut wanted = record.map(|record| waiting_in(record)).unwrap_or_default();
         let mut outdated = Vec::new();
-        for (who, waiter) in self.waiters.range(who(None)..=who(Some(u64::MAX))) {
+        for (waiter_id, waiter) in self.waiters.range(waiter_id(None)..=waiter_id(Some(u64::MAX))) {
             let is_current = record.is_some_and(|record| {
                 let has_reported =
                     waiter.rests_until.is_some() && waiter.version != record.arrivals.version();
-                waiter.schedule == record.schedule && !(who.run.is_none() && has_reported)
+                waiter.schedule == record.schedule && !(waiter_id.run.is_none() && has_reported)
             });
-            if !(is_current && wanted.remove(&who.run)) {
-                outdated.push(who.clone());
+            if !(is_current && wanted.remove(&waiter_id.run)) {
+                outdated.push(waiter_id.clone());
             }
         }
-        outdated.iter().for_each(|who| self.remove(who));
+        outdated.iter().for_each(|waiter_id| self.remove(waiter_id));
         if let Some(record) = record {
-            wanted.into_iter().for_each(|run| self.add(record, who(run)));
+            wanted.into_iter().for_each(|run| self.add(record, waiter_id(run)));
         }
     }
 
@@ -74,9 +74,11 @@ impl Poller {
     /// Returns the looks to begin now. Each must be answered, however late: it takes up a place until then.
     pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Look> {
         self.set_time(now);
-        while let Some((_, who)) = self.resting.first().filter(|(until, _)| *until <= self.steady).cloned() {
-            self.remove(&who);
-            self.follow(schedules, &who.schedule, now);
+        while let Some((_, waiter_id)) =
+            self.resting.first().filter(|(until, _)| *until <= self.steady).cloned()
+        {
+            self.remove(&waiter_id);
+            self.follow(schedules, &waiter_id.schedule, now);
         }
         while let Some((silent, why)) = self.watches.take_silent(self.steady) {
             silent.into_iter().for_each(|id| self.tell_all(schedules, id, &why, true));
@@ -86,27 +88,30 @@ impl Poller {
             let probe = watch.probe.clone();
             let known = probe.source_of.as_deref().and_then(|name| {
                 let ledger = &schedules.get(name)?.arrivals;
-                self.waiters.get_mut(&Who { schedule: name.into(), run: None })?.version = ledger.version();
+                self.waiters.get_mut(&WaiterId { schedule: name.into(), run: None })?.version =
+                    ledger.version();
                 Some(ledger.known().clone())
             });
             looks.push(Look {
                 id,
                 probe,
-                known: known.or_else(|| watch.lists.as_ref().map(|_| Known::default())),
+                known: known.or_else(|| watch.lists.as_ref().map(|_| KnownMatches::default())),
             });
         }
         looks
     }
 
     /// Takes the answer to a look.
-    pub fn answer(&mut self, schedules: &Schedules, id: LookId, seen: Seen, now: Timestamp) {
+    pub fn answer(&mut self, schedules: &Schedules, id: LookId, seen: ProbeResult, now: Timestamp) {
         self.set_time(now);
         let Some(took) = self.watches.end(id, &seen, self.steady) else { return };
         match seen {
-            Seen::Holds => self.waiters_of(id).into_iter().for_each(|who| self.go_on(schedules, who)),
-            Seen::NotYet(why) => self.tell_all(schedules, id, &why, false),
-            Seen::Failed(why) => self.tell_all(schedules, id, &why, true),
-            Seen::Found(matches) => {
+            ProbeResult::Holds => {
+                self.waiters_of(id).into_iter().for_each(|waiter_id| self.go_on(schedules, waiter_id))
+            }
+            ProbeResult::NotYet(why) => self.tell_all(schedules, id, &why, false),
+            ProbeResult::Failed(why) => self.tell_all(schedules, id, &why, true),
+            ProbeResult::Found(matches) => {
                 let began = Timestamp(now.0.saturating_sub(took.as_millis() as u64));
                 self.report(schedules, id, matches, began);
             }
@@ -135,63 +140,65 @@ impl Poller {
         self.wall = now;
     }
 
-    fn add(&mut self, record: &ScheduleRecord, who: Who) {
-        match Waiter::new(record, who.run) {
+    fn add(&mut self, record: &ScheduleRecord, waiter_id: WaiterId) {
+        match Waiter::new(record, waiter_id.run) {
             Ok(waiter) => {
-                self.waiters.insert(who.clone(), waiter);
-                self.watch_or_release(who);
+                self.waiters.insert(waiter_id.clone(), waiter);
+                self.watch_or_release(waiter_id);
             }
-            Err(why) => self.proposals.extend(telling(record, &who, &truncated(&why), self.wall)),
+            Err(why) => self.proposals.extend(telling(record, &waiter_id, &truncated(&why), self.wall)),
         }
     }
 
-    fn remove(&mut self, who: &Who) {
-        let Some(waiter) = self.waiters.remove(who) else { return };
-        self.reasons.withdraw(who);
+    fn remove(&mut self, waiter_id: &WaiterId) {
+        let Some(waiter) = self.waiters.remove(waiter_id) else { return };
+        self.reasons.remove(waiter_id);
         match (waiter.rests_until, waiter.probe()) {
-            (Some(until), _) => _ = self.resting.remove(&(until, who.clone())),
-            (None, Some(probe)) => self.watches.leave(probe, who),
+            (Some(until), _) => _ = self.resting.remove(&(until, waiter_id.clone())),
+            (None, Some(probe)) => self.watches.leave(probe, waiter_id),
             (None, None) => {}
         }
     }
 
-    fn waiters_of(&mut self, id: LookId) -> Vec<Who> {
+    fn waiters_of(&mut self, id: LookId) -> Vec<WaiterId> {
         self.watches.get_mut(id).map(|watch| watch.waiters.iter().cloned().collect()).unwrap_or_default()
     }
 
     /// Moves a run past the condition that has held.
-    fn go_on(&mut self, schedules: &Schedules, who: Who) {
-        let Some(waiter) = self.waiters.get_mut(&who).filter(|_| who.run.is_some()) else { return };
+    fn go_on(&mut self, schedules: &Schedules, waiter_id: WaiterId) {
+        let Some(waiter) = self.waiters.get_mut(&waiter_id).filter(|_| waiter_id.run.is_some()) else {
+            return;
+        };
         // The conditions may have been replaced since the schedule was last followed.
-        if schedules.get(&who.schedule).is_none_or(|record| record.schedule != waiter.schedule) {
+        if schedules.get(&waiter_id.schedule).is_none_or(|record| record.schedule != waiter.schedule) {
             return;
         }
         if let Some(probe) = waiter.probe() {
-            self.watches.leave(probe, &who);
+            self.watches.leave(probe, &waiter_id);
         }
         waiter.held();
-        self.reasons.withdraw(&who);
-        self.watch_or_release(who);
+        self.reasons.remove(&waiter_id);
+        self.watch_or_release(waiter_id);
     }
 
-    fn watch_or_release(&mut self, who: Who) {
-        match (self.waiters.get(&who).and_then(Waiter::probe), who.run) {
-            (Some(probe), _) => self.watches.join(probe, who),
+    fn watch_or_release(&mut self, waiter_id: WaiterId) {
+        match (self.waiters.get(&waiter_id).and_then(Waiter::probe), waiter_id.run) {
+            (Some(probe), _) => self.watches.join(probe, waiter_id),
             (None, Some(number)) => {
-                let run = RunId { schedule: who.schedule.to_string(), number };
-                self.propose_and_rest(Command::Release { run, at: self.wall }, who);
+                let run = RunId { schedule: waiter_id.schedule.to_string(), number };
+                self.propose_and_rest(Command::Release { run, at: self.wall }, waiter_id);
             }
             (None, None) => {}
         }
     }
 
-    fn propose_and_rest(&mut self, command: Command, who: Who) {
-        let Some(waiter) = self.waiters.get_mut(&who) else { return };
+    fn propose_and_rest(&mut self, command: Command, waiter_id: WaiterId) {
+        let Some(waiter) = self.waiters.get_mut(&waiter_id) else { return };
         if let Some(probe) = waiter.probe() {
-            self.watches.leave(probe, &who);
+            self.watches.leave(probe, &waiter_id);
         }
         self.proposals.push(command);
-        self.resting.insert((*waiter.rests_until.insert(self.steady.after(PROPOSAL_TIMEOUT)), who));
+        self.resting.insert((*waiter.rests_until.insert(self.steady.after(PROPOSAL_TIMEOUT)), waiter_id));
     }
 
     /// Makes `why` the reason of every waiter of a watch.
@@ -201,17 +208,19 @@ impl Poller {
             return;
         };
         let mut all_show_it = true;
-        for who in &watch.waiters {
-            let Some((waiter, record)) = self.waiters.get_mut(who).zip(schedules.get(&who.schedule)) else {
+        for waiter_id in &watch.waiters {
+            let Some((waiter, record)) =
+                self.waiters.get_mut(waiter_id).zip(schedules.get(&waiter_id.schedule))
+            else {
                 continue;
             };
             waiter.start_over();
-            let command = telling(record, who, &why, self.wall);
+            let command = telling(record, waiter_id, &why, self.wall);
             all_show_it &= command.is_none();
             match command {
-                None => self.reasons.withdraw(who),
+                None => self.reasons.remove(waiter_id),
                 Some(_) if !waiter.may_tell(is_failure, self.steady) => {}
-                Some(command @ Command::Explain { .. }) => self.reasons.queue(who, command),
+                Some(command @ Command::Explain { .. }) => self.reasons.queue(waiter_id, command),
                 Some(command) => self.proposals.push(command),
             }
         }
@@ -222,8 +231,9 @@ impl Poller {
     fn report(&mut self, schedules: &Schedules, id: LookId, matches: Vec<Match>, began: Timestamp) {
         let Some(watch) = self.watches.get_mut(id) else { return };
         watch.told = None;
-        let Some(who) = watch.waiters.first().cloned() else { return };
-        let Some((waiter, record)) = self.waiters.get_mut(&who).zip(schedules.get(&who.schedule)) else {
+        let Some(waiter_id) = watch.waiters.first().cloned() else { return };
+        let Some((waiter, record)) = self.waiters.get_mut(&waiter_id).zip(schedules.get(&waiter_id.schedule))
+        else {
             return;
         };
         // The sensor has not confirmed the matches that the ledger knew, so its listing fits only that version.
@@ -235,9 +245,9 @@ impl Poller {
         let (is_news, has_new_problem) =
             (!report.is_only_problem(), report.problem() != record.arrivals.problem());
         let is_failure = report.problem().is_some();
-        let command = Command::Arrive { schedule: who.schedule.to_string(), report, at: self.wall };
+        let command = Command::Arrive { schedule: waiter_id.schedule.to_string(), report, at: self.wall };
         if is_news {
-            self.propose_and_rest(command, who);
+            self.propose_and_rest(command, waiter_id);
         } else if has_new_problem && waiter.may_tell(is_failure, self.steady) {
             self.proposals.push(command);
         }
@@ -252,9 +262,9 @@ fn waiting_in(record: &ScheduleRecord) -> BTreeSet<Option<u64>> {
 }
 
 /// Returns the command that makes a waiter show `why`, unless it does already.
-fn telling(record: &ScheduleRecord, who: &Who, why: &str, at: Timestamp) -> Option<Command> {
-    let schedule = who.schedule.to_string();
-    match who.run {
+fn telling(record: &ScheduleRecord, waiter_id: &WaiterId, why: &str, at: Timestamp) -> Option<Command> {
+    let schedule = waiter_id.schedule.to_string();
+    match waiter_id.run {
         Some(number) => (record.runs.get(&number)?.reason() != Some(why))
             .then(|| Command::Explain { run: RunId { schedule, number }, why: why.to_owned() }),
         None => (record.arrivals.problem() != Some(why)).then(|| Command::Arrive {

@@ -6,15 +6,15 @@ use std::{
     time::Duration,
 };
 
-use super::{super::Command, rate::Rate, watches::Who};
+use super::{super::Command, rate::Rate, watches::WaiterId};
 use crate::clock::Timestamp;
 
 /// Holds the latest reason of each run, in the order in which the runs first had one.
 #[derive(Debug)]
 pub(super) struct Reasons {
-    commands: BTreeMap<Who, Command>,
-    /// May also hold runs whose reason was withdrawn.
-    order: VecDeque<Who>,
+    commands: BTreeMap<WaiterId, Command>,
+    /// May also hold runs whose reason was removed.
+    order: VecDeque<WaiterId>,
     rate: Rate,
 }
 
@@ -27,14 +27,14 @@ impl Default for Reasons {
 }
 
 impl Reasons {
-    pub(super) fn queue(&mut self, who: &Who, command: Command) {
-        if self.commands.insert(who.clone(), command).is_none() {
-            self.order.push_back(who.clone());
+    pub(super) fn queue(&mut self, waiter_id: &WaiterId, command: Command) {
+        if self.commands.insert(waiter_id.clone(), command).is_none() {
+            self.order.push_back(waiter_id.clone());
         }
     }
 
-    pub(super) fn withdraw(&mut self, who: &Who) {
-        self.commands.remove(who);
+    pub(super) fn remove(&mut self, waiter_id: &WaiterId) {
+        self.commands.remove(waiter_id);
         if self.commands.is_empty() {
             self.order.clear();
         }
@@ -49,6 +49,6 @@ impl Reasons {
     pub(super) fn take(&mut self, now: Timestamp) -> Option<Command> {
         self.deadline().filter(|at| *at <= now)?;
         self.rate.count(now);
-        std::iter::from_fn(|| self.order.pop_front()).find_map(|who| self.commands.remove(&who))
+        std::iter::from_fn(|| self.order.pop_front()).find_map(|waiter_id| self.commands.remove(&waiter_id))
     }
 }

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::{
-    super::{Agenda, Command, Match, Schedules, Todo, tests::schedule},
-    turns::STORE_LOOKS_MAX,
+    super::{Command, DueQueue, Match, ScheduleAction, Schedules, tests::schedule},
+    look_queue::STORE_LOOKS_MAX,
     *,
 };
 use crate::clock::Timestamp;
@@ -20,7 +20,7 @@ const STEP_MS: u64 = 10;
 #[derive(Default)]
 struct World {
     state: Schedules,
-    agenda: Agenda,
+    due_queue: DueQueue,
     poller: Poller,
     now: Timestamp,
     /// When each path was written.
@@ -61,7 +61,7 @@ impl World {
 
     fn commit(&mut self, command: Command) {
         for name in self.state.apply(command).into_iter().flat_map(|changed| changed.schedules) {
-            self.agenda.look_at(&name);
+            self.due_queue.look_at(&name);
             self.poller.follow(&self.state, &name, self.now);
         }
     }
@@ -70,7 +70,7 @@ impl World {
         self.files.insert(path.to_owned(), self.now);
     }
 
-    fn see(&self, look: &Look) -> Option<Seen> {
+    fn see(&self, look: &Look) -> Option<ProbeResult> {
         let path = look.probe.condition.path().filter(|path| !path.starts_with("hdfs://hung"))?;
         let found = |(path, modified): (&String, &Timestamp)| Match {
             path: path.clone(),
@@ -78,11 +78,13 @@ impl World {
             modified: *modified,
         };
         Some(match &self.failure {
-            Some(why) => Seen::Failed(why.clone()),
-            None if look.known.is_some() && self.refuses_listings => Seen::Failed("no permission".to_owned()),
-            None if look.known.is_some() => Seen::Found(self.files.iter().map(found).collect()),
-            None if self.files.contains_key(path) => Seen::Holds,
-            None => Seen::NotYet(format!("no {path}")),
+            Some(why) => ProbeResult::Failed(why.clone()),
+            None if look.known.is_some() && self.refuses_listings => {
+                ProbeResult::Failed("no permission".to_owned())
+            }
+            None if look.known.is_some() => ProbeResult::Found(self.files.iter().map(found).collect()),
+            None if self.files.contains_key(path) => ProbeResult::Holds,
+            None => ProbeResult::NotYet(format!("no {path}")),
         })
     }
 
@@ -108,10 +110,10 @@ impl World {
                     None => self.commit(command),
                 }
             }
-            for todo in self.agenda.due(&self.state, self.now) {
+            for todo in self.due_queue.due(&self.state, self.now) {
                 match todo {
-                    Todo::Propose(command) => self.commit(command),
-                    Todo::Start(start) => drop(self.started.insert(start.run.schedule, self.now)),
+                    ScheduleAction::Propose(command) => self.commit(command),
+                    ScheduleAction::Start(start) => drop(self.started.insert(start.run.schedule, self.now)),
                 }
             }
         }

@@ -8,7 +8,7 @@ use super::{
         record::ScheduleRecord,
         schedule::Schedule,
     },
-    look::{Occasion, Probe},
+    look::{Probe, VariableValues},
 };
 use crate::clock::Timestamp;
 
@@ -44,14 +44,16 @@ impl Waiter {
         let timing = &record.timing().map_err(|error| error.to_string())?;
         let (probes, source) = match run.and_then(|number| record.runs.get(&number)) {
             Some(run) => {
-                let occasion = Occasion { schedule, timing, time: run.time, arrival: run.arrival.as_deref() };
-                let probes = schedule.awaited_conditions().iter().map(|condition| occasion.probe(condition));
+                let values =
+                    VariableValues { schedule, timing, time: run.time, arrival: run.arrival.as_deref() };
+                let probes = schedule.awaited_conditions().iter().map(|condition| values.probe(condition));
                 (probes.collect::<Result<_, _>>()?, None)
             }
             None => {
                 let (source, arrival) = (Source::of(schedule)?, arrivals::sample(timing));
-                let occasion = Occasion { schedule, timing, time: record.created, arrival: arrival.as_ref() };
-                (vec![occasion.source_probe(&source)?], Some(source))
+                let values =
+                    VariableValues { schedule, timing, time: record.created, arrival: arrival.as_ref() };
+                (vec![values.source_probe(&source)?], Some(source))
             }
         };
         Ok(Self {

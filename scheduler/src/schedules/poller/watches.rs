@@ -11,8 +11,8 @@ use std::{
 
 use super::{
     folders::{self, AWAITED_MIN, Folder},
-    look::{LookId, Probe, Seen},
-    turns::Turns,
+    look::{LookId, Probe, ProbeResult},
+    look_queue::LookQueue,
 };
 use crate::clock::Timestamp;
 
@@ -30,7 +30,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// A run that waits, or with `run: None` a schedule that waits for arrivals.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Who {
+pub(super) struct WaiterId {
     pub(super) schedule: Arc<str>,
     pub(super) run: Option<u64>,
 }
@@ -39,7 +39,7 @@ pub(super) struct Who {
 #[derive(Debug)]
 pub(super) struct Watch {
     pub(super) probe: Arc<Probe>,
-    pub(super) waiters: BTreeSet<Who>,
+    pub(super) waiters: BTreeSet<WaiterId>,
     /// The reason that all waiters are known to show.
     pub(super) told: Option<String>,
     /// The folder that it lists. Such a watch has no waiters.
@@ -63,7 +63,7 @@ pub(super) struct Watches {
     by_probe: BTreeMap<Arc<Probe>, LookId>,
     folders: BTreeMap<String, Folder>,
     newest: u64,
-    turns: Turns,
+    look_queue: LookQueue,
     /// The looks under way that have not been reported as silent, by their beginning.
     awaited: BTreeSet<(Timestamp, LookId)>,
 }
@@ -84,19 +84,19 @@ impl Watches {
 
     /// Adds a waiter. Its first look goes before all repeated ones, since data that is there already should
     /// not delay a run however many others wait.
-    pub(super) fn join(&mut self, probe: &Arc<Probe>, who: Who) {
+    pub(super) fn join(&mut self, probe: &Arc<Probe>, waiter_id: WaiterId) {
         let id = self.by_probe.get(probe).copied().unwrap_or_else(|| self.watch(probe));
         let Some(watch) = self.by_id.get_mut(&id) else { return };
-        watch.waiters.insert(who);
+        watch.waiters.insert(waiter_id);
         watch.told = None;
         self.bring_forward(id, Timestamp(0));
     }
 
     /// Removes a waiter, and the watch with its last one.
-    pub(super) fn leave(&mut self, probe: &Probe, who: &Who) {
+    pub(super) fn leave(&mut self, probe: &Probe, waiter_id: &WaiterId) {
         let Some(&id) = self.by_probe.get(probe) else { return };
         let Some(watch) = self.by_id.get_mut(&id) else { return };
-        watch.waiters.remove(who);
+        watch.waiters.remove(waiter_id);
         if !watch.waiters.is_empty() {
             return;
         }
@@ -129,7 +129,7 @@ impl Watches {
     fn insert(&mut self, probe: Arc<Probe>, lists: Option<String>) -> LookId {
         self.newest += 1;
         let (id, store, due) = (LookId(self.newest), probe.store().into(), Timestamp(0));
-        self.turns.queue(&store, id, due);
+        self.look_queue.queue(&store, id, due);
         let (state, pause) = (State::Queued { due, is_parked: false }, Duration::ZERO);
         self.by_id
             .insert(id, Watch { probe, waiters: BTreeSet::new(), told: None, lists, store, state, pause });
@@ -139,7 +139,7 @@ impl Watches {
     fn remove(&mut self, id: LookId) {
         let Some(watch) = self.by_id.remove(&id) else { return };
         match watch.state {
-            State::Queued { due, .. } => self.turns.withdraw(&watch.store, id, due),
+            State::Queued { due, .. } => self.look_queue.remove(&watch.store, id, due),
             // The look keeps its place at the store until it is answered.
             State::Looking { since } => _ = self.awaited.remove(&(since, id)),
         }
@@ -151,20 +151,20 @@ impl Watches {
         if let State::Queued { due, .. } = watch.state
             && by < due
         {
-            self.turns.withdraw(&watch.store, id, due);
-            self.turns.queue(&watch.store, id, by);
+            self.look_queue.remove(&watch.store, id, due);
+            self.look_queue.queue(&watch.store, id, by);
             watch.state = State::Queued { due: by, is_parked: false };
         }
     }
 
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         let silence = self.awaited.first().map(|(since, _)| since.after(SILENCE_MAX));
-        self.turns.deadline().into_iter().chain(silence).min()
+        self.look_queue.deadline().into_iter().chain(silence).min()
     }
 
     /// Takes a look that may begin at `now`.
     pub(super) fn begin(&mut self, now: Timestamp) -> Option<(LookId, &Watch)> {
-        let id = self.turns.begin(now)?;
+        let id = self.look_queue.begin(now)?;
         let watch = self.by_id.get_mut(&id).expect("a watch leaves the queue when it is removed");
         watch.state = State::Looking { since: now };
         self.awaited.insert((now, id));
@@ -172,21 +172,22 @@ impl Watches {
     }
 
     /// Ends a look and queues the next. Returns how long it took, or `None` if nobody waits for it any more.
-    pub(super) fn end(&mut self, id: LookId, seen: &Seen, now: Timestamp) -> Option<Duration> {
-        self.turns.end(id);
+    pub(super) fn end(&mut self, id: LookId, seen: &ProbeResult, now: Timestamp) -> Option<Duration> {
+        self.look_queue.end(id);
         let watch = self.by_id.get_mut(&id)?;
         let State::Looking { since } = watch.state else { return None };
         self.awaited.remove(&(since, id));
         let took = Duration::from_millis(now.since_ms(since));
         let folder = watch.lists.as_deref().or_else(|| Some(folders::place_of(&watch.probe)?.0));
         let folder = folder.and_then(|path| self.folders.get(path));
-        let is_parked = matches!(seen, Seen::NotYet(_)) && folder.is_some_and(|folder| folder.is_covered);
+        let is_parked =
+            matches!(seen, ProbeResult::NotYet(_)) && folder.is_some_and(|folder| folder.is_covered);
         let (least, most) = match (seen, folder.filter(|_| watch.lists.is_some())) {
-            (Seen::Found(all), Some(folder)) if !folder.is_worth_listing(all.len()) => {
+            (ProbeResult::Found(all), Some(folder)) if !folder.is_worth_listing(all.len()) => {
                 (PAUSE_USELESS, PAUSE_USELESS)
             }
-            (Seen::Failed(_), Some(_)) => (PAUSE_MIN, PAUSE_USELESS),
-            (Seen::Failed(_), None) => (PAUSE_MIN, PAUSE_MAX),
+            (ProbeResult::Failed(_), Some(_)) => (PAUSE_MIN, PAUSE_USELESS),
+            (ProbeResult::Failed(_), None) => (PAUSE_MIN, PAUSE_MAX),
             _ => (PAUSE_MIN, watch.probe.pause_max()),
         };
         watch.pause = (watch.pause * 2).clamp(least, most);
@@ -194,18 +195,18 @@ impl Watches {
         let pause = watch.pause.max(took.saturating_mul(2).min(PAUSE_MAX));
         let due = now.after(if is_parked { PAUSE_PARKED } else { pause });
         watch.state = State::Queued { due, is_parked };
-        self.turns.queue(&watch.store, id, due);
+        self.look_queue.queue(&watch.store, id, due);
         let Some(path) = watch.lists.clone() else { return Some(took) };
         self.listed(&path, seen, now);
         None
     }
 
     /// Wakes the parked watches whose names are in a folder's listing, or all if the listing is of no use.
-    fn listed(&mut self, path: &str, seen: &Seen, now: Timestamp) {
+    fn listed(&mut self, path: &str, seen: &ProbeResult, now: Timestamp) {
         let Some(folder) = self.folders.get_mut(path) else { return };
         let woken;
         (folder.is_covered, woken) = match seen {
-            Seen::Found(all) if folder.is_worth_listing(all.len()) => (true, folder.watches_in(all)),
+            ProbeResult::Found(all) if folder.is_worth_listing(all.len()) => (true, folder.watches_in(all)),
             _ => (false, folder.watches()),
         };
         if let Some(listing) = folder.listing.take_if(|_| folder.awaited.len() < AWAITED_MIN) {
@@ -226,6 +227,6 @@ impl Watches {
         let (_, id) = self.awaited.pop_first()?;
         let store = &self.by_id.get(&id)?.store;
         let why = format!("{store} has not answered for {} s or more", SILENCE_MAX.as_secs());
-        Some((self.turns.blocked_at(store).chain([id]).collect(), why))
+        Some((self.look_queue.blocked_at(store).chain([id]).collect(), why))
     }
 }

@@ -78,7 +78,7 @@ impl ScheduleRecord {
         run.end = Some((status, at));
         run.failure = why.or(run.failure.take()).filter(|_| status != RunStatus::Finished);
         if let Some(outcome) = Outcome::of(number, run, blocker) {
-            self.hindsight.outcomes.record(run.cause, outcome, !self.downstream.is_empty());
+            self.history.outcomes.record(run.cause, outcome, !self.downstream.is_empty());
         }
         (run.wait, run.progress) = (None, None);
         *self.ends.entry(status).or_default() += 1;

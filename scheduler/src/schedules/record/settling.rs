@@ -29,7 +29,7 @@ impl ScheduleRecord {
             return Err(Refusal::Settled);
         }
         self.settled = to;
-        self.hindsight.utc_offset_s = utc_offset_s;
+        self.history.utc_offset_s = utc_offset_s;
         Ok(())
     }
 
@@ -82,7 +82,7 @@ impl ScheduleRecord {
     pub(in crate::schedules) fn miss(&mut self, after: Timestamp, times: Vec<Timestamp>, left_out: u64) {
         if left_out > 0 {
             let upto = times.first().map_or(self.settled, |first| Timestamp(first.0.saturating_sub(1)));
-            let gaps = &mut self.hindsight.gaps;
+            let gaps = &mut self.history.gaps;
             gaps.push(Gap { after, upto });
             gaps.drain(..gaps.len().saturating_sub(GAPS_MAX));
         }

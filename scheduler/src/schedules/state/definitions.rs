@@ -111,7 +111,7 @@ impl Schedules {
                 // The new rule's earlier times were not missed.
                 let record = Arc::make_mut(record);
                 record.settled = record.settled.max(at);
-                (record.hindsight.gaps, record.hindsight.utc_offset_s) = (Vec::new(), None);
+                (record.history.gaps, record.history.utc_offset_s) = (Vec::new(), None);
             }
         }
         touched.into_keys().collect()
@@ -155,7 +155,7 @@ impl Schedules {
         for upstream in schedule.named_in_after() {
             let Some(upstream) = self.records.get_mut(upstream).map(Arc::make_mut) else { continue };
             if upstream.downstream.is_empty() {
-                upstream.hindsight.outcomes = upstream.all_outcomes();
+                upstream.history.outcomes = upstream.all_outcomes();
             }
             upstream.downstream.insert(schedule.name.clone());
         }

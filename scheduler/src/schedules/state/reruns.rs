@@ -10,13 +10,13 @@ use crate::{
         outcomes::Blocker,
         record::ScheduleRecord,
         refusal::{RERUNS_MAX, Refusal},
-        rerun::{Again, Rerun, RerunRequest},
+        rerun::{Rerun, RerunEntry, RerunRequest},
         run::RunStatus,
     },
 };
 
 /// The selected runs by schedule.
-type Selection = BTreeMap<String, Vec<Again>>;
+type Selection = BTreeMap<String, Vec<RerunEntry>>;
 
 impl Schedules {
     /// Selects the times of `name` whose latest run has failed and which are not running again already.
@@ -29,7 +29,7 @@ impl Schedules {
         let (range, outcomes) = (request.from..=request.to, record.all_outcomes());
         let failed = outcomes.within(&range).iter().filter(|outcome| outcome.status == RunStatus::Failed);
         let failed = failed.filter(|outcome| !record.is_pending(outcome.time, outcome.arrival.as_ref()));
-        let mut runs = Selection::from([(name.to_owned(), failed.map(Again::of).collect())]);
+        let mut runs = Selection::from([(name.to_owned(), failed.map(RerunEntry::of).collect())]);
         if request.downstream {
             // A time that was mended earlier, without its downstream, counts too.
             let mended =
@@ -56,14 +56,14 @@ impl Schedules {
             let upstream = self.get(&blocker.schedule).filter(|it| upstreams.insert(&it.schedule.name));
             let downstream = upstream.into_iter().flat_map(|upstream| &upstream.downstream);
             for record in downstream.filter(|name| indexed.insert(*name)).filter_map(|name| self.get(name)) {
-                for outcome in record.hindsight.outcomes.within(&(Timestamp(0)..=Timestamp(u64::MAX))) {
+                for outcome in record.history.outcomes.within(&(Timestamp(0)..=Timestamp(u64::MAX))) {
                     if let Some(blocker) = outcome.blocker() {
                         blocked.entry(blocker).or_default().push((record, outcome));
                     }
                 }
             }
             for (record, outcome) in blocked.remove(&blocker).unwrap_or_default() {
-                let (schedule, again) = (record.schedule.name.clone(), Again::of(outcome));
+                let (schedule, again) = (record.schedule.name.clone(), RerunEntry::of(outcome));
                 let selected = runs.entry(schedule.clone()).or_default();
                 if !record.is_pending(again.time, again.arrival.as_ref()) && !selected.contains(&again) {
                     selected.push(again);
@@ -95,7 +95,7 @@ impl Schedules {
 }
 
 /// Two requests at once select the same runs. Only the first queues them.
-fn enqueue(record: &mut ScheduleRecord, again: Again) {
+fn enqueue(record: &mut ScheduleRecord, again: RerunEntry) {
     if !record.is_pending(again.time, again.arrival.as_ref()) {
         record.reruns.enqueue(again);
     }

@@ -28,7 +28,7 @@ fn change_rules(site: &mut Site, zone: &str) {
 fn work_until(site: &mut Site, until: &str) {
     site.finish_all();
     while site.now < time(until) {
-        site.now = site.agenda.deadline().unwrap().min(time(until));
+        site.now = site.due_queue.deadline().unwrap().min(time(until));
         site.lead();
         site.finish_all();
     }

@@ -17,7 +17,7 @@ const SCRIPT: &str =
     "${schedule.name} ${scheduled.epoch_ms} first;${schedule.name} ${scheduled.epoch_ms} last";
 
 #[derive(Debug, Clone)]
-enum Happening {
+enum Input {
     /// The leader's proposals stay in flight unless it `commits`.
     TimePasses {
         minutes: u64,
@@ -44,17 +44,17 @@ enum Happening {
     },
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn input() -> impl Strategy<Value = Input> {
     prop_oneof![
-        6 => (1..12_u64, any::<bool>()).prop_map(|(minutes, commits)| Happening::TimePasses { minutes, commits }),
-        1 => (1..30_u64).prop_map(|minutes| Happening::ClockIsSetBack { minutes }),
-        3 => (0..6_usize, any::<bool>()).prop_map(|(position, twice)| Happening::Committed { position, twice }),
-        1 => Just(Happening::Elected),
-        1 => (0..SCHEDULES).prop_map(Happening::Paused),
-        2 => (0..SCHEDULES).prop_map(Happening::Resumed),
-        3 => (0..SCHEDULES).prop_map(Happening::DataComes),
-        8 => (0..4_usize, 0..5_usize).prop_map(|(position, finishing)| Happening::RunEnds { position, finishing }),
-        2 => (0..SCHEDULES, any::<bool>()).prop_map(|(of, downstream)| Happening::Rerun { of, downstream }),
+        6 => (1..12_u64, any::<bool>()).prop_map(|(minutes, commits)| Input::TimePasses { minutes, commits }),
+        1 => (1..30_u64).prop_map(|minutes| Input::ClockIsSetBack { minutes }),
+        3 => (0..6_usize, any::<bool>()).prop_map(|(position, twice)| Input::Committed { position, twice }),
+        1 => Just(Input::Elected),
+        1 => (0..SCHEDULES).prop_map(Input::Paused),
+        2 => (0..SCHEDULES).prop_map(Input::Resumed),
+        3 => (0..SCHEDULES).prop_map(Input::DataComes),
+        8 => (0..4_usize, 0..5_usize).prop_map(|(position, finishing)| Input::RunEnds { position, finishing }),
+        2 => (0..SCHEDULES, any::<bool>()).prop_map(|(of, downstream)| Input::Rerun { of, downstream }),
     ]
 }
 
@@ -84,37 +84,37 @@ fn release_all(site: &mut Site, index: usize) {
     }
 }
 
-fn happen(site: &mut Site, in_flight: &mut Vec<Command>, happening: Happening) {
-    match happening {
-        Happening::TimePasses { minutes, commits: true } => (0..minutes).for_each(|_| site.sleep(60)),
-        Happening::TimePasses { minutes, commits: false } => {
+fn happen(site: &mut Site, in_flight: &mut Vec<Command>, input: Input) {
+    match input {
+        Input::TimePasses { minutes, commits: true } => (0..minutes).for_each(|_| site.sleep(60)),
+        Input::TimePasses { minutes, commits: false } => {
             site.now = site.now.after(Duration::from_secs(60 * minutes));
-            for todo in site.agenda.due(&site.state, site.now) {
+            for todo in site.due_queue.due(&site.state, site.now) {
                 match todo {
-                    Todo::Propose(command) => in_flight.push(command),
-                    Todo::Start(start) => site.accept(&start),
+                    ScheduleAction::Propose(command) => in_flight.push(command),
+                    ScheduleAction::Start(start) => site.accept(&start),
                 }
             }
         }
-        Happening::ClockIsSetBack { minutes } => site.now = Timestamp(site.now.0 - minutes * 60_000),
-        Happening::Committed { position, twice } if position < in_flight.len() => {
+        Input::ClockIsSetBack { minutes } => site.now = Timestamp(site.now.0 - minutes * 60_000),
+        Input::Committed { position, twice } if position < in_flight.len() => {
             let command = in_flight.remove(position);
             (0..=u8::from(twice)).for_each(|_| _ = site.commit(command.clone()));
         }
-        Happening::Committed { .. } => {}
-        Happening::Elected => site.elect(),
-        Happening::Paused(index) => site.commit(Command::Pause { schedule: format!("s{index}") }).unwrap(),
-        Happening::Resumed(index) => {
+        Input::Committed { .. } => {}
+        Input::Elected => site.elect(),
+        Input::Paused(index) => site.commit(Command::Pause { schedule: format!("s{index}") }).unwrap(),
+        Input::Resumed(index) => {
             site.commit(Command::Resume { schedule: format!("s{index}"), at: site.now }).unwrap();
         }
-        Happening::DataComes(index) => release_all(site, index),
-        Happening::RunEnds { position, finishing } => {
+        Input::DataComes(index) => release_all(site, index),
+        Input::RunEnds { position, finishing } => {
             if let Some(run) = site.running.keys().nth(position % site.running.len().max(1)).cloned() {
                 site.end_run(&run, finishing);
                 site.lead();
             }
         }
-        Happening::Rerun { of, downstream } => drop(site.rerun(&format!("s{of}"), &everything(downstream))),
+        Input::Rerun { of, downstream } => drop(site.rerun(&format!("s{of}"), &everything(downstream))),
     }
 }
 
@@ -142,18 +142,18 @@ proptest! {
     #[test]
     fn runs_keep_their_order_and_none_hangs(
         members in (0..SCHEDULES).map(member).collect::<Vec<_>>(),
-        happenings in prop::collection::vec(happening(), 1..80),
+        inputs in prop::collection::vec(input(), 1..80),
     ) {
         let (mut site, mut in_flight) = (Site::at("01-01 00:09", members.into()), Vec::new());
         let mut latest = site.now;
-        for happening in happenings {
-            happen(&mut site, &mut in_flight, happening);
+        for input in inputs {
+            happen(&mut site, &mut in_flight, input);
             latest = latest.max(site.now);
         }
         // The faults stop.
         site.now = latest.after(Duration::from_secs(60));
         in_flight.into_iter().for_each(|command| _ = site.commit(command));
-        (0..SCHEDULES).for_each(|index| happen(&mut site, &mut Vec::new(), Happening::Resumed(index)));
+        (0..SCHEDULES).for_each(|index| happen(&mut site, &mut Vec::new(), Input::Resumed(index)));
         loop {
             let before = site.state.clone();
             (0..SCHEDULES).for_each(|index| release_all(&mut site, index));

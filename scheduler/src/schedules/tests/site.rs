@@ -10,7 +10,7 @@ use crate::{clock::Timestamp, view::JobEnd};
 
 pub(super) struct Site {
     pub state: Schedules,
-    pub agenda: Agenda,
+    pub due_queue: DueQueue,
     pub now: Timestamp,
     /// The jobs of each attempt that is running, with their statements.
     pub running: BTreeMap<RunId, Vec<(JobId, String)>>,
@@ -42,8 +42,8 @@ impl Site {
     }
 
     pub fn at(now: &str, all: Value) -> Site {
-        let (state, agenda, running, started, written) = Default::default();
-        let mut site = Site { state, agenda, now: time(now), running, started, written, jobs: 0 };
+        let (state, due_queue, running, started, written) = Default::default();
+        let mut site = Site { state, due_queue, now: time(now), running, started, written, jobs: 0 };
         site.apply(all, &[]).unwrap();
         site
     }
@@ -63,7 +63,7 @@ impl Site {
 
     pub fn commit(&mut self, command: Command) -> Result<(), Refusal> {
         let changed = self.state.apply(command)?;
-        changed.schedules.iter().for_each(|name| self.agenda.changed(name, changed.reach));
+        changed.schedules.iter().for_each(|name| self.due_queue.changed(name, changed.reach));
         for job in changed.cancel {
             self.running.retain(|_, jobs| jobs.iter().all(|(running, _)| *running != job));
             self.end_job(job, JobStatus::Canceled);
@@ -74,13 +74,13 @@ impl Site {
     /// Runs the leader until nothing is due.
     pub fn lead(&mut self) {
         for _ in 0..10_000 {
-            for todo in self.agenda.due(&self.state, self.now) {
+            for todo in self.due_queue.due(&self.state, self.now) {
                 match todo {
-                    Todo::Propose(command) => _ = self.commit(command),
-                    Todo::Start(start) => self.accept(&start),
+                    ScheduleAction::Propose(command) => _ = self.commit(command),
+                    ScheduleAction::Start(start) => self.accept(&start),
                 }
             }
-            if self.agenda.deadline().is_none_or(|at| at > self.now) {
+            if self.due_queue.deadline().is_none_or(|at| at > self.now) {
                 return;
             }
         }
@@ -91,7 +91,7 @@ impl Site {
         if self.state.check_awaited(&start.run, start.attempt).is_err() {
             return;
         }
-        self.agenda.proposed(start, self.now);
+        self.due_queue.proposed(start, self.now);
         let (schedule, timing) = (&start.schedule, start.timing().unwrap());
         let script =
             expand(&schedule.script, schedule, &timing, start.time, start.arrival.as_deref()).unwrap();
@@ -105,7 +105,7 @@ impl Site {
         self.jobs += jobs.len() as u128;
         self.state.note_statements(&start.run, skipped as u32, jobs.iter().map(|(_, text)| text.as_str()));
         self.state.accepted(start.run.clone(), jobs.iter().map(|(job, _)| *job), self.now);
-        self.agenda.look_at(&schedule.name);
+        self.due_queue.look_at(&schedule.name);
         self.started.push((schedule.name.clone(), start.time));
         self.running.insert(start.run.clone(), jobs);
     }
@@ -113,7 +113,7 @@ impl Site {
     fn end_job(&mut self, job: JobId, status: JobStatus) {
         let failure = (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Io, "it broke"));
         let changed = self.state.job_ended(job, &JobEnd { status, failure }, self.now).unwrap_or_default();
-        changed.schedules.iter().for_each(|name| self.agenda.look_at(name));
+        changed.schedules.iter().for_each(|name| self.due_queue.look_at(name));
     }
 
     /// Ends an attempt. Its first `finishing` jobs finish, and the others fail.
@@ -151,7 +151,7 @@ impl Site {
     /// Lets time pass until `until`. The leader wakes up whenever it has asked to.
     pub fn until(&mut self, until: &str) {
         while self.now < time(until) {
-            self.now = self.agenda.deadline().map_or(time(until), |at| at.min(time(until)));
+            self.now = self.due_queue.deadline().map_or(time(until), |at| at.min(time(until)));
             self.lead();
         }
     }
@@ -171,8 +171,8 @@ impl Site {
     pub fn elect(&mut self) {
         let restored = rmp_serde::from_slice(&rmp_serde::to_vec_named(&self.state).unwrap()).unwrap();
         assert_eq!(self.state, restored);
-        (self.state, self.agenda) = (restored, Agenda::default());
-        self.state.iter().for_each(|(name, _)| self.agenda.look_at(name));
+        (self.state, self.due_queue) = (restored, DueQueue::default());
+        self.state.iter().for_each(|(name, _)| self.due_queue.look_at(name));
     }
 
     pub fn backfill(&mut self, name: &str, from: &str, to: &str, at_once: u32) {

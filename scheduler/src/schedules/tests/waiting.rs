@@ -89,7 +89,7 @@ fn an_upstream_that_ran_before_it_had_a_downstream_counts() {
     let mut site = Site::new(json!([{ "name": "orders", "cron": "0 2 * * *" }]));
     site.until("01-01 03:00");
     site.finish("orders");
-    assert!(site.record("orders").hindsight.outcomes.is_empty(), "a success costs no memory");
+    assert!(site.record("orders").history.outcomes.is_empty(), "a success costs no memory");
     site.trigger("orders", "01-01 03:00");
     site.fail("orders");
     site.apply(json!([{ "name": "report", "cron": "0 6 * * *", "after": ["orders"] }]), &[]).unwrap();
@@ -112,7 +112,7 @@ fn a_backfill_of_a_thousand_keeps_the_order_of_dependencies() {
         site.backfill("orders", from, to, 4);
         site.finish_all();
     }
-    let kept = site.record("orders").hindsight.outcomes.within(&(time("2000-01-01")..=site.now));
+    let kept = site.record("orders").history.outcomes.within(&(time("2000-01-01")..=site.now));
     assert!(kept.len() <= 2_000 && kept[0].time == time("2018-01-01 02:00"), "the latest runs are kept");
 }
 
@@ -293,13 +293,13 @@ fn a_proposal_about_a_run_is_repeated_only_if_it_gets_lost() {
     let times = ["01-02", "01-03", "01-04"].map(time).to_vec();
     let backfill = Command::Backfill { schedule: "b".to_owned(), times, at_once: 3, key: None, at: site.now };
     site.commit(backfill).unwrap();
-    let proposals = site.agenda.due(&site.state, site.now);
-    let [Todo::Propose(first), _, _] = &proposals[..] else { panic!("{proposals:?}") };
+    let proposals = site.due_queue.due(&site.state, site.now);
+    let [ScheduleAction::Propose(first), _, _] = &proposals[..] else { panic!("{proposals:?}") };
     site.commit(first.clone()).unwrap();
-    assert_eq!(site.agenda.due(&site.state, site.now), []);
-    let retry = site.agenda.deadline().unwrap();
+    assert_eq!(site.due_queue.due(&site.state, site.now), []);
+    let retry = site.due_queue.deadline().unwrap();
     assert_eq!(
-        (retry.since_ms(site.now), site.agenda.due(&site.state, retry)),
+        (retry.since_ms(site.now), site.due_queue.due(&site.state, retry)),
         (30_000, proposals[1..].to_vec())
     );
 }

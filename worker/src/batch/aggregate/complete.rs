@@ -8,7 +8,7 @@ use futures::TryStreamExt as _;
 
 use super::groups::{Aggregation, Groups};
 use crate::batch::{
-    held::{Held, slices},
+    held::{BufferedBatches, slices},
     partitioner::{PARTS, Partitioner, Parts},
     run::{Batches, Output, Run},
     spill_file::{SpillFile, Spilled},
@@ -37,8 +37,10 @@ pub async fn aggregate(
             }
             // The resident parts are aggregated first, which frees their memory for the others.
             Grouped::Divided(Parts { resident, spilled }) => {
-                let parts =
-                    spilled.iter().map(Spilled::read).chain(resident.into_iter().map(Held::into_stream));
+                let parts = spilled
+                    .iter()
+                    .map(Spilled::read)
+                    .chain(resident.into_iter().map(BufferedBatches::into_stream));
                 waiting.extend(parts.map(|part| (part, level + 1)));
             }
         }

@@ -31,7 +31,7 @@ pub struct EndValue {
     piece_rows: usize,
     piece_bytes: usize,
     /// The piece and the row of each group's value.
-    places: Vec<(usize, usize)>,
+    positions: Vec<(usize, usize)>,
 }
 
 impl EndValue {
@@ -45,7 +45,7 @@ impl EndValue {
             pieces: vec![new_null_array(call.field().data_type(), 1)],
             piece_rows: 0,
             piece_bytes: 0,
-            places: Vec::new(),
+            positions: Vec::new(),
         })
     }
 
@@ -56,16 +56,16 @@ impl EndValue {
         counted: Option<NullBuffer>,
         count: usize,
     ) -> Result<()> {
-        self.places.resize(count, UNSET);
+        self.positions.resize(count, UNSET);
         let (piece, mut chosen) = (self.pieces.len(), Vec::new());
         let rows = groups.iter().enumerate();
         let rows = rows.filter(|(row, _)| counted.as_ref().is_none_or(|counted| counted.is_valid(*row)));
         // A first value replaces nothing, and a last one those of earlier batches.
         let replaced_pieces = if self.is_last { piece } else { 1 };
         let choose = |(row, group): (usize, &usize)| {
-            let place = &mut self.places[*group];
-            if place.0 < replaced_pieces {
-                *place = (piece, chosen.len());
+            let position = &mut self.positions[*group];
+            if position.0 < replaced_pieces {
+                *position = (piece, chosen.len());
                 chosen.push(row as u32);
             }
         };
@@ -90,8 +90,10 @@ impl EndValue {
 
     fn drop_replaced(&mut self) -> Result<()> {
         let values = self.take_values()?;
-        for (group, place) in self.places.iter_mut().enumerate().filter(|(_, place)| **place != UNSET) {
-            *place = (1, group);
+        for (group, position) in
+            self.positions.iter_mut().enumerate().filter(|(_, position)| **position != UNSET)
+        {
+            *position = (1, group);
         }
         self.push(&values)
     }
@@ -99,7 +101,7 @@ impl EndValue {
     /// Returns the value of each group, and empties the pieces.
     fn take_values(&mut self) -> Result<ArrayRef> {
         let pieces: Vec<&dyn Array> = self.pieces.iter().map(AsRef::as_ref).collect();
-        let values = interleave(&pieces, &self.places)?;
+        let values = interleave(&pieces, &self.positions)?;
         self.pieces.truncate(1);
         (self.piece_rows, self.piece_bytes) = (0, 0);
         Ok(values)
@@ -124,12 +126,13 @@ impl GroupsAccumulator for EndValue {
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
         assert_or_internal_err!(emit_to == EmitTo::All, "a batch aggregate emits all its groups at once");
         let values = self.take_values()?;
-        self.places = Vec::new();
+        self.positions = Vec::new();
         Ok(values)
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
-        let is_set = BooleanBuffer::collect_bool(self.places.len(), |group| self.places[group] != UNSET);
+        let is_set =
+            BooleanBuffer::collect_bool(self.positions.len(), |group| self.positions[group] != UNSET);
         Ok(vec![self.evaluate(emit_to)?, Arc::new(BooleanArray::from(is_set))])
     }
 
@@ -144,6 +147,6 @@ impl GroupsAccumulator for EndValue {
     }
 
     fn size(&self) -> usize {
-        self.piece_bytes + self.places.capacity() * size_of::<(usize, usize)>()
+        self.piece_bytes + self.positions.capacity() * size_of::<(usize, usize)>()
     }
 }

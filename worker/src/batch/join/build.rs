@@ -15,7 +15,7 @@ use super::{
     table::{INDEX_BYTES_PER_ROW, Probe, Table},
 };
 use crate::batch::{
-    held::Held,
+    held::BufferedBatches,
     partitioner::{PARTS, Partitioner, Parts},
     run::{Batches, Output, Run},
     spill_file::{SpillFile, Spilled},
@@ -55,7 +55,7 @@ impl Build {
         run: Run,
     ) -> Result<Self> {
         let Side { mut batches, schema } = side;
-        let mut held = Held::new(Arc::clone(&schema), INDEX_BYTES_PER_ROW, &run);
+        let mut held = BufferedBatches::new(Arc::clone(&schema), INDEX_BYTES_PER_ROW, &run);
         let (mut spilled, mut reporter) = (Vec::new(), reporter);
         while let Some(batch) = batches.try_next().await? {
             held.push(&batch)?;
@@ -65,7 +65,7 @@ impl Build {
                 parts
                     .resident
                     .into_iter()
-                    .flat_map(Held::into_batches)
+                    .flat_map(BufferedBatches::into_batches)
                     .try_for_each(|batch| held.push(&batch))?;
                 spilled = parts.spilled;
                 break;
@@ -97,7 +97,8 @@ impl Build {
             true => self.probe_resident(join, side, run, output).await?,
             false => self.probe_all(join, side, run, output).await.map(|()| Vec::new())?,
         };
-        // Whether a build row has a partner depends on all probe rows, so the last prober takes over the others'.
+        // Whether a build row has a match depends on all probe rows, so the last prober takes over the
+        // others'.
         if join.build_alone().is_some() {
             let Some(all) = self.hand_over(parts) else { return Ok(()) };
             parts = all;
@@ -165,7 +166,13 @@ impl Build {
     }
 }
 
-async fn divide(join: &Join, first: Held, rest: &mut Batches, schema: SchemaRef, run: &Run) -> Result<Parts> {
+async fn divide(
+    join: &Join,
+    first: BufferedBatches,
+    rest: &mut Batches,
+    schema: SchemaRef,
+    run: &Run,
+) -> Result<Parts> {
     let file = SpillFile::create(schema, run)?;
     let mut parts = Partitioner::new(&file, join.build_keys.clone(), 0, run).with_resident(
         PARTS,

@@ -56,28 +56,28 @@ impl BatchOperator for KeyFilter {
     }
 }
 
-/// The places where one join's keys are checked.
-pub struct Places(Vec<Place>);
+/// The plan nodes at which one join's keys are checked.
+pub struct FilterTargets(Vec<Target>);
 
-impl Places {
-    /// Finds the lowest places in `probe` that save work. Returns `None` if there is none.
+impl FilterTargets {
+    /// Finds the lowest nodes in `probe` that save work. Returns `None` if there is none.
     pub fn find(probe: &Plan, keys: &[PhysicalExprRef]) -> Option<Self> {
         let columns: Vec<_> = keys.iter().map(column_index).collect();
         let whole = columns.iter().copied().collect::<Option<_>>();
-        let whole = whole.and_then(|columns| Place::below(probe, columns, false));
-        Some(Self::with_single_columns(whole, probe, &columns, false)).filter(|places| !places.0.is_empty())
+        let whole = whole.and_then(|columns| Target::below(probe, columns, false));
+        Some(Self::with_single_columns(whole, probe, &columns, false)).filter(|targets| !targets.0.is_empty())
     }
 
-    /// Finds the lowest places in a fragment whose rows go to an exchange. Even its top saves work.
+    /// Finds the lowest nodes in a fragment whose rows go to an exchange. Even its top saves work.
     pub fn before_exchange(fragment: &Plan, columns: &[usize], is_below_aggregate: bool) -> Self {
-        let top = || Place {
+        let top = || Target {
             path: Vec::new(),
             columns: columns.to_vec(),
             only: None,
             is_below_aggregate,
             is_scan: false,
         };
-        let whole = Place::below(fragment, columns.to_vec(), is_below_aggregate).unwrap_or_else(top);
+        let whole = Target::below(fragment, columns.to_vec(), is_below_aggregate).unwrap_or_else(top);
         let columns: Vec<_> = columns.iter().copied().map(Some).collect();
         Self::with_single_columns(Some(whole), fragment, &columns, is_below_aggregate)
     }
@@ -85,36 +85,38 @@ impl Places {
     /// If the whole key reaches no scan, each of its columns that does is checked there. In `(id, MIN(price))`,
     /// for example, only `id` gets below the aggregate.
     fn with_single_columns(
-        whole: Option<Place>,
+        whole: Option<Target>,
         node: &Plan,
         columns: &[Option<usize>],
         is_below_aggregate: bool,
     ) -> Self {
-        let mut places = Vec::new();
+        let mut targets = Vec::new();
         if !whole.as_ref().is_some_and(|whole| whole.is_scan) {
-            places.extend(columns.iter().enumerate().filter_map(|(position, column)| {
-                let place = Place::below(node, vec![(*column)?], is_below_aggregate)?;
-                place.is_scan.then_some(Place { only: Some(position), ..place })
+            targets.extend(columns.iter().enumerate().filter_map(|(position, column)| {
+                let target = Target::below(node, vec![(*column)?], is_below_aggregate)?;
+                target.is_scan.then_some(Target { only: Some(position), ..target })
             }));
         }
         // It goes last, because it may add a node to the others' paths.
-        places.extend(whole);
-        Self(places)
+        targets.extend(whole);
+        Self(targets)
     }
 
     /// Returns the sets that are looked up.
     pub fn parts(&self) -> Vec<KeyPart> {
-        self.0.iter().flat_map(Place::parts).collect()
+        self.0.iter().flat_map(Target::parts).collect()
     }
 
-    /// Returns `probe` with the filter in these places.
+    /// Returns `probe` with the filter at these nodes.
     pub fn insert(&self, probe: &Plan, sets: &Arc<KeySets>) -> Result<Plan> {
-        self.0.iter().try_fold(Arc::clone(probe), |probe, place| place.insert_at(&probe, &place.path, sets))
+        self.0
+            .iter()
+            .try_fold(Arc::clone(probe), |probe, target| target.insert_at(&probe, &target.path, sets))
     }
 }
 
 /// The inputs to follow from the probe side, and the key columns there.
-struct Place {
+struct Target {
     path: Vec<usize>,
     columns: Vec<usize>,
     /// If `columns` is just one column of the key, its position in the key.
@@ -124,7 +126,7 @@ struct Place {
     is_scan: bool,
 }
 
-impl Place {
+impl Target {
     fn below(mut node: &Plan, mut columns: Vec<usize>, mut is_below_aggregate: bool) -> Option<Self> {
         let (mut path, mut best) = (Vec::new(), None);
         while let Some((input, below)) = trace(node, &columns) {

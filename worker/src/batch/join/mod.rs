@@ -32,7 +32,7 @@ use parking_lot::Mutex;
 pub use self::received_keys::ReceivedKeys;
 use self::{
     build::{Build, Side},
-    key_filter::Places,
+    key_filter::FilterTargets,
     runtime_filter::{Reporter, RuntimeFilter},
     spec::Join,
 };
@@ -41,7 +41,7 @@ use super::{
     run::{Batches, Run},
 };
 
-type Building = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
+type BuildFuture = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
 
 /// Joins two inputs on equal keys.
 pub struct HashJoin {
@@ -53,7 +53,7 @@ pub struct HashJoin {
     filter: Option<Arc<RuntimeFilter>>,
     /// The shared build side, once for each partition that has not started. Its memory is thus freed with
     /// the last partition, and not with the plan.
-    unclaimed: Mutex<Vec<Building>>,
+    unclaimed: Mutex<Vec<BuildFuture>>,
 }
 
 impl HashJoin {
@@ -77,18 +77,18 @@ impl HashJoin {
             let produced = node.dynamic_expressions_produced().pop();
             let scan_filter =
                 produced.and_then(|filter| (filter as Arc<dyn Any + Send + Sync>).downcast().ok());
-            let places = Places::find(&probe, &join.probe_keys);
-            if scan_filter.is_some() || places.is_some() {
+            let targets = FilterTargets::find(&probe, &join.probe_keys);
+            if scan_filter.is_some() || targets.is_some() {
                 let tables = build.output_partitioning().partition_count();
                 let filter = filter.insert(RuntimeFilter::new(
                     &join,
                     probe.schema(),
                     scan_filter,
-                    places.as_ref().map(Places::parts).unwrap_or_default(),
+                    targets.as_ref().map(FilterTargets::parts).unwrap_or_default(),
                     tables,
                 ));
                 probe =
-                    places.map_or(Ok(Arc::clone(&probe)), |places| places.insert(&probe, &filter.sets))?;
+                    targets.map_or(Ok(Arc::clone(&probe)), |targets| targets.insert(&probe, &filter.sets))?;
             }
         }
         let operator = Self {
@@ -102,14 +102,14 @@ impl HashJoin {
         Ok(Some((operator, vec![build, probe])))
     }
 
-    fn build(&self, input: &Plan, probers: usize, run: Run) -> Result<Building> {
+    fn build(&self, input: &Plan, probers: usize, run: Run) -> Result<BuildFuture> {
         let side = Side { batches: open(input, &run)?, schema: input.schema() };
         let reporter = self.filter.clone().map(Reporter);
         let reading = Build::read(Arc::clone(&self.join), side, probers, reporter, run);
         Ok(reading.map_ok(Arc::new).map_err(Arc::new).boxed().shared())
     }
 
-    fn claim_shared_build(&self, input: &Plan, run: &Run) -> Result<Building> {
+    fn claim_shared_build(&self, input: &Plan, run: &Run) -> Result<BuildFuture> {
         let mut unclaimed = self.unclaimed.lock();
         if let Some(building) = unclaimed.pop() {
             return Ok(building);

@@ -17,10 +17,10 @@ use thalweg_plan::exec::{
     key_filter::{JoinKeys, KeyFilterExec},
 };
 
-use super::{key_filter::Places, key_sets::KeySets};
+use super::{key_filter::FilterTargets, key_sets::KeySets};
 use crate::{
     batch::{
-        held::Held,
+        held::BufferedBatches,
         node::{BatchOperator, Plan, open},
         run::{Batches, Run},
     },
@@ -38,9 +38,9 @@ impl ReceivedKeys {
     pub fn of(node: &KeyFilterExec) -> Result<(Self, Plan)> {
         let (mut input, mut joins) = (Arc::clone(&node.input), Vec::new());
         for keys in &node.keys {
-            let places = Places::before_exchange(&input, &keys.columns, keys.is_below_aggregate);
-            let sets = KeySets::new(places.parts(), keys.nulls_match);
-            input = places.insert(&input, &sets)?;
+            let targets = FilterTargets::before_exchange(&input, &keys.columns, keys.is_below_aggregate);
+            let sets = KeySets::new(targets.parts(), keys.nulls_match);
+            input = targets.insert(&input, &sets)?;
             joins.push((keys.clone(), sets));
         }
         Ok((Self(joins), input))
@@ -88,7 +88,7 @@ async fn receive(
     sets: Arc<KeySets>,
     run: Run,
 ) -> Result<Option<InUse>> {
-    let (mut held, mut bytes) = (Held::new(batches.schema(), 0, &run), 0);
+    let (mut held, mut bytes) = (BufferedBatches::new(batches.schema(), 0, &run), 0);
     while let Some(batch) = batches.try_next().await? {
         bytes += key_bytes(&batch);
         if bytes > bytes_max {

@@ -1,4 +1,4 @@
-//! Publishes the keys of a join's build side, so that probe rows without a partner are dropped early.
+//! Publishes the keys of a join's build side, so that probe rows without a match are dropped early.
 //!
 //! A Parquet scan gets the keys' range and, if they are few, their list, and skips row groups and pages by
 //! those. A `HasKey` condition gets the set itself. A join that spills publishes nothing.

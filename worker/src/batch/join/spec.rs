@@ -36,9 +36,9 @@ pub struct Join {
     pub schema: SchemaRef,
 }
 
-/// Which rows of one side a join emits without a partner.
+/// Which rows of one side a join emits without a match.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Alone {
+pub enum UnpairedRows {
     Matched,
     Unmatched,
     All,
@@ -83,26 +83,26 @@ impl Join {
     }
 
     /// Returns the build rows that are emitted after the last probe row.
-    pub fn build_alone(&self) -> Option<Alone> {
+    pub fn build_alone(&self) -> Option<UnpairedRows> {
         left_alone(self.kind)
     }
 
-    /// Returns the probe rows that are emitted without a partner.
-    pub fn probe_alone(&self) -> Option<Alone> {
+    /// Returns the probe rows that are emitted without a match.
+    pub fn probe_alone(&self) -> Option<UnpairedRows> {
         left_alone(self.kind.swap())
     }
 
     /// Returns whether a probe row without a match can be dropped.
     pub fn drops_unmatched_probe_rows(&self) -> bool {
-        matches!(self.probe_alone(), None | Some(Alone::Matched))
+        matches!(self.probe_alone(), None | Some(UnpairedRows::Matched))
     }
 }
 
-fn left_alone(kind: JoinType) -> Option<Alone> {
+fn left_alone(kind: JoinType) -> Option<UnpairedRows> {
     match kind {
-        JoinType::Left | JoinType::Full | JoinType::LeftAnti => Some(Alone::Unmatched),
-        JoinType::LeftSemi => Some(Alone::Matched),
-        JoinType::LeftMark => Some(Alone::All),
+        JoinType::Left | JoinType::Full | JoinType::LeftAnti => Some(UnpairedRows::Unmatched),
+        JoinType::LeftSemi => Some(UnpairedRows::Matched),
+        JoinType::LeftMark => Some(UnpairedRows::All),
         JoinType::Inner
         | JoinType::Right
         | JoinType::RightSemi

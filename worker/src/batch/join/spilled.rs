@@ -14,7 +14,7 @@ use super::{
     table::{INDEX_BYTES_PER_ROW, Probe, Table},
 };
 use crate::batch::{
-    held::Held,
+    held::BufferedBatches,
     partitioner::Partitioner,
     run::{Output, Run},
     spill_file::{SpillFile, Spilled},
@@ -92,7 +92,7 @@ async fn in_portions(
     // For each probe batch, the rows that matched an earlier portion.
     let mut matched: Vec<BooleanBuffer> = Vec::new();
     loop {
-        let mut held = Held::new(Arc::clone(build.schema()), INDEX_BYTES_PER_ROW, run);
+        let mut held = BufferedBatches::new(Arc::clone(build.schema()), INDEX_BYTES_PER_ROW, run);
         while !held.is_full(run)
             && let Some(batch) = build_batches.try_next().await?
         {

@@ -14,10 +14,10 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
     index::{Candidates, Index, Pairs},
-    spec::{Alone, Join, Joined, Picked},
+    spec::{Join, Joined, Picked, UnpairedRows},
 };
 use crate::batch::{
-    held::Held,
+    held::BufferedBatches,
     keys,
     run::{Output, Run},
 };
@@ -30,12 +30,12 @@ pub struct Table {
     rows: RecordBatch,
     pub keys: Vec<ArrayRef>,
     pub index: Index,
-    /// Whether each row has found a partner. Empty if the join does not need to know.
+    /// Whether each row has found a match. Empty if the join does not need to know.
     matched: Vec<AtomicBool>,
     _reservation: MemoryReservation,
 }
 
-/// A probe batch, and which of its rows have found a partner.
+/// A probe batch, and which of its rows have found a match.
 pub struct Probe {
     pub batch: RecordBatch,
     pub matched: Vec<bool>,
@@ -52,7 +52,7 @@ impl Probe {
 
 impl Table {
     /// Indexes rows that were held with [`INDEX_BYTES_PER_ROW`].
-    pub fn new(join: &Join, held: Held, run: &Run) -> Result<Self> {
+    pub fn new(join: &Join, held: BufferedBatches, run: &Run) -> Result<Self> {
         let _busy = run.busy();
         let (rows, reservation) = held.concat()?;
         let keys = keys::evaluate(&join.build_keys, &rows)?;
@@ -140,7 +140,7 @@ impl Table {
             if tracks_probe {
                 rows.values().iter().for_each(|row| probe.matched[*row as usize] = true);
             }
-            // One partner is enough for a semi or anti join.
+            // One match is enough for a semi or anti join.
             if !emits_pairs && candidates.next_probe_row().is_some_and(|row| probe.matched[row]) {
                 candidates.skip_probe_row();
             }
@@ -204,18 +204,19 @@ fn picked<'a>(batch: &'a RecordBatch, rows: &'a UInt32Array) -> Picked<'a> {
     if is_whole { Picked::Whole(batch) } else { Picked::Rows(batch, rows) }
 }
 
-/// Returns the rows to emit without a partner, and their marks for a mark join.
+/// Returns the rows to emit without a match, and their marks for a mark join.
 fn pick(
-    alone: Alone,
+    alone: UnpairedRows,
     rows: Range<usize>,
     matched: impl Fn(usize) -> bool,
 ) -> (UInt32Array, Option<BooleanArray>) {
-    let marks = (alone == Alone::All).then(|| rows.clone().map(&matched).collect::<Vec<_>>().into());
-    let wanted = rows.filter(|row| alone == Alone::All || matched(*row) == (alone == Alone::Matched));
+    let marks = (alone == UnpairedRows::All).then(|| rows.clone().map(&matched).collect::<Vec<_>>().into());
+    let wanted =
+        rows.filter(|row| alone == UnpairedRows::All || matched(*row) == (alone == UnpairedRows::Matched));
     (wanted.map(|row| row as u32).collect::<Vec<_>>().into(), marks)
 }
 
-/// Merges probe rows without a partner into the pairs, keeping the order of the probe rows.
+/// Merges probe rows without a match into the pairs, keeping the order of the probe rows.
 fn with_unmatched(
     build: &UInt32Array,
     probe: &UInt32Array,

@@ -16,7 +16,7 @@ use futures::StreamExt as _;
 use super::order::sorted_rows;
 use crate::{
     batch::{
-        held::Held,
+        held::BufferedBatches,
         run::{Batches, Run},
     },
     own_bytes::compacted,
@@ -29,8 +29,8 @@ const INDEX_BYTES_PER_ROW: usize = 48;
 /// Sorted chunks, and the rows after them.
 pub struct Chunks {
     ordering: LexOrdering,
-    pending: Held,
-    sorted: Held,
+    pending: BufferedBatches,
+    sorted: BufferedBatches,
     run: Run,
 }
 
@@ -39,8 +39,8 @@ impl Chunks {
     pub fn new(schema: &SchemaRef, ordering: &LexOrdering, run: &Run) -> Self {
         Self {
             ordering: ordering.clone(),
-            pending: Held::new(Arc::clone(schema), 0, run),
-            sorted: Held::new(Arc::clone(schema), INDEX_BYTES_PER_ROW, run),
+            pending: BufferedBatches::new(Arc::clone(schema), 0, run),
+            sorted: BufferedBatches::new(Arc::clone(schema), INDEX_BYTES_PER_ROW, run),
             run: run.clone(),
         }
     }

@@ -84,33 +84,33 @@ async fn plan(sql: &str, config: SessionConfig, tables: &[&RecordBatch]) -> Plan
     session.sql(sql).await.unwrap().create_physical_plan().await.unwrap()
 }
 
-struct Answer {
+struct Output {
     /// Each row as text, one partition after the other.
     rows: Vec<String>,
     spilled_bytes: usize,
 }
 
-impl Answer {
+impl Output {
     fn sorted(mut self) -> Vec<String> {
         self.rows.sort();
         self.rows
     }
 }
 
-async fn expected(plan: Plan) -> Answer {
+async fn expected(plan: Plan) -> Output {
     run(plan, PLENTY_BYTES).await.unwrap()
 }
 
-async fn actual(plan: Plan, pool_bytes: usize) -> Answer {
+async fn actual(plan: Plan, pool_bytes: usize) -> Output {
     run(lower(plan, true).unwrap(), pool_bytes).await.unwrap()
 }
 
-async fn run(plan: Plan, pool_bytes: usize) -> Result<Answer> {
+async fn run(plan: Plan, pool_bytes: usize) -> Result<Output> {
     let pool = Arc::new(crate::spill_pool::SpillPool::new(pool_bytes));
     let runtime = RuntimeEnvBuilder::new().with_memory_pool(pool).build_arc()?;
     let context = TaskContext::default().with_session_config(config()).with_runtime(Arc::clone(&runtime));
     let batches = collect_partitioned(Arc::clone(&plan), Arc::new(context)).await?;
-    let answer = Answer {
+    let answer = Output {
         rows: batches.iter().flatten().flat_map(lines).collect(),
         spilled_bytes: spilled_bytes(&plan),
     };

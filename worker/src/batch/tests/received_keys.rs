@@ -46,7 +46,7 @@ async fn filtered(
     let context = Arc::new(TaskContext::default().with_session_config(config));
     let batches = collect(Arc::clone(&lowered), Arc::clone(&context)).await.unwrap();
     assert_eq!(context.memory_pool().reserved(), 0);
-    Answer { rows: batches.iter().flat_map(lines).collect(), spilled_bytes: 0 }.sorted()
+    Output { rows: batches.iter().flat_map(lines).collect(), spilled_bytes: 0 }.sorted()
 }
 
 fn groups(key: &[&str]) -> String {
@@ -58,7 +58,7 @@ async fn answer(sql: &str, tables: [&RecordBatch; 2]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn received_keys_keep_the_whole_groups_that_have_a_partner() {
+async fn received_keys_keep_the_whole_groups_that_have_a_match() {
     let (probe, build) = (table(3_000, 1_000, 1), table(200, 1_000, 2));
     for key in [&["dense"][..], &["sparse"], &["string"], &["viewed", "few"]] {
         let all = answer(&groups(key), [&probe, &build]).await;

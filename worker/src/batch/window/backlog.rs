@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 
 use crate::{
     batch::{
-        held::Held,
+        held::BufferedBatches,
         run::{Batches, Run},
         spill_file::{SpillFile, Spilled},
     },
@@ -17,14 +17,14 @@ use crate::{
 
 /// Batches in their order of arrival.
 pub struct Backlog {
-    held: Held,
+    held: BufferedBatches,
     spilled: Option<Spilled>,
 }
 
 impl Backlog {
     /// Starts with no rows.
     pub fn new(schema: &SchemaRef, run: &Run) -> Self {
-        Self { held: Held::new(Arc::clone(schema), 0, run), spilled: None }
+        Self { held: BufferedBatches::new(Arc::clone(schema), 0, run), spilled: None }
     }
 
     /// Adds a batch.

@@ -17,7 +17,7 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 use super::calls::Calls;
 use crate::batch::{
     aggregate::{GroupKeys, by_group},
-    held::Held,
+    held::BufferedBatches,
     keys,
     run::{Batches, Run},
 };
@@ -32,7 +32,7 @@ pub struct Limit {
 }
 
 /// Rows in their order of arrival.
-pub struct Contenders {
+pub struct TopCandidates {
     partition_by: Vec<PhysicalExprRef>,
     order_by: Vec<PhysicalExprRef>,
     limit: Limit,
@@ -41,14 +41,14 @@ pub struct Contenders {
     encoder: RowConverter,
     /// For each partition, the highest prefix that was within the limit at the last pruning.
     cutoffs: Vec<u128>,
-    held: Held,
+    held: BufferedBatches,
     /// The partition and the prefix of each held row.
     groups: Vec<u32>,
     prefixes: Vec<u128>,
     reservation: MemoryReservation,
 }
 
-impl Contenders {
+impl TopCandidates {
     /// Starts with no rows.
     pub fn new(calls: &Calls, limit: Limit, schema: SchemaRef, run: &Run) -> Result<Self> {
         let key = |key: &PhysicalExprRef| Ok(Field::new("key", key.data_type(&schema)?, true));
@@ -63,7 +63,7 @@ impl Contenders {
             partitions: (!calls.partition_by.is_empty()).then(|| GroupKeys::new(keys)).transpose()?,
             encoder: RowConverter::new(order.collect::<Result<_>>()?)?,
             cutoffs: Vec::new(),
-            held: Held::new(schema, 0, run),
+            held: BufferedBatches::new(schema, 0, run),
             groups: Vec::new(),
             prefixes: Vec::new(),
             reservation: run.reserve(),
@@ -127,7 +127,7 @@ impl Contenders {
                 + (self.cutoffs.capacity() + self.prefixes.capacity()) * size_of::<u128>()
                 + self.groups.capacity() * size_of::<u32>(),
         );
-        run.may_keep(self.reservation.size() + self.held.bytes()) && !Held::overflow([&self.held])
+        run.may_keep(self.reservation.size() + self.held.bytes()) && !BufferedBatches::overflow([&self.held])
     }
 
     /// Returns the held rows.

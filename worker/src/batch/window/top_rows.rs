@@ -29,7 +29,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::{
     calls::Calls,
-    contenders::{Contenders, Limit},
+    contenders::{Limit, TopCandidates},
     running::Function,
 };
 use crate::batch::{
@@ -91,7 +91,7 @@ impl TopRows {
     }
 
     async fn select(self, mut input: Batches, run: Run, output: &mut Output) -> Result<()> {
-        let mut contenders = Contenders::new(&self.calls, self.limit, self.schema, &run)?;
+        let mut contenders = TopCandidates::new(&self.calls, self.limit, self.schema, &run)?;
         let (batch_rows, mut seen, mut kept) = (run.batch_rows(), 0, 0);
         let mut gives_up = false;
         while !gives_up && let Some(batch) = input.try_next().await? {

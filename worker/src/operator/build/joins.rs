@@ -16,23 +16,23 @@ use thalweg_plan::{
     },
 };
 
-use super::{Building, PairSpec};
+use super::{BuildContext, PairSpec};
 use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
         calc::Calc,
         interval_join::{Bounds, IntervalJoin},
         join::{Join, JoinPlan},
-        link::{Operator, PairOperator},
-        lookup_join::{AskedBy, FoundRows, LookupJoin, LookupJoinByKey, LookupPlan},
+        lookup_join::{FoundRows, LookupClient, LookupJoin, LookupJoinByKey, LookupPlan},
         temporal_join::{TemporalJoin, TemporalPlan, Versions},
         top_n::{TopN, TopNPlan},
+        traits::{Operator, PairOperator},
         two_sides::{self, BatchJoin, TwoSides},
         window_join::WindowJoin,
     },
 };
 
-impl Building<'_> {
+impl BuildContext<'_> {
     pub(super) fn pair(&self, pair: &PairSpec<'_>) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
         match pair.kind {
             PairKind::Join(join) => self.join(pair, join),
@@ -112,8 +112,8 @@ impl Building<'_> {
     fn two_sides(&self, left: &TimedRows, right: &TimedRows, pair: &PairSpec<'_>) -> Result<TwoSides> {
         let [left_columns, right_columns] = &pair.inputs;
         Ok(TwoSides {
-            left: self.held_rows(left, left_columns, two_sides::LEFT)?,
-            right: self.held_rows(right, right_columns, two_sides::RIGHT)?,
+            left: self.event_time_buffer(left, left_columns, two_sides::LEFT)?,
+            right: self.event_time_buffer(right, right_columns, two_sides::RIGHT)?,
             inputs: pair.inputs.clone(),
         })
     }
@@ -158,7 +158,7 @@ impl Building<'_> {
             input: Arc::clone(left),
             schema: Arc::clone(&schema),
         };
-        let held = self.held_rows(&join.left, left, two_sides::LEFT)?;
+        let held = self.event_time_buffer(&join.left, left, two_sides::LEFT)?;
         let keys = self.expressions(&join.right.keys, right)?;
         let time = join.right.time as usize;
         let versions = Versions::new(keys, time, right, two_sides::RIGHT, self.key_groups)?;
@@ -175,7 +175,7 @@ impl Building<'_> {
         plan: LookupPlan,
         input: &SchemaRef,
     ) -> Result<Box<dyn Operator>> {
-        let (line, cache) =
+        let (channels, cache) =
             self.lookups.by_key.borrow_mut().remove(&spec.uid).ok_or_else(|| not_opened(spec))?;
         let rows = codec::decode(&join.rows, self.context)?;
         let schema = rows.schema();
@@ -188,10 +188,10 @@ impl Building<'_> {
             (column.equal_to as usize, readable.field(column.column as usize).data_type().clone())
         };
         let key = by_key.key.iter().map(column).collect();
-        let asked_by = AskedBy { key, asking: by_key.asking, cache, line };
+        let client = LookupClient { key, asking: by_key.asking, cache, channels };
         let (memory, counters) = (self.memory(&spec.name), Arc::clone(self.counters));
         let mut operator =
-            LookupJoinByKey::new(plan, found, asked_by, input, self.own_key_group, memory, counters)?;
+            LookupJoinByKey::new(plan, found, client, input, self.own_key_group, memory, counters)?;
         if is_updating(input) {
             operator.checkpoint_by_key(self.key_groups);
         }

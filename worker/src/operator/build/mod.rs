@@ -2,7 +2,7 @@
 //!
 //! A "pair" is a two-input operator. Specs carry plans and expressions in serialized form, and a spec's
 //! `columns` is a serialized plan of which only the schema is used. On a new operator, `keep_on_disk` enables
-//! spilling, `forget_after` sets the state TTL, and `hand_on_late` sets the side output for late rows.
+//! spilling, `forget_after` sets the state TTL, and `set_late_output` sets the side output for late rows.
 
 mod joins;
 mod windows;
@@ -35,7 +35,6 @@ use thalweg_plan::{
 use tokio::sync::{Notify, watch};
 
 use self::windows::first_panes;
-use super::watermarks::interval::WatermarkPace;
 use crate::{
     counters::TaskCounters,
     evaluate::sort_order::SortOrder,
@@ -50,22 +49,22 @@ use crate::{
         current_watermark::CurrentWatermark,
         expand::{self, Expand},
         final_result::FinalResult,
-        group_aggregate::{Arriving, GroupAggregate, LocalGroupAggregate},
-        link::Operator,
-        lookup_join::{line::Line, table::LookupTable},
+        group_aggregate::{GroupAggregate, InputKind, LocalGroupAggregate},
+        lookup_join::{channels::LookupChannels, table::LookupTable},
         sub_plan::SubPlan,
         top_n::{TopN, TopNPlan},
+        traits::Operator,
         unnest::Unnest,
-        watermarks::{Ahead, Watermarks},
+        watermarks::{MaxAhead, Watermarks, interval::WatermarkInterval},
         window_aggregate::Kernel,
         within_windows::WithinWindows,
     },
-    state::{event_time_buffer::HeldRows, key_group::KeyGroup, local_disk::LocalDisk, ttl::Expiry},
+    state::{event_time_buffer::EventTimeBuffer, key_group::KeyGroup, local_disk::LocalDisk, ttl::StateTtl},
     wall_clock::now_ms,
 };
 
 /// The task's settings and resources from which operator chains are built.
-pub struct Building<'a> {
+pub struct BuildContext<'a> {
     /// Provides the function registry and the memory pool.
     pub context: &'a TaskContext,
     /// The minimum interval between two watermarks of a source.
@@ -90,9 +89,9 @@ pub struct Lookups {
     /// Tables that are fully cached in memory.
     pub whole: BTreeMap<String, watch::Receiver<Arc<LookupTable>>>,
     /// Tables that are queried by key, with their cache settings. Building an operator removes its entry.
-    pub by_key: RefCell<BTreeMap<String, (Line, Option<PartialCache>)>>,
+    pub by_key: RefCell<BTreeMap<String, (LookupChannels, Option<PartialCache>)>>,
     /// Notified when a lookup by key has a response.
-    pub answers: Arc<Notify>,
+    pub response_ready: Arc<Notify>,
 }
 
 /// Describes the two-input operator at the head of a chain.
@@ -106,7 +105,7 @@ pub struct PairSpec<'a> {
     pub inputs: [SchemaRef; 2],
 }
 
-impl Building<'_> {
+impl BuildContext<'_> {
     /// Builds a chain of one-input operators that reads rows of schema `input`.
     pub fn chain(&self, specs: &[OperatorSpec], input: SchemaRef) -> Result<Chain> {
         self.extend(self.empty_chain(input), specs)
@@ -120,7 +119,7 @@ impl Building<'_> {
             && pair.kind.leaves_out_late_rows()
         {
             let ahead_ms = i64::from(matches!(pair.kind, PairKind::WindowJoin(_)));
-            operator.hand_on_late(self.late_rows(pair.name, ahead_ms, output));
+            operator.set_late_output(self.late_rows(pair.name, ahead_ms, output));
         }
         chain.pair = Some((pair.uid.to_owned(), operator));
         self.extend(chain, specs)
@@ -149,7 +148,7 @@ impl Building<'_> {
                         | OperatorKind::WithinWindows(_)
                         | OperatorKind::NetWindowChanges { .. }
                 );
-                operator.hand_on_late(self.late_rows(&spec.name, i64::from(by_windows), output));
+                operator.set_late_output(self.late_rows(&spec.name, i64::from(by_windows), output));
             }
             chain.operators.push(operator);
             chain.uids.push(spec.uid.clone());
@@ -165,14 +164,14 @@ impl Building<'_> {
         Ok((plan, schema))
     }
 
-    fn held_rows(&self, rows: &TimedRows, input: &SchemaRef, table: u16) -> Result<HeldRows> {
+    fn event_time_buffer(&self, rows: &TimedRows, input: &SchemaRef, table: u16) -> Result<EventTimeBuffer> {
         let keys = self.expressions(&rows.keys, input)?;
-        Ok(HeldRows::new(rows.time as usize, keys, table, self.key_groups))
+        Ok(EventTimeBuffer::new(rows.time as usize, keys, table, self.key_groups))
     }
 
     /// Returns the state TTL, if any. A `STATE_TTL` hint (`hint_ms`) overrides the job's option.
-    fn expiry(&self, hint_ms: Option<u64>) -> Option<Expiry> {
-        Expiry::after(hint_ms.map_or(self.state_ttl, Duration::from_millis))
+    fn expiry(&self, hint_ms: Option<u64>) -> Option<StateTtl> {
+        StateTtl::after(hint_ms.map_or(self.state_ttl, Duration::from_millis))
     }
 
     fn expressions(&self, encoded: &[Bytes], columns: &SchemaRef) -> Result<Vec<Arc<dyn PhysicalExpr>>> {
@@ -207,8 +206,9 @@ impl Building<'_> {
                     None => None,
                 };
                 let counters = Arc::clone(self.counters);
-                let pace = WatermarkPace { interval: self.watermark_interval, panes: first_panes(later) };
-                let mut operator = Watermarks::new(expression, pace, ahead, counters);
+                let interval =
+                    WatermarkInterval { length: self.watermark_interval, panes: first_panes(later) };
+                let mut operator = Watermarks::new(expression, interval, ahead, counters);
                 operator.splits_batches = matches!(spec.kind, OperatorKind::WatermarksWithinBatches { .. });
                 (Box::new(operator), Arc::clone(input))
             }
@@ -245,7 +245,7 @@ impl Building<'_> {
             OperatorKind::OverAggregate(over) => self.over(&spec.name, over, input)?,
             OperatorKind::WithinWindows(within) => {
                 let (plan, schema) = self.sub_plan(&within.plan, &within.columns)?;
-                let rows = self.held_rows(&within.rows, input, 0)?;
+                let rows = self.event_time_buffer(&within.rows, input, 0)?;
                 let memory = self.memory(&spec.name);
                 let mut operator = WithinWindows::new(plan, rows, Arc::clone(input), memory);
                 self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
@@ -253,7 +253,7 @@ impl Building<'_> {
             }
             OperatorKind::NetWindowChanges { rows, identity } => {
                 let identity = identity.iter().map(|column| *column as usize).collect();
-                let (rows, memory) = (self.held_rows(rows, input, 0)?, self.memory(&spec.name));
+                let (rows, memory) = (self.event_time_buffer(rows, input, 0)?, self.memory(&spec.name));
                 let mut operator = WithinWindows::netting(identity, rows, Arc::clone(input), memory);
                 self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
                 (Box::new(operator), without_weight(input))
@@ -274,9 +274,9 @@ impl Building<'_> {
                 let schema = codec::decode(&aggregate.columns, self.context)?.schema();
                 let (columns, memory) = (Arc::clone(&schema), self.memory(&spec.name));
                 let arriving = match aggregate.phase {
-                    GroupPhase::Single => Arriving::Rows { updating: is_updating(input) },
-                    GroupPhase::Gathered { updating } => Arriving::Rows { updating },
-                    GroupPhase::Global { updating } => Arriving::Partials { updating },
+                    GroupPhase::Single => InputKind::Rows { updating: is_updating(input) },
+                    GroupPhase::Gathered { updating } => InputKind::Rows { updating },
+                    GroupPhase::Global { updating } => InputKind::Partials { updating },
                     GroupPhase::Local(mini_batch) => {
                         let operator = LocalGroupAggregate::new(kernel, mini_batch, columns, memory)?;
                         return Ok((Box::new(operator), schema));
@@ -300,7 +300,8 @@ impl Building<'_> {
                     schema: Arc::clone(&schema),
                 };
                 let mut operator = TopN::new(plan, input, self.key_groups, self.memory(&spec.name))?;
-                if let Some(expiry) = Expiry::after(self.state_ttl).filter(|_| !top_n.partition_by.is_empty())
+                if let Some(expiry) =
+                    StateTtl::after(self.state_ttl).filter(|_| !top_n.partition_by.is_empty())
                 {
                     operator.forget_after(expiry);
                 }
@@ -338,12 +339,12 @@ impl Building<'_> {
 
     /// Builds the `scan.watermark.max-ahead` check. Timestamps without a zone are compared with the session's
     /// local time.
-    fn max_ahead(&self, max_ms: i64, data_type: &DataType) -> Ahead {
+    fn max_ahead(&self, max_ms: i64, data_type: &DataType) -> MaxAhead {
         let zone = match data_type {
             DataType::Timestamp(_, None) => self.zone(),
             _ => Zone::UTC,
         };
-        Ahead { max_ms, now_ms: Box::new(move || zone.local_ms(now_ms())) }
+        MaxAhead { max_ms, now_ms: Box::new(move || zone.local_ms(now_ms())) }
     }
 
     /// Enables spilling if the state backend allows it. `enable` returns whether the operator can spill.

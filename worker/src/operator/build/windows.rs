@@ -14,13 +14,13 @@ use thalweg_plan::{
     },
 };
 
-use super::{Building, to_usize};
+use super::{BuildContext, to_usize};
 use crate::operator::{
-    link::Operator,
     over::{self, Over, OverByArrival},
     over_partitions::{self, OverPartitions, SettledOver, SettledShape},
     session::{AssignSessions, SessionAggregate, Shape},
     sub_plan::SubPlan,
+    traits::Operator,
     window_aggregate::{Kernel, LocalWindowAggregate, WindowAggregate},
 };
 
@@ -33,7 +33,7 @@ pub(super) fn first_panes(specs: &[OperatorSpec]) -> Option<Panes> {
     })
 }
 
-impl Building<'_> {
+impl BuildContext<'_> {
     pub(super) fn session_aggregate(
         &self,
         name: &str,

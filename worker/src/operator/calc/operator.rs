@@ -13,7 +13,7 @@ use super::{
     share::share,
     step::{Projection, Step},
 };
-use crate::operator::link::{Next, Operator};
+use crate::operator::traits::{Next, Operator};
 
 /// Applies a sequence of filters and projections to each batch.
 pub struct Calc {
@@ -56,7 +56,7 @@ fn steps(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<Step>> {
 }
 
 impl Operator for Calc {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         match self.apply(batch)? {
             Some(batch) => next.rows(batch),
             None => Ok(()),

@@ -10,9 +10,9 @@ use datafusion::error::Result;
 
 use crate::state::{
     ChunkId, StateChunk, StoredRows,
-    eviction::HotKeys,
+    eviction::EvictionPolicy,
     heap::{heap_bytes, table_bytes},
-    id_set::Marks,
+    id_set::IdSet,
     local_disk::LocalDisk,
     lsm::LsmTable,
 };
@@ -22,7 +22,7 @@ pub struct SpilledRows {
     /// May be stale for keys that are also in memory.
     pub table: LsmTable,
     /// Rows in memory that have not been flushed.
-    pub unflushed: Marks,
+    pub unflushed: IdSet,
     /// Keys deleted since the last flush, each with the index of the row that deleted it.
     pub deleted: HashMap<Box<[u8]>, u32>,
     /// The number of keys that have a row, in memory or on disk.
@@ -34,7 +34,7 @@ pub struct SpilledRows {
     pub needs_full_snapshot: bool,
     /// Supplies the memory budget and the disk. Its LRU tracking is unused, because row indices already show
     /// which keys are recent.
-    pub budget: HotKeys,
+    pub budget: EvictionPolicy,
     keys: usize,
 }
 
@@ -51,12 +51,12 @@ impl SpilledRows {
         Ok(Self {
             table: LsmTable::create(disk, Arc::new(Schema::new(fields)), keys.len(), false)?
                 .telling_zeros_apart(),
-            unflushed: Marks::default(),
+            unflushed: IdSet::default(),
             deleted: HashMap::new(),
             live: 0,
             is_empty: true,
             needs_full_snapshot: false,
-            budget: HotKeys::new(disk),
+            budget: EvictionPolicy::new(disk),
             keys: keys.len(),
         })
     }

@@ -22,7 +22,7 @@ use super::disk_state::SpilledRows;
 use crate::{
     operator::{
         changelog,
-        link::{Next, Operator},
+        traits::{Next, Operator},
     },
     state::{
         Restored, Snapshot, check_schema,
@@ -227,7 +227,7 @@ impl ChangelogNormalize {
 }
 
 impl Operator for ChangelogNormalize {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let changed = self.apply(&batch)?;
         self.emit(&changed, next)?;
         if !self.spilled.as_ref().is_some_and(|spilled| spilled.needs_full_snapshot) {

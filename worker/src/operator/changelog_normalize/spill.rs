@@ -24,7 +24,7 @@ use crate::state::{
     heap::heap_bytes,
     key_group::hashes,
     local_disk::LocalDisk,
-    lsm::{Known, LsmTable},
+    lsm::{LsmTable, Updates},
     overflow::part_length,
 };
 
@@ -68,10 +68,10 @@ impl ChangelogNormalize {
         let keys = keys.iter().map(|key| Ok(take(key, &at, None)?)).collect::<Result<Vec<_>>>()?;
         let found = spilled.table.get(&keys)?;
         let first = self.rows.count() as u32;
-        self.hashes.extend(hashes(&found.values, found.places.len())?);
-        self.rows.push(found.values, found.places.len())?;
-        for (number, place) in (first..).zip(found.places) {
-            let key = converted.row(at.value(place as usize) as usize).data();
+        self.hashes.extend(hashes(&found.values, found.positions.len())?);
+        self.rows.push(found.values, found.positions.len())?;
+        for (number, position) in (first..).zip(found.positions) {
+            let key = converted.row(at.value(position as usize) as usize).data();
             self.key_bytes += heap_bytes(key.len());
             self.by_key.insert(key.into(), number);
         }
@@ -136,10 +136,13 @@ impl ChangelogNormalize {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let values = self.rows.take(rows)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| Arc::clone(&values[*key])).collect();
-        spilled.table.put(&keys, |places| {
-            let at = UInt32Array::from(places.to_vec());
+        spilled.table.put(&keys, |positions| {
+            let at = UInt32Array::from(positions.to_vec());
             let values = values.iter().map(|column| Ok(take(column, &at, None)?)).collect::<Result<_>>()?;
-            Ok(Known { values, gone: places.iter().map(|place| *place as usize >= live).collect() })
+            Ok(Updates {
+                values,
+                gone: positions.iter().map(|position| *position as usize >= live).collect(),
+            })
         })?;
         spilled.is_empty = false;
         Ok(())

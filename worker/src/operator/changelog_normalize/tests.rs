@@ -7,7 +7,6 @@ use proptest::prelude::*;
 
 use super::{ChangelogNormalize, operator::COMPACTION_SLACK};
 use crate::operator::{
-    link::{Next, Operator as _, Side},
     testing::{
         disk, overflowing_disk,
         zset::{
@@ -15,6 +14,7 @@ use crate::operator::{
             memory, memory_of, pool, random, schema,
         },
     },
+    traits::{Next, Operator as _, Side},
 };
 
 /// A key and its new value; `None` deletes the key.
@@ -131,7 +131,7 @@ fn deleted_keys_leave_no_state() {
         let keys = round * 20_000..(round + 1) * 20_000;
         for weight in [1, -1] {
             let rows: Vec<(Row, i64)> = keys.clone().map(|key| (vec![Some(key), Some(1)], weight)).collect();
-            operator.rows(batch(&columns, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+            operator.process_batch(batch(&columns, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
         }
     }
     assert_eq!((operator.by_key.len(), operator.key_bytes), (0, 0));

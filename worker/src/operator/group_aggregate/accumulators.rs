@@ -125,8 +125,8 @@ pub trait Accumulators: Send {
 }
 
 /// Returns the elements of `values` at the given indices.
-pub fn gather<T: Copy>(values: &[T], places: &[u32]) -> Vec<T> {
-    places.iter().map(|place| values[*place as usize]).collect()
+pub fn gather<T: Copy>(values: &[T], positions: &[u32]) -> Vec<T> {
+    positions.iter().map(|position| values[*position as usize]).collect()
 }
 
 /// Iterates over the per-value counts of the aggregates that have them.

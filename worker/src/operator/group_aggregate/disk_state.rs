@@ -3,49 +3,49 @@
 use arrow::datatypes::SchemaRef;
 use datafusion::error::Result;
 
-use crate::state::{eviction::HotKeys, id_set::Marks, lsm::LsmTable};
+use crate::state::{eviction::EvictionPolicy, id_set::IdSet, lsm::LsmTable};
 
 /// The LSM table, and the recency and flush status of the groups in memory.
 pub struct SpilledGroups {
     /// May be stale for groups that are also in memory.
     pub table: LsmTable,
     /// Groups that have changed since the last flush.
-    pub unflushed: Marks,
+    pub unflushed: IdSet,
     /// True until the first flush.
     pub is_empty: bool,
     /// The next snapshot must be a full one, because the operator's log of changes (`StateLog`) is
     /// incomplete.
     pub needs_full_snapshot: bool,
-    pub hot: HotKeys,
+    pub eviction: EvictionPolicy,
 }
 
 impl SpilledGroups {
     /// Creates an empty table keyed by the first `keys` columns. With `is_timed`, each group also stores its
     /// last update time.
-    pub fn create(hot: HotKeys, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
+    pub fn create(eviction: EvictionPolicy, schema: SchemaRef, keys: usize, is_timed: bool) -> Result<Self> {
         Ok(Self {
-            table: LsmTable::create(&hot.disk, schema, keys, is_timed)?,
-            unflushed: Marks::default(),
+            table: LsmTable::create(&eviction.disk, schema, keys, is_timed)?,
+            unflushed: IdSet::default(),
             is_empty: true,
             needs_full_snapshot: false,
-            hot,
+            eviction,
         })
     }
 
     /// Marks a group as recently used and in need of a flush.
     pub fn mark_changed(&mut self, group: usize) {
-        self.hot.asked(group);
+        self.eviction.touch(group);
         self.unflushed.mark(group);
     }
 
     /// Tracks only `groups` after an eviction, renumbered by their position in the slice.
     pub fn keep(&mut self, groups: &[u32]) {
-        self.hot.keep(groups);
+        self.eviction.keep(groups);
         self.unflushed.reset();
     }
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        self.hot.bytes() + self.unflushed.bytes()
+        self.eviction.bytes() + self.unflushed.bytes()
     }
 }

@@ -12,7 +12,7 @@ use datafusion::error::Result;
 
 use super::{accumulators::Rows, spilled_entries::SpilledEntries};
 use crate::state::{
-    Snapshot, StateChunk, check_schema, id_set::Marks, key_table::KeyTable, state_log::StateLog,
+    Snapshot, StateChunk, check_schema, id_set::IdSet, key_table::KeyTable, state_log::StateLog,
 };
 
 /// The table is compacted when dead entries outnumber live entries by more than this.
@@ -29,9 +29,9 @@ pub struct Entries {
     pub(super) counts: Vec<i64>,
     pub(super) live: usize,
     /// Entries that the current batch affects.
-    touched: Marks,
+    touched: IdSet,
     /// Entries with changes that are not in `log` yet.
-    pub(super) dirty: Marks,
+    pub(super) dirty: IdSet,
     /// The changes recorded for incremental checkpoints.
     pub(super) log: StateLog,
     /// The checkpoint schema: group key, arguments, count.
@@ -64,8 +64,8 @@ impl Entries {
             table: KeyTable::new(Arc::new(Schema::new(entry)))?,
             counts: Vec::new(),
             live: 0,
-            touched: Marks::default(),
-            dirty: Marks::default(),
+            touched: IdSet::default(),
+            dirty: IdSet::default(),
             log: StateLog::outside(number),
             schema: Arc::new(Schema::new(state)),
             key_columns: keys.fields().len(),

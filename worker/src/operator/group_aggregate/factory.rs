@@ -10,7 +10,8 @@ use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr}
 
 use super::{
     accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
-    extreme::MinMax, extreme_text::TextMinMax, ordered::RetractableMinMax, replayed::Replayed, sum::Sum,
+    extreme::MinMax, extreme_text::TextMinMax, ordered::RetractableMinMax, replayed::ReplayedAggregate,
+    sum::Sum,
 };
 
 /// Creates the accumulators for the operator's aggregate at index `at`. `types` are the argument types, and
@@ -46,7 +47,7 @@ pub fn create_accumulators(
             Ok(Box::new(Distinct { entries: entries()?, inner: columnar }))
         }
         Some(columnar) => Ok(columnar),
-        None if updating => Ok(Box::new(Replayed::new(Arc::clone(function), types))),
+        None if updating => Ok(Box::new(ReplayedAggregate::new(Arc::clone(function), types))),
         None => Ok(Box::new(ByGroup::new(Arc::clone(function))?)),
     }
 }

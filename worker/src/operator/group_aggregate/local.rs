@@ -17,7 +17,7 @@ use super::{
 use crate::{
     operator::{
         changelog,
-        link::{Next, Operator},
+        traits::{Next, Operator},
         window_aggregate::Kernel,
     },
     state::key_table::KeyTable,
@@ -132,7 +132,7 @@ impl LocalGroupAggregate {
 }
 
 impl Operator for LocalGroupAggregate {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         self.accumulate(&batch)?;
         let is_full = self.rows >= self.mini_batch.rows;
         if is_full || self.memory.try_resize(self.bytes()).is_err() {
@@ -143,7 +143,7 @@ impl Operator for LocalGroupAggregate {
 
     /// Flushes only at the end of input. The result has no event time, so other watermarks may overtake
     /// buffered rows.
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END {
             self.flush(next)?;
         }
@@ -159,7 +159,7 @@ impl Operator for LocalGroupAggregate {
         self.since_ms.map(|since| since.saturating_add(wait_ms))
     }
 
-    fn wake(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
+    fn handle_timer(&mut self, now_ms: i64, next: &mut Next<'_>) -> Result<()> {
         match self.wake_at_ms() {
             Some(at) if at <= now_ms => self.flush(next),
             _ => Ok(()),

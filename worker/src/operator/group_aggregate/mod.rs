@@ -29,4 +29,4 @@ mod spill;
 mod tests;
 
 pub use local::LocalGroupAggregate;
-pub use operator::{Arriving, GroupAggregate};
+pub use operator::{GroupAggregate, InputKind};

@@ -21,12 +21,12 @@ use super::{
 use crate::{
     operator::{
         changelog::{self, Weights},
-        link::{Next, Operator},
+        traits::{Next, Operator},
         window_aggregate::Kernel,
     },
     state::{
-        Restored, Snapshot, check_schema, id_set::Marks, key_table::KeyTable, overflow::Overflow,
-        state_log::StateLog, ttl::Expiry,
+        Restored, Snapshot, check_schema, id_set::IdSet, key_table::KeyTable, overflow::Overflow,
+        state_log::StateLog, ttl::StateTtl,
     },
     watermark::Watermark,
 };
@@ -39,7 +39,7 @@ pub(super) const GROUPS: u16 = 0;
 
 /// Aggregates an unbounded input by key and emits the results as a changelog.
 pub struct GroupAggregate {
-    arriving: Arriving,
+    arriving: InputKind,
     pub(super) kernel: Kernel,
     schema: SchemaRef,
     pub(super) keys: KeyTable,
@@ -49,9 +49,9 @@ pub struct GroupAggregate {
     /// Whether any aggregate counts individual values in `Entries`.
     has_entries: bool,
     /// Groups that the current batch affects.
-    touched: Marks,
+    touched: IdSet,
     /// Groups with changes that are not in `log` yet.
-    pub(super) dirty: Marks,
+    pub(super) dirty: IdSet,
     pub(super) log: StateLog,
     pub(super) state_schema: SchemaRef,
     pub(super) live: usize,
@@ -62,7 +62,7 @@ pub struct GroupAggregate {
     /// Where the state goes if it outgrows memory while `spilled` is `None`.
     pub(super) overflow: Overflow,
     /// The state TTL. If it is set, `changed_ms` has the last update time of each group in memory.
-    pub(super) expiry: Option<Expiry>,
+    pub(super) expiry: Option<StateTtl>,
     pub(super) changed_ms: Vec<i64>,
     pub(super) key_groups: u16,
     pub(super) memory: MemoryReservation,
@@ -70,7 +70,7 @@ pub struct GroupAggregate {
 
 /// The kind of input that a [`GroupAggregate`] receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Arriving {
+pub enum InputKind {
     /// Rows that have not been aggregated.
     Rows {
         /// Whether the rows include retractions.
@@ -103,13 +103,13 @@ impl GroupAggregate {
     /// Creates an aggregation whose output `schema` is the key, the aggregates and the weight.
     pub fn new(
         kernel: Kernel,
-        arriving: Arriving,
+        arriving: InputKind,
         schema: SchemaRef,
         key_groups: u16,
         memory: MemoryReservation,
     ) -> Result<Self> {
         let keys = Arc::clone(kernel.key_schema());
-        let (Arriving::Rows { updating } | Arriving::Partials { updating }) = arriving;
+        let (InputKind::Rows { updating } | InputKind::Partials { updating }) = arriving;
         let mut aggregates = Vec::with_capacity(kernel.functions().len());
         for (at, function) in kernel.functions().iter().enumerate() {
             aggregates.push(create_accumulators(function, &kernel.argument_types(at)?, at, &keys, updating)?);
@@ -132,8 +132,8 @@ impl GroupAggregate {
             weights: Vec::new(),
             aggregates,
             has_entries,
-            touched: Marks::default(),
-            dirty: Marks::default(),
+            touched: IdSet::default(),
+            dirty: IdSet::default(),
             log: StateLog::outside(GROUPS),
             state_schema: Arc::new(Schema::new(fields)),
             live: 0,
@@ -174,7 +174,7 @@ impl GroupAggregate {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<EvaluatedBatch> {
-        if let Arriving::Rows { .. } = self.arriving {
+        if let InputKind::Rows { .. } = self.arriving {
             let (rows, weights) = changelog::split(batch)?;
             let input = self.kernel.rows(&rows)?;
             return Ok(EvaluatedBatch {
@@ -209,7 +209,7 @@ impl GroupAggregate {
         let before = self.results(&touched)?;
         self.add_weights(&groups, &weights);
         for (aggregate, (columns, mask)) in self.aggregates.iter_mut().zip(columns.iter().zip(&filters)) {
-            if matches!(self.arriving, Arriving::Partials { .. }) {
+            if matches!(self.arriving, InputKind::Partials { .. }) {
                 aggregate.merge(&groups, columns)?;
                 continue;
             }
@@ -418,11 +418,11 @@ impl GroupAggregate {
 }
 
 impl Operator for GroupAggregate {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         self.process(&batch, next)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END {
             self.emit_empty_result(next)?;
         }
@@ -442,7 +442,7 @@ impl Operator for GroupAggregate {
             self.flush()?;
             if let Some(spilled) = &mut self.spilled {
                 spilled.needs_full_snapshot = false;
-                let oldest_ms = self.expiry.as_ref().map(Expiry::oldest_ms);
+                let oldest_ms = self.expiry.as_ref().map(StateTtl::oldest_ms);
                 let all = spilled.table.all(GROUPS, self.key_groups, oldest_ms)?;
                 self.log.replace(all, self.live, &mut snapshot);
             }

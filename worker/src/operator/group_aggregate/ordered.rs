@@ -74,17 +74,17 @@ impl Accumulators for RetractableMinMax {
     fn results(&mut self, groups: &[u32]) -> Result<ArrayRef> {
         let parser = self.converter.parser();
         let mut found = Vec::with_capacity(groups.len());
-        let mut places = Vec::with_capacity(groups.len());
+        let mut positions = Vec::with_capacity(groups.len());
         for group in groups {
             let best = self.best(*group);
-            places.push(best.map(|_| found.len() as u32));
+            positions.push(best.map(|_| found.len() as u32));
             found.extend(best.map(|bytes| parser.parse(bytes)));
         }
         let values = match found.is_empty() {
             true => new_empty_array(&self.data_type),
             false => self.converter.convert_rows(found)?.swap_remove(0),
         };
-        Ok(take(&values, &UInt32Array::from(places), None)?)
+        Ok(take(&values, &UInt32Array::from(positions), None)?)
     }
 
     fn state_types(&self) -> Vec<DataType> {

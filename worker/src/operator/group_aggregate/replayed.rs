@@ -23,7 +23,7 @@ use super::{
 use crate::{operator::changelog, own_bytes::compacted};
 
 /// The arguments of one aggregate function, for each group.
-pub struct Replayed {
+pub struct ReplayedAggregate {
     function: Arc<AggregateFunctionExpr>,
     /// The arguments, then the weight.
     schema: SchemaRef,
@@ -42,7 +42,7 @@ impl Group {
     }
 }
 
-impl Replayed {
+impl ReplayedAggregate {
     /// Creates empty state for `function`, whose arguments have the given types.
     pub fn new(function: Arc<AggregateFunctionExpr>, types: &[DataType]) -> Self {
         let fields = types
@@ -78,7 +78,7 @@ impl Replayed {
     }
 }
 
-impl Accumulators for Replayed {
+impl Accumulators for ReplayedAggregate {
     fn resize(&mut self, groups: usize) {
         self.groups.resize_with(groups, || None);
     }

@@ -19,11 +19,11 @@ use super::{
 };
 use crate::state::{
     StateChunk,
-    eviction::HotKeys,
+    eviction::EvictionPolicy,
     local_disk::LocalDisk,
-    lsm::{Known, LsmTable},
+    lsm::{LsmTable, Updates},
     overflow::part_length,
-    ttl::Expiry,
+    ttl::StateTtl,
 };
 
 /// While spilling, the size of the state log is checked after each batch of this many groups.
@@ -31,7 +31,7 @@ const LOG_CHECK_ROWS: usize = 256 << 10;
 
 impl GroupAggregate {
     /// Sets the state TTL. Call it before [`Self::keep_on_disk`].
-    pub fn forget_after(&mut self, expiry: Expiry) {
+    pub fn forget_after(&mut self, expiry: StateTtl) {
         // An aggregation without keys always has a result, so it never expires.
         self.expiry = (!self.is_keyless()).then_some(expiry);
     }
@@ -54,7 +54,8 @@ impl GroupAggregate {
     /// Creates the tables on `disk`, and writes all state to them.
     fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
         let (schema, keys) = (Arc::clone(&self.state_schema), self.kernel.key_schema().fields().len());
-        let mut spilled = SpilledGroups::create(HotKeys::new(disk), schema, keys, self.expiry.is_some())?;
+        let mut spilled =
+            SpilledGroups::create(EvictionPolicy::new(disk), schema, keys, self.expiry.is_some())?;
         spilled.needs_full_snapshot = !self.log.release();
         for entries in entries_of(&mut self.aggregates) {
             spilled.needs_full_snapshot |= !entries.log.release();
@@ -75,7 +76,7 @@ impl GroupAggregate {
         self.resize();
         let Some(spilled) = &mut self.spilled else { return Ok(groups) };
         let new: Vec<u32> = (known as u32..self.keys.count() as u32).collect();
-        spilled.hot.begin(self.keys.count());
+        spilled.eviction.begin(self.keys.count());
         if !spilled.is_empty && !new.is_empty() {
             let keys = self.keys.take(&new)?;
             let found = spilled.table.get(&keys)?;
@@ -85,7 +86,8 @@ impl GroupAggregate {
                     aggregate.entries_changed(&changes)?;
                 }
             }
-            let loaded: Vec<usize> = found.places.iter().map(|place| new[*place as usize] as usize).collect();
+            let loaded: Vec<usize> =
+                found.positions.iter().map(|position| new[*position as usize] as usize).collect();
             self.set(&loaded, &found.values)?;
             if let (Some(expiry), Some(times)) = (&self.expiry, found.values.last()) {
                 let times = times.as_primitive::<Int64Type>().values();
@@ -120,7 +122,7 @@ impl GroupAggregate {
 
     /// Clears the expired groups in memory, if a sweep is due.
     pub(super) fn sweep_expired(&mut self) -> Result<()> {
-        let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
+        let Some(oldest_ms) = self.expiry.as_mut().and_then(StateTtl::look) else { return Ok(()) };
         let old =
             self.live_groups().into_iter().filter(|group| self.changed_ms[*group as usize] <= oldest_ms);
         let old: Vec<u32> = old.collect();
@@ -147,7 +149,7 @@ impl GroupAggregate {
         let bytes = self.bytes();
         match &self.spilled {
             // `takes` reserves the memory if the budget and the pool allow it.
-            Some(spilled) if spilled.hot.takes(&self.memory, bytes) => return Ok(()),
+            Some(spilled) if spilled.eviction.takes(&self.memory, bytes) => return Ok(()),
             Some(_) => {}
             None => match self.overflow.reserve(&self.memory, bytes)? {
                 Some(disk) => self.move_to_disk(&disk)?,
@@ -169,7 +171,7 @@ impl GroupAggregate {
         let needs_full_snapshot = spilled.needs_full_snapshot;
         for entries in entries_of(&mut self.aggregates) {
             entries.log_dirty(&self.keys, needs_full_snapshot)?;
-            spilled.needs_full_snapshot |= !entries.spill_log(&spilled.hot, self.key_groups)?;
+            spilled.needs_full_snapshot |= !entries.spill_log(&spilled.eviction, self.key_groups)?;
         }
         if needs_full_snapshot {
             self.log.clear();
@@ -181,20 +183,20 @@ impl GroupAggregate {
         }
         self.flush()?;
         let Some(spilled) = &self.spilled else { return Ok(()) };
-        let mut hot = spilled.hot.hot();
-        hot.retain(|group| self.weights[*group as usize] > 0);
-        self.evict_all_but(&hot)?;
+        let mut recent = spilled.eviction.recent_keys();
+        recent.retain(|group| self.weights[*group as usize] > 0);
+        self.evict_all_but(&recent)?;
         let bytes = self.bytes();
-        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(&self.memory, bytes)) {
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.eviction.has_room(&self.memory, bytes)) {
             self.evict_all_but(&[])?;
         }
         Ok(())
     }
 
-    /// Evicts all groups except `hot`. Requires a preceding flush.
-    fn evict_all_but(&mut self, hot: &[u32]) -> Result<()> {
+    /// Evicts all groups except `retained`. Requires a preceding flush.
+    fn evict_all_but(&mut self, retained: &[u32]) -> Result<()> {
         let before = self.keys.count();
-        let groups = self.keys.keep(hot)?;
+        let groups = self.keys.keep(retained)?;
         for entries in entries_of(&mut self.aggregates) {
             entries.keep(&groups, before)?;
         }
@@ -206,11 +208,9 @@ impl GroupAggregate {
     fn spill_log(&mut self) -> Result<()> {
         let Some(spilled) = &self.spilled else { return Ok(()) };
         let keys = self.kernel.key_schema().fields().len();
-        spilled.hot.spill_waiting(
-            &mut self.log,
-            self.key_groups,
-            |batch| Ok(batch.columns()[..keys].to_vec()),
-        )
+        spilled
+            .eviction
+            .spill_waiting(&mut self.log, self.key_groups, |batch| Ok(batch.columns()[..keys].to_vec()))
     }
 
     /// Writes changed groups and their entries to the LSM tables.
@@ -228,8 +228,8 @@ impl GroupAggregate {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let (weights, aggregates) = (&self.weights, &mut self.aggregates);
         let changed_ms = self.expiry.is_some().then_some(&self.changed_ms);
-        spilled.table.put(&self.keys.take(groups)?, |places| {
-            let part = gather(groups, places);
+        spilled.table.put(&self.keys.take(groups)?, |positions| {
+            let part = gather(groups, positions);
             let mut states: Vec<ArrayRef> = vec![Arc::new(Int64Array::from(gather(weights, &part)))];
             for aggregate in aggregates.iter_mut() {
                 states.extend(aggregate.states(&part)?);
@@ -238,7 +238,7 @@ impl GroupAggregate {
                 states.push(Arc::new(Int64Array::from(gather(changed_ms, &part))));
             }
             let gone = part.iter().map(|group| weights[*group as usize] <= 0).collect();
-            Ok(Known { values: states, gone })
+            Ok(Updates { values: states, gone })
         })?;
         spilled.is_empty = false;
         Ok(())

@@ -2,9 +2,9 @@
 //!
 //! Entries are loaded and evicted with their group: a group in memory has all its entries in memory.
 //!
-//! On disk, each group has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup
-//! result, `places` are positions in the list of requested keys. The state log (`log`) records changes for
-//! incremental checkpoints.
+//! On disk, each group has a header (`Headers`) with its row count, next to its rows (`EntryBatch`). In a
+//! lookup result, `positions` are indexes into the list of requested keys. The state log (`log`) records
+//! changes for incremental checkpoints.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ use datafusion::error::Result;
 use super::entries::{Changes, Entries, group_numbers};
 use crate::state::{
     Snapshot, StateChunk, check_schema,
-    disk_multimap::{ChunkColumns, ColdRows, Heads, Kept},
-    eviction::HotKeys,
-    id_set::Marks,
+    disk_multimap::{ChunkColumns, DiskMultimap, EntryBatch, Headers},
+    eviction::EvictionPolicy,
+    id_set::IdSet,
     key_group::hashes,
     key_table::KeyTable,
     local_disk::LocalDisk,
@@ -29,9 +29,9 @@ use crate::state::{
 
 /// The spilled entries, and the flush status of those in memory.
 pub struct SpilledEntries {
-    rows: ColdRows,
+    rows: DiskMultimap,
     /// Entries changed since the last flush. Entries that are still in `Entries::dirty` may be missing here.
-    unflushed: Marks,
+    unflushed: IdSet,
     /// The number of entries of each group in memory.
     group_sizes: Vec<i64>,
 }
@@ -73,15 +73,15 @@ impl SpilledEntries {
 impl Entries {
     /// Returns whether the key and value types can be stored on disk.
     pub fn can_spill(&self, keys: &KeyTable) -> bool {
-        ColdRows::supports(keys.schema(), &self.schema)
+        DiskMultimap::supports(keys.schema(), &self.schema)
     }
 
     /// Enables spilling to a new table on `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk, keys: &KeyTable) -> Result<()> {
         let values = &self.schema.fields()[self.key_columns..self.schema.fields().len() - 1];
         let values = Schema::new(values.to_vec());
-        let rows = ColdRows::create(disk, keys.schema(), &values, false)?;
-        self.spilled = Some(SpilledEntries { rows, unflushed: Marks::default(), group_sizes: Vec::new() });
+        let rows = DiskMultimap::create(disk, keys.schema(), &values, false)?;
+        self.spilled = Some(SpilledEntries { rows, unflushed: IdSet::default(), group_sizes: Vec::new() });
         Ok(())
     }
 
@@ -94,7 +94,7 @@ impl Entries {
                 groups.iter().for_each(|group| spilled.count_one(*group, 1));
             }
             // A later part overwrites the headers of the groups that it adds to.
-            let mut changed = Marks::default();
+            let mut changed = IdSet::default();
             groups.into_iter().for_each(|group| _ = changed.mark(group));
             self.write(part, changed.list(), keys)?;
         }
@@ -106,16 +106,17 @@ impl Entries {
         let Some(spilled) = self.spilled.as_mut().filter(|spilled| !spilled.rows.is_empty) else {
             return Ok(None);
         };
-        let heads = spilled.rows.heads(keys)?;
-        if heads.places.is_empty() {
+        let headers = spilled.rows.headers(keys)?;
+        if headers.positions.is_empty() {
             return Ok(None);
         }
-        let present: Vec<u32> = heads.places.iter().map(|place| groups[*place as usize]).collect();
-        present.iter().zip(heads.rows).for_each(|(group, rows)| spilled.count_one(*group as usize, rows));
-        let places = UInt32Array::from(heads.places);
-        let keys = keys.iter().map(|key| Ok(take(key, &places, None)?)).collect::<Result<Vec<_>>>()?;
+        let present: Vec<u32> = headers.positions.iter().map(|position| groups[*position as usize]).collect();
+        present.iter().zip(headers.rows).for_each(|(group, rows)| spilled.count_one(*group as usize, rows));
+        let positions = UInt32Array::from(headers.positions);
+        let keys = keys.iter().map(|key| Ok(take(key, &positions, None)?)).collect::<Result<Vec<_>>>()?;
         let found = spilled.rows.all_of(&keys)?;
-        let group_ids: Vec<u32> = found.places.iter().map(|place| present[*place as usize]).collect();
+        let group_ids: Vec<u32> =
+            found.positions.iter().map(|position| present[*position as usize]).collect();
         let groups: Vec<usize> = group_ids.iter().map(|group| *group as usize).collect();
         let mut columns: Vec<ArrayRef> = vec![Arc::new(UInt32Array::from(group_ids))];
         columns.extend(found.rows.columns.iter().cloned());
@@ -139,9 +140,9 @@ impl Entries {
     }
 
     /// Spills the state log if it uses too much memory. Returns `false` if the log was dropped instead.
-    pub fn spill_log(&mut self, hot: &HotKeys, key_groups: u16) -> Result<bool> {
+    pub fn spill_log(&mut self, eviction: &EvictionPolicy, key_groups: u16) -> Result<bool> {
         let width = self.key_columns;
-        hot.spill(&mut self.log, self.live, key_groups, |batch| Ok(batch.columns()[..width].to_vec()))
+        eviction.spill(&mut self.log, self.live, key_groups, |batch| Ok(batch.columns()[..width].to_vec()))
     }
 
     /// Returns whether the state log is much larger than the live entries.
@@ -164,18 +165,18 @@ impl Entries {
         let mut columns = self.table.take(numbers)?;
         let row_groups: Vec<u32> =
             group_numbers(&columns.remove(0)).into_iter().map(|group| group as u32).collect();
-        let kept = Kept {
+        let kept = EntryBatch {
             numbers: hashes(&columns, numbers.len())?,
             columns,
             weights: numbers.iter().map(|number| self.counts[*number as usize].max(0)).collect(),
-            ..Kept::default()
+            ..EntryBatch::default()
         };
         let rows: Vec<i64> = groups
             .iter()
             .map(|group| spilled.group_sizes.get(*group as usize).copied().unwrap_or(0))
             .collect();
-        let heads = Heads { places: Vec::new(), totals: rows.clone(), rows };
-        spilled.rows.put((&keys.take(&row_groups)?, &kept), (&keys.take(groups)?, &heads))
+        let headers = Headers { positions: Vec::new(), totals: rows.clone(), rows };
+        spilled.rows.put((&keys.take(&row_groups)?, &kept), (&keys.take(groups)?, &headers))
     }
 
     /// Adds a full copy of the entries to `snapshot`. Requires a preceding flush.

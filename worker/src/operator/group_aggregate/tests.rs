@@ -26,10 +26,9 @@ use datafusion::{
 use proptest::prelude::*;
 use thalweg_plan::stream::MiniBatch;
 
-use super::{Arriving, GroupAggregate, LocalGroupAggregate};
+use super::{GroupAggregate, InputKind, LocalGroupAggregate};
 use crate::{
     operator::{
-        link::{Element, Next, Operator, Side},
         testing::{
             disk, overflowing_disk, with_overflows,
             zset::{
@@ -37,9 +36,10 @@ use crate::{
                 batch, memory, memory_of, pool, random, schema,
             },
         },
+        traits::{Element, Next, Operator, Side},
         window_aggregate::Kernel,
     },
-    state::{Snapshot, ttl::Expiry},
+    state::{Snapshot, ttl::StateTtl},
     watermark::Watermark,
 };
 
@@ -73,12 +73,12 @@ fn kernel(keyed: bool, functions: usize) -> Kernel {
     Kernel::of(&plan).unwrap()
 }
 
-fn aggregate_of(arriving: Arriving, keyed: bool, functions: usize) -> GroupAggregate {
+fn aggregate_of(arriving: InputKind, keyed: bool, functions: usize) -> GroupAggregate {
     aggregate_with(arriving, keyed, functions, memory())
 }
 
 fn aggregate_with(
-    arriving: Arriving,
+    arriving: InputKind,
     keyed: bool,
     functions: usize,
     memory: MemoryReservation,
@@ -90,18 +90,18 @@ fn aggregate_with(
 
 /// Creates an in-memory aggregation with all of `FUNCTIONS`.
 fn aggregate(keyed: bool, updating: bool) -> Any {
-    Any::One(Box::new(aggregate_of(Arriving::Rows { updating }, keyed, FUNCTIONS.len())))
+    Any::One(Box::new(aggregate_of(InputKind::Rows { updating }, keyed, FUNCTIONS.len())))
 }
 
 /// Creates a `COUNT` and `SUM` aggregation that spills.
 fn on_disk(dir: &Path, updating: bool, memory_bytes: usize) -> GroupAggregate {
-    let mut aggregate = aggregate_of(Arriving::Rows { updating }, true, 2);
+    let mut aggregate = aggregate_of(InputKind::Rows { updating }, true, 2);
     assert!(aggregate.keep_on_disk(&disk(dir, &pool(memory_bytes))).unwrap());
     aggregate
 }
 
 fn all_functions(updating: bool, memory: MemoryReservation) -> GroupAggregate {
-    aggregate_with(Arriving::Rows { updating }, true, FUNCTIONS.len(), memory)
+    aggregate_with(InputKind::Rows { updating }, true, FUNCTIONS.len(), memory)
 }
 
 /// Creates a spilling aggregation with all of `FUNCTIONS`, so that entries are spilled too.
@@ -206,7 +206,7 @@ proptest! {
         let functions = if updating { 2 } else { 4 };
         let input = schema(&["k", "v"], updating);
         let mut locals = [local(keyed, functions), local(keyed, functions)];
-        let arriving = Arriving::Partials { updating };
+        let arriving = InputKind::Partials { updating };
         let mut run = Run::new([keyed.then_some(0), None], || Any::One(Box::new(aggregate_of(arriving, keyed, functions))));
         let mut table = Table::default();
         for (ops, event) in batches {
@@ -214,7 +214,7 @@ proptest! {
                 let change = table.change(vec![key, value], remove && updating);
                 // A retraction goes to the same subtask as its insertion.
                 let local = &mut locals[usize::from(value > Some(2))];
-                local.rows(batch(&input, &[change]), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+                local.process_batch(batch(&input, &[change]), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
             }
             for local in &mut locals {
                 let mut partials = Vec::new();
@@ -278,13 +278,13 @@ fn a_mini_batch_is_flushed_when_its_timer_fires() {
     let mut out = Vec::new();
     let mut next = Next::new(&mut [], &mut out);
     assert_eq!(local.wake_at_ms(), None);
-    local.rows(batch(&input, &[(vec![Some(1), Some(2)], 1)]), &mut next).unwrap();
-    local.rows(batch(&input, &[(vec![Some(1), Some(3)], 1)]), &mut next).unwrap();
+    local.process_batch(batch(&input, &[(vec![Some(1), Some(2)], 1)]), &mut next).unwrap();
+    local.process_batch(batch(&input, &[(vec![Some(1), Some(3)], 1)]), &mut next).unwrap();
     let at = local.wake_at_ms().unwrap();
-    local.wake(at - 1, &mut next).unwrap();
-    local.watermark(Watermark(7), &mut next).unwrap();
-    local.wake(at, &mut next).unwrap();
-    local.wake(at + 1, &mut next).unwrap();
+    local.handle_timer(at - 1, &mut next).unwrap();
+    local.handle_watermark(Watermark(7), &mut next).unwrap();
+    local.handle_timer(at, &mut next).unwrap();
+    local.handle_timer(at + 1, &mut next).unwrap();
     assert_eq!(local.wake_at_ms(), None);
     let [Element::Watermark(_), Element::Rows(rows)] = &out[..] else { panic!("{out:?}") };
     // Key 1, weight 2, count 2, and a sum of 5 over 2 values.
@@ -327,7 +327,7 @@ fn snapshots_of_spilled_groups_are_incremental() {
     let mut aggregate = on_disk(dir.path(), false, 1 << 20);
     let take = |aggregate: &mut GroupAggregate, keys: std::ops::Range<i64>| {
         let rows: Vec<(Row, i64)> = keys.map(|key| (vec![Some(key), Some(1)], 1)).collect();
-        aggregate.rows(batch(&input, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+        aggregate.process_batch(batch(&input, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
     };
     (0..10).for_each(|part| take(&mut aggregate, part * 1000..(part + 1) * 1000));
     let first = aggregate.snapshot().unwrap();
@@ -343,11 +343,11 @@ fn snapshots_of_spilled_groups_are_incremental() {
 #[test]
 fn state_that_fits_makes_no_files_and_moving_it_stores_nothing_again() {
     let (dir, input) = (tempfile::tempdir().unwrap(), schema(&["k", "v"], false));
-    let mut aggregate = aggregate_of(Arriving::Rows { updating: false }, true, 2);
+    let mut aggregate = aggregate_of(InputKind::Rows { updating: false }, true, 2);
     assert!(aggregate.keep_on_disk(&overflowing_disk(dir.path(), 1)).unwrap());
     let mut files_and_new_rows = |keys: std::ops::Range<i64>| {
         let rows: Vec<(Row, i64)> = keys.map(|key| (vec![Some(key), Some(1)], 1)).collect();
-        aggregate.rows(batch(&input, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
+        aggregate.process_batch(batch(&input, &rows), &mut Next::new(&mut [], &mut Vec::new())).unwrap();
         let snapshot = aggregate.snapshot().unwrap();
         let on_disk = snapshot.on_disk.iter().flat_map(|rows| rows.chunks()).map(Result::unwrap);
         let rows: usize = on_disk.chain(snapshot.chunks.clone()).map(|chunk| chunk.rows.num_rows()).sum();
@@ -394,8 +394,8 @@ fn idle_groups_expire() {
         NOW_MS.set(0);
         let input = schema(&["k", "v"], false);
         let make = || {
-            let mut aggregate = aggregate_of(Arriving::Rows { updating: false }, true, 2);
-            aggregate.forget_after(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get()));
+            let mut aggregate = aggregate_of(InputKind::Rows { updating: false }, true, 2);
+            aggregate.forget_after(StateTtl::by_clock(Duration::from_millis(100), || NOW_MS.get()));
             if let Some(checks) = checks {
                 assert!(aggregate.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
             }

@@ -6,14 +6,14 @@ use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    link::{Next, PairOperator, Side},
+    traits::{Next, PairOperator, Side},
     two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
 };
 use crate::{
     evaluate::{keys::evaluated, times::times},
     late_rows::LateRows,
     state::{
-        Restored, Snapshot, encode_value, event_time_buffer::HeldRows, keyed_runs::KeyedRuns,
+        Restored, Snapshot, encode_value, event_time_buffer::EventTimeBuffer, keyed_runs::KeyedRuns,
         local_disk::LocalDisk, progress::Progress,
     },
     watermark::Watermark,
@@ -55,7 +55,7 @@ impl IntervalJoin {
     /// keys or its column types cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let TwoSides { left, right, inputs } = &self.sides;
-        let runs = |held: &HeldRows, input, table| {
+        let runs = |held: &EventTimeBuffer, input, table| {
             KeyedRuns::create(disk, held.order().clone(), input, table, held.key_groups())
         };
         let (left, right) = (runs(left, &inputs[0], LEFT)?, runs(right, &inputs[1], RIGHT)?);
@@ -114,7 +114,7 @@ impl IntervalJoin {
         {
             for (held, runs) in [&mut self.sides.left, &mut self.sides.right].into_iter().zip(spilled) {
                 // Spill all of the side's rows in memory.
-                runs.leave(&held.take_until(i64::MAX)?)?;
+                runs.spill(&held.take_until(i64::MAX)?)?;
             }
         }
         self.memory.try_resize(self.sides.bytes())
@@ -127,7 +127,7 @@ impl IntervalJoin {
 }
 
 impl PairOperator for IntervalJoin {
-    fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let batch = self.sides.of(side).in_time(batch, &mut self.progress)?;
         if batch.num_rows() == 0 {
             return Ok(());
@@ -137,7 +137,7 @@ impl PairOperator for IntervalJoin {
         self.reserve_or_spill()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let Watermark(ms) = watermark;
         // Rows up to these times cannot match any future row, so they are dropped.
         let (left_ms, right_ms) = match watermark == Watermark::END {
@@ -155,8 +155,8 @@ impl PairOperator for IntervalJoin {
         next.watermark(self.output_watermark(watermark))
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

@@ -28,12 +28,12 @@ use proptest::prelude::*;
 use super::{Bounds, IntervalJoin};
 use crate::{
     operator::{
-        link::Side,
         sub_plan::SubPlan,
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, run, run_restored, schema},
+        traits::Side,
         two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
     },
-    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
+    state::{event_time_buffer::EventTimeBuffer, key_group::key_groups, local_disk::LocalDisk},
 };
 
 /// A key, a value and an event time.
@@ -70,7 +70,7 @@ fn join(bounds: Bounds, disk: Option<&LocalDisk>) -> Any {
     let columns = plan.schema();
     let plan = SubPlan::new(plan, &TaskContext::default(), columns).unwrap();
     let keys = || -> Vec<Arc<dyn PhysicalExpr>> { vec![key()] };
-    let held = |table| HeldRows::new(2, keys(), table, KEY_GROUPS);
+    let held = |table| EventTimeBuffer::new(2, keys(), table, KEY_GROUPS);
     let sides = TwoSides { left: held(LEFT), right: held(RIGHT), inputs: [rows.clone(), rows.clone()] };
     let mut join = IntervalJoin::new(BatchJoin::new(plan).unwrap(), sides, bounds, memory());
     assert!(disk.is_none_or(|disk| join.keep_on_disk(disk).unwrap()));

@@ -3,19 +3,19 @@
 //! Keys and rows are identified by their dense in-memory ids. A row's weight is its multiplicity, and zero
 //! means deleted. A flush writes changes to disk and keeps them in memory.
 
-use crate::state::{disk_multimap::ColdRows, id_set::Marks};
+use crate::state::{disk_multimap::DiskMultimap, id_set::IdSet};
 
 /// A side's spilled rows, with the load and flush status of the keys and rows in memory.
 pub struct SpilledSide {
-    pub rows: ColdRows,
+    pub rows: DiskMultimap,
     /// The number of rows of each key, in memory or on disk.
     pub counts: Vec<i64>,
     /// For each key, whether all its rows are in memory.
     pub is_fully_loaded: Vec<bool>,
     /// Keys whose on-disk header (row count and total weight) has changed since the last flush.
-    pub unflushed_keys: Marks,
+    pub unflushed_keys: IdSet,
     /// Rows inserted, updated or deleted since the last flush.
-    pub unflushed: Marks,
+    pub unflushed: IdSet,
     /// For each row in memory, whether the disk has a copy, which may be stale.
     pub on_disk: Vec<bool>,
     next_id: u64,
@@ -23,13 +23,13 @@ pub struct SpilledSide {
 
 impl SpilledSide {
     /// Creates the state for a side that spills to `rows`, where all allocated ids are less than `next_id`.
-    pub fn new(rows: ColdRows, next_id: u64) -> Self {
+    pub fn new(rows: DiskMultimap, next_id: u64) -> Self {
         Self {
             rows,
             counts: Vec::new(),
             is_fully_loaded: Vec::new(),
-            unflushed_keys: Marks::default(),
-            unflushed: Marks::default(),
+            unflushed_keys: IdSet::default(),
+            unflushed: IdSet::default(),
             on_disk: Vec::new(),
             next_id,
         }

@@ -1,7 +1,7 @@
 //! Turns a join that has kept all rows in memory into one that spills.
 //!
-//! On disk, each key has a header (`Heads`) with its row count, next to its rows (`Kept`). The rows of a key
-//! are told apart by a number: their hash on an updating side, otherwise their order of arrival.
+//! On disk, each key has a header (`Headers`) with its row count, next to its rows (`EntryBatch`). The rows
+//! of a key are told apart by a number: their hash on an updating side, otherwise their order of arrival.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use datafusion::error::Result;
 
 use super::{disk_state::SpilledSide, operator::Join, side::SideRows};
 use crate::state::{
-    disk_multimap::{ColdRows, Heads, Kept},
-    eviction::HotKeys,
+    disk_multimap::{DiskMultimap, EntryBatch, Headers},
+    eviction::EvictionPolicy,
     key_table::KeyTable,
     local_disk::LocalDisk,
     overflow::part_length,
@@ -26,7 +26,7 @@ impl Join {
     pub(super) fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
         let keys = Arc::clone(self.keys.schema());
         self.keys = KeyTable::new(Arc::clone(&keys))?;
-        self.hot = Some(HotKeys::new(disk));
+        self.eviction = Some(EvictionPolicy::new(disk));
         self.sides.iter_mut().try_for_each(|side| side.move_to_disk(disk, &keys))
     }
 }
@@ -34,31 +34,31 @@ impl Join {
 /// Whole keys on their way to disk.
 #[derive(Default)]
 struct Part {
-    /// The ids of the rows, and for each the position of its key in `heads`.
+    /// The ids of the rows, and for each the position of its key in `headers`.
     rows: Vec<u32>,
-    places: Vec<u32>,
-    kept: Kept,
-    heads: Heads,
+    positions: Vec<u32>,
+    kept: EntryBatch,
+    headers: Headers,
     /// A row of each key, from which the key is computed again. The key table was one-way.
     key_rows: Vec<u32>,
 }
 
 impl SideRows {
     fn move_to_disk(&mut self, disk: &LocalDisk, keys: &Schema) -> Result<()> {
-        let mut cold = ColdRows::create(disk, keys, &self.schema, self.expiry.is_some())?;
+        let mut on_disk = DiskMultimap::create(disk, keys, &self.schema, self.expiry.is_some())?;
         self.prepare_log();
-        cold.all_wanted = !self.log.release();
+        on_disk.all_wanted = !self.log.release();
         let (mut part, mut rows, mut live) = (Part::default(), Vec::new(), 0);
         for key in 0..self.totals.len() {
             rows.clear();
             rows.extend(self.with_key(key));
             live += self.add_key(key, &mut rows, &mut part);
             if part.rows.len() >= part_length(self.live) {
-                self.write(std::mem::take(&mut part), keys, &mut cold)?;
+                self.write(std::mem::take(&mut part), keys, &mut on_disk)?;
             }
         }
-        self.write(part, keys, &mut cold)?;
-        self.spilled = Some(SpilledSide::new(cold, self.rows.count() as u64));
+        self.write(part, keys, &mut on_disk)?;
+        self.spilled = Some(SpilledSide::new(on_disk, self.rows.count() as u64));
         self.live = live;
         self.free();
         Ok(())
@@ -76,10 +76,10 @@ impl SideRows {
                 continue;
             }
             part.rows.push(row);
-            part.places.push(part.key_rows.len() as u32);
+            part.positions.push(part.key_rows.len() as u32);
             part.kept.numbers.push(number(&row));
             part.kept.weights.push(weight);
-            part.kept.partners.extend(self.match_counts.get(row as usize));
+            part.kept.match_counts.extend(self.match_counts.get(row as usize));
             part.kept
                 .changed_ms
                 .extend(equal.iter().filter_map(|row| self.changed_ms.get(*row as usize)).max());
@@ -87,14 +87,14 @@ impl SideRows {
         let count = part.rows.len() - before;
         if count > 0 {
             part.key_rows.push(rows[0]);
-            part.heads.rows.push(count as i64);
-            part.heads.totals.push(self.total(key));
+            part.headers.rows.push(count as i64);
+            part.headers.totals.push(self.total(key));
         }
         count
     }
 
-    fn write(&self, part: Part, key_schema: &Schema, cold: &mut ColdRows) -> Result<()> {
-        let Part { rows, places, mut kept, heads, key_rows } = part;
+    fn write(&self, part: Part, key_schema: &Schema, on_disk: &mut DiskMultimap) -> Result<()> {
+        let Part { rows, positions, mut kept, headers, key_rows } = part;
         if rows.is_empty() {
             return Ok(());
         }
@@ -105,6 +105,6 @@ impl SideRows {
         let keys = self.keys_of(&key_rows)?.into_iter().zip(key_schema.fields());
         let keys = keys.map(|(key, field)| cast(&key, field.data_type())).collect::<Result<Vec<_>, _>>()?;
         kept.columns = self.take(&rows)?;
-        cold.put((&take_arrays(&keys, &UInt32Array::from(places), None)?, &kept), (&keys, &heads))
+        on_disk.put((&take_arrays(&keys, &UInt32Array::from(positions), None)?, &kept), (&keys, &headers))
     }
 }

@@ -26,11 +26,11 @@ use super::side::{Incoming, SideRows};
 use crate::{
     operator::{
         changelog::{self, Weights},
-        link::{Next, PairOperator, Side},
+        traits::{Next, PairOperator, Side},
     },
     state::{
-        Restored, Snapshot, check_schema, eviction::HotKeys, id_set::Marks, key_group::KeyGroup,
-        key_table::KeyTable, overflow::Overflow, ttl::Expiry,
+        Restored, Snapshot, check_schema, eviction::EvictionPolicy, id_set::IdSet, key_group::KeyGroup,
+        key_table::KeyTable, overflow::Overflow, ttl::StateTtl,
     },
     watermark::Watermark,
 };
@@ -80,10 +80,10 @@ pub struct Join {
     pub(super) sides: [SideRows; 2],
     single_rows: [SingleRows; 2],
     /// Stored rows whose match count the current batch has changed.
-    pub(super) touched: Marks,
+    pub(super) touched: IdSet,
     /// The LRU tracking and memory budget for spilling; `None` if all state stays in memory.
-    pub(super) hot: Option<HotKeys>,
-    /// Where the state goes if it outgrows memory while `hot` is `None`.
+    pub(super) eviction: Option<EvictionPolicy>,
+    /// Where the state goes if it outgrows memory while `eviction` is `None`.
     pub(super) overflow: Overflow,
     pub(super) key_groups: u16,
     own_key_groups: Range<KeyGroup>,
@@ -154,8 +154,8 @@ impl Join {
             keys: KeyTable::numbering(key_schema)?,
             sides,
             single_rows,
-            touched: Marks::default(),
-            hot: None,
+            touched: IdSet::default(),
+            eviction: None,
             overflow: Overflow::default(),
             key_groups,
             own_key_groups: 0..key_groups,
@@ -164,7 +164,7 @@ impl Join {
     }
 
     /// Sets the state TTL of the left and right sides. `None` keeps a side's rows forever.
-    pub fn forget_after(&mut self, expiry: [Option<Expiry>; 2]) {
+    pub fn forget_after(&mut self, expiry: [Option<StateTtl>; 2]) {
         self.sides.iter_mut().zip(expiry).for_each(|(side, expiry)| side.expiry = expiry);
     }
 
@@ -515,13 +515,13 @@ impl Join {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let hot = self.hot.as_ref().map_or(0, HotKeys::bytes);
-        self.keys.bytes() + self.sides.iter().map(SideRows::bytes).sum::<usize>() + hot
+        let eviction = self.eviction.as_ref().map_or(0, EvictionPolicy::bytes);
+        self.keys.bytes() + self.sides.iter().map(SideRows::bytes).sum::<usize>() + eviction
     }
 }
 
 impl PairOperator for Join {
-    fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let side = side as usize;
         self.sides.iter_mut().try_for_each(SideRows::sweep_expired)?;
         let matchable = self.process(side, &batch, Some(next))?;
@@ -529,7 +529,7 @@ impl PairOperator for Join {
         self.reserve_or_spill()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         next.watermark(watermark)
     }
 
@@ -538,7 +538,7 @@ impl PairOperator for Join {
         for side in 0..self.sides.len() {
             self.snapshot_side(side, &mut snapshot)?;
         }
-        if self.hot.is_none() {
+        if self.eviction.is_none() {
             self.sides.iter_mut().try_for_each(SideRows::compact)?;
             self.compact()?;
         }
@@ -546,7 +546,7 @@ impl PairOperator for Join {
     }
 
     fn takes_state_in_parts(&self) -> bool {
-        self.hot.is_some() || self.overflow.is_possible()
+        self.eviction.is_some() || self.overflow.is_possible()
     }
 
     fn own_key_groups(&mut self, groups: Range<KeyGroup>) {

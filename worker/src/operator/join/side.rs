@@ -1,8 +1,8 @@
 //! The state of one side of a join: columnar rows, chained into a linked list per key.
 //!
 //! A row's weight is its multiplicity in the changelog; a negative weight retracts it. A tombstone is a
-//! deleted row that stays linked to hide its copy on disk. `Kept` carries rows with their metadata. The state
-//! log (`log`) records changes for incremental checkpoints.
+//! deleted row that stays linked to hide its copy on disk. `EntryBatch` carries rows with their metadata. The
+//! state log (`log`) records changes for incremental checkpoints.
 
 use std::{collections::HashMap, ops::Range, sync::Arc};
 
@@ -19,12 +19,12 @@ use crate::{
     operator::changelog::{self, Weights},
     state::{
         StateChunk,
-        disk_multimap::Kept,
+        disk_multimap::EntryBatch,
         key_group::{KeyGroup, hashes, key_groups},
         key_table::KeyTable,
         row_store::RowStore,
         state_log::StateLog,
-        ttl::Expiry,
+        ttl::StateTtl,
     },
 };
 
@@ -63,7 +63,7 @@ pub struct SideRows {
     pub(super) live: usize,
     /// The last update time of each row; empty without a state TTL.
     pub(super) changed_ms: Vec<i64>,
-    pub(super) expiry: Option<Expiry>,
+    pub(super) expiry: Option<StateTtl>,
     /// `None` if all rows stay in memory.
     pub(super) spilled: Option<SpilledSide>,
 }
@@ -114,7 +114,7 @@ impl SideRows {
 
     /// Deletes expired rows if a sweep is due. Their results are not retracted.
     pub fn sweep_expired(&mut self) -> Result<()> {
-        let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
+        let Some(oldest_ms) = self.expiry.as_mut().and_then(StateTtl::look) else { return Ok(()) };
         if self.spilled.is_some() {
             self.expire_in_memory(oldest_ms);
             return Ok(());
@@ -218,8 +218,9 @@ impl SideRows {
         self.rows.take(rows)
     }
 
-    /// Applies insertions and retractions. `partners` has the match count of each incoming row, or is empty.
-    pub fn apply(&mut self, incoming: &Incoming, keys: &[usize], partners: &[i64]) -> Result<()> {
+    /// Applies insertions and retractions. `match_counts` has the match count of each incoming row, or is
+    /// empty.
+    pub fn apply(&mut self, incoming: &Incoming, keys: &[usize], match_counts: &[i64]) -> Result<()> {
         let rows = incoming.rows.num_rows();
         for (row, key) in keys.iter().enumerate() {
             self.totals[*key] += changelog::weight(&incoming.weights, row);
@@ -229,15 +230,15 @@ impl SideRows {
                 None => (Vec::new(), Vec::new()),
                 Some(spilled) => (vec![1; rows], spilled.allocate_ids(rows)),
             };
-            let partners = partners.to_vec();
-            let kept = Kept { numbers, weights, partners, ..Kept::default() };
+            let match_counts = match_counts.to_vec();
+            let kept = EntryBatch { numbers, weights, match_counts, ..EntryBatch::default() };
             return self.append(&incoming.rows, kept, keys);
         }
         let mut added: Vec<u32> = Vec::with_capacity(rows);
         let mut weights = Vec::with_capacity(rows);
         for (row, key) in keys.iter().enumerate() {
             let (weight, hash) = (changelog::weight(&incoming.weights, row), incoming.hashes[row]);
-            let rest = self.add_weight(*key, hash, weight, partners.get(row).copied());
+            let rest = self.add_weight(*key, hash, weight, match_counts.get(row).copied());
             if rest != 0 {
                 added.push(row as u32);
                 weights.push(rest);
@@ -251,14 +252,14 @@ impl SideRows {
         if added.is_empty() {
             return Ok(());
         }
-        let partners = added.iter().filter_map(|row| partners.get(*row as usize).copied()).collect();
+        let match_counts = added.iter().filter_map(|row| match_counts.get(*row as usize).copied()).collect();
         let own_keys: Vec<usize> = added.iter().map(|row| keys[*row as usize]).collect();
         let numbers = added.iter().map(|row| incoming.hashes[*row as usize]).collect();
         let rows = match added.len() == rows {
             true => incoming.rows.clone(),
             false => changelog::take_rows(&incoming.rows, &UInt32Array::from(added))?,
         };
-        self.append(&rows, Kept { numbers, weights, partners, ..Kept::default() }, &own_keys)
+        self.append(&rows, EntryBatch { numbers, weights, match_counts, ..EntryBatch::default() }, &own_keys)
     }
 
     /// Adds `weight` to the stored copies of a row, and returns the part that none has taken. Rows of one key
@@ -311,9 +312,9 @@ impl SideRows {
     }
 
     /// Stores new rows and counts them as live.
-    fn append(&mut self, rows: &RecordBatch, kept: Kept, keys: &[usize]) -> Result<()> {
+    fn append(&mut self, rows: &RecordBatch, kept: EntryBatch, keys: &[usize]) -> Result<()> {
         let first = self.rows.count();
-        let kept = Kept { columns: rows.columns().to_vec(), ..kept };
+        let kept = EntryBatch { columns: rows.columns().to_vec(), ..kept };
         self.push_rows(kept, keys)?;
         self.live += keys.len();
         if let Some(spilled) = &mut self.spilled {
@@ -323,7 +324,7 @@ impl SideRows {
     }
 
     /// Appends new or loaded rows to the row store and links them to their keys.
-    pub(super) fn push_rows(&mut self, kept: Kept, keys: &[usize]) -> Result<()> {
+    pub(super) fn push_rows(&mut self, kept: EntryBatch, keys: &[usize]) -> Result<()> {
         let first = self.rows.count();
         self.rows.push(kept.columns, keys.len())?;
         for (at, key) in keys.iter().enumerate() {
@@ -338,7 +339,7 @@ impl SideRows {
             self.changed_ms.resize(self.rows.count(), expiry.now_ms());
         }
         if self.counts_matches {
-            self.match_counts.extend_from_slice(&kept.partners);
+            self.match_counts.extend_from_slice(&kept.match_counts);
         }
         Ok(())
     }

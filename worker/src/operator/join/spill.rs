@@ -5,9 +5,9 @@
 //! again.
 //!
 //! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. On disk, each
-//! key has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup result, `places` are
-//! positions in the list of requested keys. The state log (`log`) records changes for incremental
-//! checkpoints. Setting `all_wanted` makes the next snapshot a full one.
+//! key has a header (`Headers`) with its row count, next to its rows (`EntryBatch`). In a lookup result,
+//! `positions` are positions in the list of requested keys. The state log (`log`) records changes for
+//! incremental checkpoints. Setting `all_wanted` makes the next snapshot a full one.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -21,10 +21,10 @@ use super::{
 };
 use crate::state::{
     Snapshot,
-    disk_multimap::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
+    disk_multimap::{ChunkColumns, DiskMultimap, EntryBatch, Found, Headers, bytes_about},
     key_table::KeyTable,
     local_disk::LocalDisk,
-    ttl::Expiry,
+    ttl::StateTtl,
 };
 
 impl Join {
@@ -32,7 +32,7 @@ impl Join {
     /// keys or a column type cannot be stored. Call it after [`Self::forget_after`].
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let keys = self.keys.schema();
-        let supported = self.sides.iter().all(|side| ColdRows::supports(keys, &side.schema));
+        let supported = self.sides.iter().all(|side| DiskMultimap::supports(keys, &side.schema));
         if keys.fields().is_empty() || !supported {
             return Ok(false);
         }
@@ -52,10 +52,10 @@ impl Join {
         known: usize,
         with_others: bool,
     ) -> Result<bool> {
-        let Some(hot) = &mut self.hot else { return Ok(true) };
-        let bytes_max = hot.load_bytes_max();
-        hot.begin(self.keys.count());
-        keys.iter().for_each(|key| hot.asked(*key));
+        let Some(eviction) = &mut self.eviction else { return Ok(true) };
+        let bytes_max = eviction.load_bytes_max();
+        eviction.begin(self.keys.count());
+        keys.iter().for_each(|key| eviction.touch(*key));
         if known < self.keys.count() {
             let new: Vec<u32> = (known as u32..self.keys.count() as u32).collect();
             let columns = self.keys.take(&new)?;
@@ -85,9 +85,9 @@ impl Join {
     /// Resizes the memory reservation to fit the state, spilling first if necessary.
     pub(super) fn reserve_or_spill(&mut self) -> Result<()> {
         let bytes = self.bytes();
-        match &self.hot {
+        match &self.eviction {
             // `takes` reserves the memory if the budget and the pool allow it.
-            Some(hot) if hot.takes(&self.memory, bytes) => return Ok(()),
+            Some(eviction) if eviction.takes(&self.memory, bytes) => return Ok(()),
             Some(_) => {}
             None => match self.overflow.reserve(&self.memory, bytes)? {
                 Some(disk) => self.move_to_disk(&disk)?,
@@ -100,20 +100,20 @@ impl Join {
 
     /// Flushes, then evicts the least recently used keys, or all keys if that frees too little.
     fn spill(&mut self) -> Result<()> {
-        let Some(hot) = &self.hot else { return Ok(()) };
-        let kept = hot.hot();
+        let Some(eviction) = &self.eviction else { return Ok(()) };
+        let kept = eviction.recent_keys();
         for side in &mut self.sides {
             side.flush(&self.keys)?;
             let keys = &side.keys;
             let log_is_intact =
-                hot.spill(&mut side.log, side.live, self.key_groups, |batch| keys_of(keys, batch))?;
+                eviction.spill(&mut side.log, side.live, self.key_groups, |batch| keys_of(keys, batch))?;
             if let Some(spilled) = side.spilled.as_mut().filter(|_| !log_is_intact) {
                 spilled.rows.all_wanted = true;
             }
         }
         self.keep_keys(&kept)?;
         let bytes = self.bytes();
-        if self.hot.as_ref().is_some_and(|hot| !hot.has_room(&self.memory, bytes)) {
+        if self.eviction.as_ref().is_some_and(|eviction| !eviction.has_room(&self.memory, bytes)) {
             self.keep_keys(&[])?;
         }
         Ok(())
@@ -124,7 +124,7 @@ impl Join {
         let mut new_id = vec![None; self.keys.count()];
         let keys = self.keys.keep(keys)?;
         keys.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = Some(new as u32));
-        self.hot.iter_mut().for_each(|hot| hot.keep(&keys));
+        self.eviction.iter_mut().for_each(|eviction| eviction.keep(&keys));
         self.touched.reset();
         self.sides.iter_mut().try_for_each(|side| side.keep_keys(&keys, &new_id))
     }
@@ -139,7 +139,7 @@ impl Join {
                 spilled.rows.all_wanted = false;
                 let schema = if side.updating { with_weight(&side.schema) } else { Arc::clone(&side.schema) };
                 let chunk_columns = ChunkColumns { keys: false, weight: side.updating };
-                let oldest_ms = side.expiry.as_ref().map(Expiry::oldest_ms);
+                let oldest_ms = side.expiry.as_ref().map(StateTtl::oldest_ms);
                 let all =
                     spilled.rows.all(side.log.table(), self.key_groups, oldest_ms, &schema, chunk_columns)?;
                 side.log.replace(all, side.live, snapshot);
@@ -158,10 +158,10 @@ impl SideRows {
         let Some(spilled) = self.spilled.as_mut().filter(|spilled| !spilled.rows.is_empty) else {
             return Ok(());
         };
-        let heads = spilled.rows.heads(columns)?;
-        for (at, place) in heads.places.iter().enumerate() {
-            let key = new[*place as usize] as usize;
-            (self.totals[key], spilled.counts[key]) = (heads.totals[at], heads.rows[at]);
+        let headers = spilled.rows.headers(columns)?;
+        for (at, position) in headers.positions.iter().enumerate() {
+            let key = new[*position as usize] as usize;
+            (self.totals[key], spilled.counts[key]) = (headers.totals[at], headers.rows[at]);
             spilled.is_fully_loaded[key] = false;
         }
         Ok(())
@@ -192,7 +192,7 @@ impl SideRows {
         for key in missing {
             known.extend(self.linked(*key as usize).map(|row| (*key, self.hashes[row as usize])));
         }
-        let keys: Vec<u32> = found.places.iter().map(|place| missing[*place as usize]).collect();
+        let keys: Vec<u32> = found.positions.iter().map(|position| missing[*position as usize]).collect();
         let is_new: Vec<bool> = keys
             .iter()
             .zip(&found.rows.numbers)
@@ -210,7 +210,7 @@ impl SideRows {
     /// Loads the spilled rows that equal an incoming row, so that their weights can be updated.
     fn load_rows(&mut self, incoming: &Incoming, keys: &[usize]) -> Result<()> {
         let Some(spilled) = &self.spilled else { return Ok(()) };
-        let (mut wanted, mut numbers, mut places) = (HashSet::new(), Vec::new(), Vec::new());
+        let (mut wanted, mut numbers, mut positions) = (HashSet::new(), Vec::new(), Vec::new());
         for (row, hash) in incoming.hashes.iter().enumerate() {
             let key = keys[row];
             if spilled.is_fully_loaded[key] || !wanted.insert((key, *hash)) {
@@ -218,22 +218,23 @@ impl SideRows {
             }
             if self.linked(key).all(|kept| self.hashes[kept as usize] != *hash) {
                 numbers.push(*hash);
-                places.push(row as u32);
+                positions.push(row as u32);
             }
         }
-        if places.is_empty() {
+        if positions.is_empty() {
             return Ok(());
         }
-        let at = arrow::array::UInt32Array::from(places);
+        let at = arrow::array::UInt32Array::from(positions);
         let columns = incoming.keys.iter().map(|key| Ok(arrow::compute::take(key, &at, None)?));
-        let Found { places, rows } = spilled.rows.find(columns.collect::<Result<_>>()?, &numbers)?;
-        let keys: Vec<usize> = places.iter().map(|place| keys[at.value(*place as usize) as usize]).collect();
+        let Found { positions, rows } = spilled.rows.find(columns.collect::<Result<_>>()?, &numbers)?;
+        let keys: Vec<usize> =
+            positions.iter().map(|position| keys[at.value(*position as usize) as usize]).collect();
         self.add_loaded(rows, &keys)
     }
 
     /// Adds rows read from disk to memory, and deletes the expired ones.
-    fn add_loaded(&mut self, rows: Kept, keys: &[usize]) -> Result<()> {
-        let (first, oldest_ms) = (self.rows.count(), self.expiry.as_ref().map(Expiry::oldest_ms));
+    fn add_loaded(&mut self, rows: EntryBatch, keys: &[usize]) -> Result<()> {
+        let (first, oldest_ms) = (self.rows.count(), self.expiry.as_ref().map(StateTtl::oldest_ms));
         self.push_rows(rows, keys)?;
         let count = self.rows.count();
         if let Some(spilled) = &mut self.spilled {
@@ -282,27 +283,27 @@ impl SideRows {
     /// Writes changed rows and key headers to the LSM table.
     fn flush(&mut self, keys: &KeyTable) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        let (mut rows, heads) = (spilled.unflushed.take(), spilled.unflushed_keys.take());
+        let (mut rows, headers) = (spilled.unflushed.take(), spilled.unflushed_keys.take());
         // A row that was inserted and deleted between two flushes needs no tombstone.
         rows.retain(|row| self.weights[*row as usize] != 0 || spilled.on_disk[*row as usize]);
-        if rows.is_empty() && heads.is_empty() {
+        if rows.is_empty() && headers.is_empty() {
             return Ok(());
         }
         let pick = |values: &[i64]| -> Vec<i64> {
             rows.iter().filter_map(|row| values.get(*row as usize).copied()).collect()
         };
-        let per_key = |values: &[i64]| heads.iter().map(|key| values[*key as usize]).collect();
-        let kept = Kept {
+        let per_key = |values: &[i64]| headers.iter().map(|key| values[*key as usize]).collect();
+        let kept = EntryBatch {
             numbers: rows.iter().map(|row| self.hashes[*row as usize]).collect(),
             columns: self.rows.take(&rows)?,
             weights: pick(&self.weights),
-            partners: pick(&self.match_counts),
+            match_counts: pick(&self.match_counts),
             changed_ms: pick(&self.changed_ms),
         };
         let row_keys: Vec<u32> = rows.iter().map(|row| self.key_of[*row as usize]).collect();
-        let heads_kept =
-            Heads { places: Vec::new(), rows: per_key(&spilled.counts), totals: per_key(&self.totals) };
-        spilled.rows.put((&keys.take(&row_keys)?, &kept), (&keys.take(&heads)?, &heads_kept))?;
+        let headers_kept =
+            Headers { positions: Vec::new(), rows: per_key(&spilled.counts), totals: per_key(&self.totals) };
+        spilled.rows.put((&keys.take(&row_keys)?, &kept), (&keys.take(&headers)?, &headers_kept))?;
         rows.iter().for_each(|row| spilled.on_disk[*row as usize] = self.weights[*row as usize] != 0);
         Ok(())
     }

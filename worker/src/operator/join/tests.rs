@@ -18,7 +18,6 @@ use thalweg_plan::stream::{JoinKind, changelog::with_weight};
 use super::{Join, JoinPlan};
 use crate::{
     operator::{
-        link::{Next, PairOperator as _, Side},
         testing::{
             disk, overflowing_disk, with_overflows,
             zset::{
@@ -26,8 +25,9 @@ use crate::{
                 batch, memory, memory_of, pool, random, schema,
             },
         },
+        traits::{Next, PairOperator as _, Side},
     },
-    state::{Restored, StateChunk, ttl::Expiry},
+    state::{Restored, StateChunk, ttl::StateTtl},
 };
 
 const KINDS: [JoinKind; 9] = [
@@ -105,11 +105,11 @@ impl Case {
         let mut expected = ZSet::new();
         let mut add = |row: Row, count: i64| *expected.entry(row).or_default() += count;
         for (row, count) in left {
-            let partners: Vec<_> = right.iter().filter(|(other, _)| self.holds(row, other)).collect();
+            let matches: Vec<_> = right.iter().filter(|(other, _)| self.holds(row, other)).collect();
             if self.kind.gives_pairs() {
-                partners.iter().for_each(|(other, more)| add([&row[..], &other[..]].concat(), count * *more));
+                matches.iter().for_each(|(other, more)| add([&row[..], &other[..]].concat(), count * *more));
             }
-            match (self.kind, partners.is_empty()) {
+            match (self.kind, matches.is_empty()) {
                 (Left | Full, true) => add([&row[..], &[None, None]].concat(), *count),
                 (LeftSemi, false) | (LeftAnti, true) => add(row.clone(), *count),
                 (LeftMark, unmatched) => add([&row[..], &[Some(i64::from(!unmatched))]].concat(), *count),
@@ -297,7 +297,7 @@ fn idle_rows_expire() {
         let [left, right] = case.inputs();
         let mut run = Run::new([Some(0), Some(0)], || {
             let mut join = case.operator();
-            join.forget_after([Some(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get())); 2]);
+            join.forget_after([Some(StateTtl::by_clock(Duration::from_millis(100), || NOW_MS.get())); 2]);
             if let Some(checks) = checks {
                 assert!(join.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
             }
@@ -341,9 +341,9 @@ fn retracted_rows_match_nothing_however_their_changes_were_batched() {
     for batches in [vec![vec![row(1), row(-1)]], vec![vec![row(1), row(1)], vec![row(-2)]]] {
         let (mut join, mut out) = (case.operator(), Vec::new());
         for rows in &batches {
-            join.rows(Side::Left, batch(&left, rows), &mut Next::new(&mut [], &mut out)).unwrap();
+            join.process_batch(Side::Left, batch(&left, rows), &mut Next::new(&mut [], &mut out)).unwrap();
         }
-        join.rows(Side::Right, batch(&right, &[row(1)]), &mut Next::new(&mut [], &mut out)).unwrap();
+        join.process_batch(Side::Right, batch(&right, &[row(1)]), &mut Next::new(&mut [], &mut out)).unwrap();
         assert!(out.is_empty(), "{batches:?}: {out:?}");
     }
 }

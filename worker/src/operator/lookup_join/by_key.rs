@@ -27,7 +27,7 @@ use tokio::{sync::mpsc::error::TryRecvError, time::Instant};
 
 use super::{
     cache::{Found, KeyCache},
-    line::{Answer, Line, Question},
+    channels::{LookupChannels, LookupRequest, LookupResponse},
     plan::LookupPlan,
     waiting::{PendingBatch, Stage},
 };
@@ -36,7 +36,7 @@ use crate::{
     evaluate::keys::evaluated,
     operator::{
         calc::Calc,
-        link::{Next, Operator},
+        traits::{Next, Operator},
     },
     state::{
         Restored, Snapshot, StateChunk, check_schema,
@@ -60,7 +60,7 @@ pub struct FoundRows {
 }
 
 /// Describes how the external system is queried.
-pub struct AskedBy {
+pub struct LookupClient {
     /// For each column of the lookup key: the index of the join key that supplies it, and its type in the
     /// table.
     pub key: Vec<(usize, DataType)>,
@@ -69,14 +69,14 @@ pub struct AskedBy {
     /// The cache limits; `None` disables caching.
     pub cache: Option<PartialCache>,
     /// The channels to the background task that runs the lookups.
-    pub line: Line,
+    pub channels: LookupChannels,
 }
 
 /// A lookup join that sends one request per input batch, for the keys that are not cached.
 pub struct LookupJoinByKey {
     plan: LookupPlan,
     found: FoundRows,
-    client: AskedBy,
+    client: LookupClient,
     /// Encodes keys as bytes for hashing and caching.
     key_encoder: RowConverter,
     row_encoder: RowConverter,
@@ -110,7 +110,7 @@ impl LookupJoinByKey {
     pub fn new(
         plan: LookupPlan,
         found: FoundRows,
-        client: AskedBy,
+        client: LookupClient,
         input: &SchemaRef,
         own_key_group: KeyGroup,
         memory: MemoryReservation,
@@ -187,20 +187,20 @@ impl LookupJoinByKey {
                 Ok(cast(&take(&waiting.keys[*key], &unknown, None)?, data_type)?)
             };
             let repeats = self.client.asking.retry.filter(|_| waiting.retries > 0);
-            // The `Answer` to this request carries the same `number`.
-            let request = Question {
+            // The `LookupResponse` to this request carries the same `number`.
+            let request = LookupRequest {
                 number: self.last_request_id,
                 keys: self.client.key.iter().map(column).collect::<Result<_>>()?,
                 delay: repeats.map_or(Duration::ZERO, |retry| retry.delay),
                 deadline: waiting.deadline,
             };
-            self.client.line.questions.try_send(request).map_err(|_| lookup_task_stopped())?;
+            self.client.channels.requests.try_send(request).map_err(|_| lookup_task_stopped())?;
             self.in_flight += 1;
         }
         Ok(())
     }
 
-    fn on_response(&mut self, response: Answer) -> Result<()> {
+    fn on_response(&mut self, response: LookupResponse) -> Result<()> {
         self.in_flight -= 1;
         let is_requester = |entry: &Entry| matches!(entry, Entry::Rows(rows) if rows.stage == Stage::Requested(response.number));
         let at = self.queue.iter().position(is_requester);
@@ -309,13 +309,13 @@ fn lookup_task_stopped() -> DataFusionError {
 }
 
 impl Operator for LookupJoinByKey {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         self.enqueue(batch)?;
         self.send_requests()?;
         self.emit_ready(next)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         // A watermark supersedes the watermarks and idle markers directly before it.
         while matches!(self.queue.back(), Some(Entry::Watermark(_) | Entry::Idle)) {
             self.queue.pop_back();
@@ -324,7 +324,7 @@ impl Operator for LookupJoinByKey {
         self.emit_ready(next)
     }
 
-    fn idle(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn handle_idle(&mut self, next: &mut Next<'_>) -> Result<()> {
         if !matches!(self.queue.back(), Some(Entry::Idle)) {
             self.queue.push_back(Entry::Idle);
         }
@@ -339,9 +339,9 @@ impl Operator for LookupJoinByKey {
         self.batches > 0
     }
 
-    fn answers(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn poll_lookups(&mut self, next: &mut Next<'_>) -> Result<()> {
         loop {
-            match self.client.line.answers.try_recv() {
+            match self.client.channels.responses.try_recv() {
                 Ok(response) => self.on_response(response)?,
                 Err(TryRecvError::Disconnected) if self.in_flight > 0 => return Err(lookup_task_stopped()),
                 Err(_) => break,
@@ -372,7 +372,7 @@ impl Operator for LookupJoinByKey {
             self.enqueue(RecordBatch::try_new(Arc::clone(&self.input), rows.columns().to_vec())?)?;
         }
         // Wake the task once it runs, so that the restored rows are looked up.
-        self.client.line.woken.notify_one();
+        self.client.channels.woken.notify_one();
         Ok(())
     }
 }

@@ -14,15 +14,15 @@ use thalweg_plan::versions::{AskAgain, Asking};
 use tokio::sync::{Notify, mpsc};
 
 use super::{
-    AskedBy, FoundRows, LookupJoinByKey, LookupPlan,
-    line::{Answer, Line, Question},
+    FoundRows, LookupClient, LookupJoinByKey, LookupPlan,
+    channels::{LookupChannels, LookupRequest, LookupResponse},
 };
 use crate::{
     counters::TaskCounters,
     operator::{
         calc::Calc,
-        link::{Element, Next, Operator},
         testing::zset::{Row, batch, memory, schema},
+        traits::{Element, Next, Operator},
     },
     state::Restored,
     watermark::Watermark,
@@ -34,9 +34,9 @@ const CACHE: PartialCache =
 /// The operator under test and the far ends of its channels.
 struct Harness {
     operator: LookupJoinByKey,
-    questions: mpsc::Receiver<Question>,
-    answers: mpsc::Sender<Answer>,
-    asked: Vec<Question>,
+    requests: mpsc::Receiver<LookupRequest>,
+    responses: mpsc::Sender<LookupResponse>,
+    pending: Vec<LookupRequest>,
     out: Vec<Element>,
 }
 
@@ -52,37 +52,40 @@ impl Harness {
         let columns = schema(&["k", "w"], false);
         let rows: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(Arc::clone(&columns)));
         let found = FoundRows { calc: Calc::of(&rows).unwrap(), keys: key(), schema: columns };
-        let (request_sender, questions) = mpsc::channel(asking.capacity as usize);
-        let (answers, response_receiver) = mpsc::channel(asking.capacity as usize);
-        let line =
-            Line { questions: request_sender, answers: response_receiver, woken: Arc::new(Notify::new()) };
-        let asked_by = AskedBy { key: vec![(0, DataType::Int32)], asking: *asking, cache, line };
+        let (request_sender, requests) = mpsc::channel(asking.capacity as usize);
+        let (responses, response_receiver) = mpsc::channel(asking.capacity as usize);
+        let channels = LookupChannels {
+            requests: request_sender,
+            responses: response_receiver,
+            woken: Arc::new(Notify::new()),
+        };
+        let client = LookupClient { key: vec![(0, DataType::Int32)], asking: *asking, cache, channels };
         let input = schema(&["k", "v"], false);
         let counters = Arc::new(TaskCounters::default());
-        let operator = LookupJoinByKey::new(plan, found, asked_by, &input, 0, memory(), counters).unwrap();
-        Self { operator, questions, answers, asked: Vec::new(), out: Vec::new() }
+        let operator = LookupJoinByKey::new(plan, found, client, &input, 0, memory(), counters).unwrap();
+        Self { operator, requests, responses, pending: Vec::new(), out: Vec::new() }
     }
 
     fn call(&mut self, call: impl FnOnce(&mut LookupJoinByKey, &mut Next<'_>)) {
         call(&mut self.operator, &mut Next::new(&mut [], &mut self.out));
-        while let Ok(question) = self.questions.try_recv() {
-            self.asked.push(question);
+        while let Ok(request) = self.requests.try_recv() {
+            self.pending.push(request);
         }
     }
 
     fn rows(&mut self, rows: &[Row]) {
         let rows: Vec<(Row, i64)> = rows.iter().map(|row| (row.clone(), 1)).collect();
         let rows = batch(&schema(&["k", "v"], false), &rows);
-        self.call(|operator, next| operator.rows(rows, next).unwrap());
+        self.call(|operator, next| operator.process_batch(rows, next).unwrap());
     }
 
     /// Responds to one pending request with the whole table, including rows that were not requested.
-    fn answer(&mut self, which: usize, table: &[Row]) {
-        let Question { number, .. } = self.asked.remove(which);
+    fn respond(&mut self, which: usize, table: &[Row]) {
+        let LookupRequest { number, .. } = self.pending.remove(which);
         let rows: Vec<(Row, i64)> = table.iter().map(|row| (row.clone(), 1)).collect();
         let rows = Ok(vec![batch(&schema(&["k", "w"], false), &rows)]);
-        self.answers.try_send(Answer { number, rows }).unwrap();
-        self.call(|operator, next| operator.answers(next).unwrap());
+        self.responses.try_send(LookupResponse { number, rows }).unwrap();
+        self.call(|operator, next| operator.poll_lookups(next).unwrap());
     }
 
     /// Snapshots the operator and restores a new one from the snapshot.
@@ -91,7 +94,7 @@ impl Harness {
         let mut new = Self::new(asking, cache);
         new.operator.restore(Restored { chunks, ..Restored::default() }).unwrap();
         new.out = self.out;
-        new.call(|operator, next| operator.answers(next).unwrap());
+        new.call(|operator, next| operator.poll_lookups(next).unwrap());
         new
     }
 
@@ -128,7 +131,7 @@ fn nested_loop(asking: &[Row], table: &[Row]) -> Vec<Row> {
 #[derive(Debug, Clone)]
 enum Step {
     Rows(Vec<Option<i64>>),
-    Answer(usize),
+    Respond(usize),
     Restart,
 }
 
@@ -137,7 +140,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let key = prop_oneof![1 => Just(None), 1 => Just(Some(1 << 40)), 8 => (0..6i64).prop_map(Some)];
     let step = prop_oneof![
         4 => prop::collection::vec(key, 1..5).prop_map(Step::Rows),
-        4 => any::<usize>().prop_map(Step::Answer),
+        4 => any::<usize>().prop_map(Step::Respond),
         1 => Just(Step::Restart),
     ];
     prop::collection::vec(step, 0..30)
@@ -158,17 +161,17 @@ proptest! {
                 Step::Rows(keys) => {
                     let rows: Vec<Row> = keys.into_iter().map(|key| vec![key, Some(time as i64)]).collect();
                     harness.rows(&rows);
-                    harness.call(|operator, next| operator.watermark(Watermark(time as i64), next).unwrap());
+                    harness.call(|operator, next| operator.handle_watermark(Watermark(time as i64), next).unwrap());
                     all.extend(rows);
                 }
-                Step::Answer(which) if !harness.asked.is_empty() => harness.answer(which % harness.asked.len(), &table),
-                Step::Answer(_) => {}
+                Step::Respond(which) if !harness.pending.is_empty() => harness.respond(which % harness.pending.len(), &table),
+                Step::Respond(_) => {}
                 Step::Restart => harness = harness.restarted(&asking, cache),
             }
-            prop_assert!(harness.asked.len() <= capacity as usize);
+            prop_assert!(harness.pending.len() <= capacity as usize);
         }
-        while !harness.asked.is_empty() {
-            harness.answer(harness.asked.len() - 1, &table);
+        while !harness.pending.is_empty() {
+            harness.respond(harness.pending.len() - 1, &table);
         }
         prop_assert!(!harness.operator.is_waiting());
         let (mut joined, mut expected) = (harness.joined(), nested_loop(&all, &table));
@@ -198,21 +201,21 @@ fn misses_are_retried_and_delay_later_rows_only_in_ordered_mode() {
         let mut harness = Harness::new(&asking, Some(PartialCache { max_rows: 100, ..CACHE }));
         let emitted_keys = |harness: &Harness| harness.joined().iter().map(|row| row[0]).collect::<Vec<_>>();
         harness.rows(&rows);
-        harness.answer(0, &table(&[1, 3]));
+        harness.respond(0, &table(&[1, 3]));
         assert_eq!(emitted_keys(&harness), first);
         assert_eq!(
-            (harness.asked.len(), harness.asked[0].delay, harness.asked[0].keys[0].len()),
+            (harness.pending.len(), harness.pending[0].delay, harness.pending[0].keys[0].len()),
             (1, Duration::from_secs(1), 1)
         );
-        harness.answer(0, &table(&[1, 2, 3]));
+        harness.respond(0, &table(&[1, 2, 3]));
         assert!(harness.joined().contains(&vec![Some(2), Some(0), Some(2), Some(20)]));
         assert_eq!(emitted_keys(&harness).len(), 3);
         // Key 1 is cached. Key 5 is missing, so it is requested once and retried twice.
         harness.rows(&[rows[0].clone(), vec![Some(5), Some(0)]]);
         for left in [2, 1, 0] {
-            assert_eq!(harness.asked.len(), 1, "{left}");
-            harness.answer(0, &table(&[1, 2, 3]));
+            assert_eq!(harness.pending.len(), 1, "{left}");
+            harness.respond(0, &table(&[1, 2, 3]));
         }
-        assert!(harness.asked.is_empty() && harness.joined().contains(&vec![Some(5), Some(0), None, None]));
+        assert!(harness.pending.is_empty() && harness.joined().contains(&vec![Some(5), Some(0), None, None]));
     }
 }

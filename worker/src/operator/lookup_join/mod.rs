@@ -1,13 +1,13 @@
 //! Lookup joins: each row is joined with a table's contents at the time the row is processed.
 //!
 //! [`LookupJoin`] probes a full copy of the table ([`table::LookupTable`]) that is reloaded in the
-//! background. [`LookupJoinByKey`] sends asynchronous requests over a [`line::Line`] and queues rows until
-//! the responses arrive. Neither blocks the task.
+//! background. [`LookupJoinByKey`] sends asynchronous requests over [`channels::LookupChannels`] and queues
+//! rows until the responses arrive. Neither blocks the task.
 
 pub mod plan;
 pub mod table;
 mod operator;
-pub mod line;
+pub mod channels;
 mod cache;
 mod waiting;
 mod by_key;
@@ -16,6 +16,6 @@ mod tests;
 #[cfg(test)]
 mod by_key_tests;
 
-pub use by_key::{AskedBy, FoundRows, LookupJoinByKey};
+pub use by_key::{FoundRows, LookupClient, LookupJoinByKey};
 pub use operator::LookupJoin;
 pub use plan::LookupPlan;

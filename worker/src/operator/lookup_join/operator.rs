@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use super::{plan::LookupPlan, table::LookupTable};
 use crate::{
     evaluate::keys::evaluated,
-    operator::link::{Next, Operator},
+    operator::traits::{Next, Operator},
 };
 
 /// Joins each batch with the most recently loaded copy of the table.
@@ -31,7 +31,7 @@ impl LookupJoin {
 }
 
 impl Operator for LookupJoin {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let table = Arc::clone(&self.table.borrow_and_update());
         self.memory.try_resize(table.bytes())?;
         let keys = evaluated(&self.plan.keys, &batch)?;

@@ -118,19 +118,19 @@ impl LookupPlan {
 
 /// Adds a pair with `None` for each unmatched input row, preserving the input order.
 fn padded(rows: u32, asking: &[u32], found: &[Option<u32>]) -> (Vec<u32>, Vec<Option<u32>>) {
-    let (mut all, mut partners) = (Vec::with_capacity(rows as usize), Vec::with_capacity(rows as usize));
+    let (mut all, mut match_counts) = (Vec::with_capacity(rows as usize), Vec::with_capacity(rows as usize));
     let mut at = 0;
     for row in 0..rows {
         let first = at;
         while asking.get(at) == Some(&row) {
             all.push(row);
-            partners.push(found[at]);
+            match_counts.push(found[at]);
             at += 1;
         }
         if at == first {
             all.push(row);
-            partners.push(None);
+            match_counts.push(None);
         }
     }
-    (all, partners)
+    (all, match_counts)
 }

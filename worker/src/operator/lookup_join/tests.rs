@@ -18,12 +18,12 @@ use super::{LookupJoin, LookupPlan, table::LookupTable};
 use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
-        link::{Element, Next, Operator, Side},
         testing::{
             KEY_GROUPS, rows_of,
             zset::{Any, Row, Run, batch, memory, schema},
         },
         top_n::{TopN, TopNPlan},
+        traits::{Element, Next, Operator, Side},
     },
 };
 
@@ -109,7 +109,7 @@ fn a_retraction_takes_back_its_matches_although_the_table_has_changed() {
     let mut change = |weight: i64, values: &[i64]| {
         sender.send_replace(table(&values.iter().map(|w| vec![Some(1), Some(*w)]).collect::<Vec<Row>>()));
         let (rows, mut out) = (batch(&schema(&["k"], true), &[(vec![Some(1)], weight)]), Vec::new());
-        lookup.rows(rows, &mut Next::new(&mut chain, &mut out)).unwrap();
+        lookup.process_batch(rows, &mut Next::new(&mut chain, &mut out)).unwrap();
         let [Element::Rows(rows)] = &out[..] else { panic!("{out:?}") };
         let rows = rows_of(&[Element::Rows(rows.project(&[2, 4]).unwrap())]);
         rows.iter().map(|row| (row[0].unwrap(), row[1].unwrap())).collect::<Vec<_>>()

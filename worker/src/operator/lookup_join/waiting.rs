@@ -67,19 +67,19 @@ impl PendingBatch {
     ) -> Result<Self> {
         let encoded = encoder.convert_columns(keys)?;
         let valid = validity(keys);
-        let (mut places, mut firsts, mut lookups) = (HashMap::new(), Vec::new(), Vec::new());
+        let (mut positions, mut firsts, mut lookups) = (HashMap::new(), Vec::new(), Vec::new());
         let mut key_indices = Vec::with_capacity(rows.num_rows());
         for (row, key) in encoded.iter().enumerate() {
             if valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
                 key_indices.push(None);
                 continue;
             }
-            let place = *places.entry(key).or_insert_with(|| {
+            let position = *positions.entry(key).or_insert_with(|| {
                 firsts.push(row as u32);
                 lookups.push(KeyLookup { key: key.as_ref().into(), found: None });
                 firsts.len() as u32 - 1
             });
-            key_indices.push(Some(place));
+            key_indices.push(Some(position));
         }
         let firsts = UInt32Array::from(firsts);
         let keys = keys.iter().map(|values| Ok(take(values, &firsts, None)?)).collect::<Result<_>>()?;
@@ -90,7 +90,7 @@ impl PendingBatch {
     /// Returns the indices of the keys that have no result yet.
     pub fn unknown(&self) -> UInt32Array {
         let unknown = self.lookups.iter().enumerate().filter(|(_, lookup)| lookup.found.is_none());
-        unknown.map(|(place, _)| place as u32).collect()
+        unknown.map(|(position, _)| position as u32).collect()
     }
 
     /// Returns the matching pairs and the table rows that they index.
@@ -129,9 +129,9 @@ impl PendingBatch {
     }
 
     fn part(&self, rows: &[usize]) -> Result<Self> {
-        let places: UInt32Array = rows.iter().map(|row| *row as u32).collect();
+        let positions: UInt32Array = rows.iter().map(|row| *row as u32).collect();
         let key_indices = rows.iter().map(|row| self.key_indices[*row]).collect();
-        let rows = take_record_batch(&self.rows, &places)?;
+        let rows = take_record_batch(&self.rows, &positions)?;
         let bytes = batch_bytes(&rows);
         Ok(Self { rows, key_indices, bytes, ..self.clone() })
     }

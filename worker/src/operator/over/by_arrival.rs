@@ -12,7 +12,7 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation, physi
 use super::{Over, Shape, operator::FRAMES};
 use crate::{
     evaluate::times::times,
-    operator::link::{Element, Next, Operator},
+    operator::traits::{Element, Next, Operator},
     state::{Restored, Snapshot, check_schema, local_disk::LocalDisk},
 };
 
@@ -64,7 +64,7 @@ impl OverByArrival {
 }
 
 impl Operator for OverByArrival {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let (timed, mut results) = (self.with_times(&batch)?, Vec::new());
         self.over.aggregate(&timed, &mut Next::new(&mut [], &mut results))?;
         for result in results {

@@ -13,10 +13,10 @@ use super::{frame::Function, partitions::Partitions, spill::SpilledFrames};
 use crate::{
     evaluate::times::sorted_by_time,
     late_rows::LateRows,
-    operator::link::{Next, Operator},
+    operator::traits::{Next, Operator},
     state::{
-        Restored, Snapshot, StateChunk, check_schema, encode_value, event_time_buffer::HeldRows,
-        key_group::key_groups, progress::Progress, sorted_runs::Place,
+        Restored, Snapshot, StateChunk, check_schema, encode_value, event_time_buffer::EventTimeBuffer,
+        key_group::key_groups, progress::Progress, sorted_runs::SortPosition,
     },
     watermark::Watermark,
 };
@@ -34,7 +34,7 @@ pub struct Over {
     /// The keys, then the accumulator state of each function with an unbounded frame.
     state_schema: SchemaRef,
     /// Rows that wait for the watermark.
-    pub(super) held: HeldRows,
+    pub(super) held: EventTimeBuffer,
     pub(super) partitions: Partitions,
     /// `None` if all frames stay in memory.
     pub(super) spilled: Option<SpilledFrames>,
@@ -86,7 +86,7 @@ impl Over {
             partitions: Partitions::new(&shape.functions, &kept_schema, time)?,
             kept_schema,
             state_schema: Arc::new(Schema::new(states)),
-            held: HeldRows::new(shape.time, shape.keys.clone(), HELD, groups),
+            held: EventTimeBuffer::new(shape.time, shape.keys.clone(), HELD, groups),
             spilled: None,
             progress: Progress::default(),
             pending_watermark: None,
@@ -164,21 +164,21 @@ fn halves(numbers: &[usize]) -> [BooleanArray; 2] {
 }
 
 impl Operator for Over {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.held.add(batch, &mut self.progress)?;
         self.reserve_or_spill()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.pending_watermark = Some(watermark);
-        self.go_on(next)
+        self.emit_more(next)
     }
 
     fn has_more(&self) -> bool {
         self.pending_watermark.is_some()
     }
 
-    fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
         // Each call handles as many due rows as fit into memory: those up to the position `upto`.
@@ -187,7 +187,7 @@ impl Operator for Over {
             self.sort_and_emit(rows, next)?;
             self.prune(upto.time_ms)?;
             self.reserve_or_spill()?;
-            if upto < Place::end_of(ms) {
+            if upto < SortPosition::end_of(ms) {
                 return Ok(());
             }
         }
@@ -196,8 +196,8 @@ impl Operator for Over {
         next.watermark(watermark)
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

@@ -88,7 +88,7 @@ impl Over {
     /// Spills and evicts all keys.
     pub(super) fn spill_keys(&mut self) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        spilled.rows.leave(&[self.partitions.rows.unflushed()?])?;
+        spilled.rows.spill(&[self.partitions.rows.unflushed()?])?;
         self.partitions.clear()
     }
 }

@@ -16,8 +16,8 @@ use proptest::prelude::*;
 use super::{Frame, Function, Over, Shape};
 use crate::{
     operator::{
-        link::Side,
         testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
+        traits::Side,
     },
     state::{key_group::key_groups, local_disk::LocalDisk},
 };

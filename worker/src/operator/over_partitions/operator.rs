@@ -22,10 +22,10 @@ use crate::{
     evaluate::sort_order::is_newest_first,
     operator::{
         changelog,
-        link::{Next, Operator},
         sub_plan::SubPlan,
+        traits::{Next, Operator},
     },
-    state::{Restored, Snapshot, check_schema, id_set::Marks, key_group::hashes, state_log::StateLog},
+    state::{Restored, Snapshot, check_schema, id_set::IdSet, key_group::hashes, state_log::StateLog},
 };
 
 /// The configuration of an [`OverPartitions`] operator.
@@ -48,7 +48,7 @@ pub struct OverPartitions {
     input: SchemaRef,
     output: SchemaRef,
     partitions: Partitions,
-    touched: Marks,
+    touched: IdSet,
     log: StateLog,
     key_groups: u16,
     memory: MemoryReservation,
@@ -69,7 +69,7 @@ impl OverPartitions {
             partitions: Partitions::new(shape.keys, &columns, input.fields().len())?,
             input,
             output: shape.output,
-            touched: Marks::default(),
+            touched: IdSet::default(),
             log: StateLog::new(0),
             key_groups,
             memory,
@@ -160,7 +160,7 @@ impl OverPartitions {
 }
 
 impl Operator for OverPartitions {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let (before, current) = self.touched_rows(&batch)?;
         let computed = match current.num_rows() {
             0 => Vec::new(),

@@ -15,12 +15,12 @@ use crate::{
     evaluate::times::sorted_by_time,
     late_rows::LateRows,
     operator::{
-        link::{Next, Operator},
         sub_plan::SubPlan,
+        traits::{Next, Operator},
     },
     state::{
-        Restored, Snapshot, check_schema, encode_value, event_time_buffer::HeldRows, local_disk::LocalDisk,
-        progress::Progress, sorted_runs::Place, state_log::StateLog,
+        Restored, Snapshot, check_schema, encode_value, event_time_buffer::EventTimeBuffer,
+        local_disk::LocalDisk, progress::Progress, sorted_runs::SortPosition, state_log::StateLog,
     },
     watermark::Watermark,
 };
@@ -48,13 +48,13 @@ pub struct SettledOver {
     time: usize,
     history: usize,
     input: SchemaRef,
-    held: HeldRows,
+    held: EventTimeBuffer,
     /// The history: the last `history` emitted rows of each partition.
     kept: Partitions,
     log: StateLog,
     progress: Progress,
     /// Rows up to this position, ordered by time and then by key hash, have been emitted.
-    settled: Place,
+    settled: SortPosition,
     /// The watermark being processed, while some of its output is still pending.
     pending_watermark: Option<Watermark>,
     key_groups: u16,
@@ -69,12 +69,12 @@ impl SettledOver {
             functions,
             time,
             history: history.unwrap_or(usize::MAX),
-            held: HeldRows::new(time, keys.clone(), HELD, key_groups),
+            held: EventTimeBuffer::new(time, keys.clone(), HELD, key_groups),
             kept: Partitions::new(keys, &input, input.fields().len())?,
             log: StateLog::new(HISTORY),
             input,
             progress: Progress::default(),
-            settled: Place::end_of(i64::MIN),
+            settled: SortPosition::end_of(i64::MIN),
             pending_watermark: None,
             key_groups,
             memory,
@@ -94,9 +94,11 @@ impl SettledOver {
         let all = concat_batches(&self.input, [&self.kept.take(&before)?, rows])?;
         let mut computed = Vec::new();
         for batch in self.functions.run(self.functions.plan(), vec![vec![all]])? {
-            let places = self.held.order().places(&batch)?.into_iter().enumerate();
-            let new: Vec<u32> =
-                places.filter(|(_, place)| *place > self.settled).map(|(row, _)| row as u32).collect();
+            let positions = self.held.order().positions(&batch)?.into_iter().enumerate();
+            let new: Vec<u32> = positions
+                .filter(|(_, position)| *position > self.settled)
+                .map(|(row, _)| row as u32)
+                .collect();
             computed.push(take_record_batch(&batch, &UInt32Array::from(new))?);
         }
         let Some(first) = computed.first() else { return Ok(()) };
@@ -129,21 +131,21 @@ impl SettledOver {
 }
 
 impl Operator for SettledOver {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.held.add(batch, &mut self.progress)?;
         self.reserve_or_spill()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.pending_watermark = Some(watermark);
-        self.go_on(next)
+        self.emit_more(next)
     }
 
     fn has_more(&self) -> bool {
         self.pending_watermark.is_some()
     }
 
-    fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
         // Each call handles as many due rows as fit into memory: those up to the position `upto`.
@@ -155,7 +157,7 @@ impl Operator for SettledOver {
             }
             self.settled = upto;
             self.reserve_or_spill()?;
-            if upto < Place::end_of(ms) {
+            if upto < SortPosition::end_of(ms) {
                 return Ok(());
             }
         }
@@ -164,8 +166,8 @@ impl Operator for SettledOver {
         next.watermark(watermark)
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {
@@ -186,7 +188,7 @@ impl Operator for SettledOver {
 
     fn restore(&mut self, restored: Restored) -> Result<()> {
         self.progress.restore(&restored.values)?;
-        self.settled = Place::end_of(self.progress.fired_ms);
+        self.settled = SortPosition::end_of(self.progress.fired_ms);
         for chunk in restored.chunks {
             check_schema(&chunk.rows, &self.input)?;
             if chunk.table == HELD {

@@ -25,9 +25,9 @@ use proptest::prelude::*;
 use super::{SettledOver, SettledShape};
 use crate::{
     operator::{
-        link::Side,
         sub_plan::SubPlan,
         testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
+        traits::Side,
     },
     state::{key_group::key_groups, local_disk::LocalDisk},
 };

@@ -20,9 +20,9 @@ use proptest::prelude::*;
 
 use super::{OverPartitions, Shape};
 use crate::operator::{
-    link::Side,
     sub_plan::SubPlan,
     testing::zset::{Any, Event, KEY_GROUPS, Row, Run, Table, ZSet, batch, memory, schema},
+    traits::Side,
 };
 
 /// `SUM(v) OVER (PARTITION BY k ORDER BY v ROWS BETWEEN 1 PRECEDING AND CURRENT ROW)`

@@ -30,7 +30,7 @@ use crate::{
     evaluate::times::times,
     late_rows::LateRows,
     operator::{
-        link::{Next, Operator},
+        traits::{Next, Operator},
         window_aggregate::{Input, Kernel},
     },
     state::{
@@ -179,7 +179,7 @@ impl SessionAggregate {
             self.live.keys.push(keys.collect::<Result<_>>()?);
         }
         if !late.is_empty() {
-            self.progress.leave_out(&take_record_batch(batch, &UInt32Array::from(late))?, self.time)?;
+            self.progress.drop_late(&take_record_batch(batch, &UInt32Array::from(late))?, self.time)?;
         }
         if !skipped.is_empty() {
             input = without(&input, &skipped)?;
@@ -266,22 +266,22 @@ impl SessionAggregate {
     /// Reads each session's key from its first partial aggregate.
     fn keys_of<'s>(&self, sessions: impl Iterator<Item = &'s Session<Parts>>) -> Result<Vec<ArrayRef>> {
         let blocks: Vec<(&u64, &Arc<StateChunk>)> = self.blocks.iter().collect();
-        let mut places = Vec::new();
+        let mut positions = Vec::new();
         for session in sessions {
             let part = session.payload.0.first();
-            let place = part.and_then(|part| {
+            let position = part.and_then(|part| {
                 Some((
                     blocks.binary_search_by_key(&part.block, |(block, _)| **block).ok()?,
                     part.row as usize,
                 ))
             });
             let lost = || DataFusionError::Internal("a session has no partial aggregates".to_owned());
-            places.push(place.ok_or_else(lost)?);
+            positions.push(position.ok_or_else(lost)?);
         }
         let column = |at: usize| -> Result<ArrayRef> {
             let columns: Vec<&dyn arrow::array::Array> =
                 blocks.iter().map(|(_, chunk)| chunk.rows.column(at).as_ref()).collect();
-            Ok(interleave(&columns, &places)?)
+            Ok(interleave(&columns, &positions)?)
         };
         (0..self.kernel.pane_column()).map(column).collect()
     }
@@ -391,22 +391,22 @@ fn without(input: &Input, rows: &[usize]) -> Result<Input> {
 }
 
 impl Operator for SessionAggregate {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.add(&batch)?;
         self.reserve_memory()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.fire(watermark.0, next)?;
         self.drain_if_due(watermark.0)?;
         if watermark == Watermark::END {
-            self.progress.tell_late();
+            self.progress.log_late_rows();
         }
         next.watermark(output_watermark(watermark))
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     evaluate::times::times,
     late_rows::LateRows,
-    operator::link::{Next, Operator},
+    operator::traits::{Next, Operator},
     own_bytes::batch_bytes,
     state::{
         Restored, Snapshot, StateChunk, check_schema, encode_value, key_group::key_groups, progress::Progress,
@@ -135,7 +135,7 @@ impl AssignSessions {
             }
         }
         if !late.is_empty() {
-            self.progress.leave_out(&take_record_batch(&rows, &UInt32Array::from(late))?, self.time)?;
+            self.progress.drop_late(&take_record_batch(&rows, &UInt32Array::from(late))?, self.time)?;
         }
         self.hold(BufferedBatch { bytes: batch_bytes(&rows), rows, open, chunk: None });
         Ok(())
@@ -193,14 +193,14 @@ impl AssignSessions {
 
     fn gather(&self, rows: impl Iterator<Item = (u32, u32)>) -> Result<RecordBatch> {
         let mut batches: Vec<&RecordBatch> = Vec::new();
-        let mut places: BTreeMap<u32, usize> = BTreeMap::new();
+        let mut positions: BTreeMap<u32, usize> = BTreeMap::new();
         let mut indices = Vec::new();
         for (batch, row) in rows {
-            let place = *places.entry(batch).or_insert(batches.len());
-            if place == batches.len() {
+            let position = *positions.entry(batch).or_insert(batches.len());
+            if position == batches.len() {
                 batches.extend(self.batches.get(&batch).map(|held| &held.rows));
             }
-            indices.push((place, row as usize));
+            indices.push((position, row as usize));
         }
         if batches.is_empty() {
             return Ok(RecordBatch::new_empty(Arc::clone(&self.input)));
@@ -228,22 +228,22 @@ impl AssignSessions {
 }
 
 impl Operator for AssignSessions {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.add(batch)?;
         self.reserve_memory()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.fire(watermark.0, next)?;
         if watermark == Watermark::END {
-            self.progress.tell_late();
+            self.progress.log_late_rows();
         }
         self.reserve_memory()?;
         next.watermark(output_watermark(watermark))
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

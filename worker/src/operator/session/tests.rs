@@ -21,8 +21,8 @@ use thalweg_plan::{panes::WindowBound, stream::OutputColumn};
 use super::{AssignSessions, SessionAggregate, Shape};
 use crate::{
     operator::{
-        link::Side,
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
+        traits::Side,
         window_aggregate::Kernel,
     },
     state::key_group::key_groups,

@@ -18,12 +18,12 @@ use crate::{
     late_rows::LateRows,
     operator::{
         changelog,
-        link::{Next, PairOperator, Side},
+        traits::{Next, PairOperator, Side},
         two_sides::LEFT,
     },
     state::{
-        Restored, Snapshot, check_schema, encode_value, event_time_buffer::HeldRows, local_disk::LocalDisk,
-        progress::Progress, sorted_runs::Place,
+        Restored, Snapshot, check_schema, encode_value, event_time_buffer::EventTimeBuffer,
+        local_disk::LocalDisk, progress::Progress, sorted_runs::SortPosition,
     },
     watermark::Watermark,
 };
@@ -52,7 +52,7 @@ pub struct TemporalPlan {
 /// Joins a stream with a versioned table as of each row's event time.
 pub struct TemporalJoin {
     plan: TemporalPlan,
-    left: HeldRows,
+    left: EventTimeBuffer,
     versions: Versions,
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
@@ -62,7 +62,12 @@ pub struct TemporalJoin {
 
 impl TemporalJoin {
     /// Creates the operator from the state of its two sides.
-    pub fn new(plan: TemporalPlan, left: HeldRows, versions: Versions, memory: MemoryReservation) -> Self {
+    pub fn new(
+        plan: TemporalPlan,
+        left: EventTimeBuffer,
+        versions: Versions,
+        memory: MemoryReservation,
+    ) -> Self {
         Self { plan, left, versions, progress: Progress::default(), pending_watermark: None, memory }
     }
 
@@ -99,17 +104,17 @@ impl TemporalJoin {
         if !self.plan.keeps_all && weights.is_none() {
             return self.combine(&take_record_batch(rows, &left_rows)?, picked.columns().to_vec());
         }
-        let mut place = vec![None; rows.num_rows()];
-        left_rows.values().iter().enumerate().for_each(|(at, row)| place[*row as usize] = Some(at as u32));
-        let place = UInt32Array::from(place);
-        let picked = picked.columns().iter().map(|column| Ok(take(column, &place, None)?));
+        let mut position = vec![None; rows.num_rows()];
+        left_rows.values().iter().enumerate().for_each(|(at, row)| position[*row as usize] = Some(at as u32));
+        let position = UInt32Array::from(position);
+        let picked = picked.columns().iter().map(|column| Ok(take(column, &position, None)?));
         let padded = self.combine(rows, picked.collect::<Result<_>>()?)?;
         if self.plan.keeps_all {
             return Ok(padded);
         }
         // A retraction always passes: the next operator knows whether its row had a match.
-        let passes =
-            (0..rows.num_rows()).map(|row| Some(place.is_valid(row) || changelog::weight(&weights, row) < 0));
+        let passes = (0..rows.num_rows())
+            .map(|row| Some(position.is_valid(row) || changelog::weight(&weights, row) < 0));
         Ok(filter_record_batch(&padded, &passes.collect())?)
     }
 
@@ -132,7 +137,7 @@ impl TemporalJoin {
     fn report_too_late(&mut self, late: &RecordBatch) -> Result<()> {
         let (keys, times) = (evaluated(&self.plan.keys, late)?, times(late.column(self.plan.time))?);
         let too_late = filter_record_batch(late, &self.versions.start_after(&keys, times.values())?)?;
-        if too_late.num_rows() == 0 { Ok(()) } else { self.progress.leave_out(&too_late, self.plan.time) }
+        if too_late.num_rows() == 0 { Ok(()) } else { self.progress.drop_late(&too_late, self.plan.time) }
     }
 
     /// Combines left rows with the picked right columns, keeping the weight column last.
@@ -157,7 +162,7 @@ fn filtered(rows: &UInt32Array, holds: &BooleanArray) -> Result<UInt32Array> {
 }
 
 impl PairOperator for TemporalJoin {
-    fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         match side {
             Side::Left => self.add_left(batch, next)?,
             Side::Right => self.versions.add(&batch)?,
@@ -165,16 +170,16 @@ impl PairOperator for TemporalJoin {
         self.reserve_or_spill()
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.pending_watermark = Some(watermark);
-        self.go_on(next)
+        self.emit_more(next)
     }
 
     fn has_more(&self) -> bool {
         self.pending_watermark.is_some()
     }
 
-    fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         let Watermark(ms) = watermark;
         // Each call handles as many due rows as fit into memory: those up to the position `upto`.
@@ -184,7 +189,7 @@ impl PairOperator for TemporalJoin {
                 next.rows(self.joined(&rows)?)?;
                 self.reserve_or_spill()?;
             }
-            if upto < Place::end_of(ms) {
+            if upto < SortPosition::end_of(ms) {
                 return Ok(());
             }
         }
@@ -195,8 +200,8 @@ impl PairOperator for TemporalJoin {
         next.watermark(watermark)
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

@@ -2,9 +2,9 @@
 //! demand.
 //!
 //! A version is a right-side row that is valid until the next version of its key starts. On disk, each key
-//! has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup result, `places` are
-//! positions in the list of requested keys. The state log (`log`) records changes for incremental
-//! checkpoints.
+//! has a header (`Headers`) with its row count, next to its rows (`EntryBatch`). In a lookup result,
+//! `positions` are positions in the list of requested keys. The state log (`log`) records changes for
+//! incremental checkpoints.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -24,8 +24,8 @@ use crate::{
     evaluate::{keys::evaluated, times::times},
     state::{
         Snapshot,
-        disk_multimap::{ChunkColumns, ColdRows, Heads, Kept},
-        eviction::HotKeys,
+        disk_multimap::{ChunkColumns, DiskMultimap, EntryBatch, Headers},
+        eviction::EvictionPolicy,
         heap::{heap_bytes, table_bytes},
         key_group::hashes,
         local_disk::LocalDisk,
@@ -36,8 +36,8 @@ use crate::{
 
 /// The spilled versions. On disk, a version is identified by its key and its position in the key's list.
 pub struct SpilledVersions {
-    pub rows: ColdRows,
-    budget: HotKeys,
+    pub rows: DiskMultimap,
+    budget: EvictionPolicy,
     /// For each key that was loaded, the number of its versions on disk.
     on_disk: HashMap<Box<[u8]>, usize>,
     /// The number of versions that are only on disk.
@@ -57,7 +57,7 @@ impl Versions {
     /// a column type cannot be stored.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let keys = self.key_schema()?;
-        if keys.fields().is_empty() || !ColdRows::supports(&keys, self.rows.schema()) {
+        if keys.fields().is_empty() || !DiskMultimap::supports(&keys, self.rows.schema()) {
             return Ok(false);
         }
         if !self.overflow.defers(disk) {
@@ -76,9 +76,9 @@ impl Versions {
 
     fn open_table(&mut self, disk: &LocalDisk) -> Result<()> {
         let mut rows =
-            ColdRows::create(disk, &self.key_schema()?, self.rows.schema(), false)?.telling_zeros_apart();
+            DiskMultimap::create(disk, &self.key_schema()?, self.rows.schema(), false)?.telling_zeros_apart();
         rows.all_wanted = !self.log.release();
-        let budget = HotKeys::new(disk);
+        let budget = EvictionPolicy::new(disk);
         self.spilled = Some(SpilledVersions { rows, budget, on_disk: HashMap::new(), disk_only_rows: 0 });
         Ok(())
     }
@@ -102,20 +102,21 @@ impl Versions {
             let rows = UInt32Array::from(rows.to_vec());
             keys.iter().map(|key| Ok(take(key, &rows, None)?)).collect()
         };
-        let heads = spilled.rows.heads(&taken(&missing)?)?;
-        let present: Vec<u32> = heads.places.iter().map(|place| missing[*place as usize]).collect();
+        let headers = spilled.rows.headers(&taken(&missing)?)?;
+        let present: Vec<u32> =
+            headers.positions.iter().map(|position| missing[*position as usize]).collect();
         if present.is_empty() {
             return Ok(());
         }
         let found = spilled.rows.all_of(&taken(&present)?)?;
-        let (count, first) = (found.places.len(), self.rows.count() as u32);
+        let (count, first) = (found.positions.len(), self.rows.count() as u32);
         let own = if self.updating { hashes(&found.rows.columns, count)? } else { vec![0; count] };
         let starts = times(&found.rows.columns[self.time])?.clone();
         self.rows.push(found.rows.columns, count)?;
         spilled.disk_only_rows -= count;
         self.live += count;
-        for (at, place) in found.places.iter().enumerate() {
-            let key = converted.row(present[*place as usize] as usize).data();
+        for (at, position) in found.positions.iter().enumerate() {
+            let key = converted.row(present[*position as usize] as usize).data();
             let (start_ms, row, weight) = (starts.value(at), first + at as u32, found.rows.weights[at]);
             *spilled.on_disk.entry(key.into()).or_default() += 1;
             let versions = self.by_key.entry(key.into()).or_default();
@@ -198,7 +199,7 @@ impl Versions {
 type KeyToSpill = (usize, Box<[u8]>, Vec<Version>);
 
 /// Overwrites the versions of each key, deleting any surplus ones on disk.
-fn put(spilled: &mut ColdRows, rows: &RowStore, keys: &[ArrayRef], evicted: &[KeyToSpill]) -> Result<()> {
+fn put(spilled: &mut DiskMultimap, rows: &RowStore, keys: &[ArrayRef], evicted: &[KeyToSpill]) -> Result<()> {
     let (mut key_indices, mut numbers, mut weights, mut present) =
         (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for (key, (.., versions)) in evicted.iter().enumerate() {
@@ -220,10 +221,11 @@ fn put(spilled: &mut ColdRows, rows: &RowStore, keys: &[ArrayRef], evicted: &[Ke
     let columns = rows.take(&present)?.into_iter().map(|column| -> Result<ArrayRef> {
         Ok(concat(&[column.as_ref(), new_null_array(column.data_type(), deleted).as_ref()])?)
     });
-    let kept = Kept { numbers, columns: columns.collect::<Result<_>>()?, weights, ..Kept::default() };
+    let kept =
+        EntryBatch { numbers, columns: columns.collect::<Result<_>>()?, weights, ..EntryBatch::default() };
     let key_indices = UInt32Array::from(key_indices);
     let row_keys = keys.iter().map(|key| Ok(take(key, &key_indices, None)?)).collect::<Result<Vec<_>>>()?;
     let counts: Vec<i64> = evicted.iter().map(|(.., versions)| versions.len() as i64).collect();
-    let heads = Heads { places: Vec::new(), totals: counts.clone(), rows: counts };
-    spilled.put((&row_keys, &kept), (keys, &heads))
+    let headers = Headers { positions: Vec::new(), totals: counts.clone(), rows: counts };
+    spilled.put((&row_keys, &kept), (keys, &headers))
 }

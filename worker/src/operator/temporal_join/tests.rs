@@ -18,11 +18,11 @@ use super::{TemporalJoin, TemporalPlan, Versions};
 use crate::{
     operator::{
         changelog,
-        link::Side,
         testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
+        traits::Side,
         two_sides::{LEFT, RIGHT},
     },
-    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
+    state::{event_time_buffer::EventTimeBuffer, key_group::key_groups, local_disk::LocalDisk},
 };
 
 /// A key, a value and an event time.
@@ -52,7 +52,7 @@ fn join(keeps_all: bool, filtered: bool, updating: bool, disk: Option<&LocalDisk
         input: Arc::clone(&rows),
         schema: Arc::new(arrow::datatypes::Schema::new(out)),
     };
-    let held = HeldRows::new(2, key(), LEFT, KEY_GROUPS);
+    let held = EventTimeBuffer::new(2, key(), LEFT, KEY_GROUPS);
     let versions = Versions::new(key(), 2, &versions, RIGHT, KEY_GROUPS).unwrap();
     let mut join = TemporalJoin::new(plan, held, versions, memory());
     assert!(disk.is_none_or(|disk| join.keep_on_disk(disk).unwrap()));

@@ -23,7 +23,7 @@ use datafusion::execution::memory_pool::{
 };
 use tempfile::TempDir;
 
-use super::link::{Element, Next, Operator, PairOperator, Side};
+use super::traits::{Element, Next, Operator, PairOperator, Side};
 use crate::{
     state::{Restored, Snapshot, key_group::KeyGroup, local_disk::LocalDisk},
     watermark::Watermark,
@@ -140,8 +140,8 @@ impl Any {
         let mut out = Vec::new();
         let mut next = Next::new(&mut [], &mut out);
         match self {
-            Any::One(operator) => operator.rows(batch, &mut next),
-            Any::Two(operator) => operator.rows(side, batch, &mut next),
+            Any::One(operator) => operator.process_batch(batch, &mut next),
+            Any::Two(operator) => operator.process_batch(side, batch, &mut next),
         }
         .unwrap();
         out
@@ -152,15 +152,15 @@ impl Any {
         let mut out = Vec::new();
         let mut next = Next::new(&mut [], &mut out);
         match self {
-            Any::One(operator) => operator.watermark(watermark, &mut next),
-            Any::Two(operator) => operator.watermark(watermark, &mut next),
+            Any::One(operator) => operator.handle_watermark(watermark, &mut next),
+            Any::Two(operator) => operator.handle_watermark(watermark, &mut next),
         }
         .unwrap();
         while self.has_more() {
             let mut next = Next::new(&mut [], &mut out);
             match self {
-                Any::One(operator) => operator.go_on(&mut next),
-                Any::Two(operator) => operator.go_on(&mut next),
+                Any::One(operator) => operator.emit_more(&mut next),
+                Any::Two(operator) => operator.emit_more(&mut next),
             }
             .unwrap();
         }

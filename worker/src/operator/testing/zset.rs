@@ -21,7 +21,7 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight};
 use crate::{
     operator::{
         changelog,
-        link::{Element, Next, Operator, PairOperator, Side},
+        traits::{Element, Next, Operator, PairOperator, Side},
     },
     state::{
         ChunkId, Restored, StateChunk,
@@ -116,8 +116,8 @@ impl<F: Fn() -> Any> Run<F> {
             };
             let mut next = Next::new(&mut [], &mut out);
             match operator {
-                Any::One(operator) => operator.rows(own, &mut next).unwrap(),
-                Any::Pair(operator) => operator.rows(side, own, &mut next).unwrap(),
+                Any::One(operator) => operator.process_batch(own, &mut next).unwrap(),
+                Any::Pair(operator) => operator.process_batch(side, own, &mut next).unwrap(),
             }
         }
         self.add(&out);
@@ -129,8 +129,8 @@ impl<F: Fn() -> Any> Run<F> {
         for (_, operator) in &mut self.subtasks {
             let mut next = Next::new(&mut [], &mut out);
             match operator {
-                Any::One(operator) => operator.watermark(Watermark::END, &mut next).unwrap(),
-                Any::Pair(operator) => operator.watermark(Watermark::END, &mut next).unwrap(),
+                Any::One(operator) => operator.handle_watermark(Watermark::END, &mut next).unwrap(),
+                Any::Pair(operator) => operator.handle_watermark(Watermark::END, &mut next).unwrap(),
             }
         }
         self.add(&out);

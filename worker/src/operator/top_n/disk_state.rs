@@ -1,11 +1,11 @@
 //! The on-disk state of Top-N, and how it relates to the rows in memory.
 
-use crate::state::{disk_multimap::ColdRows, eviction::HotKeys, id_set::Marks};
+use crate::state::{disk_multimap::DiskMultimap, eviction::EvictionPolicy, id_set::IdSet};
 
 /// The spilled partitions, with the load and flush status of the partitions and rows in memory.
 pub struct SpilledPartitions {
-    pub rows: ColdRows,
-    pub hot: HotKeys,
+    pub rows: DiskMultimap,
+    pub eviction: EvictionPolicy,
     /// For each interned partition, the number of rows still to load. A partition is loaded completely or not
     /// at all.
     pub missing: Vec<i64>,
@@ -15,8 +15,8 @@ pub struct SpilledPartitions {
     /// For each row in memory, whether the disk has a copy.
     pub on_disk: Vec<bool>,
     /// Rows added or removed since the last flush.
-    pub unflushed: Marks,
-    pub unflushed_partitions: Marks,
+    pub unflushed: IdSet,
+    pub unflushed_partitions: IdSet,
     /// The number of rows that are only on disk.
     pub disk_only_rows: usize,
     next_id: u64,
@@ -24,16 +24,16 @@ pub struct SpilledPartitions {
 
 impl SpilledPartitions {
     /// Creates the state for an operator that spills to `rows`, where all ids are less than `next_id`.
-    pub fn new(rows: ColdRows, hot: HotKeys, next_id: u64) -> Self {
+    pub fn new(rows: DiskMultimap, eviction: EvictionPolicy, next_id: u64) -> Self {
         Self {
             rows,
-            hot,
+            eviction,
             missing: Vec::new(),
             numbers: Vec::new(),
             partition_of: Vec::new(),
             on_disk: Vec::new(),
-            unflushed: Marks::default(),
-            unflushed_partitions: Marks::default(),
+            unflushed: IdSet::default(),
+            unflushed_partitions: IdSet::default(),
             disk_only_rows: 0,
             next_id,
         }
@@ -70,6 +70,6 @@ impl SpilledPartitions {
             + self.on_disk.capacity()
             + self.unflushed.bytes()
             + self.unflushed_partitions.bytes()
-            + self.hot.bytes()
+            + self.eviction.bytes()
     }
 }

@@ -25,11 +25,11 @@ use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
         changelog,
-        link::{Next, Operator},
+        traits::{Next, Operator},
     },
     state::{
-        Restored, Snapshot, check_schema, heap::heap_bytes, id_set::Marks, key_table::KeyTable,
-        overflow::Overflow, state_log::StateLog, ttl::Expiry,
+        Restored, Snapshot, check_schema, heap::heap_bytes, id_set::IdSet, key_table::KeyTable,
+        overflow::Overflow, state_log::StateLog, ttl::StateTtl,
     },
 };
 
@@ -76,9 +76,9 @@ pub struct TopN {
     pub(super) rows: RankedRows,
     /// The total length of `lists`.
     pub(super) live: usize,
-    pub(super) touched: Marks,
+    pub(super) touched: IdSet,
     /// The state TTL. If it is set, `changed_ms` has the last update time of each partition.
-    pub(super) expiry: Option<Expiry>,
+    pub(super) expiry: Option<StateTtl>,
     pub(super) changed_ms: Vec<i64>,
     /// `None` if all state stays in memory.
     pub(super) spilled: Option<SpilledPartitions>,
@@ -126,7 +126,7 @@ impl TopN {
             rows: RankedRows::new(Arc::clone(&columns)),
             columns,
             live: 0,
-            touched: Marks::default(),
+            touched: IdSet::default(),
             expiry: None,
             changed_ms: Vec::new(),
             spilled: None,
@@ -144,13 +144,13 @@ impl TopN {
     }
 
     /// Sets the state TTL, which applies to whole partitions.
-    pub fn forget_after(&mut self, expiry: Expiry) {
+    pub fn forget_after(&mut self, expiry: StateTtl) {
         self.expiry = Some(expiry);
     }
 
     /// Drops expired partitions if a sweep is due. Their results are not retracted.
     fn sweep_expired(&mut self) -> Result<()> {
-        let Some(oldest_ms) = self.expiry.as_mut().and_then(Expiry::look) else { return Ok(()) };
+        let Some(oldest_ms) = self.expiry.as_mut().and_then(StateTtl::look) else { return Ok(()) };
         if self.spilled.is_some() {
             self.sweep_with_spilling(oldest_ms);
             return Ok(());
@@ -454,7 +454,7 @@ impl TopN {
 }
 
 impl Operator for TopN {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         self.sweep_expired()?;
         self.process(&batch, Some(next))?;
         self.reserve_or_spill()

@@ -1,8 +1,8 @@
 //! Spills the least recently used Top-N partitions to disk, and loads whole partitions on demand.
 //!
 //! A flush writes changes to disk and keeps them in memory; an eviction then frees the memory. On disk, each
-//! partition has a header (`Heads`) with its row count, next to its rows (`Kept`). In a lookup result,
-//! `places` are positions in the list of requested keys. The state log (`log`) records changes for
+//! partition has a header (`Headers`) with its row count, next to its rows (`EntryBatch`). In a lookup
+//! result, `positions` are indexes into the list of requested keys. The state log (`log`) records changes for
 //! incremental checkpoints. Setting `all_wanted` makes the next snapshot a full one.
 
 use std::sync::Arc;
@@ -21,12 +21,12 @@ use super::{
 };
 use crate::state::{
     Snapshot,
-    disk_multimap::{ChunkColumns, ColdRows, Found, Heads, Kept, bytes_about},
-    eviction::HotKeys,
+    disk_multimap::{ChunkColumns, DiskMultimap, EntryBatch, Found, Headers, bytes_about},
+    eviction::EvictionPolicy,
     key_table::KeyTable,
     local_disk::LocalDisk,
     overflow::part_length,
-    ttl::Expiry,
+    ttl::StateTtl,
 };
 
 impl TopN {
@@ -34,7 +34,7 @@ impl TopN {
     /// `PARTITION BY` or a column type cannot be stored. Call it after [`Self::forget_after`].
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) -> Result<bool> {
         let keys = Arc::clone(self.partitions.schema());
-        if keys.fields().is_empty() || !ColdRows::supports(&keys, &self.columns) {
+        if keys.fields().is_empty() || !DiskMultimap::supports(&keys, &self.columns) {
             return Ok(false);
         }
         if !self.overflow.defers(disk) {
@@ -47,20 +47,21 @@ impl TopN {
     fn move_to_disk(&mut self, disk: &LocalDisk) -> Result<()> {
         let keys = Arc::clone(self.partitions.schema());
         let is_timed = self.expiry.is_some();
-        let mut cold = ColdRows::create(disk, &keys, &self.columns, is_timed)?.routed_by(self.routing_keys);
-        cold.all_wanted = !self.log.release();
+        let mut on_disk =
+            DiskMultimap::create(disk, &keys, &self.columns, is_timed)?.routed_by(self.routing_keys);
+        on_disk.all_wanted = !self.log.release();
         self.partitions = KeyTable::new(keys)?;
         let (mut part, mut rows) = (Vec::new(), 0);
         for partition in (0..self.lists.len()).filter(|partition| !self.lists[*partition].is_empty()) {
             part.push(partition);
             rows += self.lists[partition].len();
             if rows >= part_length(self.live) {
-                self.write_whole(&std::mem::take(&mut part), &mut cold)?;
+                self.write_whole(&std::mem::take(&mut part), &mut on_disk)?;
                 rows = 0;
             }
         }
-        self.write_whole(&part, &mut cold)?;
-        let mut spilled = SpilledPartitions::new(cold, HotKeys::new(disk), self.rows.len() as u64);
+        self.write_whole(&part, &mut on_disk)?;
+        let mut spilled = SpilledPartitions::new(on_disk, EvictionPolicy::new(disk), self.rows.len() as u64);
         spilled.disk_only_rows = std::mem::take(&mut self.live);
         self.spilled = Some(spilled);
         self.rows = RankedRows::new(Arc::clone(&self.columns));
@@ -70,17 +71,17 @@ impl TopN {
 
     /// Writes `partitions`, which have rows and have never been spilled. Row ids are in arrival order, so
     /// they serve as numbers on disk.
-    fn write_whole(&self, partitions: &[usize], cold: &mut ColdRows) -> Result<()> {
+    fn write_whole(&self, partitions: &[usize], on_disk: &mut DiskMultimap) -> Result<()> {
         if partitions.is_empty() {
             return Ok(());
         }
-        let (mut kept, mut rows, mut places) = (Kept::default(), Vec::new(), Vec::new());
-        for (place, partition) in (0u32..).zip(partitions) {
+        let (mut kept, mut rows, mut positions) = (EntryBatch::default(), Vec::new(), Vec::new());
+        for (position, partition) in (0u32..).zip(partitions) {
             let mut list = self.lists[*partition].clone();
             list.sort_unstable();
             for copies in list.chunk_by(u32::eq) {
                 rows.push(copies[0]);
-                places.push(place);
+                positions.push(position);
                 kept.weights.push(copies.len() as i64);
                 kept.changed_ms.extend(self.changed_ms.get(*partition));
             }
@@ -95,25 +96,25 @@ impl TopN {
         let keys = partition_keys(&self.plan.partition_by, &firsts)?;
         let lengths: Vec<i64> =
             partitions.iter().map(|partition| self.lists[*partition].len() as i64).collect();
-        let heads = Heads { places: Vec::new(), totals: lengths.clone(), rows: lengths };
-        cold.put((&take_arrays(&keys, &UInt32Array::from(places), None)?, &kept), (&keys, &heads))
+        let headers = Headers { positions: Vec::new(), totals: lengths.clone(), rows: lengths };
+        on_disk.put((&take_arrays(&keys, &UInt32Array::from(positions), None)?, &kept), (&keys, &headers))
     }
 
     /// Loads the spilled rows of `partitions`. Ids from `known` upwards are new in memory. If there is too
     /// much to load at once, returns half of the missing partitions for the caller to process first.
     pub(super) fn load(&mut self, partitions: &[usize], known: usize) -> Result<Option<Vec<u32>>> {
         let Some(spilled) = &mut self.spilled else { return Ok(None) };
-        spilled.hot.begin(self.partitions.count());
-        partitions.iter().for_each(|partition| spilled.hot.asked(*partition));
+        spilled.eviction.begin(self.partitions.count());
+        partitions.iter().for_each(|partition| spilled.eviction.touch(*partition));
         spilled.missing.resize(self.partitions.count(), 0);
         if spilled.rows.is_empty {
             return Ok(None);
         }
         if known < self.partitions.count() {
             let new: Vec<u32> = (known as u32..self.partitions.count() as u32).collect();
-            let heads = spilled.rows.heads(&self.partitions.take(&new)?)?;
-            for (place, rows) in heads.places.iter().zip(heads.rows) {
-                spilled.missing[new[*place as usize] as usize] = rows;
+            let headers = spilled.rows.headers(&self.partitions.take(&new)?)?;
+            for (position, rows) in headers.positions.iter().zip(headers.rows) {
+                spilled.missing[new[*position as usize] as usize] = rows;
             }
         }
         let missing = partitions.iter().filter(|partition| spilled.missing[**partition] > 0);
@@ -122,7 +123,7 @@ impl TopN {
         missing.dedup();
         let rows: i64 = missing.iter().map(|partition| spilled.missing[*partition as usize]).sum();
         let bytes = bytes_about(rows, self.rows.bytes(), self.rows.len());
-        if missing.len() > 1 && bytes > spilled.hot.load_bytes_max() {
+        if missing.len() > 1 && bytes > spilled.eviction.load_bytes_max() {
             missing.truncate(missing.len() / 2);
             return Ok(Some(missing));
         }
@@ -134,10 +135,10 @@ impl TopN {
     }
 
     /// Rebuilds the lists of partitions read from disk, and drops the expired ones.
-    fn add_loaded(&mut self, missing: &[u32], Found { places, rows }: Found) -> Result<()> {
+    fn add_loaded(&mut self, missing: &[u32], Found { positions, rows }: Found) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
-        let Kept { numbers, columns, weights, changed_ms, .. } = rows;
-        let (first, count) = (self.rows.len(), places.len());
+        let EntryBatch { numbers, columns, weights, changed_ms, .. } = rows;
+        let (first, count) = (self.rows.len(), positions.len());
         let batch = RecordBatch::try_new(Arc::clone(&self.columns), columns)?;
         let new = NewRows {
             sort_keys: self.plan.order_by.keys(&mut self.converter, &batch)?,
@@ -149,23 +150,23 @@ impl TopN {
         let mut order = all;
         order.sort_unstable_by_key(|row| {
             let row = *row as usize;
-            (places[row], new.sort_key(row), if self.newest_first { !numbers[row] } else { numbers[row] })
+            (positions[row], new.sort_key(row), if self.newest_first { !numbers[row] } else { numbers[row] })
         });
         for row in order {
             let (row, number) = (row as usize, first as u32 + row);
             let times = usize::try_from(weights[row]).unwrap_or_default();
-            let partition = missing[places[row] as usize] as usize;
+            let partition = missing[positions[row] as usize] as usize;
             self.lists[partition].extend(std::iter::repeat_n(number, times));
             (self.live, spilled.disk_only_rows) =
                 (self.live + times, spilled.disk_only_rows.saturating_sub(times));
         }
-        spilled.partition_of.extend(places.iter().map(|place| missing[*place as usize]));
+        spilled.partition_of.extend(positions.iter().map(|position| missing[*position as usize]));
         spilled.numbers.extend(numbers);
         spilled.on_disk.resize(first + count, true);
         missing.iter().for_each(|partition| spilled.missing[*partition as usize] = 0);
-        let Some(oldest_ms) = self.expiry.as_ref().map(Expiry::oldest_ms) else { return Ok(()) };
-        for (place, changed_ms) in places.iter().zip(changed_ms) {
-            self.changed_ms[missing[*place as usize] as usize] = changed_ms;
+        let Some(oldest_ms) = self.expiry.as_ref().map(StateTtl::oldest_ms) else { return Ok(()) };
+        for (position, changed_ms) in positions.iter().zip(changed_ms) {
+            self.changed_ms[missing[*position as usize] as usize] = changed_ms;
         }
         self.expire_in_memory(missing.to_vec(), oldest_ms);
         Ok(())
@@ -203,7 +204,7 @@ impl TopN {
         let bytes = self.bytes();
         match &self.spilled {
             // `takes` reserves the memory if the budget and the pool allow it.
-            Some(spilled) if spilled.hot.takes(&self.memory, bytes) => return Ok(()),
+            Some(spilled) if spilled.eviction.takes(&self.memory, bytes) => return Ok(()),
             Some(_) => {}
             None => match self.overflow.reserve(&self.memory, bytes)? {
                 Some(disk) => self.move_to_disk(&disk)?,
@@ -221,12 +222,12 @@ impl TopN {
         let (live, partition_by) =
             (self.live + spilled.disk_only_rows, &self.plan.partition_by[..self.routing_keys]);
         let keys = |batch: &RecordBatch| partition_keys(partition_by, batch);
-        let log_is_intact = spilled.hot.spill(&mut self.log, live, self.key_groups, keys)?;
+        let log_is_intact = spilled.eviction.spill(&mut self.log, live, self.key_groups, keys)?;
         spilled.rows.all_wanted |= !log_is_intact;
-        let hot = spilled.hot.hot();
-        self.evict_all_but(&hot)?;
+        let recent = spilled.eviction.recent_keys();
+        self.evict_all_but(&recent)?;
         let bytes = self.bytes();
-        if self.spilled.as_ref().is_some_and(|spilled| !spilled.hot.has_room(&self.memory, bytes)) {
+        if self.spilled.as_ref().is_some_and(|spilled| !spilled.eviction.has_room(&self.memory, bytes)) {
             self.evict_all_but(&[])?;
         }
         Ok(())
@@ -238,7 +239,7 @@ impl TopN {
         let mut new_id = vec![u32::MAX; self.partitions.count()];
         let kept = self.partitions.keep(kept)?;
         kept.iter().enumerate().for_each(|(new, old)| new_id[*old as usize] = new as u32);
-        spilled.hot.keep(&kept);
+        spilled.eviction.keep(&kept);
         spilled.missing = kept.iter().map(|old| spilled.missing[*old as usize]).collect();
         spilled.partition_of.iter_mut().for_each(|partition| *partition = new_id[*partition as usize]);
         spilled.unflushed_partitions.reset();
@@ -271,11 +272,11 @@ impl TopN {
         }
         let row_keys: Vec<u32> = rows.iter().map(|row| spilled.partition_of[*row as usize]).collect();
         let is_timed = self.expiry.is_some();
-        let kept = Kept {
+        let kept = EntryBatch {
             numbers: rows.iter().map(|row| spilled.numbers[*row as usize]).collect(),
             columns: self.rows.take(&rows)?,
             weights: rows.iter().map(|row| weights[*row as usize]).collect(),
-            partners: Vec::new(),
+            match_counts: Vec::new(),
             changed_ms: match is_timed {
                 true => row_keys.iter().map(|partition| self.changed_ms[*partition as usize]).collect(),
                 false => Vec::new(),
@@ -283,9 +284,9 @@ impl TopN {
         };
         let lengths = partitions.iter().map(|partition| self.lists[*partition as usize].len() as i64);
         let lengths: Vec<i64> = lengths.collect();
-        let heads = Heads { places: Vec::new(), totals: lengths.clone(), rows: lengths };
+        let headers = Headers { positions: Vec::new(), totals: lengths.clone(), rows: lengths };
         let (row_keys, header_keys) = (self.partitions.take(&row_keys)?, self.partitions.take(&partitions)?);
-        spilled.rows.put((&row_keys, &kept), (&header_keys, &heads))?;
+        spilled.rows.put((&row_keys, &kept), (&header_keys, &headers))?;
         rows.iter().for_each(|row| spilled.on_disk[*row as usize] = weights[*row as usize] > 0);
         Ok(())
     }
@@ -304,7 +305,7 @@ impl TopN {
             spilled.rows.all_wanted = false;
             let schema = if self.updating { with_weight(&self.columns) } else { Arc::clone(&self.columns) };
             let chunk_columns = ChunkColumns { keys: false, weight: self.updating };
-            let oldest_ms = self.expiry.as_ref().map(Expiry::oldest_ms);
+            let oldest_ms = self.expiry.as_ref().map(StateTtl::oldest_ms);
             let all =
                 spilled.rows.all(self.log.table(), self.key_groups, oldest_ms, &schema, chunk_columns)?;
             self.log.replace(all, self.live + spilled.disk_only_rows, snapshot);

@@ -13,7 +13,6 @@ use super::{TopN, TopNPlan};
 use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
-        link::{Next, Operator as _, Side},
         testing::{
             disk, overflowing_disk, with_overflows,
             zset::{
@@ -21,8 +20,9 @@ use crate::{
                 batch, memory, memory_of, pool, random, schema,
             },
         },
+        traits::{Next, Operator as _, Side},
     },
-    state::ttl::Expiry,
+    state::ttl::StateTtl,
 };
 
 #[derive(Debug, Clone, Copy)]
@@ -77,9 +77,9 @@ impl Case {
         let mut expected = ZSet::new();
         for rows in partitions.values_mut() {
             rows.sort_by_key(|row| (row[1].is_none(), row[1].map(|v| if self.descending { -v } else { v })));
-            for (place, row) in rows.iter().enumerate().skip(self.skip).take(self.fetch) {
+            for (position, row) in rows.iter().enumerate().skip(self.skip).take(self.fetch) {
                 let mut row = (*row).clone();
-                row.extend(self.with_rank.then_some(Some(place as i64 + 1)));
+                row.extend(self.with_rank.then_some(Some(position as i64 + 1)));
                 *expected.entry(row).or_default() += 1;
             }
         }
@@ -220,7 +220,7 @@ fn a_limit_without_an_order_finishes_early() {
     let is_over = |mut top_n: TopN, rows: i64| {
         let rows: Vec<(Row, i64)> = (0..rows).map(|v| (vec![Some(v), Some(v)], 1)).collect();
         let mut out = Vec::new();
-        top_n.rows(batch(&input, &rows), &mut Next::new(&mut [], &mut out)).unwrap();
+        top_n.process_batch(batch(&input, &rows), &mut Next::new(&mut [], &mut out)).unwrap();
         top_n.is_over()
     };
     assert!(!is_over(limit(2, 3, vec![]), 4));
@@ -242,7 +242,7 @@ fn idle_partitions_expire() {
         let input = schema(&["k", "v"], updating);
         let mut run = Run::new([Some(0), None], || {
             let mut top_n = case.operator();
-            top_n.forget_after(Expiry::by_clock(Duration::from_millis(100), || NOW_MS.get()));
+            top_n.forget_after(StateTtl::by_clock(Duration::from_millis(100), || NOW_MS.get()));
             if let Some(checks) = checks {
                 assert!(top_n.keep_on_disk(&overflowing_disk(dir.path(), checks)).unwrap());
             }

@@ -13,27 +13,27 @@ const LEAD_INTERVALS: u32 = 2;
 /// If event time stops short of the pane's end, the held watermark follows after this many intervals.
 const HOLD_INTERVALS: u32 = 4;
 
-/// The pace of a source's watermarks.
+/// The time between a source's watermarks.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct WatermarkPace {
+pub struct WatermarkInterval {
     /// The minimum time between two watermarks.
-    pub interval: Duration,
+    pub length: Duration,
     /// The panes of the first windows that the source's rows enter, if they do so in its chain.
     pub panes: Option<Panes>,
 }
 
-impl WatermarkPace {
+impl WatermarkInterval {
     /// Returns how long after the watermark `emitted_ms` the greater `reached_ms` is due.
     pub fn gap(&self, emitted_ms: i64, reached_ms: i64) -> Duration {
-        let Some(panes) = self.panes else { return self.interval };
+        let Some(panes) = self.panes else { return self.length };
         let (emitted_ms, pane_ms) = (i128::from(emitted_ms), i128::from(panes.pane_ms()));
         // A pane is complete when the watermark reaches its last millisecond.
         let into_pane_ms = (emitted_ms + 1 - i128::from(panes.offset_ms)).rem_euclid(pane_ms);
         let missing_ms = emitted_ms + pane_ms - into_pane_ms - i128::from(reached_ms);
-        let lead_ms = self.interval.saturating_mul(LEAD_INTERVALS).as_millis() as i128;
+        let lead_ms = self.length.saturating_mul(LEAD_INTERVALS).as_millis() as i128;
         match (1..=lead_ms).contains(&missing_ms) {
-            true => self.interval.saturating_mul(HOLD_INTERVALS),
-            false => self.interval,
+            true => self.length.saturating_mul(HOLD_INTERVALS),
+            false => self.length,
         }
     }
 }
@@ -44,38 +44,42 @@ mod tests {
 
     use super::*;
 
-    fn pace(interval_ms: u64, offset_ms: i64) -> WatermarkPace {
+    fn interval(interval_ms: u64, offset_ms: i64) -> WatermarkInterval {
         let panes = Panes { shape: WindowShape::Hop { slide_ms: 1_000, size_ms: 5_000 }, offset_ms };
-        WatermarkPace { interval: Duration::from_millis(interval_ms), panes: Some(panes) }
+        WatermarkInterval { length: Duration::from_millis(interval_ms), panes: Some(panes) }
     }
 
     #[test]
     fn only_a_watermark_that_falls_just_short_of_the_next_pane_is_held() {
-        for (pace, emitted_ms, reached_ms, gap_ms) in [
-            (pace(10, 0), 970, 978, 10),
-            (pace(10, 0), 970, 979, 40),
-            (pace(10, 0), 970, 998, 40),
-            (pace(10, 0), 970, 999, 10),
-            (pace(10, 0), 999, 1_998, 40),
+        for (interval, emitted_ms, reached_ms, gap_ms) in [
+            (interval(10, 0), 970, 978, 10),
+            (interval(10, 0), 970, 979, 40),
+            (interval(10, 0), 970, 998, 40),
+            (interval(10, 0), 970, 999, 10),
+            (interval(10, 0), 999, 1_998, 40),
             // It completes an earlier pane.
-            (pace(10, 0), 998, 1_998, 10),
-            (pace(10, 0), -30, -2, 40),
-            (pace(10, 0), i64::MIN, i64::MAX, 10),
-            (pace(10, 300), 970, 998, 10),
-            (pace(10, 300), 970, 1_298, 40),
-            (pace(0, 0), 970, 998, 0),
-            (WatermarkPace { panes: None, ..pace(10, 0) }, 970, 998, 10),
+            (interval(10, 0), 998, 1_998, 10),
+            (interval(10, 0), -30, -2, 40),
+            (interval(10, 0), i64::MIN, i64::MAX, 10),
+            (interval(10, 300), 970, 998, 10),
+            (interval(10, 300), 970, 1_298, 40),
+            (interval(0, 0), 970, 998, 0),
+            (WatermarkInterval { panes: None, ..interval(10, 0) }, 970, 998, 10),
         ] {
-            assert_eq!(pace.gap(emitted_ms, reached_ms).as_millis(), gap_ms, "{emitted_ms}, {reached_ms}");
+            assert_eq!(
+                interval.gap(emitted_ms, reached_ms).as_millis(),
+                gap_ms,
+                "{emitted_ms}, {reached_ms}"
+            );
         }
     }
 
     #[test]
     fn in_real_time_each_pane_is_completed_at_once() {
         for interval_ms in 1..40 {
-            let (pace, mut emitted_ms) = (pace(interval_ms, 0), 0);
+            let (interval, mut emitted_ms) = (interval(interval_ms, 0), 0);
             for now_ms in 1..5_000 {
-                if (now_ms - emitted_ms) as u128 >= pace.gap(emitted_ms, now_ms).as_millis() {
+                if (now_ms - emitted_ms) as u128 >= interval.gap(emitted_ms, now_ms).as_millis() {
                     emitted_ms = now_ms;
                 }
                 assert!(now_ms % 1_000 != 999 || emitted_ms == now_ms, "every {interval_ms} ms, at {now_ms}");

@@ -21,8 +21,8 @@ use datafusion::{
     },
 };
 
-use self::interval::WatermarkPace;
-use super::link::{Next, Operator, SplitChange};
+use self::interval::WatermarkInterval;
+use super::traits::{Next, Operator, SplitChange};
 use crate::{
     counters::TaskCounters,
     evaluate::times::times,
@@ -37,7 +37,7 @@ pub struct Watermarks {
     /// Set if the expression is monotonic in this column. Only the latest row of a batch then needs to be
     /// evaluated.
     monotonic_column: Option<usize>,
-    pace: WatermarkPace,
+    interval: WatermarkInterval,
     /// Whether to also emit after each row that advances event time by more than the interval, as Flink does.
     pub(super) splits_batches: bool,
     /// Computes the minimum over the active splits, like Flink's `StatusWatermarkValve`.
@@ -46,7 +46,7 @@ pub struct Watermarks {
     splits: BTreeMap<u32, usize>,
     /// The id and input index of the split being read.
     current: Option<(u32, usize)>,
-    ahead: Option<Ahead>,
+    ahead: Option<MaxAhead>,
     /// Receives the per-split watermarks for metrics.
     counters: Arc<TaskCounters>,
     /// The combined watermark of all splits, which may not have been emitted yet.
@@ -57,7 +57,7 @@ pub struct Watermarks {
 
 /// The `scan.watermark.max-ahead` limit. Rows too far ahead of the wall clock do not advance the watermark,
 /// so one wrong timestamp cannot make all other rows late.
-pub struct Ahead {
+pub struct MaxAhead {
     /// How far the watermark expression may be ahead of the clock.
     pub max_ms: i64,
     /// Reads the wall clock in the time zone of the rows' timestamps.
@@ -68,14 +68,14 @@ impl Watermarks {
     /// Creates the generator. With a zero interval, it emits after every batch that advances the watermark.
     pub fn new(
         expression: Arc<dyn PhysicalExpr>,
-        pace: WatermarkPace,
-        ahead: Option<Ahead>,
+        interval: WatermarkInterval,
+        ahead: Option<MaxAhead>,
         counters: Arc<TaskCounters>,
     ) -> Self {
         Self {
             monotonic_column: monotonic_column(&expression),
             expression,
-            pace,
+            interval,
             splits_batches: false,
             aligned: AlignedWatermark::new(0),
             splits: BTreeMap::new(),
@@ -108,8 +108,8 @@ impl Watermarks {
 
     /// Emits the batch in parts, with a watermark after each. Returns the rows that follow the last one.
     fn emit_within(&mut self, batch: &RecordBatch, next: &mut Next<'_>) -> Result<RecordBatch> {
-        let step_ms = self.pace.interval.as_millis() as i64;
-        let latest_ms = self.ahead.as_ref().map_or(i64::MAX, Ahead::latest_ms);
+        let step_ms = self.interval.length.as_millis() as i64;
+        let latest_ms = self.ahead.as_ref().map_or(i64::MAX, MaxAhead::latest_ms);
         let (mut first, mut last_ms) = (0, self.last_emitted.map_or(i64::MIN, |(_, emitted)| emitted));
         for (row, value) in times(&self.values(batch)?)?.iter().enumerate() {
             if let Some(ms) = value.filter(|ms| *ms > last_ms.saturating_add(step_ms) && *ms <= latest_ms) {
@@ -167,7 +167,7 @@ impl Watermarks {
     fn until_due(&self) -> Option<Duration> {
         let reached = self.pending()?;
         let Some((when, emitted)) = self.last_emitted else { return Some(Duration::ZERO) };
-        Some(self.pace.gap(emitted, reached).saturating_sub(when.elapsed()))
+        Some(self.interval.gap(emitted, reached).saturating_sub(when.elapsed()))
     }
 
     /// Handles a change of the combined watermark. It ignores `END`, which the task sends when all input has
@@ -202,14 +202,14 @@ impl Watermarks {
 }
 
 impl Operator for Watermarks {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let rest = if self.splits_batches { self.emit_within(&batch, next)? } else { batch };
         self.pass_on(rest, next)?;
         self.emit_if_due(next)
     }
 
     /// Drops upstream watermarks, which do not describe this column, except for the end of input.
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         if watermark == Watermark::END { next.watermark(watermark) } else { Ok(()) }
     }
 
@@ -218,11 +218,11 @@ impl Operator for Watermarks {
         self.until_due().map(|wait| now_ms().saturating_add(wait.as_millis().try_into().unwrap_or(i64::MAX)))
     }
 
-    fn wake(&mut self, _now_ms: i64, next: &mut Next<'_>) -> Result<()> {
+    fn handle_timer(&mut self, _now_ms: i64, next: &mut Next<'_>) -> Result<()> {
         self.emit(next)
     }
 
-    fn split(&mut self, split: SplitChange, next: &mut Next<'_>) -> Result<()> {
+    fn handle_split(&mut self, split: SplitChange, next: &mut Next<'_>) -> Result<()> {
         let change = match split {
             SplitChange::Begin(split) => {
                 let input = self.input_of(split);
@@ -251,7 +251,7 @@ impl Operator for Watermarks {
     }
 }
 
-impl Ahead {
+impl MaxAhead {
     fn latest_ms(&self) -> i64 {
         (self.now_ms)().saturating_add(self.max_ms)
     }
@@ -286,13 +286,13 @@ mod tests {
     };
 
     use super::*;
-    use crate::operator::link::Element;
+    use crate::operator::traits::Element;
 
     const TIME: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
     fn watermarks_of(expression: Arc<dyn PhysicalExpr>, schema: &Arc<Schema>) -> Vec<i64> {
         let mut operator: [Box<dyn Operator>; 1] =
-            [Box::new(Watermarks::new(expression, WatermarkPace::default(), None, Arc::default()))];
+            [Box::new(Watermarks::new(expression, WatermarkInterval::default(), None, Arc::default()))];
         let mut out = Vec::new();
         for times in [
             vec![Some(5_000), None, Some(9_000), Some(7_000)],
@@ -328,9 +328,9 @@ mod tests {
     fn a_row_far_ahead_of_the_clock_does_not_move_event_time_and_is_counted() {
         let schema = Arc::new(Schema::new(vec![Field::new("t", TIME, true)]));
         let counters = Arc::<TaskCounters>::default();
-        let ahead = Ahead { max_ms: 1_000, now_ms: Box::new(|| 5_000) };
+        let ahead = MaxAhead { max_ms: 1_000, now_ms: Box::new(|| 5_000) };
         let t = col("t", &schema).unwrap();
-        let watermarks = Watermarks::new(t, WatermarkPace::default(), Some(ahead), Arc::clone(&counters));
+        let watermarks = Watermarks::new(t, WatermarkInterval::default(), Some(ahead), Arc::clone(&counters));
         let mut operator: [Box<dyn Operator>; 1] = [Box::new(watermarks)];
         let mut emitted = Vec::new();
         for times in [vec![4_000, 99_000, 5_500], vec![6_001], vec![6_000]] {

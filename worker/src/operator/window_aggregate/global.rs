@@ -32,13 +32,13 @@ use crate::{
     late_rows::LateRows,
     operator::{
         assign_windows::border_column,
-        link::{Next, Operator},
+        traits::{Next, Operator},
     },
     state::{
         Restored, Snapshot, check_schema, encode_value,
         local_disk::LocalDisk,
         progress::Progress,
-        sorted_runs::{ColdRuns, Order},
+        sorted_runs::{Order, SortedRuns},
     },
     watermark::Watermark,
 };
@@ -61,7 +61,7 @@ pub struct WindowAggregate {
     key_groups: u16,
     memory: MemoryReservation,
     /// Spilled partial aggregates. A spilled pane keeps an entry in `panes`, which may be empty.
-    pub(super) spilled: Option<ColdRuns>,
+    pub(super) spilled: Option<SortedRuns>,
     pub(super) merging: Merging,
     due: Option<DueWindows>,
 }
@@ -109,7 +109,7 @@ impl WindowAggregate {
         let keys = self.kernel.key_schema().fields().iter().enumerate();
         let keys = keys.map(|(at, key)| Arc::new(Column::new(key.name(), at)) as Arc<dyn PhysicalExpr>);
         let order = Order { time: self.kernel.pane_column(), keys: keys.collect() };
-        self.spilled = Some(ColdRuns::new(disk, order, 0, self.key_groups));
+        self.spilled = Some(SortedRuns::new(disk, order, 0, self.key_groups));
     }
 
     fn accumulate(&mut self, batch: RecordBatch) -> Result<()> {
@@ -161,7 +161,7 @@ impl WindowAggregate {
         let mut panes = panes.peekable();
         if panes.peek().is_some() {
             let kernel = &self.kernel;
-            spilled.leave(panes.map(|(start, pane)| {
+            spilled.spill(panes.map(|(start, pane)| {
                 Ok(vec![states_of(std::mem::take(pane).into_table(kernel)?, *start, kernel.state_schema())?])
             }))?;
         }
@@ -174,7 +174,7 @@ impl WindowAggregate {
             // No open window contains the pane. Its rows are late, unless it belongs to no window at all.
             return match (self.windows.last_window_end(start), self.time) {
                 (None, _) => Ok(()),
-                (Some(_), Some(time)) => self.progress.leave_out(rows, time),
+                (Some(_), Some(time)) => self.progress.drop_late(rows, time),
                 (Some(_), None) => {
                     self.progress.late += rows.num_rows() as u64;
                     Ok(())
@@ -284,21 +284,21 @@ impl WindowAggregate {
 }
 
 impl Operator for WindowAggregate {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.accumulate(batch)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let ends = self.ends_until(watermark.open_from_ms());
         self.due = Some(DueWindows { watermark, ends, hashes: Vec::new() });
-        self.go_on(next)
+        self.emit_more(next)
     }
 
     fn has_more(&self) -> bool {
         self.due.is_some()
     }
 
-    fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(mut due) = self.due.take() else { return Ok(()) };
         while let Some(end) = due.ends.first().copied() {
             if due.hashes.is_empty() {
@@ -321,13 +321,13 @@ impl Operator for WindowAggregate {
         self.mark_fired(due.watermark.open_from_ms());
         self.memory.try_resize(self.bytes())?;
         if due.watermark == Watermark::END {
-            self.progress.tell_late();
+            self.progress.log_late_rows();
         }
         next.watermark(due.watermark)
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     evaluate::times::times,
-    operator::link::{Next, Operator},
+    operator::traits::{Next, Operator},
     watermark::Watermark,
 };
 
@@ -63,7 +63,7 @@ impl LocalWindowAggregate {
 }
 
 impl Operator for LocalWindowAggregate {
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
         let times = times(batch.column(self.time))?.clone();
         let pane_of = |row: usize| times.is_valid(row).then(|| self.windows.pane_start(times.value(row)));
         for (start, rows) in by_pane(batch, pane_of)? {
@@ -83,7 +83,7 @@ impl Operator for LocalWindowAggregate {
         Ok(())
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let open_from = watermark.open_from_ms();
         while let Some(first) = self.panes.first_entry() {
             if first.key().saturating_add(self.windows.pane_ms()) > open_from {

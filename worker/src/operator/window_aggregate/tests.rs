@@ -26,8 +26,8 @@ use thalweg_plan::{
 use super::{Kernel, LocalWindowAggregate, WindowAggregate};
 use crate::{
     operator::{
-        link::{Element, Next, Operator, Side},
         testing::{Any, Input, KEY_GROUPS, run, run_restored},
+        traits::{Element, Next, Operator, Side},
     },
     state::{key_group::key_groups, local_disk::LocalDisk},
     watermark::Watermark,

@@ -4,14 +4,15 @@ use arrow::array::RecordBatch;
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    link::{Next, PairOperator, Side},
+    traits::{Next, PairOperator, Side},
     two_sides::{BatchJoin, TwoSides},
 };
 use crate::{
     late_rows::LateRows,
     own_bytes::batch_bytes,
     state::{
-        Restored, Snapshot, encode_value, local_disk::LocalDisk, progress::Progress, sorted_runs::Place,
+        Restored, Snapshot, encode_value, local_disk::LocalDisk, progress::Progress,
+        sorted_runs::SortPosition,
     },
     watermark::Watermark,
 };
@@ -40,21 +41,21 @@ impl WindowJoin {
 }
 
 impl PairOperator for WindowJoin {
-    fn rows(&mut self, side: Side, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, side: Side, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.sides.of(side).add(batch, &mut self.progress)?;
         self.sides.fit(&self.memory)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.pending_watermark = Some(watermark);
-        self.go_on(next)
+        self.emit_more(next)
     }
 
     fn has_more(&self) -> bool {
         self.pending_watermark.is_some()
     }
 
-    fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         // Windows that end at or before this time (the watermark plus 1 ms) are complete.
         let until_ms = watermark.open_from_ms();
@@ -70,20 +71,20 @@ impl PairOperator for WindowJoin {
                 }
             }
             self.sides.fit(&self.memory)?;
-            if upto < Place::end_of(until_ms) {
+            if upto < SortPosition::end_of(until_ms) {
                 return Ok(());
             }
         }
         self.pending_watermark = None;
         self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
         if watermark == Watermark::END {
-            self.progress.tell_late();
+            self.progress.log_late_rows();
         }
         next.watermark(watermark)
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

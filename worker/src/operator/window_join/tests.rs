@@ -18,12 +18,12 @@ use proptest::prelude::*;
 use super::WindowJoin;
 use crate::{
     operator::{
-        link::Side,
         sub_plan::SubPlan,
         testing::{Any, Input, KEY_GROUPS, batch, memory, run, run_restored, schema},
+        traits::Side,
         two_sides::{BatchJoin, LEFT, RIGHT, TwoSides},
     },
-    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
+    state::{event_time_buffer::EventTimeBuffer, key_group::key_groups, local_disk::LocalDisk},
 };
 
 /// A key, a value and a window end.
@@ -50,7 +50,7 @@ fn join(disk: Option<&LocalDisk>) -> Any {
     let columns = Arc::new(Schema::new(columns.fields().clone()));
     let plan = SubPlan::new(plan, &TaskContext::default(), columns).unwrap();
     let keys = || -> Vec<Arc<dyn PhysicalExpr>> { vec![column("k"), column("e")] };
-    let held = |table| HeldRows::new(2, keys(), table, KEY_GROUPS);
+    let held = |table| EventTimeBuffer::new(2, keys(), table, KEY_GROUPS);
     let sides = TwoSides { left: held(LEFT), right: held(RIGHT), inputs: [rows.clone(), rows.clone()] };
     let mut join = WindowJoin::new(BatchJoin::new(plan).unwrap(), sides, memory());
     disk.into_iter().for_each(|disk| join.keep_on_disk(disk));

@@ -7,15 +7,15 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
     changelog,
-    link::{Next, Operator},
     sub_plan::SubPlan,
+    traits::{Next, Operator},
 };
 use crate::{
     late_rows::LateRows,
     own_bytes::batch_bytes,
     state::{
-        Restored, Snapshot, check_schema, encode_value, event_time_buffer::HeldRows, local_disk::LocalDisk,
-        progress::Progress, sorted_runs::Place,
+        Restored, Snapshot, check_schema, encode_value, event_time_buffer::EventTimeBuffer,
+        local_disk::LocalDisk, progress::Progress, sorted_runs::SortPosition,
     },
     watermark::Watermark,
 };
@@ -24,7 +24,7 @@ use crate::{
 /// windows, or part of a spilled one.
 pub struct WithinWindows {
     computation: Computation,
-    rows: HeldRows,
+    rows: EventTimeBuffer,
     input: SchemaRef,
     progress: Progress,
     /// The watermark being processed, while some of its output is still pending.
@@ -36,7 +36,7 @@ type Computation = Box<dyn Fn(Vec<RecordBatch>) -> Result<Vec<RecordBatch>> + Se
 
 impl WithinWindows {
     /// Creates the operator. `rows` must use the window end as its time column.
-    pub fn new(plan: SubPlan, rows: HeldRows, input: SchemaRef, memory: MemoryReservation) -> Self {
+    pub fn new(plan: SubPlan, rows: EventTimeBuffer, input: SchemaRef, memory: MemoryReservation) -> Self {
         Self::computing(Box::new(move |rows| plan.run(plan.plan(), vec![rows])), rows, input, memory)
     }
 
@@ -44,7 +44,7 @@ impl WithinWindows {
     /// finds its row by the columns `identity`.
     pub fn netting(
         identity: Vec<usize>,
-        rows: HeldRows,
+        rows: EventTimeBuffer,
         input: SchemaRef,
         memory: MemoryReservation,
     ) -> Self {
@@ -58,7 +58,7 @@ impl WithinWindows {
 
     fn computing(
         computation: Computation,
-        rows: HeldRows,
+        rows: EventTimeBuffer,
         input: SchemaRef,
         memory: MemoryReservation,
     ) -> Self {
@@ -72,21 +72,21 @@ impl WithinWindows {
 }
 
 impl Operator for WithinWindows {
-    fn rows(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
+    fn process_batch(&mut self, batch: RecordBatch, _: &mut Next<'_>) -> Result<()> {
         self.rows.add(batch, &mut self.progress)?;
         self.rows.fit(&self.memory, 0)
     }
 
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         self.pending_watermark = Some(watermark);
-        self.go_on(next)
+        self.emit_more(next)
     }
 
     fn has_more(&self) -> bool {
         self.pending_watermark.is_some()
     }
 
-    fn go_on(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
         let Some(watermark) = self.pending_watermark else { return Ok(()) };
         // Windows that end at or before this time (the watermark plus 1 ms) are complete.
         let until_ms = watermark.open_from_ms();
@@ -101,20 +101,20 @@ impl Operator for WithinWindows {
                 }
             }
             self.rows.fit(&self.memory, 0)?;
-            if upto < Place::end_of(until_ms) {
+            if upto < SortPosition::end_of(until_ms) {
                 return Ok(());
             }
         }
         self.pending_watermark = None;
         self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
         if watermark == Watermark::END {
-            self.progress.tell_late();
+            self.progress.log_late_rows();
         }
         next.watermark(watermark)
     }
 
-    fn hand_on_late(&mut self, to: LateRows) {
-        self.progress.hand_on_late(to);
+    fn set_late_output(&mut self, to: LateRows) {
+        self.progress.set_late_output(to);
     }
 
     fn late_rows(&self) -> u64 {

@@ -21,11 +21,11 @@ use proptest::prelude::*;
 use super::WithinWindows;
 use crate::{
     operator::{
-        link::Side,
         sub_plan::SubPlan,
         testing::{Any, Input, KEY_GROUPS, TIME, batch, memory, rows_of, run, run_restored, schema},
+        traits::Side,
     },
-    state::{event_time_buffer::HeldRows, key_group::key_groups, local_disk::LocalDisk},
+    state::{event_time_buffer::EventTimeBuffer, key_group::key_groups, local_disk::LocalDisk},
     watermark::Watermark,
 };
 
@@ -49,7 +49,7 @@ fn sums(disk: Option<&LocalDisk>) -> Any {
     let long = |name| Field::new(name, DataType::Int64, true);
     let columns = Arc::new(Schema::new(vec![long("k"), Field::new("e", TIME, true), long("s")]));
     let plan = SubPlan::new(plan, &TaskContext::default(), columns).unwrap();
-    let held = HeldRows::new(2, vec![col("k", &rows).unwrap()], 0, KEY_GROUPS);
+    let held = EventTimeBuffer::new(2, vec![col("k", &rows).unwrap()], 0, KEY_GROUPS);
     let mut within = WithinWindows::new(plan, held, rows, memory());
     disk.into_iter().for_each(|disk| within.keep_on_disk(disk));
     Any::One(Box::new(within))

@@ -1,7 +1,7 @@
 //! Buffers rows until the watermark passes them, spilling to sorted runs if the state backend allows it.
 //!
-//! A run is the output of one spill, sorted by time and then by key hash. A `Place` is a position in that
-//! order. A row is late if its time is at or before `Progress::fired_ms`, up to which the operator has
+//! A run is the output of one spill, sorted by time and then by key hash. A `SortPosition` is a position in
+//! that order. A row is late if its time is at or before `Progress::fired_ms`, up to which the operator has
 //! emitted its results.
 //!
 //! Rows with the same time and key are released in order of arrival: those on disk are always the older ones.
@@ -20,7 +20,7 @@ use datafusion::{
 
 use super::{
     progress::Progress,
-    sorted_runs::{ColdRuns, Order, Place},
+    sorted_runs::{Order, SortPosition, SortedRuns},
 };
 use crate::{
     evaluate::{keys::evaluated, times::times},
@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// A checkpointed buffer that releases rows by a time column: their event time or their window's end.
-pub struct HeldRows {
+pub struct EventTimeBuffer {
     order: Order,
     /// The id of the state table within its operator.
     table: u16,
@@ -40,7 +40,7 @@ pub struct HeldRows {
     first_ms: i64,
     bytes: usize,
     /// `None` if all rows stay in memory.
-    spilled: Option<ColdRuns>,
+    spilled: Option<SortedRuns>,
 }
 
 struct Part {
@@ -86,7 +86,7 @@ fn time_of(times: &TimestampMillisecondArray, row: usize) -> i64 {
     if times.is_valid(row) { times.value(row) } else { i64::MIN }
 }
 
-impl HeldRows {
+impl EventTimeBuffer {
     /// Creates an empty buffer. `time` is the time column's index, and `keys` determine each row's key group.
     pub fn new(time: usize, keys: Vec<Arc<dyn PhysicalExpr>>, table: u16, key_groups: u16) -> Self {
         let order = Order { time, keys };
@@ -95,7 +95,7 @@ impl HeldRows {
 
     /// Enables spilling to `disk`.
     pub fn keep_on_disk(&mut self, disk: &LocalDisk) {
-        self.spilled = Some(ColdRuns::new(disk, self.order.clone(), self.table, self.key_groups));
+        self.spilled = Some(SortedRuns::new(disk, self.order.clone(), self.table, self.key_groups));
     }
 
     /// Returns the time column and partition keys by which rows are released.
@@ -136,14 +136,14 @@ impl HeldRows {
         }
         let kept: BooleanArray =
             (0..times.len()).map(|row| Some(times.is_null(row) || times.value(row) > complete_ms)).collect();
-        progress.leave_out(&filter_record_batch(&batch, &not(&kept)?)?, self.order.time)?;
+        progress.drop_late(&filter_record_batch(&batch, &not(&kept)?)?, self.order.time)?;
         Ok(filter_record_batch(&batch, &kept)?)
     }
 
     /// Reserves memory for the buffer plus `others` bytes, spilling first if necessary.
     pub fn fit(&mut self, memory: &MemoryReservation, others: usize) -> Result<()> {
         if !self.has_room(memory, self.bytes, others) {
-            self.leave()?;
+            self.spill()?;
         }
         memory.try_resize(self.bytes + others)
     }
@@ -155,18 +155,18 @@ impl HeldRows {
     }
 
     /// Spills all rows in memory, if spilling is enabled.
-    pub fn leave(&mut self) -> Result<()> {
+    pub fn spill(&mut self) -> Result<()> {
         let Some(spilled) = self.spilled.as_mut().filter(|_| !self.parts.is_empty()) else { return Ok(()) };
-        spilled.leave([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
+        spilled.spill([Ok(self.parts.drain(..).map(|part| part.rows).collect())])?;
         (self.first_ms, self.bytes) = (i64::MAX, 0);
         Ok(())
     }
 
     /// Returns the position to pass to the next [`Self::take`], so that the rows up to `until_ms` are read in
-    /// steps that fit into memory. The last step ends at `Place::end_of(until_ms)`. Returns `None` if no rows
-    /// are due.
-    pub fn reach(&mut self, until_ms: i64) -> Result<Option<Place>> {
-        let end = Place::end_of(until_ms);
+    /// steps that fit into memory. The last step ends at `SortPosition::end_of(until_ms)`. Returns `None` if
+    /// no rows are due.
+    pub fn reach(&mut self, until_ms: i64) -> Result<Option<SortPosition>> {
+        let end = SortPosition::end_of(until_ms);
         let in_memory = (self.first_ms <= until_ms).then_some(end);
         let Some(spilled) = &self.spilled else { return Ok(in_memory) };
         let at_once_bytes = spilled.step_bytes().max(spilled.disk().at_once_bytes());
@@ -175,7 +175,7 @@ impl HeldRows {
                 return Ok(in_memory);
             }
             bytes if bytes + self.bytes <= spilled.step_bytes() => return Ok(Some(end)),
-            _ => self.leave()?,
+            _ => self.spill()?,
         }
         Ok(self.spilled.as_ref().and_then(|spilled| spilled.reach(end)))
     }
@@ -189,10 +189,10 @@ impl HeldRows {
     }
 
     /// Removes and returns the rows up to and including `upto`.
-    pub fn take(&mut self, upto: Place) -> Result<Vec<RecordBatch>> {
-        if upto != Place::end_of(upto.time_ms) {
+    pub fn take(&mut self, upto: SortPosition) -> Result<Vec<RecordBatch>> {
+        if upto != SortPosition::end_of(upto.time_ms) {
             // The step ends within one timestamp, and only spilled rows are sorted by key hash.
-            self.leave()?;
+            self.spill()?;
         }
         let mut taken = self.take_from_memory(upto.time_ms)?;
         if let Some(spilled) = &mut self.spilled {
@@ -207,7 +207,7 @@ impl HeldRows {
 
     /// Removes and returns all rows at or before `until_ms`, whether or not they fit into memory.
     pub fn take_until(&mut self, until_ms: i64) -> Result<Vec<RecordBatch>> {
-        self.take(Place::end_of(until_ms))
+        self.take(SortPosition::end_of(until_ms))
     }
 
     fn take_from_memory(&mut self, until_ms: i64) -> Result<Vec<RecordBatch>> {
@@ -271,7 +271,7 @@ impl HeldRows {
             && spilled.range_as_block(&chunk)?.is_some()
         {
             // The rows restored so far are older, so they must reach the disk first.
-            self.leave()?;
+            self.spill()?;
         }
         if let Some(spilled) = &mut self.spilled
             && spilled.adopt(&chunk)?

@@ -6,7 +6,7 @@ use arrow::{array::AsArray as _, datatypes::Int64Type};
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use proptest::prelude::*;
 
-use super::HeldRows;
+use super::EventTimeBuffer;
 use crate::{
     operator::testing::{KEY_GROUPS, batch, disk, schema},
     state::{Snapshot, local_disk::LocalDisk},
@@ -29,8 +29,8 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![3 => rows, 2 => Just(Step::Spill), 1 => Just(Step::Restore), 1 => Just(Step::Watermark)]
 }
 
-fn restored(snapshot: &Snapshot, disk: &LocalDisk) -> HeldRows {
-    let mut held = HeldRows::new(1, Vec::new(), 0, KEY_GROUPS);
+fn restored(snapshot: &Snapshot, disk: &LocalDisk) -> EventTimeBuffer {
+    let mut held = EventTimeBuffer::new(1, Vec::new(), 0, KEY_GROUPS);
     held.keep_on_disk(disk);
     let on_disk = snapshot.on_disk.iter().flat_map(|rows| rows.chunks()).map(Result::unwrap);
     on_disk.chain(snapshot.chunks.iter().cloned()).for_each(|chunk| held.restore(chunk).unwrap());
@@ -54,7 +54,7 @@ proptest! {
                     arrived.extend(ahead.iter().zip(first as i64..).map(|(ahead, id)| [id, now + ahead]));
                     held.hold(batch(&schema(&["id"], "t"), &arrived[first..])).unwrap();
                 }
-                Step::Spill => held.leave().unwrap(),
+                Step::Spill => held.spill().unwrap(),
                 Step::Restore => {
                     let mut snapshot = Snapshot::default();
                     held.snapshot(&mut snapshot).unwrap();

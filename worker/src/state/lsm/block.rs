@@ -20,7 +20,7 @@ pub struct Entry<'a> {
 
 /// Where an entry lies among the entries of a block.
 #[derive(Default)]
-pub struct EntryPlace {
+pub struct EntryLocation {
     key: Range<usize>,
     has_value: bool,
     /// Where the next entry starts.
@@ -40,7 +40,7 @@ impl Entry<'_> {
     }
 }
 
-impl EntryPlace {
+impl EntryLocation {
     /// Locates the entry that starts at `at` in verified `entries`.
     #[inline]
     pub fn read(entries: &[u8], mut at: usize) -> Self {

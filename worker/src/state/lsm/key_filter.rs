@@ -21,15 +21,15 @@ pub struct Probe {
     /// Selects the word.
     spread: u32,
     /// The key's position in a lookup's request.
-    pub place: u32,
+    pub position: u32,
 }
 
 impl Probe {
     /// Describes the key with this hash.
     #[inline]
-    pub fn new(hash: u64, place: u32) -> Self {
+    pub fn new(hash: u64, position: u32) -> Self {
         let bits = (0..4).fold(0, |bits, part| bits | 1 << (hash >> (6 * part) & 63));
-        Self { bits, spread: (hash >> 32) as u32, place }
+        Self { bits, spread: (hash >> 32) as u32, position }
     }
 }
 

@@ -19,7 +19,7 @@ pub struct Matches {
 }
 
 struct Match {
-    place: u32,
+    position: u32,
     key: Range<usize>,
     /// `None` for a deletion.
     value_end: Option<usize>,
@@ -35,7 +35,7 @@ pub fn get(runs: &[Run], keys: &[&[u8]], suffix_bytes: usize) -> Result<Matches>
 pub fn scan(runs: &[Run], prefixes: &[&[u8]]) -> Result<Matches> {
     let mut matches = Lookup::new(prefixes, false).search(runs, 0)?;
     let Matches { found, bytes } = &mut matches;
-    let identity = |found: &Match| (found.place, &bytes[found.key.clone()]);
+    let identity = |found: &Match| (found.position, &bytes[found.key.clone()]);
     // The sort is stable, so the newest entry of a key stays first.
     found.sort_by(|one, other| identity(one).cmp(&identity(other)));
     found.dedup_by(|older, newer| identity(older) == identity(newer));
@@ -57,7 +57,7 @@ impl<'a> Lookup<'a> {
 
     fn search(mut self, mut runs: &[Run], suffix_bytes: usize) -> Result<Matches> {
         let Some((first, last)) = bounds(self.keys) else { return Ok(self.matches) };
-        let probe = |(key, place): (&&[u8], u32)| Probe::new(filter_hash(key, suffix_bytes), place);
+        let probe = |(key, position): (&&[u8], u32)| Probe::new(filter_hash(key, suffix_bytes), position);
         let mut sought: Vec<Probe> = self.keys.iter().zip(0..).map(probe).collect();
         while let Some(newest) = runs.last() {
             let shared = newest.shared_filter.as_ref();
@@ -70,26 +70,27 @@ impl<'a> Lookup<'a> {
                 self.read(run, &run.filter.likely(likely.as_ref().unwrap_or(&sought)))?;
             }
             if self.matches.found.len() > found_before {
-                sought.retain(|probe| !self.is_settled[probe.place as usize]);
+                sought.retain(|probe| !self.is_settled[probe.position as usize]);
             }
         }
         Ok(self.matches)
     }
 
     fn read(&mut self, run: &Run, likely: &[Probe]) -> Result<()> {
-        let places = likely.iter().map(|probe| probe.place).filter(|place| !self.is_settled[*place as usize]);
-        let keys = places.map(|place| (self.keys[place as usize], place));
+        let positions =
+            likely.iter().map(|probe| probe.position).filter(|position| !self.is_settled[*position as usize]);
+        let keys = positions.map(|position| (self.keys[position as usize], position));
         let keys = keys.filter(|(key, _)| run.overlaps(key, key));
-        let mut keys: Vec<_> = keys.map(|(key, place)| (leading_bytes(key), key, place)).collect();
+        let mut keys: Vec<_> = keys.map(|(key, position)| (leading_bytes(key), key, position)).collect();
         if keys.is_empty() {
             return Ok(());
         }
         keys.sort_unstable();
         let mut reader = run.reader()?;
-        for (_, key, place) in keys {
+        for (_, key, position) in keys {
             reader.visit(key, |entry| {
-                self.is_settled[place as usize] = self.ends_at_first;
-                self.matches.push(place, entry);
+                self.is_settled[position as usize] = self.ends_at_first;
+                self.matches.push(position, entry);
             })?;
         }
         Ok(())
@@ -104,18 +105,18 @@ fn bounds<'a>(keys: &[&'a [u8]]) -> Option<(&'a [u8], &'a [u8])> {
 }
 
 impl Matches {
-    /// Adds an entry that was found for the request at `place`.
-    pub fn push(&mut self, place: u32, Entry { key, value }: Entry<'_>) {
+    /// Adds an entry that was found for the request at `position`.
+    pub fn push(&mut self, position: u32, Entry { key, value }: Entry<'_>) {
         let key_range = self.bytes.len()..self.bytes.len() + key.len();
         self.bytes.extend_from_slice(key);
         self.bytes.extend_from_slice(value.unwrap_or_default());
-        self.found.push(Match { place, key: key_range, value_end: value.map(|_| self.bytes.len()) });
+        self.found.push(Match { position, key: key_range, value_end: value.map(|_| self.bytes.len()) });
     }
 
     /// Returns the position in the request, the key and the value of each entry that is not deleted.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &[u8], &[u8])> {
-        self.found.iter().filter_map(|Match { place, key, value_end }| {
-            Some((*place, &self.bytes[key.clone()], &self.bytes[key.end..(*value_end)?]))
+        self.found.iter().filter_map(|Match { position, key, value_end }| {
+            Some((*position, &self.bytes[key.clone()], &self.bytes[key.end..(*value_end)?]))
         })
     }
 

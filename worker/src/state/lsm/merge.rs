@@ -9,7 +9,7 @@ use std::{
 
 use datafusion::error::Result;
 
-use super::block::{self, Entry, EntryPlace, HEADER_BYTES};
+use super::block::{self, Entry, EntryLocation, HEADER_BYTES};
 use crate::state::spill_file::SpillFile;
 
 const READ_BYTES: usize = 128 << 10;
@@ -22,14 +22,14 @@ pub struct Merged {
     /// Oldest first.
     cursors: Vec<Cursor>,
     /// The cursors that have entries left, by key and then newest first.
-    order: Vec<Head>,
+    order: Vec<CursorKey>,
     /// Whether the first cursor's entry has been returned.
     has_started: bool,
 }
 
 /// A cursor, and the leading bytes of its key.
 #[derive(Clone, Copy)]
-struct Head {
+struct CursorKey {
     leading: u128,
     cursor: usize,
 }
@@ -40,7 +40,7 @@ impl Merged {
         let cursors = runs.iter().map(Cursor::open).collect::<Result<_>>()?;
         let mut merged = Self { cursors, order: Vec::new(), has_started: false };
         for cursor in 0..runs.len() {
-            merged.order.insert(0, Head { leading: 0, cursor });
+            merged.order.insert(0, CursorKey { leading: 0, cursor });
             merged.advance(0)?;
         }
         Ok(merged)
@@ -67,19 +67,19 @@ impl Merged {
             self.order.remove(at);
             return Ok(());
         };
-        let head = Head { leading, cursor };
+        let moved = CursorKey { leading, cursor };
         while let Some(&other) = self.order.get(at + 1)
-            && self.compare(other, head).then(cursor.cmp(&other.cursor)).is_lt()
+            && self.compare(other, moved).then(cursor.cmp(&other.cursor)).is_lt()
         {
             self.order[at] = other;
             at += 1;
         }
-        self.order[at] = head;
+        self.order[at] = moved;
         Ok(())
     }
 
     #[inline]
-    fn compare(&self, one: Head, other: Head) -> Ordering {
+    fn compare(&self, one: CursorKey, other: CursorKey) -> Ordering {
         one.leading.cmp(&other.leading).then_with(|| self.compare_keys(one.cursor, other.cursor))
     }
 
@@ -96,7 +96,7 @@ struct Cursor {
     reader: BufReader<File>,
     unread_bytes: u64,
     block: Vec<u8>,
-    place: EntryPlace,
+    location: EntryLocation,
 }
 
 impl Cursor {
@@ -106,18 +106,18 @@ impl Cursor {
             reader: BufReader::with_capacity(READ_BYTES.min(*bytes), file.open()?),
             unread_bytes: *bytes as u64,
             block: Vec::new(),
-            place: EntryPlace::default(),
+            location: EntryLocation::default(),
         })
     }
 
     #[inline]
     fn entry(&self) -> Entry<'_> {
-        self.place.entry(&self.block)
+        self.location.entry(&self.block)
     }
 
     /// Moves to the next entry, and returns the leading bytes of its key, or `None` at the end.
     fn advance(&mut self) -> Result<Option<u128>> {
-        let mut at = self.place.end;
+        let mut at = self.location.end;
         if at == self.block.len() {
             if self.unread_bytes == 0 {
                 return Ok(None);
@@ -125,7 +125,7 @@ impl Cursor {
             self.read_block().map_err(|error| self.file.failed(error))?;
             at = HEADER_BYTES;
         }
-        self.place = EntryPlace::read(&self.block, at);
+        self.location = EntryLocation::read(&self.block, at);
         Ok(Some(block::leading_bytes(self.entry().key)))
     }
 

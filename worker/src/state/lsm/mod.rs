@@ -18,4 +18,4 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use table::{Found, Known, LsmTable, Scanned};
+pub use table::{Found, LsmTable, Scanned, Updates};

@@ -6,7 +6,7 @@ use datafusion::error::Result;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
-    block::{self, Entry, EntryPlace, HEADER_BYTES},
+    block::{self, Entry, EntryLocation, HEADER_BYTES},
     key_filter::{KeyFilter, Probe},
     shared_filter::SharedFilter,
 };
@@ -113,9 +113,9 @@ impl RunReader<'_> {
             self.load(number)?;
             let mut at = self.at;
             while at < self.block.len() {
-                let place = EntryPlace::read(&self.block, at);
-                let entry = place.entry(&self.block);
-                at = place.end;
+                let location = EntryLocation::read(&self.block, at);
+                let entry = location.entry(&self.block);
+                at = location.end;
                 if block::leading_bytes(entry.key) < leading || entry.key < prefix {
                     self.at = at;
                 } else if entry.key.starts_with(prefix) {

@@ -69,7 +69,7 @@ fn sort_fields(fields: &[FieldRef]) -> Vec<SortField> {
 }
 
 /// The values that [`LsmTable::put`] should write for a set of keys.
-pub struct Known {
+pub struct Updates {
     /// The value columns, with one row per key.
     pub values: Vec<ArrayRef>,
     /// For each key, whether to delete it instead.
@@ -79,14 +79,14 @@ pub struct Known {
 /// The result of [`LsmTable::get`], with one row per key that exists.
 pub struct Found {
     /// Each found key's row index in the request.
-    pub places: Vec<u32>,
+    pub positions: Vec<u32>,
     pub values: Vec<ArrayRef>,
 }
 
 /// The result of [`LsmTable::scan`], with one row per matching entry.
 pub struct Scanned {
     /// For each entry, the row index of the prefix that it matched.
-    pub places: Vec<u32>,
+    pub positions: Vec<u32>,
     /// The last key column.
     pub numbers: ArrayRef,
     pub values: Vec<ArrayRef>,
@@ -132,8 +132,8 @@ impl LsmTable {
     /// Looks up a batch of keys. The results are in no particular order.
     pub fn get(&self, keys: &[ArrayRef]) -> Result<Found> {
         let matches = self.tree.get(&bytes_of(&self.key_rows(&self.keys, keys)?))?;
-        let places = matches.iter().map(|(place, ..)| place).collect();
-        Ok(Found { places, values: columns_of(&self.values, matches.iter().map(|(.., value)| value))? })
+        let positions = matches.iter().map(|(position, ..)| position).collect();
+        Ok(Found { positions, values: columns_of(&self.values, matches.iter().map(|(.., value)| value))? })
     }
 
     /// Returns the entries of a [numbered](Self::numbered) table that match one of `prefixes`, which are all
@@ -144,7 +144,7 @@ impl LsmTable {
         let matches = self.tree.scan(&bytes_of(&self.key_rows(&RowConverter::new(fields)?, prefixes)?))?;
         let numbers = matches.iter().map(|(_, key, _)| &key[key.len() - NUMBER_BYTES..]);
         Ok(Scanned {
-            places: matches.iter().map(|(place, ..)| place).collect(),
+            positions: matches.iter().map(|(position, ..)| position).collect(),
             numbers: columns_of(&number, numbers)?.swap_remove(0),
             values: columns_of(&self.values, matches.iter().map(|(.., value)| value))?,
         })
@@ -155,7 +155,7 @@ impl LsmTable {
     pub fn put(
         &mut self,
         keys: &[ArrayRef],
-        mut values_for: impl FnMut(&[u32]) -> Result<Known>,
+        mut values_for: impl FnMut(&[u32]) -> Result<Updates>,
     ) -> Result<()> {
         let keys = self.key_rows(&self.keys, keys)?;
         if keys.num_rows() == 0 {
@@ -163,7 +163,7 @@ impl LsmTable {
         }
         let mut writer = self.tree.writer(keys.num_rows())?;
         for part in SortedKeys::new(keys).parts(PUT_ROWS) {
-            let Known { values, gone } = values_for(&part.rows)?;
+            let Updates { values, gone } = values_for(&part.rows)?;
             let values = self.values.convert_columns(&values)?;
             for ((key, value), is_gone) in part.keys().zip(&values).zip(gone) {
                 writer.push(Entry { key, value: (!is_gone).then(|| value.data()) })?;

@@ -10,7 +10,7 @@ use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryPool};
 use proptest::prelude::*;
 
 use super::{
-    Known, LsmTable,
+    LsmTable, Updates,
     block::{Entry, leading_bytes},
     merge::{Merged, RunFile},
     tree::Tree,
@@ -71,9 +71,9 @@ proptest! {
             model.retain(|_, value| value.is_some());
             let expected = |requests: &[Vec<u8>]| -> Vec<(u32, &[u8], &[u8])> {
                 let mut expected = Vec::new();
-                for (place, request) in (0..).zip(requests) {
+                for (position, request) in (0..).zip(requests) {
                     let own = model.range(request.clone()..).take_while(|(key, _)| key.starts_with(request));
-                    expected.extend(own.map(|(key, value)| (place, &key[..], value.as_deref().unwrap())));
+                    expected.extend(own.map(|(key, value)| (position, &key[..], value.as_deref().unwrap())));
                 }
                 expected
             };
@@ -189,11 +189,11 @@ fn a_scan_returns_the_rows_of_a_key_by_number() {
     ];
     let row_numbers = |rows: &[u32]| {
         let values = Arc::new(Int64Array::from_iter_values(rows.iter().map(|row| i64::from(*row))));
-        Ok(Known { values: vec![values], gone: vec![false; rows.len()] })
+        Ok(Updates { values: vec![values], gone: vec![false; rows.len()] })
     };
     table.put(&keys, row_numbers).unwrap();
     let found = table.scan(&[texts(&[long, Some("a text"), None])]).unwrap();
-    assert_eq!(found.places, [0, 0, 0, 2]);
+    assert_eq!(found.positions, [0, 0, 0, 2]);
     assert_eq!(found.numbers.as_primitive::<UInt64Type>().values(), &[2, 9, 300, 1]);
     assert_eq!(found.values[0].as_primitive::<Int64Type>().values(), &[5, 0, 3, 1]);
 }
@@ -208,7 +208,7 @@ fn both_zeros_are_one_key_unless_told_apart() {
     let table = || LsmTable::create(&disk, Arc::clone(&schema), 1, false).unwrap();
     let column = |value: f64| vec![Arc::new(Float64Array::from(vec![value])) as ArrayRef];
     for (mut table, expected) in [(table(), [1, 1]), (table().telling_zeros_apart(), [1, 0])] {
-        table.put(&column(-0.0), |_| Ok(Known { values: column(1.0), gone: vec![false] })).unwrap();
-        assert_eq!([-0.0, 0.0].map(|key| table.get(&column(key)).unwrap().places.len()), expected);
+        table.put(&column(-0.0), |_| Ok(Updates { values: column(1.0), gone: vec![false] })).unwrap();
+        assert_eq!([-0.0, 0.0].map(|key| table.get(&column(key)).unwrap().positions.len()), expected);
     }
 }

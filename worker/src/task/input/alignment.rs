@@ -42,7 +42,7 @@ impl Alignment {
     }
 
     /// Waits until a report is due and sends it, or until the leader changes the allowed watermark.
-    pub async fn keep_pace(&mut self, event_time: &EventTime) {
+    pub async fn wait_for_alignment(&mut self, event_time: &EventTime) {
         tokio::select! {
             () = sleep_until(self.next_report) => {
                 self.report(event_time);

@@ -17,11 +17,11 @@ use futures::{
 };
 use thalweg_graph::{CheckpointId, checkpoint::Barrier};
 
-use super::Arrival;
+use super::InputElement;
 use crate::{
     exchange::event::{Event, Signal},
-    operator::link::Side,
-    task::ended::Ended,
+    operator::traits::Side,
+    task::ended::TaskError,
     watermark::{AlignedWatermark, TimeChange, Watermark},
 };
 
@@ -57,7 +57,7 @@ pub struct EdgeInput {
     /// The newest fully aligned checkpoint. Older barriers are ignored.
     last_aligned: Option<CheckpointId>,
     /// A time change to return next, if one event caused two arrivals.
-    next: Option<Arrival>,
+    next: Option<InputElement>,
 }
 
 /// A barrier that has arrived on some inputs but not yet on all.
@@ -87,7 +87,7 @@ impl EdgeInput {
     }
 
     /// Returns the next element, or `None` once all producers have finished.
-    pub async fn next(&mut self) -> Result<Option<Arrival>, Ended> {
+    pub async fn next(&mut self) -> Result<Option<InputElement>, TaskError> {
         if let Some(next) = self.next.take() {
             return Ok(Some(next));
         }
@@ -108,34 +108,34 @@ impl EdgeInput {
         Ok(None)
     }
 
-    fn event(&mut self, input: usize, event: Event) -> Option<Arrival> {
+    fn event(&mut self, input: usize, event: Event) -> Option<InputElement> {
         match event {
-            Event::Rows(batch) => Some(Arrival::Rows(self.sides[input], batch)),
+            Event::Rows(batch) => Some(InputElement::Rows(self.sides[input], batch)),
             Event::Signal(Signal::Watermark(watermark)) => {
-                self.time.advance(input, watermark).map(Arrival::Time)
+                self.time.advance(input, watermark).map(InputElement::Time)
             }
             Event::Signal(Signal::Idle) => self.idle(input),
             Event::Signal(Signal::Barrier(_)) => None,
         }
     }
 
-    fn idle(&mut self, input: usize) -> Option<Arrival> {
+    fn idle(&mut self, input: usize) -> Option<InputElement> {
         let change = self.time.idle(input)?;
         if change == TimeChange::Idle
             && let Some(advanced) = self.time.catch_up()
         {
-            self.next = Some(Arrival::Time(change));
-            return Some(Arrival::Time(advanced));
+            self.next = Some(InputElement::Time(change));
+            return Some(InputElement::Time(advanced));
         }
-        Some(Arrival::Time(change))
+        Some(InputElement::Time(change))
     }
 
     /// Stops waiting for a finished input's watermarks and barriers. After the last input, the task emits the
     /// final watermark itself.
-    fn end(&mut self, input: usize) -> Option<Arrival> {
+    fn end(&mut self, input: usize) -> Option<InputElement> {
         self.ended += 1;
         let time = self.time.advance(input, Watermark::END).filter(|_| self.ended < self.sides.len());
-        let time = time.map(Arrival::Time);
+        let time = time.map(InputElement::Time);
         match self.aligned() {
             Some(barrier) => {
                 self.next = time;
@@ -145,7 +145,7 @@ impl EdgeInput {
         }
     }
 
-    fn barrier(&mut self, barrier: Barrier, producer: Producer) -> Option<Arrival> {
+    fn barrier(&mut self, barrier: Barrier, producer: Producer) -> Option<InputElement> {
         let aligning = self.alignment.as_ref().map(|alignment| alignment.barrier.checkpoint);
         let newest = aligning.max(self.last_aligned);
         if newest.is_some_and(|newest| barrier.checkpoint < newest) {
@@ -165,14 +165,14 @@ impl EdgeInput {
     }
 
     /// Returns the barrier and unblocks the producers, once every unfinished producer has sent it.
-    fn aligned(&mut self) -> Option<Arrival> {
+    fn aligned(&mut self) -> Option<InputElement> {
         let alignment =
             self.alignment.take_if(|alignment| alignment.arrived.len() + self.ended >= self.sides.len())?;
         self.unblock_all();
         self.last_aligned = Some(alignment.barrier.checkpoint);
         let waited = alignment.since.elapsed();
         let alignment_time = if self.sides.len() > 1 { waited } else { Duration::ZERO };
-        Some(Arrival::Barrier { barrier: alignment.barrier, alignment: alignment_time })
+        Some(InputElement::Barrier { barrier: alignment.barrier, alignment: alignment_time })
     }
 
     fn unblock_all(&mut self) {
@@ -220,13 +220,15 @@ mod tests {
         let mut seen = Vec::new();
         while let Some(next) = input.next().now_or_never() {
             match next.ok().flatten() {
-                Some(Arrival::Rows(_, batch)) => {
+                Some(InputElement::Rows(_, batch)) => {
                     seen.push(batch.column(0).as_primitive::<Int64Type>().value(0).to_string());
                 }
-                Some(Arrival::Barrier { barrier, .. }) => {
+                Some(InputElement::Barrier { barrier, .. }) => {
                     seen.push(format!("barrier {}", barrier.checkpoint))
                 }
-                Some(Arrival::Time(TimeChange::Advanced(Watermark(ms)))) => seen.push(format!("time {ms}")),
+                Some(InputElement::Time(TimeChange::Advanced(Watermark(ms)))) => {
+                    seen.push(format!("time {ms}"))
+                }
                 Some(other) => seen.push(format!("{other:?}")),
                 None => {
                     seen.push("end".to_owned());

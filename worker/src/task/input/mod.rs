@@ -16,15 +16,15 @@ pub use self::{
     plan_reader::{PlanReader, PlannedSplit, check_ranges},
     source::{SourceInput, Timing},
 };
-use super::ended::Ended;
+use super::ended::TaskError;
 use crate::{
-    operator::link::{Side, SplitChange},
+    operator::traits::{Side, SplitChange},
     watermark::TimeChange,
 };
 
 /// One element of a streaming task's input.
 #[derive(Debug)]
-pub enum Arrival {
+pub enum InputElement {
     Rows(Side, RecordBatch),
     /// The combined watermark advanced, or all inputs became idle.
     Time(TimeChange),
@@ -46,7 +46,7 @@ pub enum TaskInput {
 
 impl TaskInput {
     /// Returns the next element, or `None` at the end of the input. This method is cancel safe.
-    pub async fn next(&mut self) -> Result<Option<Arrival>, Ended> {
+    pub async fn next(&mut self) -> Result<Option<InputElement>, TaskError> {
         match self {
             TaskInput::Source(source) => source.next().await,
             TaskInput::Edges(edges) => edges.next().await,

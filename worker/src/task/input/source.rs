@@ -18,11 +18,11 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{Alignment, Arrival};
+use super::{Alignment, InputElement};
 use crate::{
     counters::TaskCounters,
-    operator::link::{Side, SplitChange},
-    task::{ended::Ended, explained::explained},
+    operator::traits::{Side, SplitChange},
+    task::{ended::TaskError, explained::explained},
     watermark::TimeChange,
 };
 
@@ -46,7 +46,7 @@ pub struct SourceInput {
     awaits_split: bool,
     rate_limiter: Option<RateLimiter>,
     splits: BTreeMap<u32, Activity>,
-    queued: VecDeque<Arrival>,
+    queued: VecDeque<InputElement>,
     /// The reader's scan plan, if it has one. Used to add context to errors.
     plan: Option<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)>,
     counters: Arc<TaskCounters>,
@@ -150,7 +150,7 @@ impl SourceInput {
     }
 
     /// Notifies the reader that the checkpoint with these positions is complete.
-    pub async fn checkpoint_completed(&mut self, state: &SourceState) -> Result<(), Ended> {
+    pub async fn checkpoint_completed(&mut self, state: &SourceState) -> Result<(), TaskError> {
         let positions = state.positions.iter();
         let positions =
             positions.map(|at| SplitPosition { split: at.split.clone(), position: at.position.clone() });
@@ -158,7 +158,7 @@ impl SourceInput {
     }
 
     /// Returns the positions from which to resume after the rows emitted so far.
-    pub fn state(&self) -> Result<SourceState, Ended> {
+    pub fn state(&self) -> Result<SourceState, TaskError> {
         let positions = self.reader.positions()?.into_iter();
         let positions =
             positions.map(|at| StoredPosition { split: at.split, position: at.position }).collect();
@@ -166,7 +166,7 @@ impl SourceInput {
     }
 
     /// Returns the next element, or `None` once the source has finished or was stopped.
-    pub async fn next(&mut self) -> Result<Option<Arrival>, Ended> {
+    pub async fn next(&mut self) -> Result<Option<InputElement>, TaskError> {
         loop {
             if let Some(skipped) = &self.skipped {
                 self.counters.records_skipped.raise_to(skipped.value() as u64);
@@ -192,7 +192,7 @@ impl SourceInput {
                 biased;
                 Some(barrier) = self.barriers.recv() => return Ok(Some(self.barrier(barrier))),
                 () = until(idle_deadline) => self.mark_idle(),
-                () = keep_pace(&mut self.alignment, &self.counters) => {}
+                () = wait_for_alignment(&mut self.alignment, &self.counters) => {}
                 event = next_event, if !is_ahead => match event {
                     Ok(Some(event)) => self.event(event),
                     Ok(None) => return Ok(None),
@@ -206,9 +206,9 @@ impl SourceInput {
         }
     }
 
-    fn barrier(&mut self, barrier: Barrier) -> Arrival {
+    fn barrier(&mut self, barrier: Barrier) -> InputElement {
         self.stopped = barrier.then != AfterBarrier::GoOn;
-        Arrival::Barrier { barrier, alignment: Duration::ZERO }
+        InputElement::Barrier { barrier, alignment: Duration::ZERO }
     }
 
     fn event(&mut self, event: SourceEvent) {
@@ -218,7 +218,7 @@ impl SourceInput {
                 self.awaits_split = false;
                 self.counters.event_time.begin_split(split, name);
                 self.splits.insert(split, Activity { last: Instant::now(), idle: false });
-                self.queued.push_back(Arrival::Split(SplitChange::Begin(split)));
+                self.queued.push_back(InputElement::Split(SplitChange::Begin(split)));
             }
             SourceEvent::Rows { split, batch } => {
                 self.counters.records_in.add(batch.num_rows() as u64);
@@ -228,18 +228,18 @@ impl SourceInput {
                 if self.idle_timeout.is_some() {
                     self.splits.insert(split, Activity { last: Instant::now(), idle: false });
                 }
-                self.queued.push_back(Arrival::Split(SplitChange::Rows(split)));
-                self.queued.push_back(Arrival::Rows(Side::Left, batch));
+                self.queued.push_back(InputElement::Split(SplitChange::Rows(split)));
+                self.queued.push_back(InputElement::Rows(Side::Left, batch));
             }
             // A configured idle timeout overrides the reader's own idleness detection.
             SourceEvent::Idle { split } if self.idle_timeout.is_none() => {
-                self.queued.push_back(Arrival::Split(SplitChange::Idle(split)));
+                self.queued.push_back(InputElement::Split(SplitChange::Idle(split)));
             }
             SourceEvent::Idle { .. } => {}
             SourceEvent::End { split } => {
                 self.splits.remove(&split);
                 self.counters.event_time.end_split(split);
-                self.queued.push_back(Arrival::Split(SplitChange::End(split)));
+                self.queued.push_back(InputElement::Split(SplitChange::End(split)));
             }
         }
     }
@@ -255,14 +255,14 @@ impl SourceInput {
 
     fn mark_idle(&mut self) {
         if std::mem::take(&mut self.awaits_split) {
-            return self.queued.push_back(Arrival::Time(TimeChange::Idle));
+            return self.queued.push_back(InputElement::Time(TimeChange::Idle));
         }
         let Some(timeout) = self.idle_timeout else { return };
         let now = Instant::now();
         for (split, activity) in self.splits.iter_mut().filter(|(_, activity)| !activity.idle) {
             if activity.last + timeout <= now {
                 activity.idle = true;
-                self.queued.push_back(Arrival::Split(SplitChange::Idle(*split)));
+                self.queued.push_back(InputElement::Split(SplitChange::Idle(*split)));
             }
         }
     }
@@ -271,7 +271,7 @@ impl SourceInput {
 async fn explain(
     plan: Option<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)>,
     error: thalweg_connectors::Error,
-) -> Ended {
+) -> TaskError {
     match (error, plan) {
         (thalweg_connectors::Error::Rows(error), Some((plan, context))) => {
             explained(Some(&plan), &context, error).await
@@ -280,9 +280,9 @@ async fn explain(
     }
 }
 
-async fn keep_pace(alignment: &mut Option<Alignment>, counters: &TaskCounters) {
+async fn wait_for_alignment(alignment: &mut Option<Alignment>, counters: &TaskCounters) {
     match alignment {
-        Some(alignment) => alignment.keep_pace(&counters.event_time).await,
+        Some(alignment) => alignment.wait_for_alignment(&counters.event_time).await,
         None => std::future::pending().await,
     }
 }

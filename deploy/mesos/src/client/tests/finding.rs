@@ -6,7 +6,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 
 use super::server::*;
 use crate::{
-    client::{Client, Credential, Remedy, Settings},
+    client::{Client, Credential, Recovery, Settings},
     protocol::Call,
 };
 
@@ -40,7 +40,7 @@ async fn each_master_that_does_not_lead_is_named_with_its_reason() {
         format!("`{}`: it redirects to `{dead}`", stale.address),
         format!("`{}` is not a Mesos master", other.address),
     ];
-    assert_fails(subscribe(&client).await, Remedy::Retry, &reasons.each_ref().map(String::as_str));
+    assert_fails(subscribe(&client).await, Recovery::Retry, &reasons.each_ref().map(String::as_str));
 }
 
 #[tokio::test]
@@ -50,14 +50,14 @@ async fn redirects_end() {
     let first = Server::start(move |_| redirect(target.get().unwrap())).await;
     let second = Server::always(redirect(&first.address)).await;
     back.set(second.address.clone()).unwrap();
-    assert_fails(first.subscribe().await, Remedy::Retry, &["redirect to each other without end"]);
+    assert_fails(first.subscribe().await, Recovery::Retry, &["redirect to each other without end"]);
     assert_eq!([first.requests().len(), second.requests().len()], [1, 1]);
 
     let mut chain = leader().await;
     for _ in 0..10 {
         chain = Server::always(redirect(&chain.address)).await;
     }
-    assert_fails(chain.subscribe().await, Remedy::Retry, &["without end"]);
+    assert_fails(chain.subscribe().await, Recovery::Retry, &["without end"]);
 }
 
 #[tokio::test]
@@ -92,7 +92,7 @@ async fn a_closed_connection_is_replaced_but_a_call_is_never_repeated() {
     let mut subscription = dying.subscribe().await.unwrap();
     assert_fails(
         subscription.calls.send(&Call::Revive).await,
-        Remedy::Resubscribe,
+        Recovery::Resubscribe,
         &["lost the subscription"],
     );
     assert_eq!(dying.requests().len(), 2);
@@ -102,9 +102,9 @@ async fn a_closed_connection_is_replaced_but_a_call_is_never_repeated() {
 fn settings_that_cannot_work_are_refused_at_once() {
     let credential = Some(Credential { principal: "ann".into(), secret: "a:b".into() });
     let colon = Client::new(Settings { credential, ..settings("unused") });
-    assert_fails(colon, Remedy::Fatal, &["`mesos.resourcemanager.framework.secret` contains a colon"]);
+    assert_fails(colon, Recovery::Fatal, &["`mesos.resourcemanager.framework.secret` contains a colon"]);
     let no_ca = Client::new(Settings { ca_pem: Some("hello".into()), ..settings("unused") });
-    assert_fails(no_ca, Remedy::Fatal, &["`mesos.ssl.ca-file` has no CA certificate"]);
+    assert_fails(no_ca, Recovery::Fatal, &["`mesos.ssl.ca-file` has no CA certificate"]);
 }
 
 /// Returns a server with a new certificate for `name`, and that certificate.
@@ -132,9 +132,9 @@ async fn tls_needs_the_operators_ca_and_the_right_name() {
     let (stranger, other_ca) = secure("elsewhere.invalid", accepting).await;
     subscribe(&trusting(&ca, &master)).await.unwrap();
     for client in [trusting(&other_ca, &master), trusting(&other_ca, &stranger)] {
-        assert_fails(subscribe(&client).await, Remedy::Fatal, &["certificate", "set `mesos.ssl.ca-file`"]);
+        assert_fails(subscribe(&client).await, Recovery::Fatal, &["certificate", "set `mesos.ssl.ca-file`"]);
     }
-    assert_fails(master.subscribe().await, Remedy::Fatal, &["`mesos.ssl.enabled`"]);
+    assert_fails(master.subscribe().await, Recovery::Fatal, &["`mesos.ssl.enabled`"]);
     assert_eq!([master.requests().len(), stranger.requests().len()], [1, 0]);
 }
 
@@ -143,6 +143,6 @@ async fn a_redirect_does_not_turn_tls_off() {
     let plain = leader().await;
     let downgrade = answer(&format!("307 Temporary Redirect\r\nLocation: http://{}/", plain.address), "");
     let (master, ca) = secure("127.0.0.1", downgrade).await;
-    assert_fails(subscribe(&trusting(&ca, &master)).await, Remedy::Retry, &["it may not speak TLS"]);
+    assert_fails(subscribe(&trusting(&ca, &master)).await, Recovery::Retry, &["it may not speak TLS"]);
     assert!(plain.requests().is_empty());
 }

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::server::*;
 use crate::{
-    client::Remedy,
+    client::Recovery,
     protocol::{Call, Event},
 };
 
@@ -21,7 +21,7 @@ async fn unknown_events_and_fields_are_skipped() {
     let events = [unknown.clone(), subscribed(60.0), heartbeat, unknown, subscribed(60.0), rescind()];
     let mut subscription = Server::always(Reply::Last(stream(&events))).await.subscribe().await.unwrap();
     assert_eq!(subscription.events.next().await, Ok(Event::Rescind("O".into())));
-    assert_fails(subscription.events.next().await, Remedy::Resubscribe, &["it has ended the stream"]);
+    assert_fails(subscription.events.next().await, Recovery::Resubscribe, &["it has ended the stream"]);
 }
 
 #[tokio::test]
@@ -35,7 +35,7 @@ async fn a_broken_record_ends_the_subscription() {
         (b"100\n{", "it has ended the stream"),
     ] {
         let master = Server::always(Reply::Last([&stream(&[subscribed(60.0)]), bytes].concat())).await;
-        assert_fails(master.subscribe().await.unwrap().events.next().await, Remedy::Resubscribe, &[reason]);
+        assert_fails(master.subscribe().await.unwrap().events.next().await, Recovery::Resubscribe, &[reason]);
     }
 }
 
@@ -48,7 +48,7 @@ async fn silence_and_an_endless_record_run_out_the_heartbeat_timer() {
         // A caller's `select!` cancels the wait often, which must not reset the timer.
         loop {
             if let Ok(result) = timeout(Duration::from_millis(10), subscription.events.next()).await {
-                assert_fails(result, Remedy::Resubscribe, &["it has sent no heartbeat for 1s"]);
+                assert_fails(result, Recovery::Resubscribe, &["it has sent no heartbeat for 1s"]);
                 break;
             }
         }
@@ -74,10 +74,10 @@ async fn no_wait_for_an_answer_is_endless() {
         Reply::Endless(stream(&[]), record(&json!({"type": "HEARTBEAT"}))),
     ] {
         let master = Server::always(reply).await;
-        assert_fails(subscribe(&impatient(&master.address)).await, Remedy::Retry, &["it does not answer"]);
+        assert_fails(subscribe(&impatient(&master.address)).await, Recovery::Retry, &["it does not answer"]);
     }
     let master = Server::always(Reply::Endless(list.into(), b" ".into())).await;
-    assert_fails(impatient(&master.address).tasks().await, Remedy::Retry, &["it does not answer"]);
+    assert_fails(impatient(&master.address).tasks().await, Recovery::Retry, &["it does not answer"]);
 }
 
 #[tokio::test]
@@ -85,13 +85,13 @@ async fn a_call_without_an_answer_ends_the_subscription() {
     let master = Server::answering_calls(Reply::Bytes(Vec::new())).await;
     let mut calls = master.subscribe().await.unwrap().calls;
     calls.transport.answer_timeout = Duration::from_millis(200);
-    assert_fails(calls.send(&Call::Revive).await, Remedy::Resubscribe, &["it does not answer"]);
+    assert_fails(calls.send(&Call::Revive).await, Recovery::Resubscribe, &["it does not answer"]);
 }
 
 #[tokio::test]
 async fn an_endless_refusal_is_cut_to_one_line() {
     let shouting = Reply::Endless(b"HTTP/1.1 400 Bad Request\r\n\r\n".into(), b"no\x1b[2J\n".repeat(500));
-    assert_fails(Server::always(shouting).await.subscribe().await, Remedy::Fatal, &["no [2J no", "...;"]);
+    assert_fails(Server::always(shouting).await.subscribe().await, Recovery::Fatal, &["no [2J no", "...;"]);
 }
 
 #[tokio::test]
@@ -103,7 +103,7 @@ async fn a_server_that_is_no_master_is_named() {
         (answer("307 Temporary Redirect\r\nLocation: /login", ""), "it redirects to `/login`"),
     ] {
         let parts = ["is not a Mesos master", evidence, "set `mesos.master`"];
-        assert_fails(Server::always(reply).await.subscribe().await, Remedy::Fatal, &parts);
+        assert_fails(Server::always(reply).await.subscribe().await, Recovery::Fatal, &parts);
     }
 }
 
@@ -114,7 +114,7 @@ async fn a_subscription_must_begin_with_its_own_id() {
     for (event, reason) in [(foreign, "the id of another framework"), (rescind(), "events before SUBSCRIBED")]
     {
         let master = Server::always(Reply::Bytes(stream(&[event]))).await;
-        assert_fails(master.subscribe().await, Remedy::Retry, &[reason]);
+        assert_fails(master.subscribe().await, Recovery::Retry, &[reason]);
     }
 }
 
@@ -126,6 +126,6 @@ async fn an_absent_list_is_not_an_empty_one() {
         client(&master.address).frameworks().await
     };
     assert_eq!(listing(r#"{"get_frameworks": {}}"#).await.unwrap().frameworks, []);
-    assert_fails(listing("{}").await, Remedy::Fatal, &["its answer to GET_FRAMEWORKS has no such list"]);
-    assert_fails(listing("{").await, Remedy::Retry, &["its answer cannot be read"]);
+    assert_fails(listing("{}").await, Recovery::Fatal, &["its answer to GET_FRAMEWORKS has no such list"]);
+    assert_fails(listing("{").await, Recovery::Retry, &["its answer cannot be read"]);
 }

@@ -6,7 +6,7 @@ use super::server::*;
 use crate::{
     client::{
         Error,
-        Remedy::{Fatal, Resubscribe, Retry},
+        Recovery::{Fatal, Resubscribe, Retry},
     },
     protocol::Call,
 };
@@ -62,7 +62,7 @@ async fn a_master_that_is_not_ready_is_tried_again() {
 #[tokio::test]
 async fn a_call_tells_a_lost_subscription_from_a_replaced_one() {
     let stale = "The stream ID 'S' included in this request didn't match the stream ID currently associated";
-    for (reply, remedy, reason) in [
+    for (reply, recovery, reason) in [
         (redirect("127.0.0.1:1"), Resubscribe, "it no longer leads"),
         (answer("503 Service Unavailable", "No leader elected"), Resubscribe, "No leader elected"),
         (answer("400 Bad Request", "Framework cannot be found"), Resubscribe, "cannot be found"),
@@ -76,7 +76,7 @@ async fn a_call_tells_a_lost_subscription_from_a_replaced_one() {
         ),
     ] {
         let mut subscription = Server::answering_calls(reply).await.subscribe().await.unwrap();
-        assert_fails(subscription.calls.send(&Call::Revive).await, remedy, &[reason]);
+        assert_fails(subscription.calls.send(&Call::Revive).await, recovery, &[reason]);
     }
 }
 
@@ -86,7 +86,7 @@ fn error(message: &str) -> serde_json::Value {
 
 #[tokio::test]
 async fn a_refused_subscription_names_the_option_to_change() {
-    for (message, remedy, advice) in [
+    for (message, recovery, advice) in [
         (
             "'FrameworkInfo.roles' contains invalid role: Role 'principal/' cannot end with a slash",
             Fatal,
@@ -102,7 +102,7 @@ async fn a_refused_subscription_names_the_option_to_change() {
         ("Authorization failure: timeout", Retry, "found no leading Mesos master"),
     ] {
         let master = Server::always(Reply::Last(stream(&[error(message)]))).await;
-        assert_fails(master.subscribe().await, remedy, &[message, advice]);
+        assert_fails(master.subscribe().await, recovery, &[message, advice]);
     }
 }
 

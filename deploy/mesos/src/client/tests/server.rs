@@ -11,7 +11,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    client::{Client, Error, Remedy, Settings, Subscription},
+    client::{Client, Error, Recovery, Settings, Subscription},
     protocol::{Encoding, FrameworkInfo},
 };
 
@@ -174,10 +174,10 @@ pub fn closed_port() -> (tokio::net::TcpSocket, String) {
 }
 
 #[track_caller]
-pub fn assert_fails<T: std::fmt::Debug>(result: Result<T, Error>, remedy: Remedy, parts: &[&str]) {
+pub fn assert_fails<T: std::fmt::Debug>(result: Result<T, Error>, recovery: Recovery, parts: &[&str]) {
     let error = result.unwrap_err();
     let message = error.to_string();
-    assert_eq!(error.remedy(), remedy, "{message}");
+    assert_eq!(error.recovery(), recovery, "{message}");
     assert!(message.len() < 1000 && !message.contains(char::is_control), "{message:?}");
     for part in parts {
         assert!(message.contains(part), "`{part}` is not in: {message}");

@@ -6,7 +6,7 @@ use tokio::{
 };
 
 use super::server::*;
-use crate::client::Remedy;
+use crate::client::Recovery;
 
 fn buffer(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
@@ -63,6 +63,6 @@ async fn nonsense_is_not_trusted() {
         (vec![one(), reply(2, 0, &buffer(b"{}"))], "does not describe a master"),
         (vec![reply(1, -4, &[])], "it answers with error -4"),
     ] {
-        assert_fails(subscribe(&client(&ensemble(replies).await)).await, Remedy::Retry, &[reason]);
+        assert_fails(subscribe(&client(&ensemble(replies).await)).await, Recovery::Retry, &[reason]);
     }
 }

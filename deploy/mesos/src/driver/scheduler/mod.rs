@@ -18,21 +18,21 @@ use std::{
 use thalweg_deploy::system::{self, Ask, Grant, IntentId, Order};
 
 use self::{
-    offers::{PATIENCE_MIN, Pending},
+    offers::{DECISION_TIMEOUT_MIN, Pending},
     tasks::{Retry, Task},
 };
 use crate::{
-    charter::Charter,
+    descriptor::ClusterDescriptor,
     launcher::{Launcher, Workers},
+    member_tasks::{MemberTasks, TaskKind, explain},
     protocol::{Call, Event, OfferId, TaskId, TaskStatus},
-    roster::{Duty, Roster, explain},
     settings::Settings,
 };
 
 /// Reconciling all tasks finds those that the fleet does not know. It is repeated soon, because agents return
 /// one by one to a new master, and then ever less often.
-const CENSUS_PAUSE_MIN: Duration = Duration::from_secs(2);
-const CENSUS_PAUSE_MAX: Duration = Duration::from_secs(600);
+const RECONCILIATION_PAUSE_MIN: Duration = Duration::from_secs(2);
+const RECONCILIATION_PAUSE_MAX: Duration = Duration::from_secs(600);
 /// Each `REVIVE` makes the master run an allocation.
 const REVIVE_PAUSE: Duration = Duration::from_millis(250);
 const TICK: Duration = Duration::from_secs(1);
@@ -42,8 +42,8 @@ pub struct Scheduler {
     settings: Arc<Settings>,
     pub workers: Workers,
     /// `None` if the JobManagers stand outside Mesos.
-    charter: Option<Arc<Charter>>,
-    roster: Roster,
+    descriptor: Option<Arc<ClusterDescriptor>>,
+    member_tasks: MemberTasks,
     /// Set once the hosted cluster is to end.
     remover: Option<Launcher>,
 
@@ -52,30 +52,30 @@ pub struct Scheduler {
     /// Offers that the fleet is deciding on.
     pending: BTreeMap<OfferId, Pending>,
     /// How long an offer may wait for the fleet.
-    patience: Duration,
+    decision_timeout: Duration,
     /// Why the last offer fitted no ask.
     misfit: Option<String>,
-    flow: Flow,
+    flow: OfferFlow,
     revive_after: Duration,
 
     tasks: BTreeMap<TaskId, Task>,
-    census: Retry,
+    reconciliation: Retry,
 
     calls: Vec<Call>,
-    news: News,
+    report: PendingReport,
 }
 
 /// Events for the fleet, and the acknowledgements that must wait until these and all earlier ones are
 /// committed.
 #[derive(Debug, Default, PartialEq)]
-pub struct News {
+pub struct PendingReport {
     pub events: Vec<system::Event>,
     pub acknowledgements: Vec<Call>,
 }
 
 /// What the master holds back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Flow {
+enum OfferFlow {
     Suppressed,
     Open,
     /// Some resources were refused for a time.
@@ -86,24 +86,24 @@ enum Flow {
 
 impl Scheduler {
     /// Takes over the containers that the fleet holds.
-    pub fn new(workers: Workers, charter: Option<Arc<Charter>>, containers: &[Grant]) -> Self {
+    pub fn new(workers: Workers, descriptor: Option<Arc<ClusterDescriptor>>, containers: &[Grant]) -> Self {
         Self {
             settings: workers.launcher.settings.clone(),
             workers,
-            charter,
-            roster: Roster::default(),
+            descriptor,
+            member_tasks: MemberTasks::default(),
             remover: None,
             asks: BTreeMap::new(),
             excluded_hosts: BTreeSet::new(),
             pending: BTreeMap::new(),
-            patience: PATIENCE_MIN,
+            decision_timeout: DECISION_TIMEOUT_MIN,
             misfit: None,
-            flow: Flow::Suppressed,
+            flow: OfferFlow::Suppressed,
             revive_after: Duration::ZERO,
             tasks: containers.iter().map(|grant| (tasks::id(&grant.container), Task::of(grant))).collect(),
-            census: Retry::at(Duration::ZERO),
+            reconciliation: Retry::at(Duration::ZERO),
             calls: Vec::new(),
-            news: News::default(),
+            report: PendingReport::default(),
         }
     }
 
@@ -111,10 +111,10 @@ impl Scheduler {
     pub fn subscribed(&mut self, now: Duration) {
         self.calls.clear();
         self.pending.clear();
-        self.roster.doubt();
-        self.flow = Flow::Suppressed;
+        self.member_tasks.doubt();
+        self.flow = OfferFlow::Suppressed;
         self.tasks.values_mut().for_each(|task| task.doubt(now));
-        self.census = Retry::at(now);
+        self.reconciliation = Retry::at(now);
         self.tick(now);
     }
 
@@ -139,9 +139,9 @@ impl Scheduler {
             // It has been answered already.
             Event::RescindInverseOffer(_) => {}
             Event::Update(status) => {
-                self.news.acknowledgements.extend(Call::acknowledge(&status));
-                match Duty::of(&status.task_id) {
-                    Some(duty) => self.roster_update(duty, &status),
+                self.report.acknowledgements.extend(Call::acknowledge(&status));
+                match TaskKind::of(&status.task_id) {
+                    Some(kind) => self.member_update(kind, &status),
                     None => self.worker_update(status, now),
                 }
             }
@@ -163,7 +163,7 @@ impl Scheduler {
     pub fn tick(&mut self, now: Duration) {
         self.expire_offers(now);
         self.repeat_calls(now);
-        if self.census.is_due(now, CENSUS_PAUSE_MIN, CENSUS_PAUSE_MAX) {
+        if self.reconciliation.is_due(now, RECONCILIATION_PAUSE_MIN, RECONCILIATION_PAUSE_MAX) {
             self.calls.push(Call::Reconcile(Vec::new()));
         }
     }
@@ -171,25 +171,25 @@ impl Scheduler {
     /// Returns by when to call `tick` and `take_calls` again.
     pub fn next_tick(&self, now: Duration) -> Duration {
         let revive = (self.wants_offers() && self.must_revive()).then_some(self.revive_after);
-        let deadlines = self.pending.values().map(|pending| pending.since + self.patience);
+        let deadlines = self.pending.values().map(|pending| pending.since + self.decision_timeout);
         deadlines.chain(revive).fold(now + TICK, Duration::min)
     }
 
     /// Returns the calls to make now.
     pub fn take_calls(&mut self, now: Duration) -> Vec<Call> {
-        if !self.wants_offers() && self.flow != Flow::Suppressed {
-            self.flow = Flow::Suppressed;
+        if !self.wants_offers() && self.flow != OfferFlow::Suppressed {
+            self.flow = OfferFlow::Suppressed;
             self.calls.push(Call::Suppress);
         } else if self.wants_offers() && self.must_revive() && now >= self.revive_after {
-            (self.flow, self.revive_after) = (Flow::Open, now + REVIVE_PAUSE);
+            (self.flow, self.revive_after) = (OfferFlow::Open, now + REVIVE_PAUSE);
             self.calls.push(Call::Revive);
         }
         mem::take(&mut self.calls)
     }
 
     /// Returns what to commit next.
-    pub fn take_news(&mut self) -> News {
-        mem::take(&mut self.news)
+    pub fn take_report(&mut self) -> PendingReport {
+        mem::take(&mut self.report)
     }
 
     /// Says why asks are open.
@@ -215,8 +215,8 @@ impl Scheduler {
         }
     }
 
-    fn roster_update(&mut self, duty: Duty, status: &TaskStatus) {
-        if self.roster.update(duty, status) {
+    fn member_update(&mut self, kind: TaskKind, status: &TaskStatus) {
+        if self.member_tasks.update(kind, status) {
             tracing::warn!(task = status.task_id.value, reason = explain(status), "lost a Mesos task");
             self.reconsider();
         }
@@ -224,20 +224,21 @@ impl Scheduler {
 
     /// Has the master offer again what was refused.
     fn reconsider(&mut self) {
-        if self.flow == Flow::Filtered {
-            self.flow = Flow::Stale;
+        if self.flow == OfferFlow::Filtered {
+            self.flow = OfferFlow::Stale;
         }
     }
 
     fn must_revive(&self) -> bool {
-        matches!(self.flow, Flow::Suppressed | Flow::Stale)
+        matches!(self.flow, OfferFlow::Suppressed | OfferFlow::Stale)
     }
 
     fn wants_offers(&self) -> bool {
-        match (&self.remover, &self.charter) {
-            (Some(_), _) => !self.roster.runs(Duty::Remover),
-            (None, charter) => {
-                !self.asks.is_empty() || charter.as_ref().is_some_and(|it| self.roster.has_vacancy(it))
+        match (&self.remover, &self.descriptor) {
+            (Some(_), _) => !self.member_tasks.runs(TaskKind::Remover),
+            (None, descriptor) => {
+                !self.asks.is_empty()
+                    || descriptor.as_ref().is_some_and(|it| self.member_tasks.has_vacancy(it))
             }
         }
     }

@@ -7,19 +7,19 @@ use thalweg_deploy::{
     system::{self, Cause, Event, Grant, IntentId},
 };
 
-use super::{Flow, Scheduler, tasks};
+use super::{OfferFlow, Scheduler, tasks};
 use crate::{
+    allocation::{RemainingOffer, TaskRequirements},
     constraints::time_to_vacate,
     protocol::{Call, InverseOffer, Offer, OfferId, Operation, TaskInfo},
-    stock::{Needs, Stock},
 };
 
 /// An offer locks its resources, so it is answered within a second even if the log is stuck. Each time that
 /// happens the next may wait twice as long, or a cluster with a slow log would never start a worker.
-pub(super) const PATIENCE_MIN: Duration = Duration::from_millis(700);
-const PATIENCE_MAX: Duration = Duration::from_secs(20);
-/// How long a seat is refused when its member must pause.
-const SEAT_REFUSE: Duration = Duration::from_secs(1);
+pub(super) const DECISION_TIMEOUT_MIN: Duration = Duration::from_millis(700);
+const DECISION_TIMEOUT_MAX: Duration = Duration::from_secs(20);
+/// How long a reservation is refused when its member must pause.
+const RESERVATION_REFUSE: Duration = Duration::from_secs(1);
 
 /// An offer that the fleet has been told of.
 pub(super) struct Pending {
@@ -34,12 +34,12 @@ impl Scheduler {
         let mut claimed: BTreeSet<_> =
             self.pending.values().flat_map(|it| it.intents.iter().copied()).collect();
         let mut useless = Vec::new();
-        offers.retain(|offer| !self.offer_to_roster(offer, now));
+        offers.retain(|offer| !self.offer_to_members(offer, now));
         for offer in offers {
             match self.propose(&offer, &claimed, now) {
                 Some((proposal, intents)) => {
                     claimed.extend(&intents);
-                    self.news.events.push(Event::Offered(proposal));
+                    self.report.events.push(Event::Offered(proposal));
                     self.pending.insert(offer.id.clone(), Pending { offer, intents, since: now });
                 }
                 None => useless.push(offer.id),
@@ -49,12 +49,12 @@ impl Scheduler {
     }
 
     /// Returns whether it has answered the offer.
-    fn offer_to_roster(&mut self, offer: &Offer, now: Duration) -> bool {
-        let Some(charter) = &self.charter else { return false };
+    fn offer_to_members(&mut self, offer: &Offer, now: Duration) -> bool {
+        let Some(descriptor) = &self.descriptor else { return false };
         let tasks = match &self.remover {
             Some(_) if self.settings.constraints.objection(offer, now).is_some() => Vec::new(),
-            Some(remover) => Vec::from_iter(self.roster.remover(charter, remover, offer, now)),
-            None => self.roster.members(charter, &self.workers.launcher, offer, now),
+            Some(remover) => Vec::from_iter(self.member_tasks.remover(descriptor, remover, offer, now)),
+            None => self.member_tasks.members(descriptor, &self.workers.launcher, offer, now),
         };
         if !tasks.is_empty() {
             tasks.iter().for_each(|task| {
@@ -65,9 +65,9 @@ impl Scheduler {
             return true;
         }
         let must_pause =
-            self.remover.is_none() && charter.seats.iter().any(|it| it.share_in(offer).is_some());
+            self.remover.is_none() && descriptor.reservations.iter().any(|it| it.share_in(offer).is_some());
         if must_pause && self.asks.is_empty() {
-            self.decline(vec![offer.id.clone()], SEAT_REFUSE);
+            self.decline(vec![offer.id.clone()], RESERVATION_REFUSE);
             return true;
         }
         false
@@ -86,14 +86,14 @@ impl Scheduler {
         let mut objection = excluded.then(|| "is of a host on which workers have failed".to_owned());
         objection = objection.or_else(|| self.settings.constraints.objection(offer, now));
         if objection.is_none() {
-            let mut stock = Stock::usable(offer);
-            let proposal = self.translate(offer, &stock);
+            let mut remaining = RemainingOffer::usable(offer);
+            let proposal = self.translate(offer, &remaining);
             let intents: Vec<_> = fleet::fill(&proposal, open()).iter().map(|ask| ask.intent).collect();
             if !intents.is_empty() {
                 self.misfit = None;
                 return Some((proposal, intents));
             }
-            objection = stock.take(self.settings.worker(first)).err();
+            objection = remaining.take(self.settings.worker(first)).err();
         }
         let host = &offer.hostname;
         self.misfit =
@@ -101,30 +101,32 @@ impl Scheduler {
         None
     }
 
-    fn translate(&self, offer: &Offer, stock: &Stock) -> system::Offer {
+    fn translate(&self, offer: &Offer, remaining: &RemainingOffer) -> system::Offer {
         // What does not depend on a worker's shape limits their number.
         let cpus = self.settings.worker_cpus;
-        let fixed = Needs::new(cpus.unwrap_or(0.0), 0, self.settings.worker_disk_mb);
+        let fixed = TaskRequirements::new(cpus.unwrap_or(0.0), 0, self.settings.worker_disk_mb);
         system::Offer {
             id: offer.id.value.clone(),
             host: offer.hostname.clone(),
-            cores: if cpus.is_some() { u32::MAX } else { stock.cores() },
-            memory_bytes: stock.memory_bytes(),
-            containers_max: Some(stock.count(fixed)),
+            cores: if cpus.is_some() { u32::MAX } else { remaining.cores() },
+            memory_bytes: remaining.memory_bytes(),
+            containers_max: Some(remaining.count(fixed)),
             details: Some(tasks::details(&offer.agent_id)),
         }
     }
 
     pub(super) fn accept(&mut self, offer: &OfferId, containers: Vec<(IntentId, Grant)>, now: Duration) {
         let offer = self.take_pending(offer, now);
-        let mut stock = offer.as_ref().map(Stock::usable);
+        let mut remaining = offer.as_ref().map(RemainingOffer::usable);
         let mut launched = Vec::new();
         for (intent, grant) in containers {
             self.asks.remove(&intent);
             if self.tasks.contains_key(&tasks::id(&grant.container)) {
                 continue;
             }
-            let share = stock.as_mut().and_then(|stock| stock.take(self.settings.worker(grant.shape)).ok());
+            let share = remaining
+                .as_mut()
+                .and_then(|remaining| remaining.take(self.settings.worker(grant.shape)).ok());
             match offer.as_ref().zip(share) {
                 Some((offer, share)) => {
                     launched.push(self.workers.task(&grant, offer, share));
@@ -132,7 +134,7 @@ impl Scheduler {
                 }
                 None => {
                     let reason = "its offer was no longer valid".to_owned();
-                    self.news.events.push(Event::Ended {
+                    self.report.events.push(Event::Ended {
                         container: grant.container,
                         cause: Cause::Withdrawn,
                         reason,
@@ -159,11 +161,11 @@ impl Scheduler {
     }
 
     pub(super) fn expire_offers(&mut self, now: Duration) {
-        let patience = self.patience;
-        let overdue = self.pending.extract_if(.., |_, pending| now >= pending.since + patience);
+        let decision_timeout = self.decision_timeout;
+        let overdue = self.pending.extract_if(.., |_, pending| now >= pending.since + decision_timeout);
         let overdue: Vec<_> = overdue.map(|(id, _)| id).collect();
         if !overdue.is_empty() {
-            self.patience = PATIENCE_MAX.min(patience * 2);
+            self.decision_timeout = DECISION_TIMEOUT_MAX.min(decision_timeout * 2);
             self.decline(overdue, Duration::ZERO);
         }
     }
@@ -180,17 +182,20 @@ impl Scheduler {
         }
         // The master asks again after this time, for as long as the maintenance is planned.
         let refuse = left.unwrap_or(Duration::MAX).clamp(Duration::from_secs(5), Duration::from_secs(60));
-        let (offer_ids, mut seats) = (vec![id], self.charter.iter().flat_map(|charter| &charter.seats));
-        self.calls.push(match seats.any(|seat| Some(&seat.agent) == agent_id.as_ref()) {
-            true => Call::DeclineInverseOffers { offer_ids, refuse },
-            false => Call::AcceptInverseOffers { offer_ids, refuse },
-        });
+        let (offer_ids, mut reservations) =
+            (vec![id], self.descriptor.iter().flat_map(|descriptor| &descriptor.reservations));
+        self.calls.push(
+            match reservations.any(|reservation| Some(&reservation.agent) == agent_id.as_ref()) {
+                true => Call::DeclineInverseOffers { offer_ids, refuse },
+                false => Call::AcceptInverseOffers { offer_ids, refuse },
+            },
+        );
     }
 
     fn take_pending(&mut self, offer: &OfferId, now: Duration) -> Option<Offer> {
         let Pending { offer, since, .. } = self.pending.remove(offer)?;
-        if now < since + PATIENCE_MIN / 2 {
-            self.patience = PATIENCE_MIN;
+        if now < since + DECISION_TIMEOUT_MIN / 2 {
+            self.decision_timeout = DECISION_TIMEOUT_MIN;
         }
         Some(offer)
     }
@@ -207,8 +212,8 @@ impl Scheduler {
     }
 
     fn answer(&mut self, call: Call) {
-        if self.flow == Flow::Open {
-            self.flow = Flow::Filtered;
+        if self.flow == OfferFlow::Open {
+            self.flow = OfferFlow::Filtered;
         }
         self.calls.push(call);
     }

@@ -9,8 +9,8 @@ use thalweg_deploy::system::{Cause, ContainerId, Event, Grant, Shape};
 
 use super::Scheduler;
 use crate::{
+    member_tasks::explain,
     protocol::{AgentId, Call, Reason, TaskId, TaskState, TaskStatus},
-    roster::explain,
 };
 
 /// How long after a launch Mesos is asked about a task that has had no update. An `ACCEPT` can get lost.
@@ -112,7 +112,7 @@ impl Scheduler {
                 events.push(Event::Reclaimed { container: ContainerId(id.value.clone()), reason });
             }
         }
-        self.news.events.extend(events);
+        self.report.events.extend(events);
     }
 
     pub(super) fn tasks_on(&mut self, agent: &AgentId) -> impl Iterator<Item = (&TaskId, &mut Task)> {
@@ -151,19 +151,19 @@ impl Scheduler {
         // The same task would be refused again, on any agent.
         if let Some(shape) = task.shape.filter(|_| status.state == TaskState::Error) {
             let reason = format!("Mesos refuses to launch a worker: {reason}");
-            self.news.events.push(Event::Refused { shape, reason });
+            self.report.events.push(Event::Refused { shape, reason });
         }
         let has_failed = status.state == TaskState::Failed || status.healthy == Some(false);
         let is_taken = matches!(status.reason, Some(Reason::AgentDraining | Reason::ContainerPreempted));
         let cause = if has_failed && !is_taken { Cause::Failed } else { Cause::Withdrawn };
-        self.news.events.push(Event::Ended { container: ContainerId(status.task_id.value), cause, reason });
+        self.report.events.push(Event::Ended { container: ContainerId(status.task_id.value), cause, reason });
     }
 
     fn unreachable(&mut self, status: TaskStatus) {
         let Some(task) = self.tasks.get_mut(&status.task_id) else { return };
         if !mem::replace(&mut task.is_unreachable, true) && !task.must_die {
             let (reason, container) = (explain(&status), ContainerId(status.task_id.value));
-            self.news.events.push(Event::Lost { container, cause: Cause::Withdrawn, reason });
+            self.report.events.push(Event::Lost { container, cause: Cause::Withdrawn, reason });
         }
     }
 
@@ -182,11 +182,11 @@ impl Scheduler {
         task.retry = None;
         if !mem::replace(&mut task.has_started, true) {
             let event = if task.shape.is_some() { Event::Started } else { Event::Found };
-            self.news.events.push(event(container.clone()));
+            self.report.events.push(event(container.clone()));
         }
         // Somebody else kills it, such as the drain of its agent.
         if status.state == TaskState::Killing && !mem::replace(&mut task.is_reclaimed, true) {
-            self.news.events.push(Event::Reclaimed { container, reason: explain(&status) });
+            self.report.events.push(Event::Reclaimed { container, reason: explain(&status) });
         }
     }
 }

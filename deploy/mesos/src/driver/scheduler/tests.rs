@@ -25,19 +25,19 @@ struct Rig {
 }
 
 impl Rig {
-    fn new(options: &[(&str, &str)], charter: Option<Charter>) -> Self {
+    fn new(options: &[(&str, &str)], descriptor: Option<ClusterDescriptor>) -> Self {
         let workers = Workers {
             launcher: launcher(options),
             options: Options::from_iter([("security.cluster.secret", "s3cret")]),
             insecure: false,
             job_managers: vec!["a:1".into(), "b:1".into()],
         };
-        let scheduler = Scheduler::new(workers, charter.map(Arc::new), &[]);
+        let scheduler = Scheduler::new(workers, descriptor.map(Arc::new), &[]);
         let (fleet, now, commits, calls, effects) = Default::default();
         let mut rig = Self { scheduler, fleet, now, commits, calls, effects };
         rig.scheduler.subscribed(now);
         // The tests of reconciliation subscribe again.
-        rig.scheduler.census = Retry::at(Duration::MAX);
+        rig.scheduler.reconciliation = Retry::at(Duration::MAX);
         rig.settle();
         rig
     }
@@ -63,11 +63,11 @@ impl Rig {
         }
     }
 
-    /// Commits all news, and returns the calls since the last time.
+    /// Commits the pending report, and returns the calls since the last time.
     fn settle(&mut self) -> String {
         self.calls = self.scheduler.take_calls(self.now);
         loop {
-            let News { events, acknowledgements } = self.scheduler.take_news();
+            let PendingReport { events, acknowledgements } = self.scheduler.take_report();
             let is_done = events.is_empty();
             if !is_done {
                 self.commits += 1;
@@ -325,10 +325,10 @@ fn workers_drain_when_maintenance_is_near_or_their_agent_drains() {
 }
 
 #[test]
-fn a_member_that_has_ended_is_launched_in_its_seat_with_growing_pauses() {
-    let (charter, reserved) = charter(&["n1", "n2", "n3"]);
-    let mut rig = Rig::new(&[], Some(charter));
-    let seat = |id| [Offer { resources: reserved[1].clone(), ..offer(id, "n2", 0.0) }];
+fn a_member_that_has_ended_is_launched_in_its_reservation_with_growing_pauses() {
+    let (descriptor, reserved) = descriptor(&["n1", "n2", "n3"]);
+    let mut rig = Rig::new(&[], Some(descriptor));
+    let reservation = |id| [Offer { resources: reserved[1].clone(), ..offer(id, "n2", 0.0) }];
     let runs = |member| update(&format!("jobmanager-{member}.x"), TaskState::Running);
     let [.., last] = [1, 2, 3].map(|member| rig.event(runs(member)));
     assert_eq!((last.as_str(), rig.commits), ("suppress; acknowledge jobmanager-3.x", 0));
@@ -336,15 +336,16 @@ fn a_member_that_has_ended_is_launched_in_its_seat_with_growing_pauses() {
 
     rig.pass(1000);
     assert_eq!(rig.event(update("jobmanager-2.x", TaskState::Failed)), "revive; acknowledge jobmanager-2.x");
-    assert_eq!(rig.offer(seat("a")), "accept a LAUNCH(jobmanager-2.a)");
+    assert_eq!(rig.offer(reservation("a")), "accept a LAUNCH(jobmanager-2.a)");
     assert_eq!(launched(&rig.calls)[0].resources, reserved[1]);
-    let mut launches_after = |ms| rig.pass(ms).is_empty() && rig.offer(seat("b")).starts_with("accept");
+    let mut launches_after =
+        |ms| rig.pass(ms).is_empty() && rig.offer(reservation("b")).starts_with("accept");
     assert_eq!([999, 1, 1999, 1].map(&mut launches_after), [false, true, false, true]);
 }
 
 #[test]
 fn a_hosted_cluster_ends_by_one_task_that_removes_it() {
-    let mut rig = Rig::new(&[], Some(charter(&["n1"]).0));
+    let mut rig = Rig::new(&[], Some(descriptor(&["n1"]).0));
     rig.ask(1);
     rig.offer([offer("o", "n1", 4.0)]);
     rig.scheduler.finish(launcher(&[]), rig.now);

@@ -10,7 +10,7 @@ use crate::{
     calls::{Outcome, messages::Exit},
     master::{
         error::{Error, chain},
-        process::{Form, clean_up},
+        process::{MasterMode, clean_up},
         resource_manager::{ResourceManager, expected_response_id, is_attempt_unknown},
     },
 };
@@ -25,11 +25,11 @@ impl Leader {
         while *self.stage.borrow() != Stage::Ended {
             let result = self.step(&mut connection).await;
             self.commit().await?;
-            self.errands_due.notify_one();
+            self.node_calls_due.notify_one();
             let trouble = result.as_ref().err().map(explain);
             let pause = match result {
                 Ok(pause) => pause,
-                Err(Error::Deposed(deposed)) => return Err(deposed),
+                Err(Error::LeadershipLost(leadership_lost)) => return Err(leadership_lost),
                 Err(Error::Client(error))
                     if !error.is_transient() && self.negotiation.lock().ledger.attempt.is_none() =>
                 {
@@ -64,9 +64,9 @@ impl Leader {
         self.commit().await?;
         let Some(attempt) = attempt else {
             match (&process.form, &outcome) {
-                (Form::Unmanaged(submitter), None) => self.submit(submitter).await?,
-                (Form::Unmanaged(_), Some(outcome)) => self.wind_up(outcome).await?,
-                (Form::Managed(_), _) => return Ok(process.settings.heartbeat_interval),
+                (MasterMode::Unmanaged(submitter), None) => self.submit(submitter).await?,
+                (MasterMode::Unmanaged(_), Some(outcome)) => self.wind_up(outcome).await?,
+                (MasterMode::Managed(_), _) => return Ok(process.settings.heartbeat_interval),
             }
             return Ok(Duration::ZERO);
         };
@@ -113,7 +113,7 @@ impl Leader {
         } else {
             self.negotiation.lock().unanswered();
             let is_gone = match &self.process.form {
-                Form::Unmanaged(submitter) if is_attempt_unknown(&error) => {
+                MasterMode::Unmanaged(submitter) if is_attempt_unknown(&error) => {
                     self.surviving_application(submitter).await?.is_none()
                 }
                 _ => false,
@@ -129,13 +129,13 @@ impl Leader {
     async fn wind_up(&self, outcome: &Outcome) -> Result<(), Error> {
         tracing::info!(status = ?outcome.status, outcome.diagnostics, "the YARN application has ended");
         match &self.process.form {
-            Form::Managed(resident) => {
-                clean_up(&resident.directory).await;
+            MasterMode::Managed(managed) => {
+                clean_up(&managed.directory).await;
                 self.dismiss_anchor().await;
                 self.reach(Stage::Ended);
                 self.process.ended.cancel();
             }
-            Form::Unmanaged(submitter) => {
+            MasterMode::Unmanaged(submitter) => {
                 self.withdraw(submitter, outcome).await?;
                 // A leader that only completes its predecessor's ending goes on with a new application.
                 if *self.stage.borrow() != Stage::Running {

@@ -1,17 +1,17 @@
 //! One period of leadership: the loops that carry out what the negotiation decides.
 //!
-//! Heartbeats, errands, membership changes and HDFS tokens each have their own loop, so that a silent
-//! ResourceManager, NodeManager, JobManager or NameNode holds up only the work that needs it.
+//! Heartbeats, NodeManager calls, membership changes and HDFS tokens each have their own loop, so that a
+//! silent ResourceManager, NodeManager, JobManager or NameNode holds up only the work that needs it.
 
 mod submission;
 mod heartbeats;
-mod errands;
+mod node_calls;
 mod quorum;
 
 use std::{convert::Infallible, future, mem, sync::Arc};
 
 use parking_lot::Mutex;
-use thalweg_deploy::system::{Deposed, Journal, Link, Order, Report};
+use thalweg_deploy::system::{Journal, LeadershipLost, Link, Order, Report};
 use thalweg_hadoop::credentials::Credentials;
 use tokio::{
     sync::{Notify, mpsc, watch},
@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// The result of a loop that only the loss of leadership ends.
-type Forever = Result<Infallible, Deposed>;
+type Forever = Result<Infallible, LeadershipLost>;
 
 pub(super) struct Leader {
     process: Arc<Process>,
@@ -44,7 +44,7 @@ pub(super) struct Leader {
     unreadable: Mutex<Vec<String>>,
     stage: watch::Sender<Stage>,
     heartbeat_due: Notify,
-    errands_due: Notify,
+    node_calls_due: Notify,
     review_due: Notify,
 }
 
@@ -79,25 +79,25 @@ impl Leader {
             unreadable: Mutex::new(unreadable),
             stage: watch::Sender::new(Stage::Running),
             heartbeat_due: Notify::new(),
-            errands_due: Notify::new(),
+            node_calls_due: Notify::new(),
             review_due: Notify::new(),
         }
     }
 
-    pub async fn run(&self) -> Deposed {
-        if let Some(resident) = self.process.resident() {
-            self.set_manifest(resident.manifest.clone());
-            self.join(resident.join.clone());
+    pub async fn run(&self) -> LeadershipLost {
+        if let Some(managed) = self.process.managed() {
+            self.set_manifest(managed.manifest.clone());
+            self.join(managed.join.clone());
         }
-        let Err(deposed) = tokio::try_join!(
+        let Err(leadership_lost) = tokio::try_join!(
             self.take_orders(),
             self.send_heartbeats(),
             self.inherit_manifest(),
-            self.run_errands(),
+            self.run_node_calls(),
             self.keep_quorum(),
             self.renew_hdfs_tokens(),
         );
-        deposed
+        leadership_lost
     }
 
     pub fn join(&self, join: Join) -> Admission {
@@ -117,7 +117,7 @@ impl Leader {
             self.negotiation.lock().ledger.outcome.get_or_insert(outcome);
             self.heartbeat_due.notify_one();
             // That loop commits even while a heartbeat hangs.
-            self.errands_due.notify_one();
+            self.node_calls_due.notify_one();
         }
         self.stage.subscribe()
     }
@@ -146,7 +146,7 @@ impl Leader {
 
     /// Commits the negotiation's changes, and obeys the orders that follow. It must not be cancelled while
     /// the leadership lasts.
-    async fn commit(&self) -> Result<(), Deposed> {
+    async fn commit(&self) -> Result<(), LeadershipLost> {
         let mut committed = self.committed.lock().await;
         let report = self.report(&mut committed);
         if report != Report::default() {
@@ -172,12 +172,13 @@ impl Leader {
     async fn take_orders(&self) -> Forever {
         loop {
             let order = future::poll_fn(|context| self.orders.lock().poll_recv(context)).await;
-            self.obey(order.ok_or(Deposed)?);
+            self.obey(order.ok_or(LeadershipLost)?);
         }
     }
 
     fn obey(&self, order: Order) {
-        let due = if matches!(order, Order::Launch { .. }) { &self.errands_due } else { &self.heartbeat_due };
+        let due =
+            if matches!(order, Order::Launch { .. }) { &self.node_calls_due } else { &self.heartbeat_due };
         self.negotiation.lock().obey(order);
         due.notify_one();
     }
@@ -188,14 +189,14 @@ impl Leader {
             let tokens = renewer.next(&self.hdfs_tokens()).await;
             self.negotiation.lock().ledger.hdfs_tokens = Some(tokens.encode().into());
             self.commit().await?;
-            self.errands_due.notify_one();
+            self.node_calls_due.notify_one();
         }
     }
 
     fn set_manifest(&self, manifest: Arc<Manifest>) {
         self.negotiation.lock().topology.racks.clone_from(&manifest.racks);
         *self.manifest.lock() = Some(manifest);
-        self.errands_due.notify_one();
+        self.node_calls_due.notify_one();
     }
 
     fn reach(&self, stage: Stage) {

@@ -1,4 +1,5 @@
-//! Makes the membership changes that the roster plans, and withdraws the addresses of former members.
+//! Makes the membership changes that the `QuorumPlanner` chooses, and unregisters the addresses of former
+//! members.
 
 use std::future;
 
@@ -11,7 +12,7 @@ use super::{Forever, Leader};
 use crate::{
     master::{
         error::chain,
-        roster::{Change, member_id},
+        quorum_planner::{Change, member_id},
     },
     staging::Directory,
 };
@@ -19,18 +20,18 @@ use crate::{
 impl Leader {
     /// The members of a standing quorum are its operator's business.
     pub(super) async fn keep_quorum(&self) -> Forever {
-        let Some(resident) = self.process.resident() else { return future::pending().await };
+        let Some(managed) = self.process.managed() else { return future::pending().await };
         let changed = Notify::new();
         let tidying = async {
             loop {
                 changed.notified().await;
-                if let Err(error) = self.withdraw_former_members(&resident.directory).await {
+                if let Err(error) = self.unregister_former_members(&managed.directory).await {
                     tracing::warn!(error = chain(&error), "cannot withdraw the address of a former member");
                 }
             }
         };
         tokio::select! {
-            deposed = self.change_members(member_id(resident.join.container), &changed) => deposed,
+            leadership_lost = self.change_members(member_id(managed.join.container), &changed) => leadership_lost,
             never = tidying => never,
         }
     }
@@ -62,11 +63,11 @@ impl Leader {
         }
     }
 
-    async fn withdraw_former_members(&self, directory: &Directory) -> Result<(), crate::Error> {
+    async fn unregister_former_members(&self, directory: &Directory) -> Result<(), crate::Error> {
         for announced in directory.members().await? {
             let is_member = self.process.members().iter().any(|one| one.id == member_id(announced.container));
             if !is_member && self.negotiation.lock().has_left(announced.container) {
-                directory.withdraw(&announced).await?;
+                directory.unregister(&announced).await?;
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use thalweg_deploy::system::Deposed;
+use thalweg_deploy::system::LeadershipLost;
 use tokio::time::sleep;
 
 use super::Leader;
@@ -12,7 +12,7 @@ use crate::{
     master::{
         error::{Error, chain},
         ledger::Attempt,
-        process::{Form, clean_up},
+        process::{MasterMode, clean_up},
         unmanaged::Submitter,
     },
     submit,
@@ -42,8 +42,8 @@ impl Leader {
 
     /// Reads the manifest that a former leader staged. Heartbeats go on meanwhile, because an outage of HDFS
     /// must not let the application expire.
-    pub(super) async fn inherit_manifest(&self) -> Result<(), Deposed> {
-        let Form::Unmanaged(submitter) = &self.process.form else { return Ok(()) };
+    pub(super) async fn inherit_manifest(&self) -> Result<(), LeadershipLost> {
+        let MasterMode::Unmanaged(submitter) = &self.process.form else { return Ok(()) };
         let accepted = || {
             let ledger = &self.negotiation.lock().ledger;
             ledger.application.filter(|_| ledger.attempt.is_some())

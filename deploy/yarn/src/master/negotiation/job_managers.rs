@@ -7,13 +7,13 @@ use tokio::time::Instant;
 
 use super::Negotiation;
 use crate::{
-    calls::messages::{Admission, Join, Mandate},
+    calls::messages::{Admission, AttemptCredentials, Join},
     id::ContainerId,
     master::{
         events,
         ledger::{Anchor, Attempt},
-        roster::{Change, Member, member_id},
-        topology::{Place, host_of},
+        quorum_planner::{Change, Member, member_id},
+        topology::{Locality, host_of},
     },
 };
 
@@ -21,14 +21,18 @@ use crate::{
 pub(super) const SPREAD_WAIT: Duration = Duration::from_secs(5);
 
 impl Negotiation {
-    pub fn join(&mut self, Join { container, address, mandate }: Join, now: Instant) -> Admission {
-        let admission = match mandate {
-            Some(mandate) => self.join_anchor(container, address.clone(), mandate),
+    pub fn join(
+        &mut self,
+        Join { container, address, attempt_credentials }: Join,
+        now: Instant,
+    ) -> Admission {
+        let admission = match attempt_credentials {
+            Some(attempt_credentials) => self.join_anchor(container, address.clone(), attempt_credentials),
             None if self.containers.contains_key(&container) => Admission::Admitted,
             None => Admission::Dismissed,
         };
         if admission != Admission::Dismissed {
-            self.roster.hear(container, address, now);
+            self.planner.hear(container, address, now);
         }
         admission
     }
@@ -50,7 +54,7 @@ impl Negotiation {
     /// Gives up silent JobManagers, and returns the next change to the quorum that `leader` leads.
     pub fn review_members(&mut self, members: &[Member], leader: u64, now: Instant) -> Option<Change> {
         let containers: Vec<_> = self.job_managers().map(|(id, _)| id).collect();
-        for silent in self.roster.review(&containers, members, &self.settings, now) {
+        for silent in self.planner.review(&containers, members, &self.settings, now) {
             if self.is_anchor(silent) {
                 // YARN itself takes ten minutes to notice a dead node.
                 self.retire_anchor("it is silent");
@@ -69,7 +73,7 @@ impl Negotiation {
             let reason = "it shares its host with the new anchor".to_owned();
             self.events.push(events::lost(neighbor, Cause::Withdrawn, reason));
         }
-        self.roster.plan(members, leader, &self.settings, now)
+        self.planner.plan(members, leader, &self.settings, now)
     }
 
     /// Returns whether the JobManager in `container` can never be a member again.
@@ -90,10 +94,10 @@ impl Negotiation {
         }
     }
 
-    pub(super) fn place_job_manager(&mut self, intent: IntentId, now: Instant) -> Place {
+    pub(super) fn place_job_manager(&mut self, intent: IntentId, now: Instant) -> Locality {
         self.spreading.take_if(|(placed, _)| *placed != intent);
         if now - self.spreading.get_or_insert((intent, now)).1 >= SPREAD_WAIT {
-            return Place::default();
+            return Locality::default();
         }
         let taken: Vec<_> = self.job_managers().map(|(_, node)| node).collect();
         self.topology.apart_from(&taken, &self.excluded_hosts)
@@ -109,8 +113,13 @@ impl Negotiation {
         neighbors().min_by_key(|id| member_id(*id) == leader).filter(|_| neighbors().count() > fewest)
     }
 
-    fn join_anchor(&mut self, container: ContainerId, address: String, mandate: Mandate) -> Admission {
-        let Mandate { node, token } = mandate;
+    fn join_anchor(
+        &mut self,
+        container: ContainerId,
+        address: String,
+        attempt_credentials: AttemptCredentials,
+    ) -> Admission {
+        let AttemptCredentials { node, token } = attempt_credentials;
         if self.is_anchor(container) {
             let rolled = self.ledger.attempt.as_ref().filter(|attempt| attempt.token != token);
             return rolled.map_or(Admission::Admitted, |attempt| Admission::Renewed(attempt.token.clone()));

@@ -1,7 +1,7 @@
 //! One leader's side of the negotiation with YARN, as a state machine without clock or I/O.
 //!
-//! The fleet's orders and YARN's responses come in. Requests, events and errands for NodeManagers go out. The
-//! caller commits the ledger and the events before each request. That also fences a deposed leader: it can
+//! The fleet's orders and YARN's responses come in. Requests, events and calls to NodeManagers go out. The
+//! caller commits the ledger and the events before each request. That also fences a former leader: it can
 //! send one more request at most, and its successor gets the response to that one replayed.
 
 mod job_managers;
@@ -22,13 +22,13 @@ use super::{
     asks::AskTable,
     events::{self, fleet_id},
     ledger::{Anchor, Ledger},
+    quorum_planner::QuorumPlanner,
     releases::Releases,
-    roster::Roster,
     settings::Settings,
     topology::Topology,
 };
 use crate::{
-    calls::seal::{Seal, token_bytes},
+    calls::seal::{Cipher, token_bytes},
     id::ContainerId,
 };
 
@@ -41,7 +41,7 @@ pub(super) struct Negotiation {
     /// Events that are not committed yet.
     pub events: Vec<Event>,
     settings: Settings,
-    seal: Seal,
+    seal: Cipher,
     asks: Vec<Ask>,
     excluded_hosts: BTreeSet<String>,
     table: AskTable,
@@ -49,15 +49,15 @@ pub(super) struct Negotiation {
     containers: BTreeMap<ContainerId, Container>,
     launching: BTreeSet<ContainerId>,
     reclaimed: BTreeSet<ContainerId>,
-    errands: Vec<(Errand, Container)>,
-    roster: Roster,
+    node_calls: Vec<(NodeCall, Container)>,
+    planner: QuorumPlanner,
     /// A later attempt's anchor and token, which wait for the request under way to end.
     successor: Option<(Anchor, Token)>,
     /// The JobManager that is being placed, and since when.
     spreading: Option<(IntentId, Instant)>,
     /// Set for a later anchor, which YARN places without regard to the other JobManagers.
     may_be_crowded: bool,
-    standing: Standing,
+    sync_state: SyncState,
     /// A blacklist that the ResourceManager has not accepted yet.
     blacklist_sent: Option<BTreeSet<String>>,
     headroom_mb: Option<i64>,
@@ -65,9 +65,9 @@ pub(super) struct Negotiation {
     waiting_since: Option<Instant>,
 }
 
-/// What the ResourceManager knows of this leader's wishes.
+/// What the ResourceManager knows of this leader's requests.
 #[derive(Clone, Copy, PartialEq)]
-enum Standing {
+enum SyncState {
     /// It may have answered the next response id before. It would then replay that and ignore the request.
     MayReplay,
     /// It will process the next request, which must carry everything.
@@ -88,16 +88,16 @@ pub(super) struct Container {
 
 /// Something to ask of a container's NodeManager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Errand {
+pub(super) enum NodeCall {
     Start,
     /// Find out whether it still runs, because its completion may have been missed.
     Check,
     Stop,
 }
 
-/// One errand for several containers on one node.
+/// One call for several containers on one node.
 pub(super) struct Batch {
-    pub errand: Errand,
+    pub node_call: NodeCall,
     pub node: String,
     pub token: Token,
     pub containers: Vec<Container>,
@@ -105,7 +105,7 @@ pub(super) struct Batch {
 
 impl Negotiation {
     /// Takes over from the leader that committed `ledger` and `grants`.
-    pub fn new(ledger: Ledger, grants: &[Grant], settings: Settings, seal: Seal) -> Self {
+    pub fn new(ledger: Ledger, grants: &[Grant], settings: Settings, seal: Cipher) -> Self {
         let (mut containers, mut events) = (BTreeMap::new(), Vec::new());
         for grant in grants {
             if let Some(container) = seal.open::<Container>(DETAILS, &grant.details) {
@@ -127,12 +127,12 @@ impl Negotiation {
             containers,
             launching: BTreeSet::new(),
             reclaimed: BTreeSet::new(),
-            errands: Vec::new(),
-            roster: Roster::default(),
+            node_calls: Vec::new(),
+            planner: QuorumPlanner::default(),
             successor: None,
             spreading: None,
             may_be_crowded: false,
-            standing: Standing::MayReplay,
+            sync_state: SyncState::MayReplay,
             blacklist_sent: None,
             headroom_mb: None,
             waiting_since: None,
@@ -148,7 +148,7 @@ impl Negotiation {
                     grant.container.0.parse().ok().and_then(|id| self.containers.get(&id))
                     && self.launching.insert(container.id)
                 {
-                    self.errands.push((Errand::Start, container.clone()));
+                    self.node_calls.push((NodeCall::Start, container.clone()));
                 }
             }
             Order::Release(container) => match container.0.parse() {
@@ -160,16 +160,16 @@ impl Negotiation {
         }
     }
 
-    /// Returns the errands that have come up, by node.
-    pub fn take_errands(&mut self) -> Vec<Batch> {
+    /// Returns the calls that have come up, by node.
+    pub fn take_node_calls(&mut self) -> Vec<Batch> {
         let mut batches = BTreeMap::new();
-        for (errand, container) in mem::take(&mut self.errands) {
+        for (node_call, container) in mem::take(&mut self.node_calls) {
             let node = container.node.clone();
             if let Some(token) = self.ledger.node_tokens.get(&node) {
-                let batch = batches.entry((errand, node.clone()));
-                let empty = || Batch { errand, node, token: token.0.clone(), containers: Vec::new() };
+                let batch = batches.entry((node_call, node.clone()));
+                let empty = || Batch { node_call, node, token: token.0.clone(), containers: Vec::new() };
                 batch.or_insert_with(empty).containers.push(container);
-            } else if errand == Errand::Start {
+            } else if node_call == NodeCall::Start {
                 let reason = format!("the ResourceManager's token for the NodeManager `{node}` was missed");
                 self.events.push(events::lost(container.id, Cause::Failed, reason));
                 // Only a registration brings tokens again, and a managed one takes a new attempt.
@@ -180,7 +180,7 @@ impl Negotiation {
     }
 
     /// Takes what a NodeManager said about its containers.
-    pub fn errand_done(&mut self, events: Vec<Event>) {
+    pub fn node_call_done(&mut self, events: Vec<Event>) {
         for event in &events {
             if let Event::Started(container) = event
                 && let Ok(id) = container.0.parse()

@@ -5,9 +5,9 @@ use std::time::Duration;
 use thalweg_deploy::system::{Event, Role, Shape};
 use tokio::time::Instant;
 
-use super::{Negotiation, Standing};
+use super::{Negotiation, SyncState};
 use crate::{
-    master::roster::{Member, member_id},
+    master::quorum_planner::{Member, member_id},
     proto::{AllocateRequestProto, ResourceBlacklistRequestProto},
 };
 
@@ -20,13 +20,13 @@ impl Negotiation {
         let mut request = AllocateRequestProto { response_id: self.ledger.response_id, ..Default::default() };
         self.refuse_unknown_resources();
         self.place_asks(now);
-        match self.standing {
-            Standing::MayReplay => return request,
-            Standing::Uninformed => {
+        match self.sync_state {
+            SyncState::MayReplay => return request,
+            SyncState::Uninformed => {
                 self.table.resend();
                 self.releases.resend();
             }
-            Standing::Informed => {}
+            SyncState::Informed => {}
         }
         if let Some(anchor) = self.ledger.anchor.as_ref().filter(|anchor| anchor.is_leaving) {
             self.releases.add(anchor.container);
@@ -42,7 +42,7 @@ impl Negotiation {
 
     /// Returns the time until the next heartbeat, unless an order comes first.
     pub fn pause(&self) -> Duration {
-        if self.standing != Standing::Informed {
+        if self.sync_state != SyncState::Informed {
             Duration::ZERO
         } else if !self.asks.is_empty() || self.releases.awaits_confirmation() {
             self.settings.request_interval
@@ -98,7 +98,7 @@ impl Negotiation {
     fn blacklist(&mut self) -> Option<ResourceBlacklistRequestProto> {
         let wanted = self.topology.blacklist(&self.excluded_hosts);
         let listed = &mut self.ledger.requested.blacklist;
-        if self.standing == Standing::Informed && self.blacklist_sent.is_none() && wanted == *listed {
+        if self.sync_state == SyncState::Informed && self.blacklist_sent.is_none() && wanted == *listed {
             return None;
         }
         let wanted = self.blacklist_sent.insert(wanted);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use thalweg_deploy::system::{Cause, Event, Grant, Role};
 use tokio::time::Instant;
 
-use super::{Container, DETAILS, Errand, Negotiation, Standing};
+use super::{Container, DETAILS, Negotiation, NodeCall, SyncState};
 use crate::{
     id::ContainerId,
     master::{
@@ -27,7 +27,7 @@ impl Negotiation {
     pub fn registered(&mut self, response: Option<RegisterApplicationMasterResponseProto>) {
         self.ledger.response_id = Some(0);
         (self.spreading, self.waiting_since) = (None, None);
-        self.standing = if response.is_some() { Standing::Uninformed } else { Standing::MayReplay };
+        self.sync_state = if response.is_some() { SyncState::Uninformed } else { SyncState::MayReplay };
         if let (Some(attempt), Some(response)) = (&mut self.ledger.attempt, &response) {
             attempt.queue.clone_from(&response.queue);
             attempt.resource_types = response.resource_types.iter().map(|kind| kind.name.clone()).collect();
@@ -51,9 +51,9 @@ impl Negotiation {
         self.keep_node_tokens(response.nm_tokens);
         response.allocated_containers.into_iter().for_each(|container| self.granted(container));
         self.found(&response.containers_from_previous_attempts);
-        match self.standing {
-            Standing::MayReplay => self.standing = Standing::Uninformed,
-            Standing::Uninformed | Standing::Informed => self.accepted(now),
+        match self.sync_state {
+            SyncState::MayReplay => self.sync_state = SyncState::Uninformed,
+            SyncState::Uninformed | SyncState::Informed => self.accepted(now),
         }
         for status in &response.completed_container_statuses {
             if let Some(id) = container_id(&status.container_id) {
@@ -67,7 +67,7 @@ impl Negotiation {
 
     /// Notes that a heartbeat may or may not have been processed.
     pub fn unanswered(&mut self) {
-        self.standing = Standing::MayReplay;
+        self.sync_state = SyncState::MayReplay;
     }
 
     /// Notes that a heartbeat was rejected for one of its asks.
@@ -85,7 +85,7 @@ impl Negotiation {
             return;
         }
         self.ledger.response_id = Some(expected.max(1) - 1);
-        self.standing = Standing::MayReplay;
+        self.sync_state = SyncState::MayReplay;
         self.check_containers_except(&BTreeSet::new());
         // Only the last response can be replayed. Grants in earlier ones have the numbers after the newest
         // known container, and YARN ignores the release of a number that it has not used.
@@ -97,14 +97,14 @@ impl Negotiation {
     }
 
     fn accepted(&mut self, now: Instant) {
-        self.standing = Standing::Informed;
+        self.sync_state = SyncState::Informed;
         self.table.accepted(&mut self.ledger.requested);
         if let Some(blacklist) = self.blacklist_sent.take() {
             self.ledger.requested.blacklist = blacklist;
         }
         // A ResourceManager that crashes now forgets the release, so the NodeManager is told as well.
         let released = self.releases.accepted(now).into_iter().filter_map(|id| self.containers.get(&id));
-        self.errands.extend(released.map(|container| (Errand::Stop, container.clone())));
+        self.node_calls.extend(released.map(|container| (NodeCall::Stop, container.clone())));
         for id in self.releases.unconfirmed(now) {
             self.end(id, Cause::Withdrawn, "it was released".to_owned());
         }
@@ -143,7 +143,7 @@ impl Negotiation {
     fn check_containers_except(&mut self, listed: &BTreeSet<ContainerId>) {
         let started = self.containers.values().filter(|container| !self.launching.contains(&container.id));
         let doubtful = started.filter(|container| !listed.contains(&container.id));
-        self.errands.extend(doubtful.map(|container| (Errand::Check, container.clone())));
+        self.node_calls.extend(doubtful.map(|container| (NodeCall::Check, container.clone())));
     }
 
     /// Tokens that are not sent again are kept: they stay valid over attempts and restarts.

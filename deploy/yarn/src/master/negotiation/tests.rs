@@ -6,10 +6,10 @@ use thalweg_rpc::secret::ClusterSecret;
 
 use super::{job_managers::SPREAD_WAIT, requests::USUAL_WAIT, *};
 use crate::{
-    calls::messages::{Admission, Join, Mandate},
+    calls::messages::{Admission, AttemptCredentials, Join},
     master::{
+        quorum_planner::{Member, member_id},
         releases::CONFIRMATION_WAIT,
-        roster::{Member, member_id},
     },
     proto::*,
 };
@@ -19,16 +19,16 @@ const LARGE: Shape = Shape { memory_bytes: 1 << 40, ..SMALL };
 const JOB_MANAGER: Shape = Shape { role: Role::JobManager, slots: 0, ..SMALL };
 
 /// A registered application on the nodes `a:1` and `b:1`, with its anchor on the first.
-struct Scene {
+struct Fixture {
     leader: Negotiation,
     members: Vec<Member>,
     now: Instant,
 }
 
-impl Scene {
+impl Fixture {
     fn new(options: &[(&str, &str)]) -> Self {
         let settings = Settings::from_options(&Options::from_iter(options.iter().copied())).unwrap();
-        let seal = Seal::new(&ClusterSecret::new("0123456789abcdef").unwrap());
+        let seal = Cipher::new(&ClusterSecret::new("0123456789abcdef").unwrap());
         let (mut leader, now) = (Negotiation::new(Ledger::default(), &[], settings, seal), Instant::now());
         leader.topology.racks = ["a", "b"].map(|host| (format!("{host}:1"), format!("/{host}"))).into();
         leader.join(anchor(1), now);
@@ -88,8 +88,8 @@ impl Scene {
         self.leader = Negotiation::new(read, grants, settings.clone(), seal.clone());
     }
 
-    fn errands(&mut self) -> Vec<(Errand, usize)> {
-        self.leader.take_errands().iter().map(|batch| (batch.errand, batch.containers.len())).collect()
+    fn node_calls(&mut self) -> Vec<(NodeCall, usize)> {
+        self.leader.take_node_calls().iter().map(|batch| (batch.node_call, batch.containers.len())).collect()
     }
 }
 
@@ -102,8 +102,12 @@ fn token(number: u8) -> Token {
 }
 
 fn anchor(attempt: u8) -> Join {
-    let mandate = Some(Mandate { node: "a:1".to_owned(), token: token(attempt) });
-    Join { container: ContainerId { attempt: attempt.into(), ..id(1) }, address: "a:2".to_owned(), mandate }
+    let attempt_credentials = Some(AttemptCredentials { node: "a:1".to_owned(), token: token(attempt) });
+    Join {
+        container: ContainerId { attempt: attempt.into(), ..id(1) },
+        address: "a:2".to_owned(),
+        attempt_credentials,
+    }
 }
 
 fn node_b() -> Option<NodeIdProto> {
@@ -139,109 +143,109 @@ fn rows(request: &AllocateRequestProto) -> String {
 
 #[test]
 fn a_count_is_sent_only_when_yarn_has_another() {
-    let mut scene = Scene::new(&[]);
-    scene.ask(&[SMALL; 3], &["b"]);
-    let first = scene.heartbeat();
+    let mut fixture = Fixture::new(&[]);
+    fixture.ask(&[SMALL; 3], &["b"]);
+    let first = fixture.heartbeat();
     assert_eq!(rows(&first), "b=3 b:1=3 (/b=3) (*=3)");
-    assert_eq!(rows(&scene.request()), "");
-    scene.respond(granting(&first, 2));
-    scene.ask(&[SMALL; 2], &["b"]);
-    assert_eq!(rows(&scene.heartbeat()), "");
-    scene.ask(&[SMALL; 2], &[]);
-    assert_eq!(rows(&scene.heartbeat()), "*=2 *=0");
-    assert_eq!(rows(&scene.request()), "");
-    assert_eq!(scene.respond(granting(&first, 3)), [Event::Found(fleet_id(id(3)))]);
+    assert_eq!(rows(&fixture.request()), "");
+    fixture.respond(granting(&first, 2));
+    fixture.ask(&[SMALL; 2], &["b"]);
+    assert_eq!(rows(&fixture.heartbeat()), "");
+    fixture.ask(&[SMALL; 2], &[]);
+    assert_eq!(rows(&fixture.heartbeat()), "*=2 *=0");
+    assert_eq!(rows(&fixture.request()), "");
+    assert_eq!(fixture.respond(granting(&first, 3)), [Event::Found(fleet_id(id(3)))]);
 }
 
 #[test]
 fn a_count_that_crossed_a_grant_is_corrected() {
-    let mut scene = Scene::new(&[]);
-    scene.ask(&[SMALL; 2], &[]);
-    let request = scene.request();
-    scene.respond(granting(&request, 2));
-    scene.ask(&[SMALL], &[]);
-    assert_eq!(rows(&scene.request()), "*=1");
+    let mut fixture = Fixture::new(&[]);
+    fixture.ask(&[SMALL; 2], &[]);
+    let request = fixture.request();
+    fixture.respond(granting(&request, 2));
+    fixture.ask(&[SMALL], &[]);
+    assert_eq!(rows(&fixture.request()), "*=1");
 }
 
 #[test]
 fn a_new_leader_takes_the_replay_and_then_undoes_what_is_no_longer_wanted() {
-    let mut scene = Scene::new(&[]);
-    scene.ask(&[SMALL; 2], &[]);
-    scene.leader.excluded_hosts.insert("a".to_owned());
-    let lost = scene.request();
-    scene.change_leader(&[]);
-    scene.leader.obey(Order::Release(fleet_id(id(9))));
+    let mut fixture = Fixture::new(&[]);
+    fixture.ask(&[SMALL; 2], &[]);
+    fixture.leader.excluded_hosts.insert("a".to_owned());
+    let lost = fixture.request();
+    fixture.change_leader(&[]);
+    fixture.leader.obey(Order::Release(fleet_id(id(9))));
 
-    assert_eq!(scene.request().response_id, lost.response_id);
-    let events = scene.respond(granting(&lost, 2));
+    assert_eq!(fixture.request().response_id, lost.response_id);
+    let events = fixture.respond(granting(&lost, 2));
     assert!(matches!(&events[..], [Event::Granted { grant, .. }] if grant.shape == SMALL));
-    assert_eq!(scene.leader.pause(), Duration::ZERO);
-    let next = scene.heartbeat();
+    assert_eq!(fixture.leader.pause(), Duration::ZERO);
+    let next = fixture.heartbeat();
     assert_eq!((rows(&next).as_str(), next.release.len()), ("*=0", 1));
     assert_eq!(next.blacklist_request.unwrap().blacklist_removals, ["a", "a:1"]);
-    assert_eq!(scene.leader.ledger.requested, Default::default());
+    assert_eq!(fixture.leader.ledger.requested, Default::default());
 }
 
 #[test]
 fn a_new_leader_launches_once_and_in_one_batch() {
-    let mut scene = Scene::new(&[]);
-    let grants = [2, 3].map(|number| scene.obtain(SMALL, number));
-    scene.change_leader(&grants);
+    let mut fixture = Fixture::new(&[]);
+    let grants = [2, 3].map(|number| fixture.obtain(SMALL, number));
+    fixture.change_leader(&grants);
     for grant in grants.iter().chain(&grants) {
-        scene.leader.obey(Order::Launch { intent: IntentId(1), grant: grant.clone() });
+        fixture.leader.obey(Order::Launch { intent: IntentId(1), grant: grant.clone() });
     }
-    assert_eq!(scene.errands(), [(Errand::Start, 2)]);
+    assert_eq!(fixture.node_calls(), [(NodeCall::Start, 2)]);
 }
 
 #[test]
 fn a_registration_resends_everything_and_checks_what_it_does_not_list() {
-    let mut scene = Scene::new(&[]);
-    _ = [2, 3].map(|number| scene.obtain(SMALL, number));
-    scene.ask(&[SMALL], &[]);
-    scene.leader.obey(Order::Release(fleet_id(id(9))));
-    scene.heartbeat();
+    let mut fixture = Fixture::new(&[]);
+    _ = [2, 3].map(|number| fixture.obtain(SMALL, number));
+    fixture.ask(&[SMALL], &[]);
+    fixture.leader.obey(Order::Release(fleet_id(id(9))));
+    fixture.heartbeat();
 
     let containers_from_previous_attempts = [1, 2, 7].map(container).into();
-    scene.leader.registered(Some(RegisterApplicationMasterResponseProto {
+    fixture.leader.registered(Some(RegisterApplicationMasterResponseProto {
         containers_from_previous_attempts,
         ..Default::default()
     }));
-    assert_eq!(scene.leader.events, [Event::Found(fleet_id(id(7)))]);
-    assert_eq!(scene.errands(), [(Errand::Check, 1)]);
-    let request = scene.request();
+    assert_eq!(fixture.leader.events, [Event::Found(fleet_id(id(7)))]);
+    assert_eq!(fixture.node_calls(), [(NodeCall::Check, 1)]);
+    let request = fixture.request();
     assert_eq!((request.response_id(), rows(&request).as_str(), request.release.len()), (0, "*=1", 1));
 }
 
 #[test]
 fn a_wrong_response_id_keeps_the_replayed_grant_and_releases_the_missed() {
-    let mut scene = Scene::new(&[]);
-    scene.obtain(SMALL, 2);
-    scene.ask(&[SMALL; 2], &[]);
-    let asked = scene.request();
-    scene.leader.resynchronize(8);
-    assert_eq!(scene.request().response_id(), 7);
-    scene.respond(granting(&asked, 4));
-    let released = scene.heartbeat().release;
+    let mut fixture = Fixture::new(&[]);
+    fixture.obtain(SMALL, 2);
+    fixture.ask(&[SMALL; 2], &[]);
+    let asked = fixture.request();
+    fixture.leader.resynchronize(8);
+    assert_eq!(fixture.request().response_id(), 7);
+    fixture.respond(granting(&asked, 4));
+    let released = fixture.heartbeat().release;
     assert_eq!(
         [1, 2, 3, 4].map(|number| released.contains(&id(number).to_proto())),
         [false, false, true, false]
     );
-    scene.now += CONFIRMATION_WAIT;
-    assert_eq!(scene.heartbeat().release, []);
+    fixture.now += CONFIRMATION_WAIT;
+    assert_eq!(fixture.heartbeat().release, []);
 }
 
 #[test]
 fn only_the_rejected_shape_is_refused() {
-    let mut scene = Scene::new(&[]);
-    scene.ask(&[SMALL, LARGE], &[]);
+    let mut fixture = Fixture::new(&[]);
+    fixture.ask(&[SMALL, LARGE], &[]);
     let (mut events, mut accepted) = (Vec::new(), 0);
     for _ in 0..4 {
-        let rows = scene.request().ask;
+        let rows = fixture.request().ask;
         if rows.iter().any(|row| row.capability.as_ref().unwrap().memory() > 1024) {
-            scene.leader.rejected("too large");
+            fixture.leader.rejected("too large");
         } else {
             accepted += rows.iter().map(ResourceRequestProto::num_containers).sum::<i32>();
-            events.extend(scene.respond(Default::default()));
+            events.extend(fixture.respond(Default::default()));
         }
     }
     assert!(matches!(events[..], [Event::Refused { shape: LARGE, .. }]));
@@ -251,14 +255,14 @@ fn only_the_rejected_shape_is_refused() {
 #[test]
 fn workers_get_their_label_and_only_resource_types_that_exist() {
     let request_with = |resource_type| {
-        let mut scene = Scene::new(&[
+        let mut fixture = Fixture::new(&[
             ("yarn.taskmanager.node-label", "fast"),
             ("external-resources", "x"),
             ("external-resource.x.amount", "2"),
             ("external-resource.x.yarn.config-key", resource_type),
         ]);
-        scene.ask(&[SMALL], &["a"]);
-        (scene.request().ask, scene.leader.events)
+        fixture.ask(&[SMALL], &["a"]);
+        (fixture.request().ask, fixture.leader.events)
     };
     let (rows, _) = request_with("gpu");
     assert_eq!(Vec::from_iter(rows.iter().map(|row| row.node_label_expression())), ["", "", "", "fast"]);
@@ -269,21 +273,24 @@ fn workers_get_their_label_and_only_resource_types_that_exist() {
 
 #[test]
 fn job_managers_avoid_the_anchor_for_a_while() {
-    let mut scene = Scene::new(&[]);
-    scene.ask(&[JOB_MANAGER; 2], &[]);
-    assert_eq!(rows(&scene.heartbeat()), "b=1 b:1=1 (/b=1) (*=1)");
-    scene.now += SPREAD_WAIT;
-    assert_eq!(rows(&scene.heartbeat()), "*=1 *=0");
+    let mut fixture = Fixture::new(&[]);
+    fixture.ask(&[JOB_MANAGER; 2], &[]);
+    assert_eq!(rows(&fixture.heartbeat()), "b=1 b:1=1 (/b=1) (*=1)");
+    fixture.now += SPREAD_WAIT;
+    assert_eq!(rows(&fixture.heartbeat()), "*=1 *=0");
 }
 
 #[test]
 fn a_follower_moves_if_a_later_anchor_crowds_its_host() {
     for (node, moves) in [("a:1", false), ("b:1", true)] {
-        let mut scene = Scene::new(&[]);
-        _ = [2, 3].map(|number| scene.obtain(JOB_MANAGER, number));
-        let Scene { mut leader, now, .. } = scene;
+        let mut fixture = Fixture::new(&[]);
+        _ = [2, 3].map(|number| fixture.obtain(JOB_MANAGER, number));
+        let Fixture { mut leader, now, .. } = fixture;
         leader.join(
-            Join { mandate: Some(Mandate { node: node.to_owned(), token: token(2) }), ..anchor(2) },
+            Join {
+                attempt_credentials: Some(AttemptCredentials { node: node.to_owned(), token: token(2) }),
+                ..anchor(2)
+            },
             now,
         );
         leader.adopt_successor();
@@ -301,22 +308,22 @@ fn a_follower_moves_if_a_later_anchor_crowds_its_host() {
 
 #[test]
 fn a_release_waits_for_the_vote_to_go_but_not_for_a_confirmation() {
-    let mut scene = Scene::new(&[]);
-    let grant = scene.obtain(JOB_MANAGER, 2);
-    scene.members.push(Member { id: 2, address: "b:2".to_owned(), votes: true });
-    scene.leader.obey(Order::Release(grant.container));
-    assert_eq!(scene.heartbeat().release, []);
-    scene.members.clear();
-    assert_eq!(scene.heartbeat().release, [id(2).to_proto()]);
-    assert_eq!(scene.errands(), [(Errand::Stop, 1)]);
-    scene.now += CONFIRMATION_WAIT;
-    assert!(matches!(scene.respond(Default::default())[..], [Event::Ended { .. }]));
+    let mut fixture = Fixture::new(&[]);
+    let grant = fixture.obtain(JOB_MANAGER, 2);
+    fixture.members.push(Member { id: 2, address: "b:2".to_owned(), votes: true });
+    fixture.leader.obey(Order::Release(grant.container));
+    assert_eq!(fixture.heartbeat().release, []);
+    fixture.members.clear();
+    assert_eq!(fixture.heartbeat().release, [id(2).to_proto()]);
+    assert_eq!(fixture.node_calls(), [(NodeCall::Stop, 1)]);
+    fixture.now += CONFIRMATION_WAIT;
+    assert!(matches!(fixture.respond(Default::default())[..], [Event::Ended { .. }]));
 }
 
 #[test]
 fn preemption_and_decommissioning_reclaim_each_container_once() {
-    let mut scene = Scene::new(&[]);
-    let grants = [2, 3].map(|number| scene.obtain(SMALL, number));
+    let mut fixture = Fixture::new(&[]);
+    let grants = [2, 3].map(|number| fixture.obtain(SMALL, number));
     let mut preempting = AllocateResponseProto::default();
     let contract = preempting.preempt.get_or_insert_default().contract.get_or_insert_default();
     contract.container.push(PreemptionContainerProto { id: container(2).id });
@@ -328,16 +335,16 @@ fn preemption_and_decommissioning_reclaim_each_container_once() {
         ..Default::default()
     });
     for (response, grant) in [preempting, decommissioning].into_iter().zip(grants) {
-        let events = scene.respond(response);
+        let events = fixture.respond(response);
         assert!(matches!(&events[..], [Event::Reclaimed { container, .. }] if *container == grant.container));
     }
 }
 
 #[test]
 fn the_token_rolls_over_and_only_a_later_anchor_replaces_it() {
-    let mut scene = Scene::new(&[]);
-    scene.respond(AllocateResponseProto { am_rm_token: Some(token(9)), ..Default::default() });
-    let Scene { mut leader, now, .. } = scene;
+    let mut fixture = Fixture::new(&[]);
+    fixture.respond(AllocateResponseProto { am_rm_token: Some(token(9)), ..Default::default() });
+    let Fixture { mut leader, now, .. } = fixture;
     assert_eq!(leader.join(anchor(1), now), Admission::Renewed(token(9)));
     assert_eq!(leader.join(anchor(2), now), Admission::Admitted);
     leader.adopt_successor();
@@ -347,16 +354,16 @@ fn the_token_rolls_over_and_only_a_later_anchor_replaces_it() {
 
 #[test]
 fn the_headroom_explains_a_wait() {
-    let mut scene = Scene::new(&[]);
-    scene.ask(&[SMALL; 14], &[]);
+    let mut fixture = Fixture::new(&[]);
+    fixture.ask(&[SMALL; 14], &[]);
     let limit = Some(ResourceProto { memory: Some(512), ..Default::default() });
-    scene.respond(AllocateResponseProto { limit, ..Default::default() });
-    assert_eq!(scene.leader.explain_wait(scene.now), None);
-    scene.now += USUAL_WAIT;
+    fixture.respond(AllocateResponseProto { limit, ..Default::default() });
+    assert_eq!(fixture.leader.explain_wait(fixture.now), None);
+    fixture.now += USUAL_WAIT;
     assert!(
-        scene
+        fixture
             .leader
-            .explain_wait(scene.now)
+            .explain_wait(fixture.now)
             .unwrap()
             .contains("queue root.etl is full: 14 pending, 512 MB free")
     );

@@ -1,15 +1,15 @@
-//! Keeps a task in each seat of a hosted cluster, without clock or I/O.
+//! Keeps a task on each reservation of a hosted cluster, without clock or I/O.
 //!
-//! A seat is offered only while no task uses it, so launching on every such offer never starts a member
-//! twice. The task states here only decide whether offers are wanted at all.
+//! A reservation is offered only while no task uses it, so launching on every such offer never starts a
+//! member twice. The task states here only decide whether offers are wanted at all.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use crate::{
-    charter::Charter,
+    allocation::{RemainingOffer, TaskRequirements},
+    descriptor::ClusterDescriptor,
     launcher::Launcher,
     protocol::{Offer, OfferId, TaskId, TaskInfo, TaskState, TaskStatus},
-    stock::{Needs, Stock},
 };
 
 /// The time between two launches of a member. It doubles while they follow each other within `STREAK_GAP`.
@@ -19,13 +19,13 @@ const STREAK_GAP: Duration = Duration::from_secs(60);
 
 /// What a task that is no worker does. Its id says so, for any leader and any command to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Duty {
+pub enum TaskKind {
     Member(u32),
     /// It runs `thalweg mesos stop`.
     Remover,
 }
 
-impl Duty {
+impl TaskKind {
     /// Returns `None` for a worker.
     pub fn of(task: &TaskId) -> Option<Self> {
         match task.value.split_once('.')?.0 {
@@ -47,9 +47,9 @@ impl Duty {
 
 /// The tasks that are no workers.
 #[derive(Debug, Default)]
-pub struct Roster {
-    live: BTreeMap<TaskId, Duty>,
-    launches: BTreeMap<Duty, Launch>,
+pub struct MemberTasks {
+    live: BTreeMap<TaskId, TaskKind>,
+    launches: BTreeMap<TaskKind, Launch>,
 }
 
 #[derive(Debug)]
@@ -58,44 +58,48 @@ struct Launch {
     pause: Duration,
 }
 
-impl Roster {
+impl MemberTasks {
     /// Forgets which tasks run, because updates may have been lost.
     pub fn doubt(&mut self) {
         self.live.clear();
     }
 
     /// Records an update, and returns whether the task was thought to run and does not.
-    pub fn update(&mut self, duty: Duty, status: &TaskStatus) -> bool {
+    pub fn update(&mut self, kind: TaskKind, status: &TaskStatus) -> bool {
         if status.state.is_terminal() || matches!(status.state, TaskState::Unreachable | TaskState::Unknown) {
             return self.live.remove(&status.task_id).is_some();
         }
-        self.live.insert(status.task_id.clone(), duty);
+        self.live.insert(status.task_id.clone(), kind);
         false
     }
 
-    pub fn runs(&self, duty: Duty) -> bool {
-        self.live.values().any(|live| *live == duty)
+    pub fn runs(&self, kind: TaskKind) -> bool {
+        self.live.values().any(|live| *live == kind)
     }
 
-    pub fn has_vacancy(&self, charter: &Charter) -> bool {
-        charter.seats.iter().any(|seat| !self.runs(Duty::Member(seat.member)))
+    pub fn has_vacancy(&self, descriptor: &ClusterDescriptor) -> bool {
+        descriptor.reservations.iter().any(|reservation| !self.runs(TaskKind::Member(reservation.member)))
     }
 
-    /// Returns the tasks for the seats in an offer, but for those that must pause.
+    /// Returns the tasks for the reservations in an offer, but for those that must pause.
     pub fn members(
         &mut self,
-        charter: &Charter,
+        descriptor: &ClusterDescriptor,
         launcher: &Launcher,
         offer: &Offer,
         now: Duration,
     ) -> Vec<TaskInfo> {
         let mut tasks = Vec::new();
-        for seat in &charter.seats {
-            let duty = Duty::Member(seat.member);
-            if let Some(share) = seat.share_in(offer)
-                && self.may_launch(duty, PAUSE_MIN, now)
+        for reservation in &descriptor.reservations {
+            let kind = TaskKind::Member(reservation.member);
+            if let Some(share) = reservation.share_in(offer)
+                && self.may_launch(kind, PAUSE_MIN, now)
             {
-                tasks.push(launcher.task(charter.member(seat, duty.task(&offer.id), launcher), offer, share));
+                tasks.push(launcher.task(
+                    descriptor.member(reservation, kind.task(&offer.id), launcher),
+                    offer,
+                    share,
+                ));
             }
         }
         tasks
@@ -104,25 +108,27 @@ impl Roster {
     /// Returns the task that removes the cluster, unless one is under way or the offer is too small.
     pub fn remover(
         &mut self,
-        charter: &Charter,
+        descriptor: &ClusterDescriptor,
         launcher: &Launcher,
         offer: &Offer,
         now: Duration,
     ) -> Option<TaskInfo> {
-        let share = Stock::usable(offer).take(Needs::new(0.1, 128 << 20, 0)).ok()?;
+        let share = RemainingOffer::usable(offer).take(TaskRequirements::new(0.1, 128 << 20, 0)).ok()?;
         // Mesos says nothing about a task while it fetches the binary.
-        let is_due = !self.runs(Duty::Remover) && self.may_launch(Duty::Remover, PAUSE_MAX, now);
-        is_due.then(|| launcher.task(charter.remover(Duty::Remover.task(&offer.id), launcher), offer, share))
+        let is_due = !self.runs(TaskKind::Remover) && self.may_launch(TaskKind::Remover, PAUSE_MAX, now);
+        is_due.then(|| {
+            launcher.task(descriptor.remover(TaskKind::Remover.task(&offer.id), launcher), offer, share)
+        })
     }
 
     /// Counts the launch if it allows it.
-    fn may_launch(&mut self, duty: Duty, first_pause: Duration, now: Duration) -> bool {
-        let pause = match self.launches.get(&duty) {
+    fn may_launch(&mut self, kind: TaskKind, first_pause: Duration, now: Duration) -> bool {
+        let pause = match self.launches.get(&kind) {
             Some(last) if now < last.at + last.pause => return false,
             Some(last) if now < last.at + STREAK_GAP => PAUSE_MAX.min(last.pause * 2),
             _ => first_pause,
         };
-        self.launches.insert(duty, Launch { at: now, pause });
+        self.launches.insert(kind, Launch { at: now, pause });
         true
     }
 }

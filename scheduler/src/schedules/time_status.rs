@@ -11,7 +11,7 @@ use crate::clock::Timestamp;
 
 /// What is known about one time or arrival of a schedule.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Standing<'a> {
+pub(super) struct TimeStatus<'a> {
     pub(super) time: Timestamp,
     pub(super) arrival: Option<&'a Arc<Arrival>>,
     /// Whether a trigger chose the time.
@@ -20,7 +20,7 @@ pub(super) struct Standing<'a> {
     pub(super) ended: Option<RunStatus>,
 }
 
-impl Standing<'_> {
+impl TimeStatus<'_> {
     /// Orders by time. Of those with one time, the greatest is the one that a dependency must heed.
     pub(super) fn weight(&self) -> (Timestamp, u8) {
         let rank = match self.ended {
@@ -36,8 +36,8 @@ impl Standing<'_> {
 impl ScheduleRecord {
     /// Iterates over all that is known about the times in `range`, in no order. A time that runs again comes
     /// twice.
-    pub(super) fn standings(&self, range: RangeInclusive<Timestamp>) -> impl Iterator<Item = Standing<'_>> {
-        let ended = self.hindsight.outcomes.within(&range).iter().map(|outcome| Standing {
+    pub(super) fn standings(&self, range: RangeInclusive<Timestamp>) -> impl Iterator<Item = TimeStatus<'_>> {
+        let ended = self.history.outcomes.within(&range).iter().map(|outcome| TimeStatus {
             time: outcome.time,
             arrival: outcome.arrival.as_ref(),
             manual: outcome.manual,
@@ -51,7 +51,7 @@ impl ScheduleRecord {
         self.pending().any(|standing| standing.time == time && standing.arrival == arrival)
     }
 
-    fn pending(&self) -> impl Iterator<Item = Standing<'_>> {
+    fn pending(&self) -> impl Iterator<Item = TimeStatus<'_>> {
         let backfill = self.backfill.iter().flat_map(|backfill| &backfill.times);
         let times = self.missed.iter().chain(&self.waiting).chain(backfill).map(|time| (*time, None, false));
         let arrived = self.arrived.iter().map(|(time, arrival)| (*time, Some(arrival), false));
@@ -59,6 +59,6 @@ impl ScheduleRecord {
         let open =
             self.open_runs().map(|(_, run)| (run.time, run.arrival.as_ref(), run.cause == Cause::Trigger));
         let all = times.chain(arrived).chain(reruns).chain(open);
-        all.map(|(time, arrival, manual)| Standing { time, arrival, manual, ended: None })
+        all.map(|(time, arrival, manual)| TimeStatus { time, arrival, manual, ended: None })
     }
 }

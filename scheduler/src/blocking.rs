@@ -9,7 +9,9 @@ use tokio::{
 ///
 /// On a current-thread runtime, `work` runs as an ordinary task and no thread is started. The simulation
 /// needs this to stay deterministic.
-pub async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
+pub async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => tokio::spawn(async move { work() }).await,
         _ => tokio::task::spawn_blocking(work).await,

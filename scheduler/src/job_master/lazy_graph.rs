@@ -1,6 +1,6 @@
 //! Lazy loading of graphs that are too large for the quorum's log.
 //!
-//! The master starts with an *outline*: the graph without plans and splits. That is enough to track and adopt
+//! The master starts with a *topology*: the graph without plans and splits. That is enough to track and adopt
 //! running tasks. The full graph is loaded only when tasks must be deployed.
 
 use std::sync::Arc;
@@ -10,31 +10,31 @@ use thalweg_graph::{Failure, JobGraph};
 use super::{Action, JobMaster};
 use crate::{clock::Timestamp, graph_store::StoredGraph};
 
-/// Where to find the full graph, while the master has only its outline.
+/// Where to find the full graph, while the master has only its topology.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Outline {
+pub(super) struct UnloadedGraph {
     stored: StoredGraph,
     load_requested: bool,
 }
 
-impl Outline {
+impl UnloadedGraph {
     pub(super) fn of(stored: StoredGraph) -> Self {
         Self { stored, load_requested: false }
     }
 }
 
 impl JobMaster {
-    /// Marks the master's graph as the outline of `stored`. `None` means that the graph is complete.
+    /// Marks the master's graph as the topology of `stored`. `None` means that the graph is complete.
     pub fn with_stored(mut self, stored: Option<StoredGraph>) -> Self {
-        self.outline = stored.map(Outline::of);
+        self.unloaded_graph = stored.map(UnloadedGraph::of);
         self
     }
 
     /// Returns whether the full graph is loaded. If not, requests it once.
     pub(super) fn has_graph(&mut self) -> bool {
-        let Some(outline) = &mut self.outline else { return true };
-        if !std::mem::replace(&mut outline.load_requested, true) {
-            self.actions.push(Action::LoadGraph(outline.stored));
+        let Some(unloaded_graph) = &mut self.unloaded_graph else { return true };
+        if !std::mem::replace(&mut unloaded_graph.load_requested, true) {
+            self.actions.push(Action::LoadGraph(unloaded_graph.stored));
         }
         false
     }
@@ -47,12 +47,12 @@ impl JobMaster {
         now: Timestamp,
     ) {
         // The job may have been rescaled to another graph meanwhile.
-        if self.outline.is_none_or(|outline| outline.stored != stored) {
+        if self.unloaded_graph.is_none_or(|unloaded_graph| unloaded_graph.stored != stored) {
             return;
         }
         match loaded {
             Ok(graph) => {
-                self.outline = None;
+                self.unloaded_graph = None;
                 self.execution.complete(graph);
                 self.request_ready();
             }
@@ -77,18 +77,18 @@ mod tests {
         serde_json::from_value(json!({ "term": 1, "digest": Digest::of(b"graph"), "key": 1 })).unwrap()
     }
 
-    /// Returns a master that has only an outline, and the full graph.
-    fn master_with_outline() -> (JobMaster, Arc<JobGraph>) {
+    /// Returns a master that has only a topology, and the full graph.
+    fn master_with_topology() -> (JobMaster, Arc<JobGraph>) {
         let mut graph = graph(7, &[2], &[], &[]);
         graph.vertices[0].fragment.plan = Bytes::from_static(b"plan");
         let settings = Settings::read(&graph.options).unwrap();
-        let master = JobMaster::new(Arc::new(graph.outline()), JobEpoch(0), settings, Timestamp(0));
+        let master = JobMaster::new(Arc::new(graph.topology()), JobEpoch(0), settings, Timestamp(0));
         (master.with_stored(Some(stored())), Arc::new(graph))
     }
 
     #[test]
     fn nothing_asks_for_slots_before_the_graph_is_there() {
-        let (mut master, graph) = master_with_outline();
+        let (mut master, graph) = master_with_topology();
         let actions = master.handle(Event::Start, Timestamp(0));
         assert!(matches!(actions[..], [Action::LoadGraph(found)] if found == stored()), "{actions:?}");
         let loaded = Event::GraphLoaded { stored: stored(), loaded: Ok(graph) };
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn a_job_that_needs_a_lost_graph_fails() {
-        let (mut master, _) = master_with_outline();
+        let (mut master, _) = master_with_topology();
         master.handle(Event::Start, Timestamp(0));
         let failure = Failure::new(FailureKind::PlanRejected, "the job's graph is lost");
         let actions = master

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, env, fs, path::Path};
 
 use thalweg_deploy::{
     application::Script,
-    hosted::Blueprint,
+    hosted::ClusterSpec,
     scaler::Policy,
     system::{Role, Shape},
 };
@@ -14,7 +14,7 @@ use thalweg_graph::{Options, options};
 use crate::{
     error::Error,
     names::{self, ClusterId},
-    pod::{self, MemberRecipe, Template, WorkerRecipe, lists},
+    pod::{self, MemberPodBuilder, Template, WorkerPodBuilder, lists},
 };
 
 const WORKER_TEMPLATE_FILE: &str = "worker-pod-template.yaml";
@@ -25,11 +25,11 @@ const LOCAL: [&str; 3] =
     [options::KUBERNETES_CONFIG_FILE.name, options::KUBERNETES_CONTEXT.name, "kubernetes.pod-template-file."];
 
 /// A cluster that is ready to be created.
-pub struct Design {
+pub struct ClusterLayout {
     pub id: ClusterId,
     pub members: i32,
-    pub member: MemberRecipe,
-    pub worker: WorkerRecipe,
+    pub member: MemberPodBuilder,
+    pub worker: WorkerPodBuilder,
     pub worker_shape: Shape,
     /// 0 if members have no volume claim.
     pub volume_bytes: u64,
@@ -42,10 +42,10 @@ pub struct Design {
     pub secrets: BTreeMap<&'static str, String>,
 }
 
-impl Design {
-    pub fn new(id: &ClusterId, namespace: &str, blueprint: &Blueprint) -> Result<Self, Error> {
-        let script = blueprint.script.as_ref();
-        let mut options = defaults(&blueprint.options, script)?.overridden_by(&blueprint.options);
+impl ClusterLayout {
+    pub fn new(id: &ClusterId, namespace: &str, spec: &ClusterSpec) -> Result<Self, Error> {
+        let script = spec.script.as_ref();
+        let mut options = defaults(&spec.options, script)?.overridden_by(&spec.options);
         let members = match options.get(&options::KUBERNETES_JOB_MANAGERS)? {
             members @ (1 | 3 | 5) => members as i32,
             other => return Err(Error::option(options::KUBERNETES_JOB_MANAGERS.name, other, "1, 3 or 5")),
@@ -62,8 +62,8 @@ impl Design {
         Ok(Self {
             id: id.clone(),
             members,
-            member: MemberRecipe::read(&options, id, script)?,
-            worker: WorkerRecipe::read(&options, id, false)?,
+            member: MemberPodBuilder::read(&options, id, script)?,
+            worker: WorkerPodBuilder::read(&options, id, false)?,
             worker_shape: Policy::from_options(&options)?.worker,
             volume_bytes: options.get(&options::KUBERNETES_VOLUME_SIZE)?.0,
             storage_class: options.get(&options::KUBERNETES_STORAGE_CLASS)?,

@@ -1,26 +1,27 @@
-//! A JobManager's place on an agent: reserved CPUs, memory and a port, and a volume for its Raft folder.
+//! What is reserved for a JobManager on an agent: CPUs, memory and a port, and a volume for its Raft folder.
 //!
-//! The reservations are labelled with the framework and the seat, so they can be found without any record.
+//! The reservations are labelled with the framework and a member's id, so they can be found without any
+//! record.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    allocation::{OWNER_LABEL, TaskResources, label},
     launcher,
     protocol::{
         AgentId, DiskInfo, FrameworkId, Offer, Operation, Persistence, Reservation, ReservationType,
         Resource, Volume, VolumeMode,
     },
     settings::Settings,
-    stock::{OWNER_LABEL, Share, label},
 };
 
 /// Where the volume is in a sandbox.
 pub const VOLUME_PATH: &str = "volume";
-const SEAT_LABEL: &str = "thalweg.seat";
+const MEMBER_LABEL: &str = "thalweg.seat";
 
-/// The place of one member. It is stored by the names of its fields.
+/// The resources reserved for one member. It is stored by the names of its fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seat {
+pub struct MemberReservation {
     /// Names the volume, and labels the reservations.
     pub id: String,
     /// The member's Raft id.
@@ -30,12 +31,12 @@ pub struct Seat {
     pub port: u16,
 }
 
-impl Seat {
-    /// Makes a seat of a share of an offer, and returns the operations that reserve it.
+impl MemberReservation {
+    /// Makes a reservation from resources of an offer, and returns the operations that apply it.
     pub fn reserve(
         member: u32,
         offer: &Offer,
-        Share { mut resources, port }: Share,
+        TaskResources { mut resources, port }: TaskResources,
         framework: &FrameworkId,
         settings: &Settings,
     ) -> (Self, [Operation; 2]) {
@@ -44,7 +45,7 @@ impl Seat {
             kind: Some(ReservationType::Dynamic),
             role: Some(settings.role.clone()),
             principal: settings.principal.clone(),
-            labels: Some([(OWNER_LABEL, &framework.value), (SEAT_LABEL, &id)].into_iter().collect()),
+            labels: Some([(OWNER_LABEL, &framework.value), (MEMBER_LABEL, &id)].into_iter().collect()),
         };
         resources.iter_mut().for_each(|resource| resource.reservations = vec![reservation.clone()]);
         let disk = Some(DiskInfo {
@@ -58,8 +59,9 @@ impl Seat {
         });
         let volume = resources.iter().find(|resource| resource.name == "disk").cloned();
         let create = Operation::create(Vec::from_iter(volume.map(|volume| Resource { disk, ..volume })));
-        let seat = Self { id, member, agent: offer.agent_id.clone(), host: offer.hostname.clone(), port };
-        (seat, [Operation::reserve(resources), create])
+        let reservation =
+            Self { id, member, agent: offer.agent_id.clone(), host: offer.hostname.clone(), port };
+        (reservation, [Operation::reserve(resources), create])
     }
 
     /// Returns the member's control port.
@@ -67,20 +69,20 @@ impl Seat {
         launcher::address(&self.host, self.port)
     }
 
-    /// Returns the seat's resources if all of them are offered, which proves that no task uses them.
-    pub fn share_in(&self, offer: &Offer) -> Option<Share> {
+    /// Returns the reservation's resources if all of them are offered, which proves that no task uses them.
+    pub fn share_in(&self, offer: &Offer) -> Option<TaskResources> {
         let resources: Vec<_> = offer.resources.iter().filter(|it| self.holds(it)).cloned().collect();
         let has = |name| resources.iter().any(|resource| resource.name == name);
         let is_whole = ["cpus", "mem", "ports"].into_iter().all(has) && resources.iter().any(is_volume);
-        is_whole.then_some(Share { resources, port: self.port })
+        is_whole.then_some(TaskResources { resources, port: self.port })
     }
 
     pub fn holds(&self, resource: &Resource) -> bool {
-        label(resource, SEAT_LABEL) == Some(&self.id)
+        label(resource, MEMBER_LABEL) == Some(&self.id)
     }
 }
 
-/// Returns whether a framework has reserved this resource for a seat.
+/// Returns whether a framework has reserved this resource for a member.
 pub fn is_reserved_by(resource: &Resource, framework: &FrameworkId) -> bool {
     label(resource, OWNER_LABEL) == Some(&framework.value)
 }

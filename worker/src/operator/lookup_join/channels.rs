@@ -12,8 +12,8 @@ use tokio::{
 
 /// A request for the rows of a set of keys.
 #[derive(Debug)]
-pub struct Question {
-    /// The request id, unique within one [`Line`].
+pub struct LookupRequest {
+    /// The request id, unique within one [`LookupChannels`].
     pub number: u64,
     /// The distinct keys, cast to the types of the table's key columns.
     pub keys: Vec<ArrayRef>,
@@ -23,18 +23,18 @@ pub struct Question {
     pub deadline: Instant,
 }
 
-/// The response to a [`Question`].
+/// The response to a [`LookupRequest`].
 #[derive(Debug)]
-pub struct Answer {
+pub struct LookupResponse {
     /// The id of the request.
     pub number: u64,
     pub rows: Result<Vec<RecordBatch>>,
 }
 
 /// The operator's end of the channels. The request channel must have room for the join's full capacity.
-pub struct Line {
-    pub questions: mpsc::Sender<Question>,
-    pub answers: mpsc::Receiver<Answer>,
+pub struct LookupChannels {
+    pub requests: mpsc::Sender<LookupRequest>,
+    pub responses: mpsc::Receiver<LookupResponse>,
     /// Wakes the task, which then lets its operators poll for responses.
     pub woken: Arc<Notify>,
 }

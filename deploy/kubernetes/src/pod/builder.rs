@@ -50,23 +50,23 @@ const WORKER_KEYS: Keys = Keys {
 
 /// A pod in the making, with its main container kept apart.
 #[derive(Debug, Clone)]
-pub struct Recipe {
+pub struct PodBuilder {
     pod: Value,
     container: Value,
 }
 
-impl Recipe {
+impl PodBuilder {
     /// Makes the first three layers. `defaults` are those of the role.
     pub fn read(options: &Options, id: &ClusterId, role: Role, defaults: Value) -> Result<Self, Error> {
         let keys = if role == Role::JobManager { JOB_MANAGER_KEYS } else { WORKER_KEYS };
-        let mut recipe = Self::defaults();
-        recipe.add(defaults, json!({}));
+        let mut builder = Self::defaults();
+        builder.add(defaults, json!({}));
         let template = Template::read(options, role)?;
-        recipe.add(template.pod, template.container);
-        recipe.add_image(options)?;
-        recipe.add_placement(options, &keys)?;
-        recipe.add_secrets(options)?;
-        recipe.add_environment(options, &keys)?;
+        builder.add(template.pod, template.container);
+        builder.add_image(options)?;
+        builder.add_placement(options, &keys)?;
+        builder.add_secrets(options)?;
+        builder.add_environment(options, &keys)?;
         let metadata = json!({
             "labels": id.pod_labels(role),
             "annotations": { "kubectl.kubernetes.io/default-container": names::CONTAINER },
@@ -78,8 +78,8 @@ impl Recipe {
             "args": null,
             "env": [field_variable("THALWEG_POD_IP", "status.podIP"), cluster_secret],
         });
-        recipe.add(json!({ "metadata": metadata }), container);
-        Ok(recipe)
+        builder.add(json!({ "metadata": metadata }), container);
+        Ok(builder)
     }
 
     /// Adds a layer to the pod and to its main container.

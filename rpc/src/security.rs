@@ -23,14 +23,14 @@ use crate::{
     handshake::{self, Binding, Purpose},
     network::Stream,
     plain,
+    prefixed::PrefixedStream,
     secret::{self, ClusterSecret},
     tls::{self, FIRST_BYTE, TLS_TIMEOUT},
-    unread::Unread,
 };
 
 /// How a process authenticates itself and its peers. With neither a secret nor TLS, it trusts every peer.
 #[derive(Debug, Clone)]
-pub struct Trust {
+pub struct Security {
     pub secret: Option<ClusterSecret>,
     /// `None` if TLS is disabled.
     pub tls: Option<Tls>,
@@ -38,7 +38,7 @@ pub struct Trust {
     pub network: Arc<dyn Network>,
 }
 
-impl Default for Trust {
+impl Default for Security {
     /// Returns plain TCP without authentication.
     fn default() -> Self {
         Self { secret: None, tls: None, network: Arc::new(Tcp) }
@@ -61,7 +61,7 @@ pub enum Error {
     Connect(#[source] io::Error),
     /// The TLS handshake failed, for example because a certificate was rejected.
     #[error(transparent)]
-    Tls(#[from] tls::Failed),
+    Tls(#[from] tls::TlsFailure),
     /// The cluster secret handshake failed.
     #[error(transparent)]
     Handshake(handshake::Error),
@@ -81,7 +81,7 @@ impl Error {
 impl From<handshake::Error> for Error {
     fn from(error: handshake::Error) -> Self {
         // With TLS 1.3, a rejected client certificate shows up only here, as an I/O error.
-        let failed = matches!(error, handshake::Error::Broken(_)).then(|| tls::Failed::in_chain(&error));
+        let failed = matches!(error, handshake::Error::Broken(_)).then(|| tls::TlsFailure::in_chain(&error));
         failed.flatten().map_or(Error::Handshake(error), Error::Tls)
     }
 }
@@ -102,7 +102,7 @@ pub enum DataStream {
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl Trust {
+impl Security {
     /// Loads the cluster secret and the TLS files that the options name.
     pub fn from_options(options: &Options) -> Result<Self, OptionsError> {
         let (secret, tls) = (ClusterSecret::from_options(options)?, Tls::from_options(options)?);
@@ -149,14 +149,15 @@ impl Trust {
 
     /// Sets up TLS, if it is enabled, on an incoming control connection. The secret handshake is left to the
     /// caller.
-    pub async fn accept(&self, mut stream: Box<dyn Stream>) -> Result<Accepted, tls::Failed> {
+    pub async fn accept(&self, mut stream: Box<dyn Stream>) -> Result<Accepted, tls::TlsFailure> {
         let Some(tls) = &self.tls else { return Ok(Accepted { stream, is_certified: false, binding: None }) };
         let first = with_timeout(stream.read_u8()).await?;
         if first != FIRST_BYTE {
             with_timeout(plain::turn_away(&mut stream, first)).await?;
-            return Err(tls::Failed::Plain);
+            return Err(tls::TlsFailure::Plain);
         }
-        let stream = tls.accept_control(Unread { first: Bytes::copy_from_slice(&[first]), stream }).await?;
+        let stream =
+            tls.accept_control(PrefixedStream { first: Bytes::copy_from_slice(&[first]), stream }).await?;
         let (is_certified, binding) = (tls::is_certified(&stream), tls::binding(&stream)?);
         Ok(Accepted { stream: Box::new(stream), is_certified, binding })
     }
@@ -189,7 +190,7 @@ impl Trust {
                 plain::turn_away(&mut stream, first).await
             })
             .await?;
-            return Err(tls::Failed::Plain.into());
+            return Err(tls::TlsFailure::Plain.into());
         }
         let mut stream = tls.accept_data(stream).await?;
         let binding = tls::binding(&stream)?;
@@ -198,17 +199,17 @@ impl Trust {
     }
 }
 
-async fn with_timeout<T>(future: impl Future<Output = io::Result<T>>) -> Result<T, tls::Failed> {
+async fn with_timeout<T>(future: impl Future<Output = io::Result<T>>) -> Result<T, tls::TlsFailure> {
     match timeout(TLS_TIMEOUT, future).await {
-        Ok(result) => result.map_err(tls::Failed::Broken),
-        Err(_) => Err(tls::Failed::Silent),
+        Ok(result) => result.map_err(tls::TlsFailure::Broken),
+        Err(_) => Err(tls::TlsFailure::Silent),
     }
 }
 
 /// A connector that lets a pooling HTTP client open authenticated connections to control ports.
 #[derive(Debug, Clone)]
 pub struct Connector {
-    pub trust: Trust,
+    pub security: Security,
     /// The timeout for connecting, including the handshakes.
     pub timeout: Duration,
 }
@@ -223,10 +224,10 @@ impl tower::Service<Uri> for Connector {
     }
 
     fn call(&mut self, uri: Uri) -> Self::Future {
-        let Self { trust, timeout } = self.clone();
+        let Self { security, timeout } = self.clone();
         Box::pin(async move {
             let address = uri.authority().map_or_else(String::new, |authority| authority.to_string());
-            match tokio::time::timeout(timeout, trust.connect(&address)).await {
+            match tokio::time::timeout(timeout, security.connect(&address)).await {
                 Ok(connected) => Ok(TokioIo::new(connected?)),
                 Err(_) => Err(Error::Connect(io::ErrorKind::TimedOut.into())),
             }

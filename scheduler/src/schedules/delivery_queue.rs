@@ -29,10 +29,10 @@ const CHECKS_MAX: usize = 500;
 
 /// An action that the leader must take for an outbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Errand {
+pub enum OutboxAction {
     /// Propose this command to the quorum.
     Propose(Command),
-    /// Try to deliver a notice, and then call [`Rounds::attempted`].
+    /// Try to deliver a notice, and then call [`DeliveryQueue::attempted`].
     Deliver(Box<Delivery>),
 }
 
@@ -45,25 +45,25 @@ pub struct Delivery {
 
 /// Tells the leader what the outboxes need, and when.
 #[derive(Debug, Default)]
-pub struct Rounds {
+pub struct DeliveryQueue {
     next_check: BTreeMap<String, Timestamp>,
     /// The entries of `next_check`, ordered by time.
     order: BTreeSet<(Timestamp, String)>,
     /// By schedule, at most one for each target.
-    underway: BTreeMap<String, Vec<Underway>>,
+    in_flight: BTreeMap<String, Vec<InFlight>>,
     /// The latest time that the clock has shown since it was last set back.
     clock: Timestamp,
 }
 
 /// An attempt whose outcome is not in the replicated state yet.
 #[derive(Debug)]
-struct Underway {
+struct InFlight {
     notice: Notice,
-    /// The outcome, once the courier is back, and when to propose it next.
+    /// The outcome, once the notifier is back, and when to propose it next.
     outcome: Option<(OutboxChange, Timestamp)>,
 }
 
-impl Rounds {
+impl DeliveryQueue {
     /// Queues a schedule to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
         self.set_next_check(schedule, Some(Timestamp::default()));
@@ -74,41 +74,41 @@ impl Rounds {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// Takes the outcome of an [`Errand::Deliver`]. The next call of [`due`](Self::due) proposes it.
+    /// Takes the outcome of an [`OutboxAction::Deliver`]. The next call of [`due`](Self::due) proposes it.
     pub fn attempted(&mut self, delivery: &Delivery, failure: Option<Undelivered>, now: Timestamp) {
         let Delivery { schedule, notice } = delivery;
-        let mut underway = self.underway.get_mut(&schedule.name).into_iter().flatten();
-        let Some(underway) = underway.find(|underway| underway.notice == *notice) else { return };
+        let mut in_flight = self.in_flight.get_mut(&schedule.name).into_iter().flatten();
+        let Some(in_flight) = in_flight.find(|in_flight| in_flight.notice == *notice) else { return };
         let (notice, attempt) = (notice.receipt.id.clone(), notice.receipt.attempts);
         let tried = OutboxChange::Tried { notice, attempt, failure, at: now };
-        underway.outcome = Some((tried, Timestamp::default()));
+        in_flight.outcome = Some((tried, Timestamp::default()));
         self.look_at(&schedule.name);
     }
 
     /// Returns the actions that are due at `now`. The work per call is bounded. If some is left,
     /// [`deadline`](Self::deadline) is not later than `now`. Call it now and then even if nothing is due, so
     /// that a clock that was set back is noticed.
-    pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Errand> {
+    pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<OutboxAction> {
         self.observe(now);
-        let mut errands = Vec::new();
+        let mut actions = Vec::new();
         for _ in 0..CHECKS_MAX {
             let Some((_, name)) = self.order.first().filter(|(at, _)| *at <= now).cloned() else { break };
-            let mut underway = self.underway.remove(&name).unwrap_or_default();
+            let mut in_flight = self.in_flight.remove(&name).unwrap_or_default();
             let mut next = None;
             match schedules.get(&name) {
                 Some(record) => {
-                    let late = mark_late_runs(record, now, &mut errands);
-                    let notices = send_notices(record, &mut underway, now, &mut errands);
+                    let late = mark_late_runs(record, now, &mut actions);
+                    let notices = send_notices(record, &mut in_flight, now, &mut actions);
                     next = late.into_iter().chain(notices).min();
                 }
-                None => underway.clear(),
+                None => in_flight.clear(),
             }
             self.set_next_check(&name, next);
-            if !underway.is_empty() {
-                self.underway.insert(name, underway);
+            if !in_flight.is_empty() {
+                self.in_flight.insert(name, in_flight);
             }
         }
-        errands
+        actions
     }
 
     /// Checks all schedules at once if the clock was set back, because their planned checks may be far off.
@@ -133,7 +133,11 @@ impl Rounds {
 }
 
 /// Proposes to mark the runs that have become late. Returns when to look again.
-fn mark_late_runs(record: &ScheduleRecord, now: Timestamp, errands: &mut Vec<Errand>) -> Option<Timestamp> {
+fn mark_late_runs(
+    record: &ScheduleRecord,
+    now: Timestamp,
+    actions: &mut Vec<OutboxAction>,
+) -> Option<Timestamp> {
     let open = record.open_runs();
     let late = open
         .filter_map(|(number, run)| Some((record.outbox.late_at(&record.schedule, number, run)?, number)));
@@ -142,7 +146,7 @@ fn mark_late_runs(record: &ScheduleRecord, now: Timestamp, errands: &mut Vec<Err
     if at > now {
         return Some(at);
     }
-    errands.push(propose(record, OutboxChange::Late { run, at: now }));
+    actions.push(propose(record, OutboxChange::Late { run, at: now }));
     Some(now.after(PROPOSAL_TIMEOUT))
 }
 
@@ -150,25 +154,25 @@ fn mark_late_runs(record: &ScheduleRecord, now: Timestamp, errands: &mut Vec<Err
 /// again.
 fn send_notices(
     record: &ScheduleRecord,
-    underway: &mut Vec<Underway>,
+    in_flight: &mut Vec<InFlight>,
     now: Timestamp,
-    errands: &mut Vec<Errand>,
+    actions: &mut Vec<OutboxAction>,
 ) -> Option<Timestamp> {
     let (notices, unwanted): (Vec<_>, Vec<_>) =
         record.outbox.next_notices().partition(|notice| notice.is_wanted(&record.schedule));
     // Recording an outcome changes the notice or takes it out.
-    underway.retain(|underway| notices.contains(&&underway.notice));
+    in_flight.retain(|in_flight| notices.contains(&&in_flight.notice));
     let mut later = Vec::new();
     if !unwanted.is_empty() {
-        errands.push(propose(record, OutboxChange::Prune));
+        actions.push(propose(record, OutboxChange::Prune));
         later.push(now.after(PROPOSAL_TIMEOUT));
     }
     for notice in notices {
-        match underway.iter_mut().find(|underway| underway.notice == *notice) {
-            Some(Underway { outcome: None, .. }) => {}
-            Some(Underway { outcome: Some((tried, at)), .. }) => {
+        match in_flight.iter_mut().find(|in_flight| in_flight.notice == *notice) {
+            Some(InFlight { outcome: None, .. }) => {}
+            Some(InFlight { outcome: Some((tried, at)), .. }) => {
                 if *at <= now || *at > now.after(PROPOSAL_TIMEOUT) {
-                    errands.push(propose(record, tried.clone()));
+                    actions.push(propose(record, tried.clone()));
                     *at = now.after(PROPOSAL_TIMEOUT);
                 }
                 later.push(*at);
@@ -177,9 +181,9 @@ fn send_notices(
                 later.push(next_attempt(&notice.receipt, now))
             }
             None => {
-                underway.push(Underway { notice: notice.clone(), outcome: None });
+                in_flight.push(InFlight { notice: notice.clone(), outcome: None });
                 let delivery = Delivery { schedule: record.schedule.clone(), notice: notice.clone() };
-                errands.push(Errand::Deliver(Box::new(delivery)));
+                actions.push(OutboxAction::Deliver(Box::new(delivery)));
             }
         }
     }
@@ -196,6 +200,6 @@ fn next_attempt(receipt: &Receipt, now: Timestamp) -> Timestamp {
     }
 }
 
-fn propose(record: &ScheduleRecord, change: OutboxChange) -> Errand {
-    Errand::Propose(Command::Outbox { schedule: record.schedule.name.clone(), change })
+fn propose(record: &ScheduleRecord, change: OutboxChange) -> OutboxAction {
+    OutboxAction::Propose(Command::Outbox { schedule: record.schedule.name.clone(), change })
 }

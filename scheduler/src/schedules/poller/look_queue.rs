@@ -17,7 +17,7 @@ const LOOKS_MAX: usize = 256;
 
 /// The queue of looks.
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct LookQueue {
     stores: BTreeMap<Arc<str>, Store>,
     /// When the first look of each store is due, for the stores that can take one more.
     heads: BTreeSet<(Timestamp, Arc<str>)>,
@@ -25,7 +25,7 @@ pub(super) struct Turns {
     rate: Rate,
 }
 
-impl Default for Turns {
+impl Default for LookQueue {
     fn default() -> Self {
         // 1,000 looks a second.
         let rate = Rate::new(50, Duration::from_millis(50));
@@ -45,12 +45,12 @@ impl Store {
     }
 }
 
-impl Turns {
+impl LookQueue {
     pub(super) fn queue(&mut self, store: &Arc<str>, id: LookId, due: Timestamp) {
         self.change(store, |store| store.queue.insert((due, id)));
     }
 
-    pub(super) fn withdraw(&mut self, store: &Arc<str>, id: LookId, due: Timestamp) {
+    pub(super) fn remove(&mut self, store: &Arc<str>, id: LookId, due: Timestamp) {
         self.change(store, |store| store.queue.remove(&(due, id)));
     }
 

@@ -51,7 +51,7 @@ enum Stage {
 
 /// One leader's view of the workers' pods.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct PodTracker {
     /// `None` until the fleet has stated them. Before that, no pod can be called surplus.
     asks: Option<BTreeMap<IntentId, Shape>>,
     excluded_nodes: BTreeSet<String>,
@@ -62,7 +62,7 @@ pub struct Ledger {
     next: Round,
 }
 
-impl Ledger {
+impl PodTracker {
     /// Starts with the containers that the fleet holds. The names of new pods begin with `prefix`.
     pub fn new(prefix: String, held: &[Grant]) -> Self {
         Self {

@@ -10,12 +10,12 @@ use thalweg_graph::{Options, options};
 use crate::{
     error::Error,
     launcher::{Launcher, Process, bind_host, options_variable},
+    member_reservation::{MemberReservation, VOLUME_PATH},
     protocol::{FrameworkId, TaskId, Variable},
-    seat::{Seat, VOLUME_PATH},
 };
 
 const VARIABLE: &str = "THALWEG_MESOS_CHARTER";
-/// Linux allows 128 KiB for one variable. This leaves room for the seats.
+/// Linux allows 128 KiB for one variable. This leaves room for the reservations.
 const BYTES_MAX: usize = 120 << 10;
 
 const SCRIPT_FILE: &str = "script.sql";
@@ -23,17 +23,18 @@ const SCRIPT_VARIABLE: &str = "THALWEG_MESOS_SCRIPT";
 
 /// A hosted cluster, with its secrets. It is stored by the names of its fields.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Charter {
+pub struct ClusterDescriptor {
     pub framework: FrameworkId,
-    pub seats: Vec<Seat>,
+    #[serde(rename = "seats")]
+    pub reservations: Vec<MemberReservation>,
     pub options: Options,
     /// The authorities that sign the masters' certificates.
     pub ca_pem: Option<String>,
     pub script: Option<Script>,
 }
 
-impl Charter {
-    /// Returns the charter of the cluster that this process is a task of.
+impl ClusterDescriptor {
+    /// Returns the descriptor of the cluster that this process is a task of.
     pub fn inherited() -> Result<Option<Self>, Error> {
         env::var(VARIABLE)
             .ok()
@@ -43,7 +44,7 @@ impl Charter {
 
     /// `place` says where the text is from.
     pub fn decode(text: &str, place: String) -> Result<Self, Error> {
-        serde_json::from_str(text).map_err(|source| Error::Charter { place, source })
+        serde_json::from_str(text).map_err(|source| Error::Descriptor { place, source })
     }
 
     pub fn encode(&self) -> String {
@@ -59,21 +60,22 @@ impl Charter {
 
     /// Returns how many members must run for the cluster to have a leader.
     pub fn majority(&self) -> usize {
-        self.seats.len() / 2 + 1
+        self.reservations.len() / 2 + 1
     }
 
-    /// Returns the JobManager of a seat.
-    pub fn member(&self, seat: &Seat, id: TaskId, launcher: &Launcher) -> Process {
-        let members: Vec<_> = self.seats.iter().map(|it| format!("{}@{}", it.member, it.address())).collect();
-        let bind_host = bind_host(&seat.host);
+    /// Returns the JobManager of a reservation.
+    pub fn member(&self, reservation: &MemberReservation, id: TaskId, launcher: &Launcher) -> Process {
+        let members: Vec<_> =
+            self.reservations.iter().map(|it| format!("{}@{}", it.member, it.address())).collect();
+        let bind_host = bind_host(&reservation.host);
         let own = Options::from_iter([
             (options::HA_TYPE.name, "raft".to_owned()),
             (options::HA_MEMBERS.name, members.join(",")),
-            (options::HA_MEMBER.name, seat.member.to_string()),
+            (options::HA_MEMBER.name, reservation.member.to_string()),
             (options::HA_DIR.name, format!("{VOLUME_PATH}/raft")),
-            (options::REST_ADDRESS.name, seat.host.clone()),
+            (options::REST_ADDRESS.name, reservation.host.clone()),
             (options::REST_BIND_ADDRESS.name, bind_host.clone()),
-            (options::REST_PORT.name, seat.port.to_string()),
+            (options::REST_PORT.name, reservation.port.to_string()),
         ]);
         let mut variables = launcher.settings.job_manager_variables.clone();
         variables.extend([options_variable(&self.options), Variable::secret(VARIABLE, &self.encode())]);
@@ -95,11 +97,11 @@ impl Charter {
     pub fn remover(&self, id: TaskId, launcher: &Launcher) -> Process {
         let mut options = self.options.clone();
         options.0.retain(|name, _| name.starts_with("mesos."));
-        let charter = Self { options, script: None, ..self.clone() };
+        let descriptor = Self { options, script: None, ..self.clone() };
         let name = Options::from_iter([(options::MESOS_FRAMEWORK_NAME.name, &launcher.settings.name)]);
         let (arguments, variables) = (
             launcher.arguments(&["mesos", "stop"], &name),
-            vec![Variable::secret(VARIABLE, &charter.encode())],
+            vec![Variable::secret(VARIABLE, &descriptor.encode())],
         );
         Process { id, name: "stop", arguments, variables, bind_host: None }
     }

@@ -6,9 +6,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// A budget of bytes from which queued items reserve shares.
-pub struct Space {
+pub struct ByteBudget {
     usage: Mutex<Usage>,
-    /// Notified when bytes are released, the limit is raised, or the space is closed.
+    /// Notified when bytes are released, the limit is raised, or the budget is closed.
     changed: Notify,
 }
 
@@ -20,8 +20,8 @@ struct Usage {
 }
 
 /// A reservation that releases its bytes when dropped.
-pub struct Share {
-    space: Arc<Space>,
+pub struct BudgetShare {
+    budget: Arc<ByteBudget>,
     bytes: usize,
 }
 
@@ -29,8 +29,8 @@ pub struct Share {
 #[derive(Debug)]
 pub struct Closed;
 
-impl Space {
-    /// Creates an empty space with a limit in bytes.
+impl ByteBudget {
+    /// Creates an empty budget with a limit in bytes.
     pub fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self {
             usage: Mutex::new(Usage { reserved: 0, limit, closed: false }),
@@ -38,9 +38,9 @@ impl Space {
         })
     }
 
-    /// Reserves `bytes` without waiting, or returns `None` if they do not fit. An empty space grants any
+    /// Reserves `bytes` without waiting, or returns `None` if they do not fit. An empty budget grants any
     /// request, so that an oversized batch can pass.
-    pub fn try_take(self: &Arc<Self>, bytes: usize) -> Result<Option<Share>, Closed> {
+    pub fn try_take(self: &Arc<Self>, bytes: usize) -> Result<Option<BudgetShare>, Closed> {
         let mut usage = self.usage.lock();
         if usage.closed {
             return Err(Closed);
@@ -49,11 +49,11 @@ impl Space {
             return Ok(None);
         }
         usage.reserved += bytes;
-        Ok(Some(Share { space: Arc::clone(self), bytes }))
+        Ok(Some(BudgetShare { budget: Arc::clone(self), bytes }))
     }
 
     /// Reserves `bytes`, waiting until they fit.
-    pub async fn take(self: &Arc<Self>, bytes: usize) -> Result<Share, Closed> {
+    pub async fn take(self: &Arc<Self>, bytes: usize) -> Result<BudgetShare, Closed> {
         loop {
             // Register before checking, so that no notification is missed.
             let changed = self.changed.notified();
@@ -84,10 +84,10 @@ impl Space {
     }
 }
 
-impl Drop for Share {
+impl Drop for BudgetShare {
     fn drop(&mut self) {
-        self.space.usage.lock().reserved -= self.bytes;
-        self.space.changed.notify_waiters();
+        self.budget.usage.lock().reserved -= self.bytes;
+        self.budget.changed.notify_waiters();
     }
 }
 
@@ -99,25 +99,25 @@ mod tests {
 
     #[tokio::test]
     async fn the_limit_may_change_while_a_reservation_waits() {
-        let space = Space::new(100);
-        let first = space.take(80).await.unwrap();
-        let mut second = Box::pin(space.take(80));
+        let budget = ByteBudget::new(100);
+        let first = budget.take(80).await.unwrap();
+        let mut second = Box::pin(budget.take(80));
         assert!(poll!(second.as_mut()).is_pending());
-        space.set_limit(10);
+        budget.set_limit(10);
         assert!(poll!(second.as_mut()).is_pending());
-        space.set_limit(160);
+        budget.set_limit(160);
         let second = second.await.unwrap();
-        // The limit drops below the reserved bytes. Nothing is granted until the space is empty, and then one
-        // request of any size.
-        space.set_limit(10);
-        let mut third = Box::pin(space.take(20));
+        // The limit drops below the reserved bytes. Nothing is granted until the budget is empty, and then
+        // one request of any size.
+        budget.set_limit(10);
+        let mut third = Box::pin(budget.take(20));
         drop(first);
         assert!(poll!(third.as_mut()).is_pending());
         drop(second);
         let _third = third.await.unwrap();
-        let mut fourth = Box::pin(space.take(1));
+        let mut fourth = Box::pin(budget.take(1));
         assert!(poll!(fourth.as_mut()).is_pending());
-        space.close();
+        budget.close();
         assert!(fourth.await.is_err());
     }
 }

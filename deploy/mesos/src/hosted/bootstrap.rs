@@ -1,7 +1,7 @@
 //! The decisions of the command that starts a cluster, without clock or I/O.
 //!
-//! Each member must be told the addresses of all. So every seat is reserved first, and the members are
-//! launched once each seat has come back in an offer, which is how Mesos confirms a reservation.
+//! Each member must be told the addresses of all. So resources are reserved for all first, and the members
+//! are launched once each reservation has come back in an offer, which is how Mesos confirms one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,52 +9,62 @@ use std::{
 };
 
 use crate::{
-    charter::Charter,
+    allocation::RemainingOffer,
+    descriptor::ClusterDescriptor,
     error::Error,
     launcher::Launcher,
+    member_reservation::{self, MemberReservation, is_reserved_by},
+    member_tasks::{MemberTasks, TaskKind, explain},
     protocol::{Call, Event, Offer, Operation, Reason, Resource, TaskId, TaskState, TaskStatus},
-    roster::{Duty, Roster, explain},
-    seat::{self, Seat, is_reserved_by},
-    stock::Stock,
 };
 
-/// How long to insist on spreading the seats over the agents.
+/// How long to insist on spreading the reservations over the agents.
 const SPREAD_WAIT: Duration = Duration::from_secs(15);
 /// After this time a reservation that has not come back counts as void. Mesos does not report that.
 const CONFIRMATION_WAIT: Duration = Duration::from_secs(15);
 const ATTEMPTS: usize = 3;
 
 /// A cluster whose members are being started.
-pub struct Founding {
-    pub charter: Charter,
+pub struct Bootstrap {
+    pub descriptor: ClusterDescriptor,
     launcher: Launcher,
     size: usize,
-    /// Seats on one agent, while the spread is insisted on.
+    /// Reservations on one agent, while the spread is insisted on.
     crowd_max: usize,
     spread_until: Duration,
-    /// The seats that have not come back yet, with the time of their reservation.
+    /// The reservations that have not come back yet, with the time at which each was made.
     unconfirmed: BTreeMap<String, Duration>,
-    roster: Roster,
-    failed: BTreeMap<Duty, BTreeSet<TaskId>>,
+    member_tasks: MemberTasks,
+    failed: BTreeMap<TaskKind, BTreeSet<TaskId>>,
     /// The last thing that went wrong.
     trouble: Option<String>,
 }
 
-impl Founding {
-    /// A charter that has seats keeps them. `agents` is how many could hold a seat.
-    pub fn new(charter: Charter, launcher: Launcher, agents: usize, now: Duration) -> Self {
-        let size = match charter.seats.len() {
+impl Bootstrap {
+    /// A descriptor that has reservations keeps them. `agents` is how many could hold a reservation.
+    pub fn new(descriptor: ClusterDescriptor, launcher: Launcher, agents: usize, now: Duration) -> Self {
+        let size = match descriptor.reservations.len() {
             0 => launcher.settings.job_managers as usize,
             size => size,
         };
         let (crowd_max, spread_until) = (size.div_ceil(agents.max(1)), now + SPREAD_WAIT);
-        let (unconfirmed, roster, failed, trouble) = Default::default();
-        Self { charter, launcher, size, crowd_max, spread_until, unconfirmed, roster, failed, trouble }
+        let (unconfirmed, member_tasks, failed, trouble) = Default::default();
+        Self {
+            descriptor,
+            launcher,
+            size,
+            crowd_max,
+            spread_until,
+            unconfirmed,
+            member_tasks,
+            failed,
+            trouble,
+        }
     }
 
-    /// Returns whether the seats are final.
-    pub fn is_seated(&self) -> bool {
-        self.charter.seats.len() == self.size && self.unconfirmed.is_empty()
+    /// Returns whether the reservations are final.
+    pub fn is_reserved(&self) -> bool {
+        self.descriptor.reservations.len() == self.size && self.unconfirmed.is_empty()
     }
 
     /// Says what the cluster waits for.
@@ -62,8 +72,9 @@ impl Founding {
         let role = &self.launcher.settings.role;
         match &self.trouble {
             Some(trouble) => trouble.clone(),
-            None if self.is_seated() => {
-                let addresses: Vec<_> = self.charter.seats.iter().map(Seat::address).collect();
+            None if self.is_reserved() => {
+                let addresses: Vec<_> =
+                    self.descriptor.reservations.iter().map(MemberReservation::address).collect();
                 format!("most of the JobManagers at {} do not answer", addresses.join(", "))
             }
             None => format!("Mesos has offered too little to the role `{role}`"),
@@ -87,15 +98,15 @@ impl Founding {
     }
 
     fn offers(&mut self, offers: &[Offer], now: Duration) -> Vec<Call> {
-        for seat in &self.charter.seats {
-            if offers.iter().any(|offer| seat.share_in(offer).is_some())
-                && self.unconfirmed.remove(&seat.id).is_some()
+        for reservation in &self.descriptor.reservations {
+            if offers.iter().any(|offer| reservation.share_in(offer).is_some())
+                && self.unconfirmed.remove(&reservation.id).is_some()
             {
                 self.trouble = None;
             }
         }
         for (id, _) in self.unconfirmed.extract_if(.., |_, since| now >= *since + CONFIRMATION_WAIT) {
-            self.charter.seats.retain(|seat| seat.id != id);
+            self.descriptor.reservations.retain(|reservation| reservation.id != id);
             let trouble = "Mesos has not made a reservation, so its ACLs may forbid this principal to reserve \
                            resources or to create volumes";
             self.trouble = Some(trouble.to_owned());
@@ -113,36 +124,42 @@ impl Founding {
     }
 
     fn operations(&mut self, offer: &Offer, now: Duration) -> Vec<Operation> {
-        let Charter { framework, seats, .. } = &self.charter;
-        let is_stray =
-            |it: &&Resource| is_reserved_by(it, framework) && !seats.iter().any(|seat| seat.holds(it));
-        let mut operations = seat::release(offer.resources.iter().filter(is_stray));
-        if !self.is_seated() {
+        let ClusterDescriptor { framework, reservations, .. } = &self.descriptor;
+        let is_stray = |it: &&Resource| {
+            is_reserved_by(it, framework) && !reservations.iter().any(|reservation| reservation.holds(it))
+        };
+        let mut operations = member_reservation::release(offer.resources.iter().filter(is_stray));
+        if !self.is_reserved() {
             self.reserve(offer, &mut operations, now);
             return operations;
         }
-        let tasks = self.roster.members(&self.charter, &self.launcher, offer, now);
+        let tasks = self.member_tasks.members(&self.descriptor, &self.launcher, offer, now);
         operations.extend((!tasks.is_empty()).then(|| Operation::launch(tasks)));
         operations
     }
 
     fn reserve(&mut self, offer: &Offer, operations: &mut Vec<Operation>, now: Duration) {
-        let (settings, seats) = (&self.launcher.settings, &mut self.charter.seats);
-        let here = seats.iter().filter(|seat| seat.agent == offer.agent_id).count();
+        let (settings, reservations) = (&self.launcher.settings, &mut self.descriptor.reservations);
+        let here = reservations.iter().filter(|reservation| reservation.agent == offer.agent_id).count();
         let crowd_max = if now < self.spread_until { self.crowd_max } else { self.size };
-        let mut stock = Stock::unreserved(offer);
-        // Even without the spread, one offer must leave seats for the others of its round.
+        let mut remaining = RemainingOffer::unreserved(offer);
+        // Even without the spread, one offer must leave members for the others of its round.
         for _ in here..crowd_max.min(here + self.crowd_max) {
-            let is_free = |member: &u32| seats.iter().all(|seat| seat.member != *member);
+            let is_free = |member: &u32| reservations.iter().all(|reservation| reservation.member != *member);
             let Some(member) = (1..=self.size as u32).find(is_free) else { return };
             let objection = settings.constraints.objection(offer, now);
-            match objection.map_or_else(|| stock.take(settings.job_manager), Err) {
+            match objection.map_or_else(|| remaining.take(settings.job_manager), Err) {
                 Ok(share) => {
-                    let (seat, reserve) =
-                        Seat::reserve(member, offer, share, &self.charter.framework, settings);
+                    let (reservation, reserve) = MemberReservation::reserve(
+                        member,
+                        offer,
+                        share,
+                        &self.descriptor.framework,
+                        settings,
+                    );
                     operations.extend(reserve);
-                    self.unconfirmed.insert(seat.id.clone(), now);
-                    seats.push(seat);
+                    self.unconfirmed.insert(reservation.id.clone(), now);
+                    reservations.push(reservation);
                 }
                 Err(objection) => {
                     let host = &offer.hostname;
@@ -156,16 +173,17 @@ impl Founding {
     }
 
     fn update(&mut self, status: &TaskStatus) -> Result<(), Error> {
-        let Some(duty @ Duty::Member(member)) = Duty::of(&status.task_id) else { return Ok(()) };
-        let failed = self.failed.entry(duty).or_default();
+        let Some(kind @ TaskKind::Member(member)) = TaskKind::of(&status.task_id) else { return Ok(()) };
+        let failed = self.failed.entry(kind).or_default();
         if status.state == TaskState::Failed {
             failed.insert(status.task_id.clone());
         }
         if failed.len() < ATTEMPTS && status.state != TaskState::Error {
             return Ok(());
         }
-        let seat = self.charter.seats.iter().find(|seat| seat.member == member);
-        let host = seat.map(|seat| seat.host.clone()).unwrap_or_default();
+        let reservation =
+            self.descriptor.reservations.iter().find(|reservation| reservation.member == member);
+        let host = reservation.map(|reservation| reservation.host.clone()).unwrap_or_default();
         Err(Error::Member { member, host, reason: explain(status), advice: advice(status) })
     }
 }

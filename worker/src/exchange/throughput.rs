@@ -16,7 +16,7 @@ const AVERAGING_WINDOW: Duration = Duration::from_secs(1);
 
 /// Estimates a consumer's throughput from the time between receiving an item and asking for the next.
 #[derive(Debug, Default)]
-pub struct Pace {
+pub struct ThroughputEstimator {
     /// When the consumer received the item that it is working on.
     handed_out: Option<Instant>,
     /// The size of that item.
@@ -26,7 +26,7 @@ pub struct Pace {
     busy_time: Duration,
 }
 
-impl Pace {
+impl ThroughputEstimator {
     /// Records that the consumer has finished the previous item and wants the next.
     pub fn asked(&mut self, now: Instant) {
         let Some(handed_out) = self.handed_out.take() else { return };
@@ -62,39 +62,46 @@ mod tests {
     const WITHIN: RangeInclusive<usize> = 1_000..=1_000_000;
 
     /// Simulates a consumer that waits `wait` for each batch and then spends `work` on it.
-    fn take(pace: &mut Pace, now: &mut Instant, bytes: usize, work: Duration, wait: Duration, times: usize) {
+    fn take(
+        throughput: &mut ThroughputEstimator,
+        now: &mut Instant,
+        bytes: usize,
+        work: Duration,
+        wait: Duration,
+        times: usize,
+    ) {
         for _ in 0..times {
-            pace.asked(*now);
+            throughput.asked(*now);
             *now += wait;
-            pace.handed_out(bytes, *now);
+            throughput.handed_out(bytes, *now);
             *now += work;
         }
-        pace.asked(*now);
+        throughput.asked(*now);
     }
 
     #[test]
     fn the_limit_follows_the_consumers_throughput() {
-        let (mut pace, mut now) = (Pace::default(), Instant::now());
-        assert_eq!(pace.limit(WITHIN), 1_000_000);
+        let (mut throughput, mut now) = (ThroughputEstimator::default(), Instant::now());
+        assert_eq!(throughput.limit(WITHIN), 1_000_000);
         // 100,000 bytes a second.
-        take(&mut pace, &mut now, 10_000, Duration::from_millis(100), Duration::ZERO, 100);
-        assert!((49_000..=51_000).contains(&pace.limit(WITHIN)), "{pace:?}");
+        take(&mut throughput, &mut now, 10_000, Duration::from_millis(100), Duration::ZERO, 100);
+        assert!((49_000..=51_000).contains(&throughput.limit(WITHIN)), "{throughput:?}");
         // The limit follows a tenfold speedup within seconds.
-        take(&mut pace, &mut now, 10_000, Duration::from_millis(10), Duration::ZERO, 1_000);
-        assert!((490_000..=510_000).contains(&pace.limit(WITHIN)), "{pace:?}");
+        take(&mut throughput, &mut now, 10_000, Duration::from_millis(10), Duration::ZERO, 1_000);
+        assert!((490_000..=510_000).contains(&throughput.limit(WITHIN)), "{throughput:?}");
     }
 
     #[test]
     fn waiting_for_the_producer_is_not_being_slow() {
-        let (mut pace, mut now) = (Pace::default(), Instant::now());
-        take(&mut pace, &mut now, 10_000, Duration::from_millis(1), Duration::from_secs(1), 100);
-        assert_eq!(pace.limit(WITHIN), 1_000_000);
+        let (mut throughput, mut now) = (ThroughputEstimator::default(), Instant::now());
+        take(&mut throughput, &mut now, 10_000, Duration::from_millis(1), Duration::from_secs(1), 100);
+        assert_eq!(throughput.limit(WITHIN), 1_000_000);
     }
 
     #[test]
     fn a_very_slow_consumer_gets_the_minimum_limit() {
-        let (mut pace, mut now) = (Pace::default(), Instant::now());
-        take(&mut pace, &mut now, 10, Duration::from_secs(10), Duration::ZERO, 10);
-        assert_eq!(pace.limit(WITHIN), 1_000);
+        let (mut throughput, mut now) = (ThroughputEstimator::default(), Instant::now());
+        take(&mut throughput, &mut now, 10, Duration::from_secs(10), Duration::ZERO, 10);
+        assert_eq!(throughput.limit(WITHIN), 1_000);
     }
 }

@@ -26,11 +26,11 @@ pub enum Element {
 /// `next`.
 pub trait Operator: Send {
     /// Processes a batch of input rows.
-    fn rows(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()>;
+    fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()>;
 
     /// Processes a watermark. Watermarks never decrease. Any rows that it triggers must be emitted before it
     /// is forwarded.
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         next.watermark(watermark)
     }
 
@@ -42,17 +42,17 @@ pub trait Operator: Send {
 
     /// Emits the next part of the pending output. Called until [`Self::has_more`] is false, before any
     /// further input.
-    fn go_on(&mut self, _next: &mut Next<'_>) -> Result<()> {
+    fn emit_more(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
     /// Called when the input becomes idle.
-    fn idle(&mut self, next: &mut Next<'_>) -> Result<()> {
+    fn handle_idle(&mut self, next: &mut Next<'_>) -> Result<()> {
         next.idle()
     }
 
     /// Called when a source split changes its status. Only operators chained to a source receive this.
-    fn split(&mut self, _split: SplitChange, _next: &mut Next<'_>) -> Result<()> {
+    fn handle_split(&mut self, _split: SplitChange, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
@@ -84,7 +84,7 @@ pub trait Operator: Send {
     }
 
     /// Sets the side output for late rows. Only called on operators that drop late rows.
-    fn hand_on_late(&mut self, _to: LateRows) {}
+    fn set_late_output(&mut self, _to: LateRows) {}
 
     /// Returns whether [`Self::restore`] should be called once per chunk, which allows state larger than
     /// memory.
@@ -103,7 +103,7 @@ pub trait Operator: Send {
     }
 
     /// Polls for lookup responses and emits the rows that are ready.
-    fn answers(&mut self, _next: &mut Next<'_>) -> Result<()> {
+    fn poll_lookups(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
@@ -113,7 +113,7 @@ pub trait Operator: Send {
     }
 
     /// Called when processing time has reached the timer. `now_ms` is the current time.
-    fn wake(&mut self, _now_ms: i64, _next: &mut Next<'_>) -> Result<()> {
+    fn handle_timer(&mut self, _now_ms: i64, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 }
@@ -143,18 +143,18 @@ pub enum Side {
 /// of both inputs.
 pub trait PairOperator: Send {
     /// Processes a batch from one of the inputs.
-    fn rows(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()>;
+    fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()>;
 
-    /// Processes a watermark, like [`Operator::watermark`].
-    fn watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()>;
+    /// Processes a watermark, like [`Operator::handle_watermark`].
+    fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()>;
 
     /// Returns whether output is still pending, like [`Operator::has_more`].
     fn has_more(&self) -> bool {
         false
     }
 
-    /// Emits the next part of the pending output, like [`Operator::go_on`].
-    fn go_on(&mut self, _next: &mut Next<'_>) -> Result<()> {
+    /// Emits the next part of the pending output, like [`Operator::emit_more`].
+    fn emit_more(&mut self, _next: &mut Next<'_>) -> Result<()> {
         Ok(())
     }
 
@@ -163,8 +163,8 @@ pub trait PairOperator: Send {
         0
     }
 
-    /// Sets the side output for late rows, like [`Operator::hand_on_late`].
-    fn hand_on_late(&mut self, _to: LateRows) {}
+    /// Sets the side output for late rows, like [`Operator::set_late_output`].
+    fn set_late_output(&mut self, _to: LateRows) {}
 
     /// Returns the state as of the barrier, like [`Operator::snapshot`].
     fn snapshot(&mut self) -> Result<Snapshot>;
@@ -199,7 +199,7 @@ impl<'a> Next<'a> {
             return Ok(());
         }
         match first(self.operators, self.out)? {
-            Some((first, rest)) => first.rows(batch, &mut Next::new(rest, self.out)),
+            Some((first, rest)) => first.process_batch(batch, &mut Next::new(rest, self.out)),
             None => {
                 self.out.push(Element::Rows(batch));
                 Ok(())
@@ -217,7 +217,7 @@ impl<'a> Next<'a> {
     /// Emits a watermark to the next operator.
     pub fn watermark(&mut self, watermark: Watermark) -> Result<()> {
         match first(self.operators, self.out)? {
-            Some((first, rest)) => first.watermark(watermark, &mut Next::new(rest, self.out)),
+            Some((first, rest)) => first.handle_watermark(watermark, &mut Next::new(rest, self.out)),
             None => {
                 self.out.push(Element::Watermark(watermark));
                 Ok(())
@@ -228,7 +228,7 @@ impl<'a> Next<'a> {
     /// Signals idleness to the next operator.
     pub fn idle(&mut self) -> Result<()> {
         match first(self.operators, self.out)? {
-            Some((first, rest)) => first.idle(&mut Next::new(rest, self.out)),
+            Some((first, rest)) => first.handle_idle(&mut Next::new(rest, self.out)),
             None => {
                 self.out.push(Element::Idle);
                 Ok(())
@@ -244,7 +244,7 @@ fn first<'a>(
 ) -> Result<Option<FirstAndRest<'a>>> {
     let Some((first, rest)) = operators.split_first_mut() else { return Ok(None) };
     while first.has_more() {
-        first.go_on(&mut Next::new(rest, out))?;
+        first.emit_more(&mut Next::new(rest, out))?;
     }
     Ok(Some((first, rest)))
 }

@@ -26,7 +26,7 @@ const RESERVED_NAMES: [&str; 6] =
 
 /// Files by their path in the working directory.
 #[derive(Default)]
-pub struct Shipment {
+pub struct ShipFiles {
     files: BTreeMap<String, Source>,
 }
 
@@ -39,7 +39,7 @@ enum Source {
     Remote(Resource),
 }
 
-impl Shipment {
+impl ShipFiles {
     /// Adds a file, directory or archive under its own name. `source` is a local path or an HDFS URL.
     pub async fn add(&mut self, site: &Site, source: &str, is_archive: bool) -> Result<(), Error> {
         if is_archive && !ARCHIVE_SUFFIXES.iter().any(|suffix| source.to_lowercase().ends_with(suffix)) {
@@ -167,12 +167,12 @@ mod tests {
         let file = dir.path().join("2026/euro rates.csv");
         fs::create_dir(dir.path().join("2026")).unwrap();
         fs::write(&file, "").unwrap();
-        let mut shipment = Shipment::default();
-        shipment.add_local("data", dir.path(), false).unwrap();
-        assert_eq!(shipment.names(), ["data", "data/2026/euro rates.csv"]);
-        assert!(shipment.contains(&file));
+        let mut ship_files = ShipFiles::default();
+        ship_files.add_local("data", dir.path(), false).unwrap();
+        assert_eq!(ship_files.names(), ["data", "data/2026/euro rates.csv"]);
+        assert!(ship_files.contains(&file));
         for name in ["data", "thalweg", "$HOME"] {
-            assert!(shipment.add_local(name, &file, false).unwrap_err().to_string().contains("rename it"));
+            assert!(ship_files.add_local(name, &file, false).unwrap_err().to_string().contains("rename it"));
         }
     }
 }

@@ -12,9 +12,9 @@ use std::{
 
 use super::{
     command::Command,
-    due::{Due, Start, Todo, due},
+    due::{Due, ScheduleAction, Start, due},
     settle::LATE_MAX,
-    state::{Reach, Schedules},
+    state::{ChangeScope, Schedules},
 };
 use crate::clock::Timestamp;
 
@@ -28,7 +28,7 @@ const AT_ONCE: Timestamp = Timestamp(0);
 
 /// Tells the leader which schedules need action, and when.
 #[derive(Debug, Default)]
-pub struct Agenda {
+pub struct DueQueue {
     entries: HashMap<Arc<str>, Entry>,
     /// The next checks of `entries`, ordered by time.
     order: BTreeSet<(Timestamp, Arc<str>)>,
@@ -50,18 +50,18 @@ struct Entry {
     waiters: BTreeSet<Arc<str>>,
 }
 
-impl Agenda {
+impl DueQueue {
     /// Queues a schedule that has changed, and those that wait for it, to be checked as soon as possible.
     pub fn look_at(&mut self, schedule: &str) {
-        self.changed(schedule, Reach::Downstream);
+        self.changed(schedule, ChangeScope::Downstream);
     }
 
     /// Like [`look_at`](Self::look_at), but spares the waiting schedules a change that cannot reach them.
-    pub fn changed(&mut self, schedule: &str, reach: Reach) {
+    pub fn changed(&mut self, schedule: &str, reach: ChangeScope) {
         let (schedule, entry) = self.entry(schedule);
         let waiters = match reach {
-            Reach::Downstream => std::mem::take(&mut entry.waiters),
-            Reach::Own => BTreeSet::new(),
+            ChangeScope::Downstream => std::mem::take(&mut entry.waiters),
+            ChangeScope::Own => BTreeSet::new(),
         };
         for waiter in std::iter::once(schedule).chain(waiters) {
             self.check_by(&waiter, AT_ONCE);
@@ -106,7 +106,7 @@ impl Agenda {
 
     /// Returns the actions that are due at `now`. The work per call is bounded. If some is left,
     /// [`deadline`](Self::deadline) is not later than `now`.
-    pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<Todo> {
+    pub fn due(&mut self, schedules: &Schedules, now: Timestamp) -> Vec<ScheduleAction> {
         self.observe(now);
         let mut all = Vec::new();
         for _ in 0..CHECKS_MAX {
@@ -119,7 +119,13 @@ impl Agenda {
         all
     }
 
-    fn check(&mut self, name: &Arc<str>, schedules: &Schedules, now: Timestamp, all: &mut Vec<Todo>) {
+    fn check(
+        &mut self,
+        name: &Arc<str>,
+        schedules: &Schedules,
+        now: Timestamp,
+        all: &mut Vec<ScheduleAction>,
+    ) {
         let Some(record) = schedules.get(name) else { return drop(self.entries.remove(name)) };
         let entry = self.entries.entry(name.clone()).or_default();
         let due = due(record, schedules, now, entry.last_look).unwrap_or_else(|error| {
@@ -161,21 +167,22 @@ impl Agenda {
 impl Entry {
     /// Adds to `all` the actions that are not under way. Each applied proposal brings another check, which
     /// would otherwise repeat those for all other runs.
-    fn pass_on_new(&mut self, due: Vec<Todo>, now: Timestamp, all: &mut Vec<Todo>) {
+    fn pass_on_new(&mut self, due: Vec<ScheduleAction>, now: Timestamp, all: &mut Vec<ScheduleAction>) {
         let (starting, mut proposed) =
             (std::mem::take(&mut self.starting), std::mem::take(&mut self.proposed));
         for todo in due {
             let is_underway = match &todo {
-                Todo::Start(start) => {
-                    let underway = starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
-                    self.starting.insert(start.key(), underway.copied().flatten());
-                    underway.is_some()
+                ScheduleAction::Start(start) => {
+                    let in_flight =
+                        starting.get(&start.key()).filter(|retry| retry.is_none_or(|at| at > now));
+                    self.starting.insert(start.key(), in_flight.copied().flatten());
+                    in_flight.is_some()
                 }
-                Todo::Propose(command) => run_of(command).is_some_and(|run| {
-                    let underway =
+                ScheduleAction::Propose(command) => run_of(command).is_some_and(|run| {
+                    let in_flight =
                         proposed.remove(&run).filter(|(sent, at)| *at > now && repeats(command, sent));
-                    let is_underway = underway.is_some();
-                    let sent = underway.unwrap_or_else(|| (command.clone(), now.after(PROPOSAL_TIMEOUT)));
+                    let is_underway = in_flight.is_some();
+                    let sent = in_flight.unwrap_or_else(|| (command.clone(), now.after(PROPOSAL_TIMEOUT)));
                     self.proposed.insert(run, sent);
                     is_underway
                 }),

@@ -3,16 +3,16 @@
 use thalweg_deploy::{hosted::ContainerStatus, system::Role};
 
 use crate::{
-    charter::Charter,
     client::{self, Client},
+    descriptor::ClusterDescriptor,
+    member_reservation::{MemberReservation, is_reserved_by},
+    member_tasks::{TaskKind, cause},
     protocol::{Agent, AgentId, Framework, FrameworkId, Frameworks, Resource, Task, TaskState},
-    roster::{Duty, cause},
-    seat::{Seat, is_reserved_by},
 };
 
 /// Whether a framework exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standing {
+pub enum FrameworkStatus {
     Live {
         name: String,
     },
@@ -21,7 +21,7 @@ pub enum Standing {
     Unknown,
 }
 
-impl Standing {
+impl FrameworkStatus {
     pub fn is_live(&self) -> bool {
         matches!(self, Self::Live { .. })
     }
@@ -43,9 +43,9 @@ impl Standing {
 
 /// A framework with its tasks, and all agents.
 #[derive(Debug)]
-pub struct Survey {
+pub struct FrameworkSnapshot {
     pub framework: FrameworkId,
-    pub standing: Standing,
+    pub status: FrameworkStatus,
     /// Those that have not ended.
     pub tasks: Vec<Task>,
     /// Those that have, as far as the master remembers, oldest first.
@@ -53,7 +53,7 @@ pub struct Survey {
     pub agents: Vec<Agent>,
 }
 
-impl Survey {
+impl FrameworkSnapshot {
     pub async fn take(client: &Client, framework: &FrameworkId) -> Result<Self, client::Error> {
         let (frameworks, tasks, agents) =
             tokio::try_join!(client.frameworks(), client.tasks(), client.agents())?;
@@ -62,7 +62,7 @@ impl Survey {
         let (ended, tasks) = tasks.partition(|task| task.state.is_terminal());
         Ok(Self {
             framework: framework.clone(),
-            standing: Standing::of(framework, &frameworks),
+            status: FrameworkStatus::of(framework, &frameworks),
             tasks,
             ended,
             agents,
@@ -82,30 +82,31 @@ impl Survey {
 
     /// Returns how many members run, or are being started.
     pub fn members(&self) -> usize {
-        let is_member = |task: &&Task| matches!(Duty::of(&task.task_id), Some(Duty::Member(_)));
+        let is_member = |task: &&Task| matches!(TaskKind::of(&task.task_id), Some(TaskKind::Member(_)));
         self.tasks.iter().filter(is_member).filter(|task| task.state != TaskState::Unreachable).count()
     }
 
     /// Lists the tasks, members first. A member that does not run is shown by its last task.
-    pub fn containers(&self, charter: &Charter) -> Vec<ContainerStatus> {
+    pub fn containers(&self, descriptor: &ClusterDescriptor) -> Vec<ContainerStatus> {
         let mut containers = Vec::new();
-        for seat in &charter.seats {
-            let sits = |task: &&Task| Duty::of(&task.task_id) == Some(Duty::Member(seat.member));
+        for reservation in &descriptor.reservations {
+            let sits =
+                |task: &&Task| TaskKind::of(&task.task_id) == Some(TaskKind::Member(reservation.member));
             let task = self.tasks.iter().find(sits).or_else(|| self.ended.iter().rfind(sits));
             containers.push(match task {
                 Some(task) => {
-                    ContainerStatus { host: seat.host.clone(), ..self.status(task, Role::JobManager) }
+                    ContainerStatus { host: reservation.host.clone(), ..self.status(task, Role::JobManager) }
                 }
                 None => ContainerStatus {
-                    name: format!("jobmanager-{}", seat.member),
+                    name: format!("jobmanager-{}", reservation.member),
                     role: Role::JobManager,
-                    host: seat.host.clone(),
+                    host: reservation.host.clone(),
                     state: TaskState::Unknown.to_string(),
                     reason: "the master knows no such task".to_owned(),
                 },
             });
         }
-        let workers = self.tasks.iter().filter(|task| Duty::of(&task.task_id).is_none());
+        let workers = self.tasks.iter().filter(|task| TaskKind::of(&task.task_id).is_none());
         containers.extend(workers.map(|task| self.status(task, Role::Worker)));
         containers
     }
@@ -125,15 +126,15 @@ impl Survey {
     }
 }
 
-/// Returns whether a cluster has ended, and is known to have left no seat behind.
-pub fn is_gone(charter: &Charter, frameworks: &Frameworks, agents: &[Agent]) -> bool {
-    let is_free = |seat: &Seat| {
-        let agent = agents.iter().find(|agent| agent.agent_info.id == seat.agent);
-        agent.is_some_and(|agent| !agent.total_resources.iter().any(|resource| seat.holds(resource)))
+/// Returns whether a cluster has ended, and is known to have left no reservation behind.
+pub fn is_gone(descriptor: &ClusterDescriptor, frameworks: &Frameworks, agents: &[Agent]) -> bool {
+    let is_free = |reservation: &MemberReservation| {
+        let agent = agents.iter().find(|agent| agent.agent_info.id == reservation.agent);
+        agent.is_some_and(|agent| !agent.total_resources.iter().any(|resource| reservation.holds(resource)))
     };
-    Standing::of(&charter.framework, frameworks) == Standing::Removed
-        && !charter.seats.is_empty()
-        && charter.seats.iter().all(is_free)
+    FrameworkStatus::of(&descriptor.framework, frameworks) == FrameworkStatus::Removed
+        && !descriptor.reservations.is_empty()
+        && descriptor.reservations.iter().all(is_free)
 }
 
 /// Returns whether the master offers an agent's resources.

@@ -1,5 +1,5 @@
 //! The control plane's interface to the webhooks, mail servers and commands that hear about scheduled runs.
-//! The leader decides what to send and when. The courier holds the operator's lists, and does the I/O.
+//! The leader decides what to send and when. The notifier holds the operator's lists, and does the I/O.
 
 use std::fmt::Debug;
 
@@ -9,7 +9,7 @@ use crate::schedules::{Message, Notify, Target, Undelivered};
 
 /// Delivers messages to the targets that the operator allows.
 #[async_trait]
-pub trait Courier: Debug + Send + Sync {
+pub trait Notifier: Debug + Send + Sync {
     /// Fails unless the operator allows the target. The error names the option to change. Does no I/O.
     fn admit(&self, target: &Target) -> Result<(), String>;
 
@@ -18,12 +18,12 @@ pub trait Courier: Debug + Send + Sync {
     async fn deliver(&self, target: &Target, message: &Message) -> Result<(), Undelivered>;
 }
 
-/// The courier of a JobManager that was given none, such as an embedded one. It allows no target.
+/// The notifier of a JobManager that was given none, such as an embedded one. It allows no target.
 #[derive(Debug)]
-pub(crate) struct NoCourier;
+pub(crate) struct NoNotifier;
 
 #[async_trait]
-impl Courier for NoCourier {
+impl Notifier for NoNotifier {
     fn admit(&self, _: &Target) -> Result<(), String> {
         Err("this JobManager sends no notices".to_owned())
     }
@@ -34,10 +34,10 @@ impl Courier for NoCourier {
 }
 
 /// Fails unless every target of a schedule is well-formed and allowed.
-pub(crate) fn admit(courier: &dyn Courier, notify: &[Notify]) -> Result<(), String> {
+pub(crate) fn admit(notifier: &dyn Notifier, notify: &[Notify]) -> Result<(), String> {
     for Notify { to, .. } in notify {
         let target = Target::parse(to).map_err(|error| error.to_string())?;
-        courier.admit(&target).map_err(|why| format!("cannot notify `{target}`: {why}"))?;
+        notifier.admit(&target).map_err(|why| format!("cannot notify `{target}`: {why}"))?;
     }
     Ok(())
 }

@@ -11,13 +11,13 @@ const MEGABYTE: u128 = 1 << 20;
 
 /// What one task takes, in thousandths of CPUs and of megabytes. It also takes one port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Needs {
+pub struct TaskRequirements {
     pub cpus: u64,
     pub memory: u64,
     pub disk: u64,
 }
 
-impl Needs {
+impl TaskRequirements {
     pub fn new(cpus: f64, memory_bytes: u64, disk_mb: u32) -> Self {
         let memory = (u128::from(memory_bytes) * 1000).div_ceil(MEGABYTE) as u64;
         Self { cpus: thousandths(cpus), memory, disk: u64::from(disk_mb) * 1000 }
@@ -26,16 +26,16 @@ impl Needs {
 
 /// The resources of one task.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Share {
+pub struct TaskResources {
     pub resources: Vec<Resource>,
     pub port: u16,
 }
 
 /// What is left of an offer.
 #[derive(Debug, Clone)]
-pub struct Stock(Vec<Resource>);
+pub struct RemainingOffer(Vec<Resource>);
 
-impl Stock {
+impl RemainingOffer {
     /// Takes what a worker may use. What is reserved for the role goes first, as other roles cannot use it.
     pub fn usable(offer: &Offer) -> Self {
         // Clusters that share a role are offered each other's reservations.
@@ -60,7 +60,7 @@ impl Stock {
     }
 
     /// Returns how many such tasks fit.
-    pub fn count(&self, needs: Needs) -> u32 {
+    pub fn count(&self, needs: TaskRequirements) -> u32 {
         let ports = self.0.iter().flat_map(port_ranges).map(|range| range.end - range.begin + 1).sum();
         let counts =
             scalars(needs).into_iter().filter_map(|(name, need)| self.amount(name).checked_div(need));
@@ -68,7 +68,7 @@ impl Stock {
     }
 
     /// Removes one task's resources, or says what is missing as a phrase about the offer.
-    pub fn take(&mut self, needs: Needs) -> Result<Share, String> {
+    pub fn take(&mut self, needs: TaskRequirements) -> Result<TaskResources, String> {
         for (name, need) in scalars(needs) {
             if self.amount(name) < need {
                 return Err(format!(
@@ -93,14 +93,17 @@ impl Stock {
         Ok(share)
     }
 
-    fn take_port(&mut self) -> Option<Share> {
+    fn take_port(&mut self) -> Option<TaskResources> {
         let resource = self.0.iter_mut().find(|resource| port_ranges(resource).next().is_some())?;
         let mut range: Vec<_> = port_ranges(resource).collect();
         let port = range[0].begin;
         range[0].begin += 1;
         resource.ranges = Some(Ranges { range });
         let ranges = Some(Ranges { range: vec![Range { begin: port, end: port }] });
-        Some(Share { resources: vec![Resource { ranges, ..resource.clone() }], port: port.try_into().ok()? })
+        Some(TaskResources {
+            resources: vec![Resource { ranges, ..resource.clone() }],
+            port: port.try_into().ok()?,
+        })
     }
 
     fn amount(&self, name: &str) -> u64 {
@@ -125,7 +128,7 @@ fn port_ranges(resource: &Resource) -> impl Iterator<Item = Range> {
     ranges.map(valid).filter(|range| range.begin <= range.end)
 }
 
-fn scalars(needs: Needs) -> [(&'static str, u64); 3] {
+fn scalars(needs: TaskRequirements) -> [(&'static str, u64); 3] {
     [("cpus", needs.cpus), ("mem", needs.memory), ("disk", needs.disk)]
 }
 
@@ -150,8 +153,8 @@ mod tests {
     use super::*;
     use crate::protocol::{DiskInfo, Marker, Reservation};
 
-    fn stock(resources: Vec<Resource>) -> Stock {
-        Stock::usable(&Offer { resources, ..Offer::default() })
+    fn remaining(resources: Vec<Resource>) -> RemainingOffer {
+        RemainingOffer::usable(&Offer { resources, ..Offer::default() })
     }
 
     fn reserved(labels: &[(&str, &str)], resource: Resource) -> Resource {
@@ -161,7 +164,7 @@ mod tests {
 
     #[test]
     fn a_worker_takes_its_roles_resources_first_and_never_a_job_managers() {
-        let mut stock = stock(vec![
+        let mut remaining = remaining(vec![
             Resource::scalar("cpus", 4.0),
             reserved(&[], Resource::scalar("cpus", 0.5)),
             reserved(&[(OWNER_LABEL, "other")], Resource::scalar("cpus", 8.0)),
@@ -174,21 +177,27 @@ mod tests {
             reserved(&[], Resource::scalar("cpus", 0.5)),
             Resource::scalar("cpus", 1.5),
         ];
-        assert_eq!(stock.take(Needs::new(2.0, 0, 0)).unwrap().resources, expected);
-        assert_eq!(stock.take(Needs::new(3.0, 0, 0)).unwrap_err(), "has 2.5 `cpus` of the 3 needed");
-        assert_eq!(stock.take(Needs::new(1.0, 0, 10)).unwrap_err(), "has 0 `disk` of the 10 needed");
-        assert_eq!(stock.take(Needs::new(1.0, 0, 0)).unwrap().port, 9);
-        assert_eq!(stock.take(Needs::new(1.0, 0, 0)).unwrap_err(), "has no free port");
+        assert_eq!(remaining.take(TaskRequirements::new(2.0, 0, 0)).unwrap().resources, expected);
+        assert_eq!(
+            remaining.take(TaskRequirements::new(3.0, 0, 0)).unwrap_err(),
+            "has 2.5 `cpus` of the 3 needed"
+        );
+        assert_eq!(
+            remaining.take(TaskRequirements::new(1.0, 0, 10)).unwrap_err(),
+            "has 0 `disk` of the 10 needed"
+        );
+        assert_eq!(remaining.take(TaskRequirements::new(1.0, 0, 0)).unwrap().port, 9);
+        assert_eq!(remaining.take(TaskRequirements::new(1.0, 0, 0)).unwrap_err(), "has no free port");
     }
 
     #[test]
     fn absurd_amounts_count_as_nothing_or_as_plenty() {
         let cpus =
             [f64::NAN, -1.0, f64::INFINITY, f64::INFINITY].map(|value| Resource::scalar("cpus", value));
-        assert_eq!(stock(cpus[..2].to_vec()).cores(), 0);
-        assert_eq!(stock(cpus.to_vec()).cores(), u32::MAX);
+        assert_eq!(remaining(cpus[..2].to_vec()).cores(), 0);
+        assert_eq!(remaining(cpus.to_vec()).cores(), u32::MAX);
         let ports = Resource::ranges("ports", [(9, 3), (0, 1), (65535, u64::MAX)]);
-        assert_eq!(stock(vec![ports]).count(Needs::new(0.0, 0, 0)), 2);
+        assert_eq!(remaining(vec![ports]).count(TaskRequirements::new(0.0, 0, 0)), 2);
     }
 
     proptest! {
@@ -198,10 +207,10 @@ mod tests {
             task_cpus in 0.01..3.0, task_bytes in 1..300u64 << 20,
         ) {
             let ports = Resource::ranges("ports", [(1, ports)]);
-            let mut stock = stock(vec![Resource::scalar("cpus", cpus), Resource::scalar("mem", memory), ports]);
-            let needs = Needs::new(task_cpus, task_bytes, 0);
-            let count = stock.count(needs) as usize;
-            let taken: BTreeSet<_> = std::iter::from_fn(|| Some(stock.take(needs).ok()?.port)).collect();
+            let mut remaining = remaining(vec![Resource::scalar("cpus", cpus), Resource::scalar("mem", memory), ports]);
+            let needs = TaskRequirements::new(task_cpus, task_bytes, 0);
+            let count = remaining.count(needs) as usize;
+            let taken: BTreeSet<_> = std::iter::from_fn(|| Some(remaining.take(needs).ok()?.port)).collect();
             prop_assert_eq!(taken.len(), count);
         }
     }

@@ -15,14 +15,14 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// The time that one command may take.
-pub struct Patience {
+pub struct Deadline {
     started: Instant,
     timeout: Duration,
     pub progress: Progress,
     said: Mutex<BTreeSet<String>>,
 }
 
-impl Patience {
+impl Deadline {
     pub fn new(timeout: Duration, progress: Progress) -> Self {
         Self { started: Instant::now(), timeout, progress, said: Mutex::default() }
     }

@@ -34,13 +34,13 @@ pub(super) enum Change {
 }
 
 #[derive(Default)]
-pub(super) struct Roster {
-    seats: BTreeMap<u64, Seat>,
+pub(super) struct QuorumPlanner {
+    member_states: BTreeMap<u64, MemberState>,
     reviewed_at: Option<Instant>,
     short_since: Option<Instant>,
 }
 
-struct Seat {
+struct MemberState {
     container: ContainerId,
     /// Known once the JobManager has called this leader.
     address: Option<String>,
@@ -54,14 +54,14 @@ pub(super) fn member_id(container: ContainerId) -> u64 {
     u64::from((container.attempt - 1) as u16) << 48 | u64::from(epoch) << 32 | u64::from(number)
 }
 
-impl Roster {
+impl QuorumPlanner {
     /// Notes a sign of life.
     pub fn hear(&mut self, container: ContainerId, address: String, now: Instant) {
-        let seat = Seat { container, address: Some(address), silent_since: now };
-        self.seats.insert(member_id(container), seat);
+        let member_state = MemberState { container, address: Some(address), silent_since: now };
+        self.member_states.insert(member_id(container), member_state);
     }
 
-    /// Gives a seat to exactly `containers`, and returns those that have been silent for too long.
+    /// Tracks exactly `containers`, and returns those that have been silent for too long.
     pub fn review(
         &mut self,
         containers: &[ContainerId],
@@ -69,21 +69,22 @@ impl Roster {
         settings: &Settings,
         now: Instant,
     ) -> Vec<ContainerId> {
-        self.seats.retain(|_, seat| containers.contains(&seat.container));
+        self.member_states.retain(|_, member_state| containers.contains(&member_state.container));
         for &container in containers {
-            let seat = Seat { container, address: None, silent_since: now };
-            self.seats.entry(member_id(container)).or_insert(seat);
+            let member_state = MemberState { container, address: None, silent_since: now };
+            self.member_states.entry(member_id(container)).or_insert(member_state);
         }
         // A leader that was paused must first hear the calls that have queued up.
         if self.reviewed_at.replace(now).is_some_and(|last| now - last > settings.silence_timeout / 2) {
             return Vec::new();
         }
-        let silent = self.seats.iter().filter(|(id, seat)| {
-            let has_started = seat.address.is_some() || members.iter().any(|member| member.id == **id);
+        let silent = self.member_states.iter().filter(|(id, member_state)| {
+            let has_started =
+                member_state.address.is_some() || members.iter().any(|member| member.id == **id);
             let timeout = if has_started { settings.silence_timeout } else { settings.start_timeout };
-            now - seat.silent_since > timeout
+            now - member_state.silent_since > timeout
         });
-        silent.map(|(_, seat)| seat.container).collect()
+        silent.map(|(_, member_state)| member_state.container).collect()
     }
 
     /// Returns the next change for `leader` to make.
@@ -95,11 +96,12 @@ impl Roster {
         now: Instant,
     ) -> Option<Change> {
         let recent = settings.join_interval * MISSED_JOINS_MAX;
-        let heard = self.seats.iter().filter(|(_, seat)| now - seat.silent_since <= recent);
+        let heard =
+            self.member_states.iter().filter(|(_, member_state)| now - member_state.silent_since <= recent);
         let alive: BTreeMap<_, _> =
-            heard.filter_map(|(id, seat)| Some((*id, seat.address.as_ref()?))).collect();
-        let (mut seated, gone): (Vec<_>, Vec<_>) =
-            members.iter().partition(|member| self.seats.contains_key(&member.id));
+            heard.filter_map(|(id, member_state)| Some((*id, member_state.address.as_ref()?))).collect();
+        let (mut tracked, gone): (Vec<_>, Vec<_>) =
+            members.iter().partition(|member| self.member_states.contains_key(&member.id));
         if let Some(learner) = gone.iter().find(|member| !member.votes) {
             return Some(Change::RemoveLearner(learner.id));
         }
@@ -110,12 +112,12 @@ impl Roster {
             return Some(Change::AddLearner(*id, address.to_string()));
         }
 
-        seated.retain(|member| member.votes || alive.contains_key(&member.id));
-        seated.sort_by_key(|member| (member.id != leader, !member.votes, !alive.contains_key(&member.id)));
-        if seated.len().is_multiple_of(2) {
-            seated.pop()?;
+        tracked.retain(|member| member.votes || alive.contains_key(&member.id));
+        tracked.sort_by_key(|member| (member.id != leader, !member.votes, !alive.contains_key(&member.id)));
+        if tracked.len().is_multiple_of(2) {
+            tracked.pop()?;
         }
-        let wanted: BTreeSet<_> = seated.iter().map(|member| member.id).collect();
+        let wanted: BTreeSet<_> = tracked.iter().map(|member| member.id).collect();
         let voters: BTreeSet<_> =
             members.iter().filter(|member| member.votes).map(|voter| voter.id).collect();
         self.short_since = (wanted.len() < voters.len()).then(|| self.short_since.unwrap_or(now));
@@ -143,10 +145,10 @@ mod tests {
 
     /// Returns the plan of leader 1 at once, and after waiting for a replacement.
     fn plans(alive: &[u64], voters: &[u64], learners: &[u64]) -> [Option<Change>; 2] {
-        let (mut roster, start) = (Roster::default(), Instant::now());
+        let (mut planner, start) = (QuorumPlanner::default(), Instant::now());
         [start, start + REPLACEMENT_WAIT].map(|now| {
-            alive.iter().for_each(|id| roster.hear(container(*id), format!("a:{id}"), now));
-            roster.plan(&members(voters, learners), 1, &settings(), now)
+            alive.iter().for_each(|id| planner.hear(container(*id), format!("a:{id}"), now));
+            planner.plan(&members(voters, learners), 1, &settings(), now)
         })
     }
 
@@ -176,10 +178,11 @@ mod tests {
 
     #[test]
     fn silence_counts_sooner_for_a_member_but_not_right_after_a_pause() {
-        let (mut roster, start) = (Roster::default(), Instant::now());
+        let (mut planner, start) = (QuorumPlanner::default(), Instant::now());
         let (containers, members) = ([container(2), container(3)], members(&[2], &[]));
-        let mut silent_at =
-            |seconds| roster.review(&containers, &members, &settings(), start + Duration::from_secs(seconds));
+        let mut silent_at = |seconds| {
+            planner.review(&containers, &members, &settings(), start + Duration::from_secs(seconds))
+        };
         assert!([0, 1, 20].into_iter().all(|seconds| silent_at(seconds).is_empty()));
         assert_eq!(silent_at(21), [container(2)]);
         assert_eq!([400, 401].map(silent_at)[1], containers);

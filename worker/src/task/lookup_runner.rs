@@ -1,7 +1,7 @@
 //! Runs the requests of a lookup join against the external table, in the background and with retries.
 //!
-//! The join operator holds a `Line`, a pair of channels. It sends a `Question` with a batch of keys, and
-//! receives an `Answer` with their rows.
+//! The join operator holds `LookupChannels`. It sends a `LookupRequest` with a batch of keys, and
+//! receives a `LookupResponse` with their rows.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,45 +15,45 @@ use tokio::{
     time::{Instant, sleep, timeout_at},
 };
 
-use crate::operator::lookup_join::line::{Answer, Line, Question};
+use crate::operator::lookup_join::channels::{LookupChannels, LookupRequest, LookupResponse};
 
 /// The delay before the first retry. It doubles with each further retry.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Fetches rows by key from an external table for one lookup join.
-pub struct Asker {
+pub struct LookupRunner {
     pub source: Arc<dyn KeyedSource>,
     pub max_retries: u64,
     /// The table's name, for error and log messages.
     pub table: String,
 }
 
-impl Asker {
+impl LookupRunner {
     /// Spawns the background task and returns its request and response queues, sized for `capacity`
     /// concurrent lookups. Dropping them ends the task and cancels pending lookups.
-    pub fn listen(self, capacity: u32, woken: &Arc<Notify>) -> Line {
-        let (questions, requests) = mpsc::channel(capacity as usize);
-        let (responses, answers) = mpsc::channel(capacity as usize);
-        let serving = self.serve(requests, responses, WakeOnDrop(Arc::clone(woken)));
+    pub fn listen(self, capacity: u32, woken: &Arc<Notify>) -> LookupChannels {
+        let (requests, incoming) = mpsc::channel(capacity as usize);
+        let (outgoing, responses) = mpsc::channel(capacity as usize);
+        let serving = self.serve(incoming, outgoing, WakeOnDrop(Arc::clone(woken)));
         tokio::spawn(tracing::Instrument::in_current_span(serving));
-        Line { questions, answers, woken: Arc::clone(woken) }
+        LookupChannels { requests, responses, woken: Arc::clone(woken) }
     }
 
     async fn serve(
         self,
-        mut requests: mpsc::Receiver<Question>,
-        responses: mpsc::Sender<Answer>,
+        mut incoming: mpsc::Receiver<LookupRequest>,
+        outgoing: mpsc::Sender<LookupResponse>,
         waker: WakeOnDrop,
     ) {
         let mut in_flight = FuturesUnordered::new();
         loop {
             tokio::select! {
-                question = requests.recv() => match question {
-                    Some(question) => in_flight.push(self.answer(question)),
+                request = incoming.recv() => match request {
+                    Some(request) => in_flight.push(self.look_up(request)),
                     None => return,
                 },
-                Some(answer) = in_flight.next() => {
-                    if responses.send(answer).await.is_err() {
+                Some(response) = in_flight.next() => {
+                    if outgoing.send(response).await.is_err() {
                         return;
                     }
                     waker.0.notify_one();
@@ -62,8 +62,8 @@ impl Asker {
         }
     }
 
-    async fn answer(&self, question: Question) -> Answer {
-        let Question { number, keys, delay, deadline } = question;
+    async fn look_up(&self, request: LookupRequest) -> LookupResponse {
+        let LookupRequest { number, keys, delay, deadline } = request;
         sleep(delay).await;
         let start = Instant::now();
         let rows = timeout_at(deadline, self.fetch_with_retries(&keys)).await.unwrap_or_else(|_| {
@@ -75,7 +75,7 @@ impl Asker {
                 keys.first().map_or(0, |keys| keys.len())
             )))
         });
-        Answer { number, rows }
+        LookupResponse { number, rows }
     }
 
     async fn fetch_with_retries(&self, keys: &[ArrayRef]) -> Result<Vec<RecordBatch>> {
