@@ -4,18 +4,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use thalweg_connectors::{BuiltinConnectors, Error, checkpoint_storage};
+use thalweg_connectors::{ConnectorRegistry, Error, checkpoint_storage};
 use thalweg_graph::{Failure, checkpoint::Manifest};
 use thalweg_scheduler::CheckpointStorage;
 
 /// Stores checkpoint manifests on a local disk or in HDFS.
 pub struct CheckpointFiles {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
 }
 
 impl CheckpointFiles {
     /// Creates a storage that uses the file systems and allowed paths of `connectors`.
-    pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
+    pub fn new(connectors: Arc<ConnectorRegistry>) -> Self {
         Self { connectors }
     }
 }

@@ -199,9 +199,9 @@ const SERVER_LOG: &str = "info,openraft=off,openraft::progress=warn";
 const CLIENT_LOG: &str = concat!(
     "error",
     // What the readers of files leave out or read as NULL.
-    ",thalweg_connectors::format=warn,thalweg_connectors::filesystem=warn",
+    ",thalweg_formats=warn,thalweg_files=warn",
     // A service that does not answer.
-    ",thalweg_connectors::outage=warn",
+    ",thalweg_connector_core::outage=warn",
     // A bounded generator that runs as a batch, and state that a restore discards.
     ",thalweg_plan::session::mode=warn,thalweg_plan::planner::recovery=warn",
     // The client reports a failed job itself.

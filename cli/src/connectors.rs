@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use thalweg_connectors::{
-    BuiltinConnectors, ConnectorsConfig, file_system::retry::Patience, keyring::Keyring,
+    ConnectorRegistry, ConnectorsConfig, keyring::Keyring, storage::hdfs::retry::Timeouts,
 };
 use thalweg_graph::{Options, options};
 use thalweg_worker::WorkerConfig;
@@ -12,28 +12,28 @@ use tokio::runtime::Handle;
 
 /// Opens the connectors for planning and committing. HDFS I/O runs on the current runtime, never on compute
 /// threads.
-pub fn open(options: &Options) -> Result<Arc<BuiltinConnectors>> {
+pub fn open(options: &Options) -> Result<Arc<ConnectorRegistry>> {
     open_with(options, ConnectorsConfig::default())
 }
 
 /// Opens the connectors for a worker. Their buffers count against the worker's memory.
-pub fn open_for(options: &Options, worker: &WorkerConfig) -> Result<Arc<BuiltinConnectors>> {
+pub fn open_for(options: &Options, worker: &WorkerConfig) -> Result<Arc<ConnectorRegistry>> {
     let memory_pool = Some(thalweg_worker::memory::pool(worker.memory_bytes));
     open_with(options, ConnectorsConfig { memory_pool, ..ConnectorsConfig::default() })
 }
 
-fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<BuiltinConnectors>> {
-    let patience = Patience::of(options.get(&options::HDFS_RETRY_TIMEOUT)?);
+fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<ConnectorRegistry>> {
+    let hdfs_timeouts = Timeouts::of(options.get(&options::HDFS_RETRY_TIMEOUT)?);
     let folders = [options.get(&options::CHECKPOINT_DIR)?, options.get(&options::SAVEPOINT_DIR)?];
     let config = ConnectorsConfig {
-        patience,
+        hdfs_timeouts,
         io_runtime: Some(Handle::current()),
         allowed_paths: split_list(&options.get(&options::PATHS_ALLOW)?),
         state_paths: folders.into_iter().filter(|folder| !folder.is_empty()).collect(),
         keyring: Keyring::of(options),
         ..config
     };
-    BuiltinConnectors::new(config).context("cannot set up the connectors")
+    thalweg_connectors::registry(config).context("cannot set up the connectors")
 }
 
 fn split_list(text: &str) -> Vec<String> {

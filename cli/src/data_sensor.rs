@@ -7,26 +7,21 @@ mod verdict;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use thalweg_connectors::{
-    BuiltinConnectors,
-    awaited::{self, Found},
-    kafka,
-};
-use thalweg_graph::{FailureKind, Options, table::TableDescriptor};
+use thalweg_connectors::{ConnectorRegistry, awaited, condition::Found};
+use thalweg_graph::{FailureKind, Options};
 use thalweg_scheduler::{
     Sensor,
     catalogs::CatalogAccess,
     clock::Timestamp,
     schedules::{Condition, KnownMatches, Look, Match, Probe, ProbeResult, partition_values},
 };
-use tokio::task::spawn_blocking;
 
 use self::tables::Tables;
 
 /// Looks at files, partitions and topics as the JobManager's user, within `security.paths.allow`.
 #[derive(Debug)]
 pub struct DataSensor {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     tables: Tables,
 }
 
@@ -52,7 +47,7 @@ impl From<thalweg_connectors::Error> for Blind {
 
 impl DataSensor {
     /// Creates a sensor for a cluster with these options.
-    pub fn new(connectors: Arc<BuiltinConnectors>, cluster: &Options) -> Self {
+    pub fn new(connectors: Arc<ConnectorRegistry>, cluster: &Options) -> Self {
         Self { tables: Tables::new(connectors.clone(), cluster), connectors }
     }
 
@@ -74,11 +69,14 @@ impl DataSensor {
             Condition::Partition { partition, .. } => {
                 let wanted = partition_values(partition).map_err(Blind::lasting)?;
                 let table = self.tables.of(probe).await?;
-                awaited::partitions(file_systems, &table, &wanted, &is_known).await?
+                self.connectors.complete_partitions(&table, &wanted, &is_known).await?
             }
             Condition::Topic { .. } => {
-                let table = self.ready_to_connect(self.tables.of(probe).await?).await?;
-                let progress = kafka::progress(&table, probe.time.0.try_into().unwrap_or(i64::MAX)).await?;
+                let table = self.tables.of(probe).await?;
+                let progress = self
+                    .connectors
+                    .topic_progress(&table, probe.time.0.try_into().unwrap_or(i64::MAX))
+                    .await?;
                 return Ok(verdict::of_topic(&progress, probe.time));
             }
             Condition::Watermark { .. } => {
@@ -91,17 +89,6 @@ impl DataSensor {
         } else {
             verdict::of_matches(&probe.condition, &matches, now)
         })
-    }
-
-    /// Checks a Kafka table's TLS files against the allowlist, and decrypts its secrets. Both read local
-    /// files, which blocks for as long as a mount hangs.
-    async fn ready_to_connect(&self, table: Arc<TableDescriptor>) -> Result<TableDescriptor, Blind> {
-        let connectors = self.connectors.clone();
-        let preparing = spawn_blocking(move || {
-            kafka::files_of(&table).try_for_each(|file| connectors.file_systems().check_file(file))?;
-            Ok(connectors.keyring().revealed(&table)?.into_owned())
-        });
-        preparing.await.map_err(Blind::lasting)?
     }
 }
 

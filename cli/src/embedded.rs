@@ -7,7 +7,7 @@ use std::{sync::Arc, thread, time::Duration};
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use futures::StreamExt as _;
-use thalweg_connectors::BuiltinConnectors;
+use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{
     JobId, Options, WorkerId,
     checkpoint::AfterBarrier,
@@ -42,7 +42,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub struct Embedded {
     job_manager: JobManager,
     worker: Worker,
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     catalogs: Arc<Folders>,
     threads: u32,
     checkpoints: ScratchCheckpoints,

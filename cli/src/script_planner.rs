@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::ipc::reader::StreamReader;
 use async_trait::async_trait;
-use thalweg_connectors::BuiltinConnectors;
+use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{JobGraph, JobId, Options, SqlError, catalog::Change, options, sql_error::SqlErrorCode};
 use thalweg_plan::{
     Outcome, Session, Statement, StatementKind, Target,
@@ -19,13 +19,13 @@ use crate::{
 
 /// Plans each submitted script in a new SQL session.
 pub struct ScriptPlanner {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     tables: ParsedTables,
 }
 
 impl ScriptPlanner {
     /// Creates a planner that accesses tables through `connectors`.
-    pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
+    pub fn new(connectors: Arc<ConnectorRegistry>) -> Self {
         Self { connectors, tables: ParsedTables::default() }
     }
 }
@@ -83,7 +83,7 @@ fn describe(statement: &Statement) -> ScriptStatement {
 }
 
 struct SessionScript {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     session: Session,
     parsed: Vec<Statement>,
     statements: Vec<ScriptStatement>,

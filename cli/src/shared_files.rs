@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
-use thalweg_connectors::{BuiltinConnectors, Error, file_system::Location};
+use thalweg_connectors::{ConnectorRegistry, Error, storage::Location};
 use thalweg_graph::{
     Failure, Options,
     options::{self, Key},
@@ -22,7 +22,7 @@ const IN_PROGRESS_PREFIX: &str = ".";
 const QUORUM_FOLDER: &str = "quorum";
 
 /// Opens the job history if `jobmanager.archive.fs.dir` is set.
-pub fn history(options: &Options, connectors: &Arc<BuiltinConnectors>) -> Result<Option<History>> {
+pub fn history(options: &Options, connectors: &Arc<ConnectorRegistry>) -> Result<Option<History>> {
     let folder: String = options.get(&options::ARCHIVE_DIR)?;
     if folder.is_empty() {
         return Ok(None);
@@ -35,7 +35,7 @@ pub fn history(options: &Options, connectors: &Arc<BuiltinConnectors>) -> Result
 /// Opens a quorum's graph and artifact stores. Returns `None` if no shared directory is configured.
 pub fn of_quorum(
     options: &Options,
-    connectors: &Arc<BuiltinConnectors>,
+    connectors: &Arc<ConnectorRegistry>,
 ) -> Result<Option<(Arc<GraphStore>, SharedArtifacts)>> {
     let Some((folder, key)) = quorum_folder(options)? else { return Ok(None) };
     let open = |contents, name| -> Result<Arc<dyn SharedFolder>> {
@@ -64,7 +64,7 @@ struct SharedFiles {
     /// Describes the files in error messages, such as "an artifact".
     contents: &'static str,
     folder: String,
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
 }
 
 impl SharedFiles {
@@ -73,7 +73,7 @@ impl SharedFiles {
         contents: &'static str,
         folder: String,
         key: &Key<String>,
-        connectors: &Arc<BuiltinConnectors>,
+        connectors: &Arc<ConnectorRegistry>,
     ) -> Result<Self> {
         let files = Self { contents, folder, connectors: connectors.clone() };
         files.locate().map_err(|error| {
@@ -83,7 +83,7 @@ impl SharedFiles {
     }
 
     fn locate(&self) -> Result<Location, Error> {
-        self.connectors.file_systems().locate_operators(&self.folder)
+        self.connectors.file_systems().locate_configured(&self.folder)
     }
 
     fn failure(&self, verb: &str, error: &Error) -> Failure {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use thalweg_connectors::{BuiltinConnectors, commit};
+use thalweg_connectors::{ConnectorRegistry, commit};
 use thalweg_graph::{
     Failure, FailureKind, JobId,
     table::{Committable, SinkDescriptor},
@@ -12,12 +12,12 @@ use thalweg_scheduler::Committer;
 
 /// Commits, rolls back and aborts the output of sinks.
 pub struct TableCommitter {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
 }
 
 impl TableCommitter {
     /// Creates a committer that accesses tables through `connectors`.
-    pub fn new(connectors: Arc<BuiltinConnectors>) -> Self {
+    pub fn new(connectors: Arc<ConnectorRegistry>) -> Self {
         Self { connectors }
     }
 }
@@ -53,7 +53,7 @@ impl Committer for TableCommitter {
     }
 
     async fn roll_back(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure> {
-        let withdrawn = commit::withdraw(&self.connectors, sink, committables).await;
+        let withdrawn = commit::roll_back(&self.connectors, sink, committables).await;
         withdrawn.map_err(|error| failure("cannot roll back the output", sink, &error))
     }
 

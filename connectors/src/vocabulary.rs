@@ -4,21 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    blackhole,
-    builtin::CONNECTORS,
-    datagen, filesystem,
-    format::{
-        self, FileFormat,
-        options::{LEGACY_ROWS, SESSION_ZONE},
-        record::{self, RecordFormat},
-    },
-    jdbc, kafka,
-    lookup::{FULL_CACHE_OPTIONS, KEYED_OPTIONS},
-    nexmark,
-    options::{COMMON_OPTIONS, Known, TableOptions, Takes},
-    print,
+use thalweg_connector_core::options::{TableOptions, ValueType};
+use thalweg_formats::{
+    FileFormat, detect,
+    options::{LEGACY_ROWS, SESSION_ZONE},
 };
+
+use crate::builtin::CONNECTORS;
 
 /// Option names, each with the values that it can have if those are few.
 pub type Vocabulary = BTreeMap<String, Vec<&'static str>>;
@@ -28,63 +20,30 @@ pub type Vocabulary = BTreeMap<String, Vec<&'static str>>;
 pub fn table_options(given: &BTreeMap<String, String>, columns: &[String]) -> Vocabulary {
     let given = TableOptions(given);
     let mut all = Vocabulary::new();
-    match given.text("connector").unwrap_or_default() {
-        "filesystem" => {
-            add(&mut all, "", &[filesystem::options::OPTIONS, FULL_CACHE_OPTIONS, COMMON_OPTIONS].concat());
-            all.insert("format".to_owned(), FileFormat::names().collect());
-            if let Some(format) = given.text("format").and_then(|name| FileFormat::parse(name).ok()) {
-                add(&mut all, "", format::options::of(format));
-            }
+    if let Ok(connector) = CONNECTORS.get(given.text("connector").unwrap_or_default()) {
+        for (name, option) in connector.options(given, columns).0 {
+            let values = match option.value_type {
+                // The planner sets these two.
+                _ if [SESSION_ZONE.name, LEGACY_ROWS.name].contains(&option.name) => continue,
+                ValueType::Refused(_) => continue,
+                ValueType::Bool => vec!["true", "false"],
+                ValueType::OneOf(words) => words.to_vec(),
+                ValueType::Text
+                | ValueType::Number
+                | ValueType::Size
+                | ValueType::Duration
+                | ValueType::Character => Vec::new(),
+            };
+            all.insert(name, values);
         }
-        connector @ ("kafka" | "upsert-kafka") => {
-            add(&mut all, "", &[&kafka::options::general(connector), COMMON_OPTIONS].concat());
-            for prefix in ["", "key.", "value."] {
-                add_record_format(&mut all, prefix, given);
-            }
-        }
-        "jdbc" => add(&mut all, "", &[jdbc::options::OPTIONS, KEYED_OPTIONS].concat()),
-        "datagen" => {
-            add(&mut all, "", datagen::OPTIONS);
-            for column in columns {
-                add(&mut all, &format!("fields.{column}."), datagen::COLUMN_OPTIONS);
-            }
-        }
-        "nexmark" => add(&mut all, "", nexmark::OPTIONS),
-        "print" => add(&mut all, "", print::OPTIONS),
-        "blackhole" => add(&mut all, "", blackhole::OPTIONS),
-        _ => {}
     }
-    all.insert("connector".to_owned(), CONNECTORS.to_vec());
+    all.insert("connector".to_owned(), CONNECTORS.included().map(|(name, _)| name).collect());
     all
 }
 
 /// Returns the format whose options a query may give for a path. CSV has the most to set.
 pub fn likely_format(path: &str) -> &'static str {
-    format::detect::format_by_name(path).unwrap_or(FileFormat::Csv).name()
-}
-
-fn add_record_format(all: &mut Vocabulary, prefix: &str, given: TableOptions<'_>) {
-    let name = format!("{prefix}format");
-    let Some(values) = all.get_mut(&name) else { return };
-    values.extend(RecordFormat::names());
-    if let Some(format) = given.text(&name).and_then(|name| RecordFormat::parse(name).ok()) {
-        add(all, prefix, record::options_of(format));
-    }
-}
-
-fn add(all: &mut Vocabulary, prefix: &str, options: &[Known]) {
-    // The planner sets these two.
-    for option in
-        options.iter().filter(|option| ![SESSION_ZONE.name, LEGACY_ROWS.name].contains(&option.name))
-    {
-        let values = match option.takes {
-            Takes::Refused(_) => continue,
-            Takes::Bool => vec!["true", "false"],
-            Takes::OneOf(words) => words.to_vec(),
-            Takes::Text | Takes::Number | Takes::Size | Takes::Duration | Takes::Character => Vec::new(),
-        };
-        all.insert(format!("{prefix}{}", option.name), values);
-    }
+    detect::format_by_name(path).unwrap_or(FileFormat::Csv).name()
 }
 
 #[cfg(test)]
@@ -101,12 +60,13 @@ mod tests {
     #[test]
     fn every_connector_has_options() {
         assert_eq!(of(&[]).into_keys().collect::<Vec<_>>(), ["connector"]);
-        for connector in CONNECTORS {
+        for (connector, _) in CONNECTORS.included() {
             assert!(of(&[("connector", connector)]).len() > 1, "{connector}");
         }
         assert_eq!(of(&[("connector", "datagen")])["fields.id.kind"], ["random", "sequence"]);
     }
 
+    #[cfg(feature = "kafka")]
     #[test]
     fn the_options_of_a_format_follow_its_prefix() {
         let upsert = of(&[("connector", "upsert-kafka"), ("key.format", "raw"), ("value.format", "json")]);

@@ -10,7 +10,7 @@ use arrow::{
 };
 use datafusion::error::{DataFusionError, Result};
 use parking_lot::Mutex;
-use thalweg_connectors::format::record::{EncodeRecords as _, JsonRecordEncoder};
+use thalweg_formats::record::{EncodeRecords as _, JsonRecordEncoder};
 use thalweg_plan::{functions::zone::Zone, stream::late_columns};
 
 use crate::evaluate::times::times;

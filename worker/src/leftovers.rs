@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use thalweg_connectors::{BuiltinConnectors, Error, leftovers};
+use thalweg_connector_core::{ConnectorRegistry, Error, leftovers};
 use thalweg_graph::{Attempt, JobId, VertexOutput};
 
 use crate::task::attempt::TaskAttempt;
@@ -37,7 +37,7 @@ impl Leftovers {
     }
 
     /// Removes the files, unless the job could still be restored from them. Failures are only logged.
-    pub async fn remove(self, job: JobId, connectors: &BuiltinConnectors) {
+    pub async fn remove(self, job: JobId, connectors: &ConnectorRegistry) {
         match tokio::time::timeout(CLEANUP_TIMEOUT, self.try_remove(connectors)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
@@ -49,7 +49,7 @@ impl Leftovers {
         }
     }
 
-    async fn try_remove(&self, connectors: &BuiltinConnectors) -> Result<(), Error> {
+    async fn try_remove(&self, connectors: &ConnectorRegistry) -> Result<(), Error> {
         // `remove_state` returns `true` if the job can still be restored. Its staged output must then stay.
         if let Some(folder) = &self.checkpoints
             && leftovers::remove_state(connectors, folder).await?

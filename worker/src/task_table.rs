@@ -16,7 +16,7 @@ use datafusion::{
     prelude::SessionContext,
 };
 use parking_lot::Mutex;
-use thalweg_connectors::BuiltinConnectors;
+use thalweg_connector_core::ConnectorRegistry;
 use thalweg_graph::{
     Attempt, CheckpointId, Failure, JobId, Options, TaskDescriptor, TaskReport, Term, checkpoint::Barrier,
     exchange::ResultPartitionId,
@@ -44,7 +44,7 @@ pub type LogReader = Box<dyn Fn(JobId) -> JobLog + Send + Sync>;
 /// Starts, tracks and cancels the tasks of one worker.
 pub struct TaskTable {
     pub exchange: Arc<Exchange>,
-    pub connectors: Arc<BuiltinConnectors>,
+    pub connectors: Arc<ConnectorRegistry>,
     /// The memory pool, spill directories and object stores.
     pub runtime_env: Arc<RuntimeEnv>,
     /// The runtime on which tasks run.
@@ -92,7 +92,7 @@ impl TaskTable {
     /// Creates an empty task table.
     pub fn new(
         exchange: Arc<Exchange>,
-        connectors: Arc<BuiltinConnectors>,
+        connectors: Arc<ConnectorRegistry>,
         runtime_env: Arc<RuntimeEnv>,
         compute: Handle,
         slots: u32,

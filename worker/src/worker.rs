@@ -9,7 +9,7 @@ use std::{
 };
 
 use datafusion::error::DataFusionError;
-use thalweg_connectors::BuiltinConnectors;
+use thalweg_connector_core::ConnectorRegistry;
 use thalweg_graph::{JobId, WorkerId};
 use thalweg_plan::connect::Connectors as _;
 use thalweg_rpc::JobLog;
@@ -64,7 +64,7 @@ impl Worker {
     /// a tokio runtime, which then handles heartbeats and sockets.
     pub async fn start(
         config: WorkerConfig,
-        connectors: Arc<BuiltinConnectors>,
+        connectors: Arc<ConnectorRegistry>,
         link: LeaderLink,
     ) -> Result<Worker, Error> {
         panic::note_locations();

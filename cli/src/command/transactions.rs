@@ -1,14 +1,17 @@
 //! `thalweg transactions`: cleans up Kafka transactions that a job left open and will never finish.
 
+#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the flags are parsed before the refusal"))]
+
 use std::{
     collections::BTreeMap,
     io::{self, Write as _},
 };
 
 use anyhow::{Context as _, Result, bail};
-use chrono::DateTime;
 use clap::Subcommand;
-use thalweg_connectors::{Error, checkpoint_storage, commit, kafka::sink::Operator};
+#[cfg(feature = "kafka")]
+use thalweg_connectors::kafka::sink::TransactionAdmin;
+use thalweg_connectors::{Error, checkpoint_storage, commit};
 
 use crate::{
     config::{self, ConfigArgs},
@@ -62,25 +65,33 @@ struct KafkaArgs {
     properties: Vec<String>,
 }
 
+#[cfg(feature = "kafka")]
 impl KafkaArgs {
-    async fn connect(&self) -> Result<Operator> {
-        Operator::connect(&self.servers, &properties(&self.properties)?).await.map_err(chained)
+    async fn connect(&self) -> Result<TransactionAdmin> {
+        TransactionAdmin::connect(&self.servers, &properties(&self.properties)?).await.map_err(chained)
     }
 }
 
 pub async fn run(args: Args) -> Result<()> {
     match args.action {
+        #[cfg(feature = "kafka")]
         Action::List { kafka, prefix } => list(&kafka, prefix.as_deref()).await,
         Action::Commit { config, checkpoint, properties } => commit(&config, &checkpoint, &properties).await,
+        #[cfg(feature = "kafka")]
         Action::Abort { kafka, prefix } => abort(&kafka, &prefix).await,
+        #[cfg(not(feature = "kafka"))]
+        Action::List { .. } | Action::Abort { .. } => {
+            thalweg_connectors::CONNECTORS.get("kafka").map(drop).map_err(chained)
+        }
     }
 }
 
+#[cfg(feature = "kafka")]
 async fn list(kafka: &KafkaArgs, prefix: Option<&str>) -> Result<()> {
     let open = kafka.connect().await?.open_transactions(prefix).await.map_err(chained)?;
     let mut out = io::stdout().lock();
     for transaction in &open {
-        let begun = transaction.begun_ms.and_then(DateTime::from_timestamp_millis);
+        let begun = transaction.begun_ms.and_then(chrono::DateTime::from_timestamp_millis);
         let begun = begun.map_or("unknown".to_owned(), |begun| begun.to_rfc3339());
         writeln!(
             out,
@@ -113,6 +124,7 @@ async fn commit(config: &ConfigArgs, checkpoint: &str, given: &[String]) -> Resu
     Ok(())
 }
 
+#[cfg(feature = "kafka")]
 async fn abort(kafka: &KafkaArgs, prefix: &str) -> Result<()> {
     let aborted = kafka.connect().await?.abort(prefix).await.map_err(chained)?;
     let mut out = io::stdout().lock();

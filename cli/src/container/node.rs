@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use thalweg_connectors::file_system::allowed::WORKING_DIRECTORY;
+use thalweg_connectors::storage::allowed::WORKING_DIRECTORY;
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
 use thalweg_yarn::launch::Manifest;

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use thalweg_connectors::BuiltinConnectors;
+use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{Options, table::TableDescriptor};
 use thalweg_plan::{Session, Target, session::ParsedTables};
 use thalweg_scheduler::{
@@ -26,7 +26,7 @@ const KEPT_FOR: Duration = Duration::from_secs(60);
 type Resolved = BTreeMap<(Arc<Scope>, String), Arc<TableDescriptor>>;
 
 pub(super) struct Tables {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     /// The cluster's options that a session starts with.
     options: Options,
     catalogs: OnceLock<Arc<QuorumCatalogs>>,
@@ -43,7 +43,7 @@ impl fmt::Debug for Tables {
 }
 
 impl Tables {
-    pub(super) fn new(connectors: Arc<BuiltinConnectors>, cluster: &Options) -> Self {
+    pub(super) fn new(connectors: Arc<ConnectorRegistry>, cluster: &Options) -> Self {
         Self {
             connectors,
             options: cluster.of_jobs(),

@@ -2,7 +2,7 @@
 //!
 //! A reason is replicated whenever it changes, so it names times and never how long ago they were.
 
-use thalweg_connectors::kafka::Progress;
+use thalweg_connectors::condition::TopicProgress;
 use thalweg_scheduler::{
     clock::Timestamp,
     schedules::{Condition, Match, ProbeResult, quiet_period},
@@ -32,7 +32,7 @@ pub(super) fn of_matches(condition: &Condition, matches: &[Match], now: Timestam
     })
 }
 
-pub(super) fn of_topic(progress: &Progress, time: Timestamp) -> ProbeResult {
+pub(super) fn of_topic(progress: &TopicProgress, time: Timestamp) -> ProbeResult {
     let Some((topic, partition)) = progress.behind.first() else {
         return match progress.partitions {
             0 => ProbeResult::NotYet("no topic matches the table's `topic-pattern`".to_owned()),

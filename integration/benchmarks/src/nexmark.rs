@@ -19,7 +19,7 @@ use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use thalweg::Client;
-use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig};
+use thalweg_connectors::ConnectorsConfig;
 use thalweg_graph::{
     JobGraph, JobId, JobVertex, Options, RuntimeMode, source::Split, sql_error::SqlErrorCode,
 };
@@ -223,7 +223,7 @@ async fn job(
     let internal =
         |error: anyhow::Error| thalweg_graph::SqlError::new(SqlErrorCode::Internal, format!("{error:#}"));
     let connectors =
-        BuiltinConnectors::new(ConnectorsConfig::default()).map_err(|error| internal(error.into()))?;
+        thalweg_connectors::registry(ConnectorsConfig::default()).map_err(|error| internal(error.into()))?;
     let mut session = Session::new(connectors, options.clone(), Target::Embedded { threads: parallelism });
     let (before, query) = events.query(query).map_err(internal)?;
     let script = format!("{};\n{before};\n{}", events.tables().map_err(internal)?, into_blackhole(&query));
@@ -237,7 +237,7 @@ async fn job(
 
 /// Returns the CPU seconds needed to read all of the job's sources and discard the rows.
 async fn source_cpu_s(graph: &JobGraph, options: &Options) -> Result<f64> {
-    let connectors = BuiltinConnectors::new(ConnectorsConfig::default())?;
+    let connectors = thalweg_connectors::registry(ConnectorsConfig::default())?;
     let runtime = thalweg_plan::connect::Connectors::runtime_env(connectors.as_ref());
     let context = session_state(options, runtime, 1).task_ctx();
     let used = usage::current();

@@ -14,7 +14,7 @@ use datafusion::{
     },
     physical_plan::{ExecutionPlan as _, execution_plan::replace_children_if_necessary, filter::FilterExec},
 };
-use thalweg_connectors::filesystem::filtered_scan::{Condition, FilteredScan};
+use thalweg_files::filtered_scan::{Condition, FilteredScan};
 use thalweg_plan::exec::RuntimeFilteredScanExec;
 
 use super::{

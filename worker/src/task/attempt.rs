@@ -15,8 +15,8 @@ use std::{
 use arrow::datatypes::SchemaRef;
 use datafusion::{execution::TaskContext, physical_plan::ExecutionPlan};
 use futures::FutureExt as _;
-use thalweg_connectors::{
-    BuiltinConnectors,
+use thalweg_connector_core::{
+    ConnectorRegistry,
     sink::{self, StreamSink},
 };
 use thalweg_graph::{
@@ -82,7 +82,7 @@ struct CommandSenders {
 /// The worker's services that an attempt uses.
 pub struct TaskEnvironment {
     pub exchange: Arc<Exchange>,
-    pub connectors: Arc<BuiltinConnectors>,
+    pub connectors: Arc<ConnectorRegistry>,
     /// The job's functions, settings and memory pool.
     pub job: Arc<TaskContext>,
     /// The connection to the leader over which the attempt was deployed. Result rows use only this one.
@@ -300,7 +300,8 @@ impl TaskAttempt {
                 .finish()?;
         }
         if let Some(sink) = self.batch_sink()
-            && let Some(written) = sink::written(sink, self.counters.records_out.get(), &committables)?
+            && let Some(written) =
+                sink::written(&environment.connectors, sink, self.counters.records_out.get(), &committables)?
         {
             self.counters.written.get_or_init(|| written);
         }
@@ -430,7 +431,7 @@ impl TaskAttempt {
         Ok(match (output.as_ref(), result) {
             (VertexOutput::Sink(sink), _) => {
                 let (connectors, schema) = (&environment.connectors, Arc::clone(schema));
-                let sink = &sink::in_session(sink, environment.job.session_config().options());
+                let sink = &sink::in_session(connectors, sink, environment.job.session_config().options());
                 let opening = sink::open_in_stream(connectors, sink, schema, *attempt, partition, stream);
                 LastOutput::Sink(opening.await?)
             }

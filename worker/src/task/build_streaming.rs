@@ -17,10 +17,10 @@ use datafusion::{
     physical_plan::{ExecutionPlan, ExecutionPlanProperties as _, coop::CooperativeExec},
 };
 use futures::stream::BoxStream;
-use thalweg_connectors::{
-    BuiltinConnectors, checkpoint_storage,
+use thalweg_connector_core::{
+    ConnectorRegistry, checkpoint_storage,
     sink::StreamSink,
-    source::{OpenReader, Share, SourceReader, SplitPosition},
+    source::{OpenReader, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::{
     CheckpointId, EdgeId, FailureKind, TaskDescriptor,
@@ -67,7 +67,7 @@ pub struct StreamingParts<'a> {
     /// connectors.
     pub context: Arc<TaskContext>,
     pub gates: Arc<InputGates>,
-    pub connectors: &'a Arc<BuiltinConnectors>,
+    pub connectors: &'a Arc<ConnectorRegistry>,
     /// Receives the checkpoint acknowledgements.
     pub leader: Arc<Leader>,
     /// Barriers to inject at the source.
@@ -103,8 +103,8 @@ impl StreamingParts<'_> {
         };
         if let Some(manifest) = &manifest {
             let start = Instant::now();
-            let share = self.share();
-            let own = key_group::of_subtask(share.subtask, groups, share.parallelism);
+            let subtask = self.subtask();
+            let own = key_group::of_subtask(subtask.index, groups, subtask.parallelism);
             chain.own_key_groups(own.clone());
             let wanted = chain.uids().map(str::to_owned).collect();
             let in_parts = chain.uids_in_parts().map(str::to_owned).collect();
@@ -181,9 +181,9 @@ impl StreamingParts<'_> {
         let interval: Duration = self.option(&options::CHECKPOINT_INTERVAL)?;
         let folder = self.descriptor.checkpoints.as_ref().map(|folder| folder.folder.clone());
         let checkpoints = folder.filter(|folder| !interval.is_zero() && !folder.is_empty());
-        let share = self.share();
+        let subtask = self.subtask();
         let subtasks = manifest.into_iter().flat_map(|manifest| &manifest.subtasks);
-        let own = subtasks.filter(|(id, _)| id.index % share.parallelism.max(1) == share.subtask);
+        let own = subtasks.filter(|(id, _)| id.index % subtask.parallelism.max(1) == subtask.index);
         let kept = own.filter_map(|(_, subtask)| subtask.sink.clone()).filter(|sink| sink.uid == uid);
         Ok(StreamSink { uid: uid.to_owned(), checkpoints, restored: kept.collect() })
     }
@@ -199,12 +199,12 @@ impl StreamingParts<'_> {
         let state_backend = self.option(&options::STATE_BACKEND)?;
         let state_ttl = self.option(&options::STATE_TTL)?;
         let context = &self.context;
-        let share = self.share();
+        let subtask = self.subtask();
         let building = BuildContext {
             context,
             watermark_interval,
             key_groups,
-            own_key_group: key_group::of_subtask(share.subtask, key_groups, share.parallelism).start,
+            own_key_group: key_group::of_subtask(subtask.index, key_groups, subtask.parallelism).start,
             counters,
             state_backend,
             state_ttl,
@@ -229,8 +229,8 @@ impl StreamingParts<'_> {
         chain.map_err(|error: DataFusionError| TaskError::rejected(&error))
     }
 
-    fn share(&self) -> Share {
-        share(self.descriptor)
+    fn subtask(&self) -> Subtask {
+        subtask(self.descriptor)
     }
 
     fn option<T: Value>(&self, key: &Key<T>) -> Result<T, TaskError> {
@@ -238,8 +238,8 @@ impl StreamingParts<'_> {
     }
 }
 
-fn share(descriptor: &TaskDescriptor) -> Share {
-    Share { subtask: descriptor.attempt.subtask.index, parallelism: descriptor.parallelism }
+fn subtask(descriptor: &TaskDescriptor) -> Subtask {
+    Subtask { index: descriptor.attempt.subtask.index, parallelism: descriptor.parallelism }
 }
 
 fn option<T: Value>(descriptor: &TaskDescriptor, key: &Key<T>) -> Result<T, TaskError> {
@@ -276,7 +276,7 @@ fn positions(manifest: &Manifest, uid: &str) -> Vec<SplitPosition> {
 struct InputOpener<'a> {
     descriptor: &'a TaskDescriptor,
     context: Arc<TaskContext>,
-    connectors: &'a Arc<BuiltinConnectors>,
+    connectors: &'a Arc<ConnectorRegistry>,
 }
 
 impl InputOpener<'_> {
@@ -331,7 +331,7 @@ impl InputOpener<'_> {
             scan: &source.scan,
             schema: plan.schema(),
             batch_rows,
-            share: share(self.descriptor),
+            subtask: subtask(self.descriptor),
             splits: &splits,
             restored,
         };

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use thalweg_connectors::sink::Prepared;
+use thalweg_connector_core::sink::Prepared;
 use thalweg_graph::{
     Attempt, CheckpointId, Failure, FailureKind,
     checkpoint::{Barrier, SnapshotStatistics, SourceState, SubtaskSnapshot},

@@ -51,8 +51,8 @@ impl From<DataFusionError> for TaskError {
     }
 }
 
-impl From<thalweg_connectors::Error> for TaskError {
-    fn from(error: thalweg_connectors::Error) -> Self {
+impl From<thalweg_connector_core::Error> for TaskError {
+    fn from(error: thalweg_connector_core::Error) -> Self {
         TaskError::failed(error.kind(), error.chain())
     }
 }
@@ -78,7 +78,7 @@ fn kind(error: &DataFusionError) -> FailureKind {
 fn is_disk_full(error: &DataFusionError) -> bool {
     let mut next = Some(error as &(dyn Error + 'static));
     while let Some(error) = next {
-        if error.is::<thalweg_connectors::Error>() || error.is::<shuffle_file::Error>() {
+        if error.is::<thalweg_connector_core::Error>() || error.is::<shuffle_file::Error>() {
             return false;
         }
         let io = error.downcast_ref::<io::Error>();
@@ -106,7 +106,7 @@ fn kind_of_known(error: &(dyn Error + 'static)) -> Option<FailureKind> {
     if let Some(error) = error.downcast_ref::<FetchFailed>() {
         return Some(error.kind());
     }
-    if let Some(error) = error.downcast_ref::<thalweg_connectors::Error>() {
+    if let Some(error) = error.downcast_ref::<thalweg_connector_core::Error>() {
         return Some(error.kind());
     }
     if let Some(error) = error.downcast_ref::<shuffle_file::Error>() {
@@ -148,7 +148,7 @@ fn kind_of_parquet(error: &ParquetError) -> FailureKind {
 }
 
 fn kind_of_store(error: &object_store::Error) -> FailureKind {
-    let own = error.source().and_then(|cause| cause.downcast_ref::<thalweg_connectors::Error>());
+    let own = error.source().and_then(|cause| cause.downcast_ref::<thalweg_connector_core::Error>());
     match (own, error) {
         (Some(own), _) => own.kind(),
         (None, object_store::Error::NotFound { .. } | object_store::Error::PermissionDenied { .. }) => {
@@ -199,10 +199,11 @@ fn message_of_any(error: &(dyn Error + 'static)) -> String {
     if let Some(error) = error.downcast_ref::<DataFusionError>() {
         return message(error);
     }
-    if let Some(error) = error.downcast_ref::<thalweg_connectors::Error>() {
+    if let Some(error) = error.downcast_ref::<thalweg_connector_core::Error>() {
         return error.chain();
     }
-    if let Some(own) = error.source().and_then(|cause| cause.downcast_ref::<thalweg_connectors::Error>()) {
+    if let Some(own) = error.source().and_then(|cause| cause.downcast_ref::<thalweg_connector_core::Error>())
+    {
         return own.chain();
     }
     partition_store::chain(error)

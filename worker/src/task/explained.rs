@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
-use thalweg_connectors::format::parquet_damage;
+use thalweg_formats::parquet_damage;
 
 use super::ended::TaskError;
 

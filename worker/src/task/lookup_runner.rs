@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::error::{DataFusionError, Result};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use thalweg_connectors::lookup::KeyedSource;
+use thalweg_connector_core::lookup::KeyedSource;
 use thalweg_graph::FailureKind;
 use tokio::{
     sync::{Notify, mpsc},

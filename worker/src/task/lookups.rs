@@ -11,8 +11,8 @@ use datafusion::{
     execution::TaskContext,
     physical_expr::PhysicalExpr,
 };
-use thalweg_connectors::{
-    BuiltinConnectors,
+use thalweg_connector_core::{
+    ConnectorRegistry,
     lookup::{FullCache, KeyedLookup, LookupSource, PartialCache},
 };
 use thalweg_plan::{
@@ -37,7 +37,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Opens the lookup tables of a chain and starts any periodic reloads.
 pub async fn open(
     chain: &[OperatorSpec],
-    connectors: &Arc<BuiltinConnectors>,
+    connectors: &Arc<ConnectorRegistry>,
     context: &Arc<TaskContext>,
 ) -> Result<Lookups> {
     let mut lookups = Lookups::default();
@@ -62,7 +62,7 @@ pub async fn open(
 fn open_by_key(
     spec: &LookupJoinSpec,
     by_key: &LookupByKey,
-    connectors: &Arc<BuiltinConnectors>,
+    connectors: &Arc<ConnectorRegistry>,
     response_ready: &Arc<Notify>,
 ) -> Result<(LookupChannels, Option<PartialCache>)> {
     let projection: Vec<usize> = spec.projection.iter().map(|column| *column as usize).collect();
@@ -87,7 +87,7 @@ struct Loader {
 impl Loader {
     async fn new(
         spec: &LookupJoinSpec,
-        connectors: &Arc<BuiltinConnectors>,
+        connectors: &Arc<ConnectorRegistry>,
         context: &Arc<TaskContext>,
     ) -> Result<Self> {
         let projection = spec.projection.iter().map(|column| *column as usize).collect();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use datafusion::physical_plan::ExecutionPlan;
-use thalweg_connectors::filesystem::filtered_scan::DROPPED_ROWS;
+use thalweg_files::filtered_scan::DROPPED_ROWS;
 use thalweg_graph::TaskMetrics;
 use thalweg_plan::exec::{ExchangeSourceExec, SKIPPED_ROWS};
 

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use arrow::array::RecordBatch;
 use datafusion::execution::TaskContext;
 use futures::{Stream, StreamExt as _};
-use thalweg_connectors::sink::{Prepared, SinkWriter};
+use thalweg_connector_core::sink::{Prepared, SinkWriter};
 use thalweg_graph::{EdgeId, checkpoint::Barrier, table::Committable};
 use tokio::time::{Instant, timeout_at};
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
-use thalweg_connectors::sink::StreamSink;
+use thalweg_connector_core::sink::StreamSink;
 use thalweg_graph::{
     EdgeId,
     checkpoint::{AfterBarrier, Barrier, SourceState},

@@ -9,7 +9,8 @@ use std::{
 };
 
 use arrow::{array::RecordBatch, ipc::reader::StreamReader};
-use thalweg_connectors::builtin::{BuiltinConnectors, ConnectorsConfig};
+use thalweg_connector_core::{ConnectorList, ConnectorRegistry, ConnectorsConfig, Entry};
+use thalweg_files::FilesystemConnector;
 use thalweg_graph::{
     Attempt, BUILD_ID, EdgeId, FailureKind, Fragment, JobEpoch, JobId, Options, SubtaskId, TaskDescriptor,
     TaskMetrics, Term, VertexId, VertexOutput, WorkerId,
@@ -19,6 +20,7 @@ use thalweg_graph::{
     },
 };
 use thalweg_rpc::{Registration, Security, Session, TaskUpdate, ToLeader, ToWorker, secret::ClusterSecret};
+use thalweg_synthetic::BlackholeConnector;
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 use tokio::time::timeout;
 
@@ -56,8 +58,12 @@ pub fn security_with_secret(secret: &str) -> Security {
     Security { secret: Some(ClusterSecret::new(secret).unwrap()), ..Security::default() }
 }
 
-pub fn connectors() -> Arc<BuiltinConnectors> {
-    BuiltinConnectors::new(ConnectorsConfig::default()).unwrap()
+pub fn connectors() -> Arc<ConnectorRegistry> {
+    let list = ConnectorList(&[
+        ("filesystem", Entry::Included(&FilesystemConnector)),
+        ("blackhole", Entry::Included(&BlackholeConnector)),
+    ]);
+    ConnectorRegistry::new(list, ConnectorsConfig::default()).unwrap()
 }
 
 pub fn welcome() -> ToWorker {

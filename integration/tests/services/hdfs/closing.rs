@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 
 use arrow::{array::AsArray as _, datatypes::Int32Type};
 use thalweg_connectors::{
-    BuiltinConnectors, ConnectorsConfig,
-    source::{OpenReader, Share, SourceEvent, SourceReader},
+    ConnectorsConfig,
+    source::{OpenReader, SourceEvent, SourceReader, Subtask},
 };
 use thalweg_graph::table::{Column, TableDescriptor, TablePath};
 use thalweg_integration::{hadoop::Hdfs, web_hdfs::Entry};
@@ -48,12 +48,12 @@ async fn next(reader: &mut dyn SourceReader) -> i32 {
 async fn a_file_that_is_being_closed_is_waited_for() {
     let hdfs = Hdfs::start_with_late_reports().unwrap();
     let config = ConnectorsConfig { hadoop_conf_dir: Some(hdfs.conf_dir()), ..Default::default() };
-    let connectors = BuiltinConnectors::new(config).unwrap();
+    let connectors = thalweg_connectors::registry(config).unwrap();
     let table = watched(&hdfs.url_of("/closing"));
     let schema = Arc::new(sql_type::schema(&table.columns).unwrap());
     let scan = ConnectorScan::new(table, None, None);
-    let share = Share { subtask: 0, parallelism: 1 };
-    let request = OpenReader { scan: &scan, schema, batch_rows: 10, share, splits: &[], restored: None };
+    let subtask = Subtask { index: 0, parallelism: 1 };
+    let request = OpenReader { scan: &scan, schema, batch_rows: 10, subtask, splits: &[], restored: None };
     let mut reader = connectors.open_reader(request).await.unwrap().unwrap();
     let mut listed_early = 0;
     for number in 0..FILES {

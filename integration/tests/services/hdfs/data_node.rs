@@ -1,7 +1,10 @@
 //! Tests writes that do not finish: a DataNode is down, or the writer is dropped.
 
 use bytes::Bytes;
-use thalweg_connectors::file_system::{FileSystem as _, hadoop_conf::HadoopConf, hdfs, retry::Patience};
+use thalweg_connectors::storage::{
+    FileSystem as _,
+    hdfs::{self, conf::HadoopConf, retry::Timeouts},
+};
 use thalweg_integration::{hadoop::Hdfs, wait::until};
 
 /// 32 blocks, so that a file does not miss one of two DataNodes by chance.
@@ -10,7 +13,7 @@ const FILE_BYTES: u32 = 32 << 20;
 fn connect(cluster: &Hdfs) -> hdfs::Hdfs {
     let conf = HadoopConf::load(Some(&cluster.conf_dir())).unwrap();
     let authority = cluster.url.strip_prefix("hdfs://").unwrap();
-    hdfs::Hdfs::new(authority, conf, Patience::default(), None)
+    hdfs::Hdfs::new(authority, conf, Timeouts::default(), None)
 }
 
 async fn write(file_system: &hdfs::Hdfs, path: &str, content: &Bytes) -> anyhow::Result<()> {

@@ -7,7 +7,10 @@ use datafusion::object_store::ObjectStoreExt as _;
 use parking_lot::Mutex;
 use thalweg_connectors::{
     Error,
-    file_system::{FileSystem, hadoop_conf::HadoopConf, hdfs, retry::Patience},
+    storage::{
+        FileSystem,
+        hdfs::{self, conf::HadoopConf, retry::Timeouts},
+    },
 };
 use thalweg_integration::hadoop::Hdfs;
 use tokio::{
@@ -26,7 +29,7 @@ fn name_node() -> &'static str {
 
 fn connect(address: &str, umask: &str) -> Box<dyn FileSystem> {
     let conf = HadoopConf([("fs.permissions.umask-mode".to_owned(), umask.to_owned())].into());
-    Box::new(hdfs::Hdfs::new(address, conf, Patience::default(), None))
+    Box::new(hdfs::Hdfs::new(address, conf, Timeouts::default(), None))
 }
 
 /// Starts a proxy for the NameNode that closes the connection instead of passing on the first answer to each

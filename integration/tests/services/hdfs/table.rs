@@ -10,10 +10,9 @@ use arrow::{
 };
 use datafusion::prelude::{SessionConfig, SessionContext};
 use thalweg_connectors::{
-    BuiltinConnectors, ConnectorsConfig, commit,
-    file_system::retry::Patience,
-    sink,
-    source::{OpenReader, Share, SourceEvent},
+    ConnectorRegistry, ConnectorsConfig, commit, sink,
+    source::{OpenReader, SourceEvent, Subtask},
+    storage::hdfs::retry::Timeouts,
 };
 use thalweg_graph::{
     Attempt, JobId, SubtaskId, VertexId,
@@ -29,14 +28,14 @@ use thalweg_plan::{
 
 /// A table of `a INT, b STRING`, partitioned by `b`.
 struct Table {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     descriptor: TableDescriptor,
 }
 
 impl Table {
-    fn new(hdfs: &Hdfs, path: &str, format: &str, patience: Patience) -> Self {
+    fn new(hdfs: &Hdfs, path: &str, format: &str, hdfs_timeouts: Timeouts) -> Self {
         let config =
-            ConnectorsConfig { hadoop_conf_dir: Some(hdfs.conf_dir()), patience, ..Default::default() };
+            ConnectorsConfig { hadoop_conf_dir: Some(hdfs.conf_dir()), hdfs_timeouts, ..Default::default() };
         let column = |name: &str, data_type: &str| Column {
             name: name.to_owned(),
             data_type: data_type.to_owned(),
@@ -45,7 +44,7 @@ impl Table {
         let text = |text: &str| text.to_owned();
         let options = [("connector", "filesystem"), ("path", path), ("format", format)];
         Self {
-            connectors: BuiltinConnectors::new(config).unwrap(),
+            connectors: thalweg_connectors::registry(config).unwrap(),
             descriptor: TableDescriptor {
                 path: TablePath { catalog: text("c"), database: text("d"), table: text("t") },
                 columns: vec![column("a", "INT"), column("b", "STRING")],
@@ -106,7 +105,7 @@ fn job(number: u128) -> JobId {
 async fn tables_are_written_read_and_overwritten() {
     let hdfs = Hdfs::shared();
     for format in ["parquet", "csv", "json"] {
-        let table = Table::new(hdfs, &format!("hdfs:///rw/{format}"), format, Patience::default());
+        let table = Table::new(hdfs, &format!("hdfs:///rw/{format}"), format, Timeouts::default());
         table.insert(false, job(1), &[(1, "x"), (2, "y/:z")]).await;
         table.insert(true, job(2), &[(3, "y/:z"), (4, "w")]).await;
         let rows = table.query("SELECT a, b FROM t ORDER BY a").await.unwrap();
@@ -120,7 +119,7 @@ async fn tables_are_written_read_and_overwritten() {
 #[tokio::test]
 async fn a_filter_goes_straight_to_one_of_many_partitions() {
     let hdfs = Hdfs::shared();
-    let mut table = Table::new(hdfs, "hdfs:///many", "csv", Patience::default());
+    let mut table = Table::new(hdfs, "hdfs:///many", "csv", Timeouts::default());
     table.descriptor.columns[1].data_type = "INT".to_owned();
     let (client, files) =
         (hdfs.client(), table.connectors.file_systems().locate("hdfs:///").unwrap().file_system);
@@ -148,7 +147,7 @@ async fn a_filter_goes_straight_to_one_of_many_partitions() {
 #[tokio::test]
 async fn a_watched_directory_at_rest_shows_every_kind_of_new_file() {
     let hdfs = Hdfs::shared();
-    let mut table = Table::new(hdfs, "hdfs:///rest", "csv", Patience::default());
+    let mut table = Table::new(hdfs, "hdfs:///rest", "csv", Timeouts::default());
     table.descriptor.options.insert("source.monitor-interval".to_owned(), "20 ms".to_owned());
     let (client, files) =
         (hdfs.client(), table.connectors.file_systems().locate("hdfs:///").unwrap().file_system);
@@ -161,8 +160,8 @@ async fn a_watched_directory_at_rest_shows_every_kind_of_new_file() {
     }
     let scan = ConnectorScan::new(table.descriptor.clone(), None, None);
     let schema = Arc::new(sql_type::schema(&table.descriptor.columns).unwrap());
-    let share = Share { subtask: 0, parallelism: 1 };
-    let request = OpenReader { scan: &scan, schema, batch_rows: 10, share, splits: &[], restored: None };
+    let subtask = Subtask { index: 0, parallelism: 1 };
+    let request = OpenReader { scan: &scan, schema, batch_rows: 10, subtask, splits: &[], restored: None };
     let mut reader = table.connectors.open_reader(request).await.unwrap().unwrap();
     let mut next = async || loop {
         let event = tokio::time::timeout(Duration::from_secs(120), reader.next()).await.unwrap();
@@ -186,7 +185,7 @@ async fn a_watched_directory_at_rest_shows_every_kind_of_new_file() {
 async fn a_commit_that_died_midway_is_finished_and_an_abort_leaves_nothing() {
     let hdfs = Hdfs::shared();
     let client = hdfs.client();
-    let table = Table::new(hdfs, &hdfs.url_of("/commit"), "json", Patience::default());
+    let table = Table::new(hdfs, &hdfs.url_of("/commit"), "json", Timeouts::default());
     let sink = table.sink(false);
     let staged = [table.stage(&sink, job(1), &[(1, "x"), (2, "y")]).await.unwrap()];
     let conflicting = client.files("/commit").await.unwrap()[1].path.clone();
@@ -209,7 +208,7 @@ async fn block_locations_match_those_of_the_namenode() {
     let hdfs = Hdfs::shared();
     hdfs.client().put("/located/f", vec![b'\n'; 3 << 20]).await.unwrap();
     let expected = hdfs.client().block_hosts("/located/f").await.unwrap();
-    let table = Table::new(hdfs, "hdfs:///located", "csv", Patience::default());
+    let table = Table::new(hdfs, "hdfs:///located", "csv", Timeouts::default());
     let range =
         |block: u64| FileRange { url: hdfs.url_of("/located/f"), start: block << 20, end: (block + 1) << 20 };
     let ranges: Vec<_> = (0..3).map(range).collect();
@@ -242,7 +241,7 @@ async fn a_user_without_permission_is_told_path_action_and_remedy() {
 
 async fn assert_refused(conf_dir: String) {
     let config = ConnectorsConfig { hadoop_conf_dir: Some(conf_dir.into()), ..Default::default() };
-    let connectors = BuiltinConnectors::new(config).unwrap();
+    let connectors = thalweg_connectors::registry(config).unwrap();
     let secret = connectors.file_systems().locate("hdfs:///private/secret").unwrap();
     let error = secret.file_system.list(&secret.path).await.unwrap_err().chain();
     assert!(
@@ -257,9 +256,9 @@ async fn assert_refused(conf_dir: String) {
 #[tokio::test]
 async fn reads_retry_until_the_namenode_returns_or_the_timeout_expires() {
     let hdfs = Hdfs::start().unwrap();
-    let short = Patience { call: Duration::from_secs(1), total: Duration::from_secs(2) };
+    let short = Timeouts { call: Duration::from_secs(1), total: Duration::from_secs(2) };
     let impatient = Table::new(&hdfs, "hdfs:///down", "csv", short);
-    let long = Patience { call: Duration::from_secs(20), total: Duration::from_secs(200) };
+    let long = Timeouts { call: Duration::from_secs(20), total: Duration::from_secs(200) };
     let patient = Table::new(&hdfs, "hdfs:///down", "csv", long);
     patient.insert(false, job(1), &[(1, "x")]).await;
     assert_eq!(impatient.query("SELECT a FROM t").await.unwrap(), ["1"]);

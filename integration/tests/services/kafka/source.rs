@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_connectors::source::{Share, SourceEvent, SplitPosition};
+use thalweg_connectors::source::{SourceEvent, SplitPosition, Subtask};
 use thalweg_integration::kafka::{Kafka, Topics};
 
 use super::table::{ONLY_SUBTASK, Table, drain, next, rows, take};
@@ -42,7 +42,7 @@ async fn each_subtask_reads_its_partitions_in_order_and_to_their_end() {
         let mut all = Vec::new();
         let mut names = BTreeSet::new();
         for subtask in 0..parallelism {
-            let mut reader = table.reader(Share { subtask, parallelism }, None).await.unwrap();
+            let mut reader = table.reader(Subtask { index: subtask, parallelism }, None).await.unwrap();
             let (mut begun, mut ended, mut last) = (0, 0, Vec::new());
             while let Some(event) = next(reader.as_mut()).await.unwrap() {
                 match event {
@@ -90,7 +90,7 @@ async fn restored_readers_resume_at_their_offsets_after_rescaling() {
     assert_eq!(unrestored, texts(0..400));
     for subtask in 0..2 {
         let mut reader = self::table("restore", &[])
-            .reader(Share { subtask, parallelism: 2 }, Some(&positions))
+            .reader(Subtask { index: subtask, parallelism: 2 }, Some(&positions))
             .await
             .unwrap();
         let own = reader.positions().unwrap().len();

@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef, util::display::array_value_to_string};
 use thalweg_connectors::{
-    BuiltinConnectors, ConnectorsConfig, Error, commit,
+    ConnectorRegistry, ConnectorsConfig, Error, commit,
     kafka::open_reader,
     sink::{self, SinkWriter},
-    source::{OpenReader, Share, SourceEvent, SourceReader, SplitPosition},
+    source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
 use thalweg_graph::{
     Attempt, JobId, SubtaskId, VertexId,
@@ -18,12 +18,12 @@ use thalweg_plan::{Connectors as _, exec::ConnectorScan, sql_type};
 /// How long a reader may take to produce its next event.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The assignment of a reader at parallelism 1.
-pub const ONLY_SUBTASK: Share = Share { subtask: 0, parallelism: 1 };
+pub const ONLY_SUBTASK: Subtask = Subtask { index: 0, parallelism: 1 };
 
 /// A Kafka table on which tests open readers and writers.
 #[derive(Debug, Clone)]
 pub struct Table {
-    connectors: Arc<BuiltinConnectors>,
+    connectors: Arc<ConnectorRegistry>,
     pub descriptor: TableDescriptor,
 }
 
@@ -52,7 +52,7 @@ impl Table {
             all.entry(text("format")).or_insert_with(|| text("json"));
         }
         Self {
-            connectors: BuiltinConnectors::new(ConnectorsConfig::default()).unwrap(),
+            connectors: thalweg_connectors::registry(ConnectorsConfig::default()).unwrap(),
             descriptor: TableDescriptor {
                 path: TablePath { catalog: text("c"), database: text("d"), table: text("t") },
                 columns: physical.collect(),
@@ -92,13 +92,19 @@ impl Table {
     /// Validates the table and opens a reader, optionally at restored positions.
     pub async fn reader(
         &self,
-        share: Share,
+        subtask: Subtask,
         restored: Option<&[SplitPosition]>,
     ) -> Result<Box<dyn SourceReader>, Error> {
         self.connectors.validate(&self.descriptor).map_err(|error| Error::Invalid(error.message))?;
         let scan = ConnectorScan::new(self.descriptor.clone(), None, None);
-        let request =
-            OpenReader { scan: &scan, schema: self.schema(), batch_rows: 100, share, splits: &[], restored };
+        let request = OpenReader {
+            scan: &scan,
+            schema: self.schema(),
+            batch_rows: 100,
+            subtask,
+            splits: &[],
+            restored,
+        };
         open_reader(request).await
     }
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use krafka::consumer::{IsolationLevel, TopicPartition};
-use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig, Error, checkpoint_storage};
+use thalweg_connectors::{ConnectorsConfig, Error, checkpoint_storage};
 use thalweg_graph::{
     CheckpointId, FailureKind, JobId,
     checkpoint::Manifest,
@@ -373,7 +373,7 @@ async fn the_cli_lists_commits_and_aborts_orphaned_transactions() {
         subtasks: Vec::new(),
         sinks: vec![sink],
     };
-    let connectors = BuiltinConnectors::new(ConnectorsConfig::default()).unwrap();
+    let connectors = thalweg_connectors::registry(ConnectorsConfig::default()).unwrap();
     let file = format!("{url}/_metadata");
     checkpoint_storage::write(connectors.file_systems(), &file, &manifest).await.unwrap();
     assert_eq!(transactions(&["commit", &url]), "c.d.t: 3 rows are visible.\n");

@@ -13,7 +13,7 @@ use datafusion::{
     },
 };
 use futures::StreamExt as _;
-use thalweg_connectors::filesystem::filtered_scan::Condition;
+use thalweg_files::filtered_scan::Condition;
 use thalweg_plan::exec::key_filter::{self, column_index};
 
 use super::{

@@ -7,7 +7,8 @@ use datafusion::{
         file::properties::{WriterProperties, WriterPropertiesBuilder, WriterVersion},
     },
 };
-use thalweg_connectors::{BuiltinConnectors, filesystem::filtered_scan::DROPPED_ROWS};
+use thalweg_connector_core::{ConnectorList, ConnectorRegistry, Entry};
+use thalweg_files::{FilesystemConnector, filtered_scan::DROPPED_ROWS};
 use thalweg_plan::exec::OpenSource as _;
 
 use super::*;
@@ -31,7 +32,8 @@ async fn session(folder: &std::path::Path, properties: WriterPropertiesBuilder) 
 
 /// Plans a query, with its scans prepared as a worker does.
 async fn prepared(session: &SessionContext, sql: &str) -> Plan {
-    let connectors = BuiltinConnectors::new(Default::default()).unwrap();
+    let list = ConnectorList(&[("filesystem", Entry::Included(&FilesystemConnector))]);
+    let connectors = ConnectorRegistry::new(list, Default::default()).unwrap();
     let plan = session.sql(sql).await.unwrap().create_physical_plan().await.unwrap();
     let prepare = |node: Plan| {
         let Some(scan) = node.downcast_ref::<DataSourceExec>() else { return Ok(Transformed::no(node)) };

@@ -22,7 +22,7 @@ use datafusion::{
     },
     physical_expr::PhysicalExpr,
 };
-use thalweg_connectors::lookup::PartialCache;
+use thalweg_connector_core::lookup::PartialCache;
 use thalweg_graph::options::StateBackend;
 use thalweg_plan::{
     exec::codec,

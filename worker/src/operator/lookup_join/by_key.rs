@@ -21,7 +21,7 @@ use datafusion::{
     execution::memory_pool::MemoryReservation,
     physical_expr::PhysicalExpr,
 };
-use thalweg_connectors::lookup::PartialCache;
+use thalweg_connector_core::lookup::PartialCache;
 use thalweg_plan::versions::Asking;
 use tokio::{sync::mpsc::error::TryRecvError, time::Instant};
 

@@ -9,7 +9,7 @@ use arrow::{
 };
 use datafusion::physical_plan::{ExecutionPlan, empty::EmptyExec};
 use proptest::prelude::*;
-use thalweg_connectors::lookup::PartialCache;
+use thalweg_connector_core::lookup::PartialCache;
 use thalweg_plan::versions::{AskAgain, Asking};
 use tokio::sync::{Notify, mpsc};
 

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use arrow::row::OwnedRow;
-use thalweg_connectors::lookup::PartialCache;
+use thalweg_connector_core::lookup::PartialCache;
 use tokio::time::Instant;
 
 /// The rows of one key, in Arrow's compact row format.

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use datafusion::error::DataFusionError;
 use futures::{StreamExt as _, stream};
 use object_store::{ObjectStoreExt as _, path::Path};
-use thalweg_connectors::file_system::{FileWriter, registry::FileSystems};
+use thalweg_connector_core::storage::{FileWriter, registry::FileSystems};
 use thalweg_graph::{
     Attempt, CheckpointId, SubtaskId,
     checkpoint::{Manifest, OperatorState, StoredChunk},
@@ -38,7 +38,7 @@ const READ_AHEAD_BYTES: u64 = 32 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
-    FileSystem(#[from] thalweg_connectors::Error),
+    FileSystem(#[from] thalweg_connector_core::Error),
     #[error("cannot read the state in `{file}`")]
     Read { file: String, source: object_store::Error },
     #[error(transparent)]

@@ -8,7 +8,7 @@ use arrow::{
     datatypes::Int64Type,
 };
 use datafusion::error::DataFusionError;
-use thalweg_connectors::{BuiltinConnectors, ConnectorsConfig};
+use thalweg_connector_core::{ConnectorList, ConnectorRegistry, ConnectorsConfig};
 use thalweg_graph::{
     Attempt, CheckpointId, JobId, SubtaskId, VertexId,
     checkpoint::{Manifest, OperatorState, SubtaskSnapshot},
@@ -51,7 +51,8 @@ impl Job {
     }
 
     fn store(folder: &tempfile::TempDir) -> SnapshotStore {
-        let connectors = BuiltinConnectors::new(ConnectorsConfig::default()).unwrap();
+        let list = ConnectorList(&[]);
+        let connectors = ConnectorRegistry::new(list, ConnectorsConfig::default()).unwrap();
         let subtask = SubtaskId { vertex: VertexId(0), index: 0 };
         let attempt = Attempt { job: JobId(1), subtask, number: 0 };
         let url = format!("file://{}/job", folder.path().display());

@@ -15,7 +15,7 @@ use datafusion::{
     physical_plan::{ExecutionPlan, metrics::Count},
 };
 use futures::StreamExt as _;
-use thalweg_connectors::{
+use thalweg_connector_core::{
     Error,
     error::Result,
     source::{SourceEvent, SourceReader, SplitPosition},

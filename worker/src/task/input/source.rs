@@ -11,7 +11,7 @@ use datafusion::{
     execution::TaskContext,
     physical_plan::{ExecutionPlan, metrics::Count},
 };
-use thalweg_connectors::source::{SourceEvent, SourceReader, SplitPosition};
+use thalweg_connector_core::source::{SourceEvent, SourceReader, SplitPosition};
 use thalweg_graph::checkpoint::{AfterBarrier, Barrier, SourceState, StoredPosition};
 use tokio::{
     sync::mpsc,
@@ -270,10 +270,10 @@ impl SourceInput {
 
 async fn explain(
     plan: Option<(Arc<dyn ExecutionPlan>, Arc<TaskContext>)>,
-    error: thalweg_connectors::Error,
+    error: thalweg_connector_core::Error,
 ) -> TaskError {
     match (error, plan) {
-        (thalweg_connectors::Error::Rows(error), Some((plan, context))) => {
+        (thalweg_connector_core::Error::Rows(error), Some((plan, context))) => {
             explained(Some(&plan), &context, error).await
         }
         (error, _) => error.into(),

@@ -1,0 +1,335 @@
+//! The trait that every connector implements. The planner, tasks and the JobManager reach a connector only
+//! through it.
+
+use std::{fmt::Debug, sync::Arc};
+
+use arrow::datatypes::{Schema, SchemaRef};
+use async_trait::async_trait;
+use datafusion::{
+    catalog::TableProvider,
+    config::ConfigOptions,
+    datasource::physical_plan::FileScanConfig,
+    execution::{SendableRecordBatchStream, runtime_env::RuntimeEnv},
+};
+use thalweg_graph::{
+    Attempt, JobId,
+    table::{Committable, SinkDescriptor, TableDescriptor},
+    task::Written,
+};
+use thalweg_plan::{
+    changes::Changes,
+    connect::{LookupKind, Partition},
+    mutation::{Granularity, Mutation},
+};
+
+use crate::{
+    condition::{self, Found, IsKnown, TopicProgress},
+    environment::Environment,
+    error::{Error, Result},
+    lookup::KeyedSource,
+    options::{DeclaredOptions, TableOptions},
+    source::{OpenReader, OpenScan, SourceReader},
+    writer::{CommitOutcome, OpenWriter, SinkWriter},
+};
+
+/// Connects tables to one kind of external system.
+///
+/// Only [`options`](Self::options) and [`validate`](Self::validate) are required. Every other method belongs
+/// to a capability, and its default refuses the request or does nothing:
+///
+/// | Capability | Start with |
+/// | --- | --- |
+/// | Batch scan | [`table_provider`](Self::table_provider), [`open_scan`](Self::open_scan) |
+/// | Streaming source | [`is_bounded`](Self::is_bounded), [`open_reader`](Self::open_reader) |
+/// | Changelog | [`source_changes`](Self::source_changes), [`sink_changes`](Self::sink_changes) |
+/// | Lookup join | [`lookup`](Self::lookup) |
+/// | Sink | [`validate_sink`](Self::validate_sink), [`open_writer`](Self::open_writer) |
+/// | Two-phase commit | [`commit_checkpoint`](Self::commit_checkpoint), [`abort`](Self::abort) |
+/// | `DELETE`, `UPDATE` | [`granularity`](Self::granularity) |
+/// | Waiting for data | [`complete_partitions`](Self::complete_partitions), [`topic_progress`](Self::topic_progress) |
+///
+/// Rules:
+///
+/// - A connector has no state. Its methods run in different processes, and share only the table's descriptor,
+///   splits and committables.
+/// - Commits, rollbacks and aborts are idempotent, because a new leader repeats them after a failover.
+/// - Checkpoints store committables and split positions, so a connector must decode what older builds wrote.
+/// - A connector declares its own errors, and converts them with [`Error::external`].
+#[async_trait]
+pub trait Connector: Debug + Send + Sync {
+    // Definition
+
+    /// Declares the options of a table. They may depend on the `given` ones, such as the format, and may be
+    /// named after the table's `columns`.
+    fn options(&self, given: TableOptions<'_>, columns: &[String]) -> DeclaredOptions;
+
+    /// Validates a table's options and columns without connecting, and checks the paths that it names against
+    /// the allowlist.
+    fn validate(&self, env: &Environment, table: &TableDescriptor) -> Result<()>;
+
+    /// Returns whether tables may have `METADATA` columns, which [`validate`](Self::validate) then checks.
+    fn has_metadata_columns(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the options name data from which columns can be inferred.
+    fn can_infer_schema(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
+    /// Infers the columns, including partition columns, of a table that was declared without any.
+    async fn infer_schema(&self, _env: &Environment, table: &TableDescriptor) -> Result<Schema> {
+        Err(without_columns(table))
+    }
+
+    /// Adds the partition keys and format options to a table that a query names by its path. Returns its
+    /// columns.
+    async fn discover(&self, env: &Environment, table: &mut TableDescriptor) -> Result<Schema> {
+        self.infer_schema(env, table).await
+    }
+
+    // Sources
+
+    /// Returns whether the table ends. A table with invalid options counts as bounded, so that binding gets
+    /// to report them.
+    fn is_bounded(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
+    /// Returns the table's changelog mode as a source.
+    fn source_changes(&self, _table: &TableDescriptor) -> Result<Changes> {
+        Ok(Changes::Append)
+    }
+
+    /// Returns the columns in which every value keeps recurring in every split. Filters on these columns may
+    /// run before watermark generation.
+    fn steady_columns(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    /// Adjusts the options of a table that a stream reads with a watermark.
+    fn adapt_to_watermark(&self, _table: &mut TableDescriptor) {}
+
+    /// Creates the provider that plans the table's scans and splits. `schema` lists the readable columns.
+    async fn table_provider(
+        &self,
+        _env: &Environment,
+        table: &TableDescriptor,
+        _schema: SchemaRef,
+    ) -> Result<Arc<dyn TableProvider>> {
+        Err(write_only(table))
+    }
+
+    /// Reads the splits that the provider planned, to their end.
+    fn open_scan(&self, _env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
+        Err(write_only(&request.scan.table))
+    }
+
+    /// Restores what the encoding of a plan drops from one of DataFusion's own file scans. Such a scan names no
+    /// table, so every connector is called, and passes on a scan that it did not plan.
+    fn prepare_file_scan(
+        &self,
+        scan: FileScanConfig,
+        _runtime: &RuntimeEnv,
+    ) -> datafusion::error::Result<FileScanConfig> {
+        Ok(scan)
+    }
+
+    /// Opens one subtask's reader for a streaming job. With `None`, the task runs the table's scan instead.
+    async fn open_reader(
+        &self,
+        _env: &Environment,
+        _request: OpenReader<'_>,
+    ) -> Result<Option<Box<dyn SourceReader>>> {
+        Ok(None)
+    }
+
+    // Lookups
+
+    /// Returns how a lookup join reads the table, or `None` if it cannot. [`LookupKind::Whole`] uses the scan.
+    fn lookup(&self, _table: &TableDescriptor) -> Result<Option<LookupKind>> {
+        Ok(None)
+    }
+
+    /// Opens a table with [`LookupKind::ByKey`], to fetch `columns` by `key`.
+    fn open_keyed_lookup(
+        &self,
+        _env: &Environment,
+        table: &TableDescriptor,
+        _columns: SchemaRef,
+        _key: Schema,
+    ) -> Result<Arc<dyn KeyedSource>> {
+        Err(not_keyed(table))
+    }
+
+    // Sinks
+
+    /// Checks that a valid table supports the requested write for rows of `schema`.
+    fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
+        Err(read_only(&sink.table))
+    }
+
+    /// Returns the changelog mode that the sink accepts.
+    fn sink_changes(&self, _table: &TableDescriptor) -> Result<Changes> {
+        Ok(Changes::Append)
+    }
+
+    /// Returns whether nothing that a batch job writes is visible before the job's commit.
+    fn stages_output(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
+    /// Adds the session's settings that writers need to the table's options.
+    fn adapt_to_session(&self, _table: &mut TableDescriptor, _session: &ConfigOptions) {}
+
+    /// Opens the writer for one plan partition of one attempt.
+    async fn open_writer(&self, _env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
+        Err(read_only(&request.sink.table))
+    }
+
+    /// Returns what a batch task has written, whose writers took `rows` and returned `committables`.
+    fn written(&self, rows: u64, _committables: &[Committable]) -> Result<Written> {
+        Ok(Written { rows, ..Written::default() })
+    }
+
+    // Commits
+
+    /// Commits the output that writers prepared for a checkpoint. The writers keep running.
+    async fn commit_checkpoint(
+        &self,
+        _env: &Environment,
+        _sink: &SinkDescriptor,
+        _committables: &[Committable],
+    ) -> Result<CommitOutcome> {
+        Ok(CommitOutcome::default())
+    }
+
+    /// Commits the output of the finished attempts at the end of a job.
+    async fn commit(
+        &self,
+        env: &Environment,
+        _job: JobId,
+        sink: &SinkDescriptor,
+        committables: &[Committable],
+    ) -> Result<CommitOutcome> {
+        self.commit_checkpoint(env, sink, committables).await
+    }
+
+    /// Rolls back a [`commit_checkpoint`](Self::commit_checkpoint). Returns `false` if the system cannot.
+    async fn roll_back(
+        &self,
+        _env: &Environment,
+        _sink: &SinkDescriptor,
+        _committables: &[Committable],
+    ) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Discards all uncommitted output of a job.
+    async fn abort(&self, _env: &Environment, _job: JobId, _sink: &SinkDescriptor) -> Result<()> {
+        Ok(())
+    }
+
+    /// Deletes what one attempt has staged. A worker calls it if no JobManager may be left to abort.
+    async fn remove_staged(
+        &self,
+        _env: &Environment,
+        _sink: &SinkDescriptor,
+        _attempt: Attempt,
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    // Mutations
+
+    /// Returns what `DELETE` and other mutations can change, or `None` if the connector supports none.
+    fn granularity(&self) -> Option<Granularity> {
+        None
+    }
+
+    /// Lists the partitions of a table with [`Granularity::Partition`], sorted by name.
+    async fn partitions(&self, _env: &Environment, _table: &TableDescriptor) -> Result<Vec<Partition>> {
+        Ok(Vec::new())
+    }
+
+    /// Opens a writer that stages a mutation's changes, which have `schema`.
+    async fn open_mutation(
+        &self,
+        _env: &Environment,
+        _job: JobId,
+        table: &TableDescriptor,
+        _mutation: Mutation,
+        _schema: &SchemaRef,
+    ) -> Result<Box<dyn SinkWriter>> {
+        Err(immutable(table))
+    }
+
+    /// Applies the staged changes, unless an earlier call has.
+    async fn commit_mutation(
+        &self,
+        _env: &Environment,
+        _job: JobId,
+        table: &TableDescriptor,
+        _mutation: Mutation,
+        _staged: &[Committable],
+    ) -> Result<CommitOutcome> {
+        Err(immutable(table))
+    }
+
+    /// Discards the staged changes.
+    async fn abort_mutation(&self, _env: &Environment, _job: JobId, table: &TableDescriptor) -> Result<()> {
+        Err(immutable(table))
+    }
+
+    // Conditions of scheduled runs
+
+    /// Returns the complete partitions with the `wanted` keys and values. A value may have wildcards.
+    async fn complete_partitions(
+        &self,
+        _env: &Environment,
+        table: &TableDescriptor,
+        _wanted: &[(&str, &str)],
+        _is_known: IsKnown<'_>,
+    ) -> Result<Vec<Found>> {
+        Err(condition::no_partitions(table))
+    }
+
+    /// Compares the timestamps of a table's records with `time_ms`.
+    async fn topic_progress(
+        &self,
+        _env: &Environment,
+        table: &TableDescriptor,
+        _time_ms: i64,
+    ) -> Result<TopicProgress> {
+        Err(condition::no_topic(table))
+    }
+}
+
+/// Refuses `INSERT OVERWRITE`, for a sink that keeps no rows.
+pub fn refuse_overwrite(sink: &SinkDescriptor) -> Result<()> {
+    if !sink.overwrite {
+        return Ok(());
+    }
+    let connector = sink.table.connector();
+    Err(Error::Unsupported(format!("connector `{connector}` has nothing to overwrite; use INSERT INTO")))
+}
+
+pub(crate) fn without_columns(table: &TableDescriptor) -> Error {
+    Error::Invalid(format!("a table of connector `{}` must declare its columns", table.connector()))
+}
+
+pub(crate) fn not_keyed(table: &TableDescriptor) -> Error {
+    Error::Internal(format!("table {} does not support lookups by key", table.path))
+}
+
+fn write_only(table: &TableDescriptor) -> Error {
+    Error::Unsupported(format!("connector `{}` can be written but not read", table.connector()))
+}
+
+fn read_only(table: &TableDescriptor) -> Error {
+    Error::Unsupported(format!("connector `{}` can be read but not written", table.connector()))
+}
+
+fn immutable(table: &TableDescriptor) -> Error {
+    Error::Internal(format!("table {} does not support mutations", table.path))
+}

@@ -1,0 +1,72 @@
+//! The resources that a process shares among its connectors: file systems, memory and keys.
+
+use std::{path::PathBuf, sync::Arc};
+
+use datafusion::execution::{
+    disk_manager::{DiskManagerBuilder, DiskManagerMode},
+    memory_pool::MemoryPool,
+    runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
+};
+use tokio::runtime::Handle;
+
+use crate::{
+    error::{Error, Result},
+    keyring::Keyring,
+    storage::{hdfs::retry::Timeouts, registry::FileSystems},
+};
+
+/// Resources and settings that a process passes to its connectors.
+#[derive(Debug, Default)]
+pub struct ConnectorsConfig {
+    /// The pool that operators and writers reserve memory from. `None` means unbounded.
+    pub memory_pool: Option<Arc<dyn MemoryPool>>,
+    /// Directories for spill files. If empty, the system's temporary directory is used.
+    pub tmp_dirs: Vec<PathBuf>,
+    /// The Hadoop configuration directory. Defaults to `HADOOP_CONF_DIR`.
+    pub hadoop_conf_dir: Option<PathBuf>,
+    /// How long to retry an unavailable NameNode.
+    pub hdfs_timeouts: Timeouts,
+    /// The runtime that drives HDFS sockets. Defaults to the caller's runtime.
+    pub io_runtime: Option<Handle>,
+    /// The path prefixes that jobs may access. If empty, every path is allowed.
+    pub allowed_paths: Vec<String>,
+    /// Additional prefixes that are allowed for checkpoints and savepoints only.
+    pub state_paths: Vec<String>,
+    /// The keys for the secrets of lasting tables.
+    pub keyring: Keyring,
+}
+
+/// What a connector gets from its process.
+#[derive(Debug, Clone)]
+pub struct Environment {
+    /// Resolves paths, and checks them against `security.paths.allow`.
+    pub file_systems: Arc<FileSystems>,
+    /// Holds the memory pool and the spill directories.
+    pub runtime: Arc<RuntimeEnv>,
+    /// Decrypts the secrets of lasting tables. Decrypt only to connect, so that no secret gets into a plan.
+    pub keyring: Keyring,
+}
+
+impl Environment {
+    /// Creates the environment. File systems are connected lazily, when a table first uses them.
+    pub fn new(config: ConnectorsConfig) -> Result<Self> {
+        let (conf_dir, timeouts, io_runtime) =
+            (config.hadoop_conf_dir, config.hdfs_timeouts, config.io_runtime);
+        let file_systems = match config.allowed_paths.as_slice() {
+            [] => FileSystems::new(conf_dir, timeouts, io_runtime)?,
+            allowed => FileSystems::restricted(conf_dir, timeouts, io_runtime, allowed, &config.state_paths)?,
+        };
+        let disks = match config.tmp_dirs.is_empty() {
+            true => DiskManagerMode::OsTmpDirectory,
+            false => DiskManagerMode::Directories(config.tmp_dirs),
+        };
+        let mut builder = RuntimeEnvBuilder::new()
+            .with_object_store_registry(Arc::clone(&file_systems) as _)
+            .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(disks));
+        if let Some(pool) = config.memory_pool {
+            builder = builder.with_memory_pool(pool);
+        }
+        let runtime = builder.build_arc().map_err(Error::Rows)?;
+        Ok(Self { file_systems, runtime, keyring: config.keyring })
+    }
+}

@@ -1,0 +1,290 @@
+//! A process's connectors. The registry passes each request to the connector that the table names.
+//!
+//! The planner calls it through the `Connectors` trait, and tasks call it through `OpenSource`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use arrow::datatypes::{Schema, SchemaRef};
+use async_trait::async_trait;
+use datafusion::{
+    catalog::TableProvider,
+    datasource::physical_plan::FileScanConfig,
+    execution::{
+        SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext, runtime_env::RuntimeEnv,
+    },
+    physical_plan::metrics::Count,
+};
+use futures::{StreamExt, stream};
+use thalweg_graph::{
+    SqlError,
+    checkpoint::Manifest,
+    source::Split,
+    table::{Column, SinkDescriptor, TableDescriptor},
+};
+use thalweg_plan::{
+    changes::Changes,
+    connect::{Connectors, FileRange, LookupKind, Partition, cannot_look_up},
+    exec::{ConnectorScan, OpenSource},
+    mutation::Granularity,
+    sql_type,
+};
+use tokio::time::timeout;
+
+use crate::{
+    checkpoint_storage,
+    condition::{Found, IsKnown, TopicProgress},
+    connector::{Connector, not_keyed, without_columns},
+    environment::{ConnectorsConfig, Environment},
+    error::{Error, Result},
+    keyring::{self, Keyring},
+    list::ConnectorList,
+    lookup::{FullCache, KeyedLookup, KeyedSource, LookupSource, WholeTable},
+    source::{OpenReader, OpenScan, SourceReader},
+    storage::{BlockHosts, hdfs::block_locations::hosts_of_range, registry::FileSystems},
+};
+
+/// The maximum number of concurrent block location requests.
+const LOCATION_CONCURRENCY: usize = 8;
+/// The time allowed for fetching a plan's block locations. On timeout the plan gets no locality hints.
+const LOCATE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The connectors of a build, with the environment in which they run.
+#[derive(Debug)]
+pub struct ConnectorRegistry {
+    list: ConnectorList,
+    pub(crate) env: Environment,
+}
+
+impl ConnectorRegistry {
+    /// Creates the registry without connecting to anything.
+    pub fn new(list: ConnectorList, config: ConnectorsConfig) -> Result<Arc<Self>> {
+        Ok(Arc::new(Self { list, env: Environment::new(config)? }))
+    }
+
+    /// Returns the registry that resolves table paths to file systems.
+    pub fn file_systems(&self) -> &Arc<FileSystems> {
+        &self.env.file_systems
+    }
+
+    /// Returns the keys for the secrets of lasting tables.
+    pub fn keyring(&self) -> &Keyring {
+        &self.env.keyring
+    }
+
+    /// Opens a table's reader for a streaming job.
+    ///
+    /// Returns `None` if the connector has no streaming reader. The caller then runs the table's scan plan.
+    pub async fn open_reader(&self, request: OpenReader<'_>) -> Result<Option<Box<dyn SourceReader>>> {
+        self.of(&request.scan.table)?.open_reader(&self.env, request).await
+    }
+
+    /// Opens a table for a lookup join that caches all of it. Returns the source and its cache settings.
+    pub async fn open_lookup(
+        &self,
+        table: &TableDescriptor,
+        projection: Vec<usize>,
+        context: Arc<TaskContext>,
+    ) -> Result<(Box<dyn LookupSource>, FullCache)> {
+        let cache = FullCache::of(table)?;
+        let session = SessionStateBuilder::new()
+            .with_config(context.session_config().clone())
+            .with_runtime_env(context.runtime_env())
+            .build();
+        let provider = self.table_provider(table, readable_schema(table)?, &session).await;
+        let provider = provider.map_err(|error| Error::Invalid(error.message))?;
+        Ok((Box::new(WholeTable { provider, projection, session, context }), cache))
+    }
+
+    /// Opens a table for a lookup join that queries by key. Returns the source and its lookup settings.
+    ///
+    /// `projection` and `key` are indices into the table's readable columns.
+    pub fn open_keyed_lookup(
+        &self,
+        table: &TableDescriptor,
+        projection: &[usize],
+        key: &[usize],
+    ) -> Result<(Arc<dyn KeyedSource>, KeyedLookup)> {
+        let lookup = KeyedLookup::of(table).ok_or_else(|| not_keyed(table))?;
+        let schema = readable_schema(table)?;
+        let project = |indices: &[usize]| schema.project(indices).map_err(|error| Error::Rows(error.into()));
+        let (columns, key) = (Arc::new(project(projection)?), project(key)?);
+        Ok((self.of(table)?.open_keyed_lookup(&self.env, table, columns, key)?, lookup))
+    }
+
+    /// Returns a table's complete partitions with the `wanted` keys and values. A value may have wildcards.
+    pub async fn complete_partitions(
+        &self,
+        table: &TableDescriptor,
+        wanted: &[(&str, &str)],
+        is_known: IsKnown<'_>,
+    ) -> Result<Vec<Found>> {
+        self.of(table)?.complete_partitions(&self.env, table, wanted, is_known).await
+    }
+
+    /// Compares the timestamps of a table's records with `time_ms`.
+    pub async fn topic_progress(&self, table: &TableDescriptor, time_ms: i64) -> Result<TopicProgress> {
+        self.of(table)?.topic_progress(&self.env, table, time_ms).await
+    }
+
+    /// Returns the connector that the table names.
+    pub(crate) fn of(&self, table: &TableDescriptor) -> Result<&'static dyn Connector> {
+        self.list.get(table.connector())
+    }
+}
+
+fn readable_schema(table: &TableDescriptor) -> Result<SchemaRef> {
+    let columns: Vec<Column> = table.readable_columns().cloned().collect();
+    sql_type::schema(&columns).map(Arc::new).map_err(|error| Error::Invalid(error.message))
+}
+
+#[async_trait]
+impl Connectors for ConnectorRegistry {
+    fn validate(&self, table: &TableDescriptor) -> Result<(), SqlError> {
+        keyring::check_address(&table.options)?;
+        let connector = self.of(table)?;
+        if let Some(metadata) = table.metadata.first().filter(|_| !connector.has_metadata_columns()) {
+            return Err(Error::Invalid(format!(
+                "connector `{}` has no metadata columns: column `{}` cannot be METADATA",
+                table.connector(),
+                metadata.column.name
+            ))
+            .into());
+        }
+        Ok(connector.validate(&self.env, table)?)
+    }
+
+    fn is_bounded(&self, table: &TableDescriptor) -> bool {
+        // A table with an unknown connector counts as bounded, so that binding gets to report the connector.
+        self.of(table).ok().is_none_or(|connector| connector.is_bounded(table))
+    }
+
+    fn steady_columns(&self, table: &TableDescriptor) -> &'static [&'static str] {
+        self.of(table).map(Connector::steady_columns).unwrap_or_default()
+    }
+
+    fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
+        if let Ok(connector) = self.of(table) {
+            connector.adapt_to_watermark(table);
+        }
+    }
+
+    async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError> {
+        Ok(checkpoint_storage::read(self.file_systems(), url).await?)
+    }
+
+    fn can_infer_columns(&self, table: &TableDescriptor) -> bool {
+        self.of(table).is_ok_and(|connector| connector.can_infer_schema(table))
+    }
+
+    async fn infer_columns(&self, table: &TableDescriptor) -> Result<Vec<Column>, SqlError> {
+        sql_type::columns(&self.of(table)?.infer_schema(&self.env, table).await?)
+    }
+
+    async fn discover(&self, mut table: TableDescriptor) -> Result<TableDescriptor, SqlError> {
+        let schema = self.of(&table)?.discover(&self.env, &mut table).await?;
+        Ok(TableDescriptor { columns: sql_type::columns(&schema)?, ..table })
+    }
+
+    async fn table_provider(
+        &self,
+        table: &TableDescriptor,
+        schema: SchemaRef,
+        _state: &SessionState,
+    ) -> Result<Arc<dyn TableProvider>, SqlError> {
+        let connector = self.of(table)?;
+        if table.columns.is_empty() {
+            return Err(without_columns(table).into());
+        }
+        Ok(connector.table_provider(&self.env, table, schema).await?)
+    }
+
+    fn validate_sink(&self, sink: &SinkDescriptor, schema: &Schema) -> Result<(), SqlError> {
+        self.validate(&sink.table)?;
+        Ok(self.of(&sink.table)?.validate_sink(&self.env, sink, schema)?)
+    }
+
+    fn source_changes(&self, table: &TableDescriptor) -> Result<Changes, SqlError> {
+        Ok(self.of(table)?.source_changes(table)?)
+    }
+
+    fn lookup(&self, table: &TableDescriptor) -> Result<LookupKind, SqlError> {
+        self.of(table)?.lookup(table)?.ok_or_else(|| cannot_look_up(table))
+    }
+
+    fn sink_changes(&self, sink: &SinkDescriptor) -> Result<Changes, SqlError> {
+        Ok(self.of(&sink.table)?.sink_changes(&sink.table)?)
+    }
+
+    fn stages_output(&self, sink: &SinkDescriptor) -> bool {
+        self.of(&sink.table).is_ok_and(|connector| connector.stages_output(&sink.table))
+    }
+
+    fn granularity(&self, table: &TableDescriptor) -> Option<Granularity> {
+        self.of(table).ok()?.granularity()
+    }
+
+    async fn partitions(&self, table: &TableDescriptor) -> Result<Vec<Partition>, SqlError> {
+        Ok(self.of(table)?.partitions(&self.env, table).await?)
+    }
+
+    async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>> {
+        let blocks = self.locate_blocks(ranges).await;
+        ranges
+            .iter()
+            .zip(blocks)
+            .map(|(range, blocks)| hosts_of_range(&blocks, range.start, range.end))
+            .collect()
+    }
+
+    async fn locate_blocks(&self, ranges: &[FileRange]) -> Vec<Vec<BlockHosts>> {
+        let urls: BTreeSet<&str> = ranges.iter().map(|range| range.url.as_str()).collect();
+        let fetch_blocks = |url: &str| {
+            let location = self.file_systems().locate(url);
+            let url = url.to_owned();
+            async move {
+                let blocks = match location {
+                    Ok(location) => {
+                        location.file_system.block_hosts(&location.path).await.unwrap_or_default()
+                    }
+                    Err(_) => Vec::new(),
+                };
+                (url, blocks)
+            }
+        };
+        let requests: Vec<_> = urls.into_iter().map(fetch_blocks).collect();
+        let responses =
+            stream::iter(requests).buffer_unordered(LOCATION_CONCURRENCY).collect::<BTreeMap<_, _>>();
+        let blocks_by_url = timeout(LOCATE_TIMEOUT, responses).await.unwrap_or_default();
+        ranges.iter().map(|range| blocks_by_url.get(&range.url).cloned().unwrap_or_default()).collect()
+    }
+
+    fn runtime_env(&self) -> Arc<RuntimeEnv> {
+        Arc::clone(&self.env.runtime)
+    }
+}
+
+impl OpenSource for ConnectorRegistry {
+    fn file_scan(
+        &self,
+        scan: FileScanConfig,
+        runtime: &RuntimeEnv,
+    ) -> datafusion::error::Result<FileScanConfig> {
+        self.list.included().try_fold(scan, |scan, (_, connector)| connector.prepare_file_scan(scan, runtime))
+    }
+
+    fn open(
+        &self,
+        scan: &ConnectorScan,
+        splits: &[Split],
+        schema: SchemaRef,
+        context: Arc<TaskContext>,
+        skipped: Count,
+    ) -> datafusion::error::Result<SendableRecordBatchStream> {
+        let request = OpenScan { scan, splits, schema, context: &context, skipped };
+        Ok(self.of(&scan.table)?.open_scan(&self.env, request)?)
+    }
+}

@@ -1,0 +1,99 @@
+//! The source interfaces: a scan reads its splits to their end, and a reader serves a streaming job.
+//!
+//! A streaming task opens a reader for its subtask and polls it for events. Checkpoints store the position of
+//! every split. On restore, each reader receives the positions of all subtasks and picks its own splits, so
+//! the parallelism may change.
+
+use std::sync::Arc;
+
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use async_trait::async_trait;
+use bytes::Bytes;
+use datafusion::{execution::TaskContext, physical_plan::metrics::Count};
+use serde::{Deserialize, Serialize};
+use thalweg_graph::source::Split;
+use thalweg_plan::exec::ConnectorScan;
+
+use crate::error::Result;
+
+/// The arguments for opening a scan.
+pub struct OpenScan<'a> {
+    /// The table, with its projection and pushed-down filters.
+    pub scan: &'a ConnectorScan,
+    pub splits: &'a [Split],
+    /// The schema of the emitted batches.
+    pub schema: SchemaRef,
+    pub context: &'a Arc<TaskContext>,
+    /// Counts the malformed records and files that the scan skips.
+    pub skipped: Count,
+}
+
+/// Identifies one source subtask among those that read a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Subtask {
+    /// Counted from zero.
+    pub index: u32,
+    pub parallelism: u32,
+}
+
+/// The arguments for opening a source reader.
+pub struct OpenReader<'a> {
+    /// The table, with its projection and pushed-down filters.
+    pub scan: &'a ConnectorScan,
+    /// The schema of the emitted batches.
+    pub schema: SchemaRef,
+    /// The maximum number of rows per batch.
+    pub batch_rows: usize,
+    /// Connectors that discover splits at run time use this to pick their own.
+    pub subtask: Subtask,
+    /// The splits that the planner assigned to this subtask. Empty if they are discovered at run time.
+    pub splits: &'a [Split],
+    /// The checkpointed positions of all subtasks' splits. `None` if the job is not restored.
+    pub restored: Option<&'a [SplitPosition]>,
+}
+
+/// The checkpointed read position of one split.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SplitPosition {
+    /// A name such as `orders-3`, which is stable across attempts and parallelisms.
+    pub split: String,
+    /// The connector's encoding of where to resume. Connectors must be able to decode what older builds
+    /// wrote.
+    pub position: Bytes,
+}
+
+/// An event from a source reader. The reader numbers its splits from zero, in the order of their `Begin`
+/// events.
+#[derive(Debug, Clone)]
+pub enum SourceEvent {
+    /// Registers a split. It holds back the watermark until it emits rows or becomes idle.
+    Begin { split: u32, name: String },
+    /// A non-empty batch from one split.
+    Rows { split: u32, batch: RecordBatch },
+    /// The split has no data at the moment. The watermark stops waiting for it, unless an idle timeout is
+    /// configured, which then applies instead.
+    Idle { split: u32 },
+    /// The split has emitted all its rows. A later `Begin` may reuse its number.
+    End { split: u32 },
+}
+
+/// Reads one subtask's splits of a table.
+#[async_trait]
+pub trait SourceReader: Send {
+    /// Waits for the next event, or returns `None` at the end of the input. Must be cancel safe.
+    async fn next(&mut self) -> Result<Option<SourceEvent>>;
+
+    /// Returns the positions just after the events returned so far, for all started splits, including
+    /// finished ones.
+    fn positions(&self) -> Result<Vec<SplitPosition>>;
+
+    /// Returns the live count of the malformed records and files that the reader has skipped, if it keeps one.
+    fn skipped(&self) -> Option<Count> {
+        None
+    }
+
+    /// Called when the checkpoint with these positions has completed, for example to commit offsets.
+    async fn checkpoint_completed(&mut self, _positions: &[SplitPosition]) -> Result<()> {
+        Ok(())
+    }
+}

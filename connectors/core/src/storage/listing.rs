@@ -1,0 +1,202 @@
+//! Lists a table's files recursively, by path or glob pattern, skipping hidden files and directories.
+//!
+//! A `ListingFilter` keeps the listing out of directories that the caller does not need.
+
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::{
+    Contents, FileStatus, FileSystem, Location, file_name,
+    glob::{Glob, is_glob},
+};
+use crate::error::{Error, Result};
+
+/// The maximum number of directories listed concurrently.
+pub const CONCURRENCY: usize = 16;
+/// The entries that a NameNode returns in one call by default (`dfs.ls.limit`).
+const PAGE_ENTRIES: usize = 1000;
+
+/// Returns whether readers skip this name. Staging directories, success files and checksums are hidden,
+/// and so is a file that `hdfs dfs -put` is still writing.
+pub fn is_hidden(name: &str) -> bool {
+    name.starts_with(['.', '_']) || name.ends_with("._COPYING_")
+}
+
+/// Decides which directories a listing enters. By default, all.
+pub trait ListingFilter: Sync {
+    /// Returns whether [`name`](Self::name) is worth asking.
+    fn may_name(&self) -> bool {
+        false
+    }
+
+    /// Given the `first` subdirectories of a large directory, names all that are needed of it.
+    fn name(&self, _first: &[String]) -> Option<&[String]> {
+        None
+    }
+
+    /// Removes the directories that are not needed. All are below `base`, at the same depth.
+    fn choose(&self, _base: &str, _folders: &mut Vec<String>) {}
+}
+
+/// The filter that leaves nothing out.
+pub struct NoFilter;
+
+impl ListingFilter for NoFilter {}
+
+/// The file or directory at which the listing of a path or pattern starts.
+pub struct Root {
+    pub status: FileStatus,
+    glob: Option<Glob>,
+}
+
+impl Root {
+    /// Fails with `NotFound` if there is none. A path that exists literally is not treated as a pattern.
+    pub async fn of(location: &Location) -> Result<Self> {
+        let Location { file_system, path } = location;
+        let (mut status, mut glob) = (file_system.status(path).await?, None);
+        if status.is_none() && is_glob(path) {
+            status = file_system.status(&glob.insert(Glob::new(path)).base).await?;
+        }
+        Ok(Self { status: status.ok_or_else(|| Error::NotFound { path: location.url() })?, glob })
+    }
+
+    pub fn is_pattern(&self) -> bool {
+        self.glob.is_some()
+    }
+
+    /// Returns whether a file below the root belongs to the table.
+    pub fn includes(&self, file: &FileStatus) -> bool {
+        self.glob.as_ref().is_none_or(|glob| glob.matches(&file.path))
+    }
+
+    /// Returns whether a directory below the root may hold files of the table. `*.csv` does not search a whole
+    /// home directory.
+    fn leads_into(&self, folder: &str) -> bool {
+        self.glob.as_ref().is_none_or(|glob| glob.may_match_below(folder))
+    }
+}
+
+/// Lists the files under a path or pattern, sorted by path.
+///
+/// Fails with `NotFound` if the path does not exist or the pattern matches nothing.
+pub async fn list_files(location: &Location) -> Result<Vec<FileStatus>> {
+    list_filtered(location, &NoFilter).await
+}
+
+/// Like [`list_files`], without the directories that `filter` leaves out.
+pub async fn list_filtered(location: &Location, filter: &dyn ListingFilter) -> Result<Vec<FileStatus>> {
+    let (root, file_system) = (Root::of(location).await?, location.file_system.as_ref());
+    if !root.status.is_dir {
+        return Ok(vec![root.status]);
+    }
+    let mut files = walk(file_system, &root, filter).await?;
+    if files.is_empty() && root.is_pattern() && walk(file_system, &root, &NoFilter).await?.is_empty() {
+        return Err(Error::NotFound { path: location.url() });
+    }
+    files.sort_unstable();
+    Ok(files)
+}
+
+async fn walk(
+    file_system: &dyn FileSystem,
+    root: &Root,
+    filter: &dyn ListingFilter,
+) -> Result<Vec<FileStatus>> {
+    let base = root.status.path.as_str();
+    let (mut files, mut level) = (Vec::new(), vec![base.to_owned()]);
+    while !level.is_empty() {
+        let listings = stream::iter(std::mem::take(&mut level)).map(|folder| async move {
+            match needed_contents(file_system, &folder, filter).await {
+                // The directory was deleted after its parent was listed.
+                Err(Error::NotFound { .. }) if folder != base => Ok(Contents::default()),
+                contents => contents,
+            }
+        });
+        let mut listings = listings.buffered(CONCURRENCY);
+        while let Some(contents) = listings.try_next().await? {
+            files.extend(contents.files.into_iter().filter(|file| root.includes(file)));
+            level.extend(contents.folders.into_iter().filter(|folder| root.leads_into(folder)));
+        }
+        if !level.is_empty() {
+            filter.choose(base, &mut level);
+        }
+    }
+    Ok(files)
+}
+
+/// Stops after the first page if the filter can name what it needs, and all of that exists. A missing
+/// directory may have another spelling, which only the whole listing shows.
+async fn needed_contents(
+    file_system: &dyn FileSystem,
+    folder: &str,
+    filter: &dyn ListingFilter,
+) -> Result<Contents> {
+    let enough = if filter.may_name() { PAGE_ENTRIES } else { usize::MAX };
+    let first = visible(file_system.contents(folder, enough).await?);
+    if !first.is_partial {
+        return Ok(first);
+    }
+    if first.files.is_empty()
+        && !first.folders.is_empty()
+        && let Some(names) = filter.name(&first.folders)
+    {
+        let paths: Vec<_> = names.iter().map(|name| [folder.trim_end_matches('/'), name].join("/")).collect();
+        let statuses = stream::iter(paths).map(|path| async move { file_system.status(&path).await });
+        let statuses: Vec<_> = statuses.buffered(CONCURRENCY).try_collect().await?;
+        if let Some(named) = statuses.into_iter().collect() {
+            return Ok(visible(named));
+        }
+    }
+    Ok(visible(file_system.contents(folder, usize::MAX).await?))
+}
+
+fn visible(mut contents: Contents) -> Contents {
+    contents.files.retain(|file| !is_hidden(file.name()));
+    contents.folders.retain(|folder| !is_hidden(file_name(folder)));
+    contents
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{hdfs::retry::Timeouts, registry::FileSystems};
+
+    fn folder_of(files: &[&str]) -> tempfile::TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        for file in files {
+            let path = folder.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "x").unwrap();
+        }
+        folder
+    }
+
+    async fn names(folder: &tempfile::TempDir, pattern: &str) -> Result<Vec<String>> {
+        let all = FileSystems::new(None, Timeouts::default(), None)?;
+        let base = folder.path().display().to_string();
+        let files = list_files(&all.locate(&format!("{base}/{pattern}"))?).await?;
+        Ok(files.into_iter().map(|file| file.path[base.len() + 1..].to_owned()).collect())
+    }
+
+    #[tokio::test]
+    async fn hidden_names_are_skipped_at_every_depth() {
+        let folder = folder_of(&["a/1", "a/_SUCCESS", ".staging-1/0/2", "b/.x", "b/4._COPYING_", "b/c/3"]);
+        assert_eq!(names(&folder, "").await.unwrap(), ["a/1", "b/c/3"]);
+    }
+
+    #[tokio::test]
+    async fn patterns_choose_files_and_folders() {
+        let folder = folder_of(&["y=1/a.csv", "y=2/b.csv", "y=2/c.txt", "z/d.csv"]);
+        assert_eq!(names(&folder, "y=*").await.unwrap(), ["y=1/a.csv", "y=2/b.csv", "y=2/c.txt"]);
+        assert_eq!(names(&folder, "{y=2,z}/*.csv").await.unwrap(), ["y=2/b.csv", "z/d.csv"]);
+        assert_eq!(names(&folder, "**/d.csv").await.unwrap(), ["z/d.csv"]);
+        assert!(matches!(names(&folder, "*.orc").await, Err(Error::NotFound { .. })));
+    }
+
+    #[tokio::test]
+    async fn a_missing_path_is_named() {
+        let folder = folder_of(&["a/1"]);
+        let error = names(&folder, "none").await.unwrap_err().to_string();
+        assert!(error.contains("/none` does not exist"), "{error}");
+        assert_eq!(names(&folder, "a/1").await.unwrap(), ["a/1"]);
+    }
+}

@@ -1,0 +1,211 @@
+//! The storage layer: local disks and HDFS behind one trait. Tables and checkpoints both use it.
+//!
+//! Scans read through each file system's `ObjectStore`. Listing, writing and renaming use [`FileSystem`],
+//! because object stores have neither directories nor atomic renames.
+
+pub mod allowed;
+mod durable;
+pub mod glob;
+pub mod hdfs;
+pub mod listing;
+mod local_writer;
+pub mod local;
+pub mod registry;
+
+use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::ObjectStore;
+pub use thalweg_plan::locality::BlockHosts;
+
+use crate::error::{Error, Result};
+
+/// The number of calls that are made at once for many files, because each mostly waits.
+const CALL_CONCURRENCY: usize = 16;
+
+/// The metadata of a file or directory.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileStatus {
+    /// The absolute path, without scheme and authority.
+    pub path: String,
+    pub is_dir: bool,
+    /// The file size, or 0 for a directory.
+    pub bytes: u64,
+    /// The modification time in milliseconds since the Unix epoch.
+    pub modified_ms: i64,
+}
+
+impl FileStatus {
+    /// Returns the last component of the path.
+    pub fn name(&self) -> &str {
+        file_name(&self.path)
+    }
+}
+
+/// A directory's entries, in any order, for a caller that needs no metadata of subdirectories.
+#[derive(Debug, Default)]
+pub struct Contents {
+    pub files: Vec<FileStatus>,
+    /// The absolute paths of the subdirectories.
+    pub folders: Vec<String>,
+    /// Whether there may be more entries.
+    pub is_partial: bool,
+}
+
+impl FromIterator<FileStatus> for Contents {
+    fn from_iter<I: IntoIterator<Item = FileStatus>>(entries: I) -> Self {
+        let mut contents = Self::default();
+        for entry in entries {
+            match entry.is_dir {
+                true => contents.folders.push(entry.path),
+                false => contents.files.push(entry),
+            }
+        }
+        contents
+    }
+}
+
+/// Returns the last component of a path.
+pub fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Returns the parent directory. The parent of the root is the root.
+pub fn parent(path: &str) -> &str {
+    match path.rfind('/') {
+        Some(0) | None => "/",
+        Some(end) => &path[..end],
+    }
+}
+
+/// A rename whose source was missing or whose target existed.
+#[derive(Debug)]
+pub struct RefusedMove {
+    pub from: String,
+    pub to: String,
+    pub error: Error,
+}
+
+impl RefusedMove {
+    fn of(renamed: Result<()>, from: &str, to: &str) -> Result<Option<Self>> {
+        match renamed {
+            Err(error @ (Error::NotFound { .. } | Error::AlreadyExists { .. })) => {
+                Ok(Some(Self { from: from.to_owned(), to: to.to_owned(), error }))
+            }
+            renamed => renamed.map(|()| None),
+        }
+    }
+}
+
+/// A file open for writing. If it is dropped without `close`, its content is undefined.
+#[async_trait]
+pub trait FileWriter: Send {
+    /// Appends bytes, which may stay buffered until `close`.
+    async fn write(&mut self, bytes: Bytes) -> Result<()>;
+    /// Makes the content durable and visible.
+    async fn close(&mut self) -> Result<()>;
+}
+
+/// The local file system or one HDFS name service. Paths are absolute and have no trailing slash.
+#[async_trait]
+pub trait FileSystem: Debug + Send + Sync {
+    /// Returns the scheme and authority, such as `file://` or `hdfs://nn:8020`.
+    fn root(&self) -> &str;
+    /// Returns an object store for one scan. It may keep files open, so a later scan needs a new one.
+    fn object_store(&self) -> Arc<dyn ObjectStore>;
+    /// Returns the metadata of a path, or `None` if it does not exist.
+    async fn status(&self, path: &str) -> Result<Option<FileStatus>>;
+    /// Lists a directory's direct entries, sorted by path.
+    async fn list(&self, folder: &str) -> Result<Vec<FileStatus>>;
+    /// Creates a file and its parent directories, replacing any existing file.
+    async fn create(&self, path: &str) -> Result<Box<dyn FileWriter>>;
+    /// Creates a directory and its parents. Succeeds if it already exists.
+    async fn create_dirs(&self, path: &str) -> Result<()>;
+    /// Renames a file or directory atomically. The parent of `to` must exist. Fails with `AlreadyExists` if
+    /// `to` exists.
+    async fn rename(&self, from: &str, to: &str) -> Result<()>;
+    /// Swaps two directories atomically. Returns `false` and does nothing if the file system cannot.
+    async fn exchange(&self, one: &str, other: &str) -> Result<bool>;
+    /// Deletes a file, or a directory recursively. Succeeds if the path does not exist.
+    async fn delete(&self, path: &str) -> Result<()>;
+    /// Reads a whole file into memory. Use it only for small files.
+    async fn read(&self, path: &str) -> Result<Bytes>;
+    /// Returns the hosts that store each block of a file. The result is empty for local files.
+    async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>>;
+
+    /// Lists a directory. A file system that lists page by page may stop after `enough` entries.
+    async fn contents(&self, folder: &str, _enough: usize) -> Result<Contents> {
+        Ok(self.list(folder).await?.into_iter().collect())
+    }
+
+    /// Returns whether the directory's modification time is known to move when it gains or loses an entry.
+    async fn dates_changes(&self, _folder: &str) -> bool {
+        false
+    }
+
+    /// Creates files from their paths and contents, durably. Waits for all even if one fails, so that none
+    /// appears after the caller has cleaned up.
+    async fn write_all(&self, files: Vec<(String, Vec<Bytes>)>) -> Result<()> {
+        let writes = stream::iter(files).map(|(path, content)| async move {
+            let mut writer = self.create(&path).await?;
+            for bytes in content {
+                writer.write(bytes).await?;
+            }
+            writer.close().await
+        });
+        writes.buffer_unordered(CALL_CONCURRENCY).collect::<Vec<_>>().await.into_iter().collect()
+    }
+
+    /// Makes many renames, each from the first path to the second, and creates the directories that they
+    /// need. Returns those that failed with `NotFound` or `AlreadyExists`, as a repeated one does.
+    async fn rename_all(&self, moves: Vec<(String, String)>) -> Result<Vec<RefusedMove>> {
+        let folders: BTreeSet<String> = moves.iter().map(|(_, to)| parent(to).to_owned()).collect();
+        let creations = stream::iter(folders).map(|folder| async move { self.create_dirs(&folder).await });
+        creations.buffer_unordered(CALL_CONCURRENCY).try_collect::<()>().await?;
+        let renames = stream::iter(moves)
+            .map(|(from, to)| async move { RefusedMove::of(self.rename(&from, &to).await, &from, &to) });
+        let refused: Vec<_> = renames.buffer_unordered(CALL_CONCURRENCY).try_collect().await?;
+        Ok(refused.into_iter().flatten().collect())
+    }
+}
+
+impl dyn FileSystem + '_ {
+    /// Prefixes a path with the scheme and authority, for messages and split descriptors.
+    pub fn url(&self, path: &str) -> String {
+        format!("{}{path}", self.root())
+    }
+
+    /// Writes a small file atomically, through a temporary file. Fails with `AlreadyExists` if it exists.
+    pub async fn create_atomically(&self, path: &str, content: Bytes) -> Result<()> {
+        if self.status(path).await?.is_some() {
+            return Err(Error::AlreadyExists { path: self.url(path) });
+        }
+        let unique = uuid::Uuid::new_v4().simple();
+        let temporary = format!("{}/.{}.{unique}", parent(path), file_name(path));
+        let mut writer = self.create(&temporary).await?;
+        writer.write(content).await?;
+        writer.close().await?;
+        let renamed = self.rename(&temporary, path).await;
+        if renamed.is_err() {
+            self.delete(&temporary).await?;
+        }
+        renamed
+    }
+}
+
+/// A resolved URL: a file system and a path within it.
+#[derive(Debug, Clone)]
+pub struct Location {
+    pub file_system: Arc<dyn FileSystem>,
+    /// The absolute path, without scheme and authority.
+    pub path: String,
+}
+
+impl Location {
+    /// Returns the path with its scheme and authority.
+    pub fn url(&self) -> String {
+        self.file_system.url(&self.path)
+    }
+}

@@ -1,0 +1,93 @@
+//! The steps of a search: list or look at many paths at once, within the allowlist and a budget.
+
+use std::sync::Arc;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    storage::{FileStatus, FileSystem, Location, listing::CONCURRENCY, parent, registry::FileSystems},
+};
+use tokio::task::spawn_blocking;
+
+/// Maximum number of directory entries that one search reads.
+const ENTRIES_MAX: usize = 500_000;
+
+/// One search below a path or pattern.
+pub(super) struct Walk {
+    pub(super) location: Location,
+    file_systems: Arc<FileSystems>,
+    entries: usize,
+}
+
+impl Walk {
+    pub(super) async fn open(file_systems: &Arc<FileSystems>, text: &str) -> Result<Self> {
+        let text = text.to_owned();
+        let location = with_allowlist(file_systems, move |all| all.locate(&text)).await?;
+        Ok(Self { location, file_systems: Arc::clone(file_systems), entries: 0 })
+    }
+
+    /// Returns the status of each path, in order.
+    pub(super) async fn statuses(&self, paths: Vec<String>) -> Result<Vec<Option<FileStatus>>> {
+        self.check(&paths).await?;
+        let file_system = self.location.file_system.as_ref();
+        let statuses = stream::iter(paths).map(|path| async move { file_system.status(&path).await });
+        statuses.buffered(CONCURRENCY).try_collect().await
+    }
+
+    /// Returns the entries of each directory, in order. A path that is no directory has none.
+    pub(super) async fn listings(&mut self, folders: Vec<String>) -> Result<Vec<Vec<FileStatus>>> {
+        self.check(&folders).await?;
+        let file_system = self.location.file_system.as_ref();
+        let listings = stream::iter(folders).map(|folder| async move { entries(file_system, &folder).await });
+        let (mut listings, mut all) = (listings.buffered(CONCURRENCY), Vec::new());
+        while let Some(listing) = listings.try_next().await? {
+            self.entries += listing.len();
+            if self.entries > ENTRIES_MAX {
+                return Err(Error::Invalid(format!(
+                    "looking for `{}` lists more than {ENTRIES_MAX} files and folders; name a narrower path",
+                    self.location.url()
+                )));
+            }
+            all.push(listing);
+        }
+        Ok(all)
+    }
+
+    /// A link below an allowed pattern may lead anywhere, so each path is checked by itself.
+    async fn check(&self, paths: &[String]) -> Result<()> {
+        let others = paths.iter().filter(|path| **path != self.location.path);
+        let urls: Vec<String> = others.map(|path| self.location.file_system.url(path)).collect();
+        if urls.is_empty() {
+            return Ok(());
+        }
+        with_allowlist(&self.file_systems, move |all| urls.iter().try_for_each(|url| all.check_file(url)))
+            .await
+    }
+}
+
+/// The allowlist resolves links, which blocks for as long as a mount hangs.
+async fn with_allowlist<T: Send + 'static>(
+    file_systems: &Arc<FileSystems>,
+    call: impl FnOnce(&FileSystems) -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let file_systems = Arc::clone(file_systems);
+    spawn_blocking(move || call(&file_systems)).await.map_err(|error| Error::Internal(error.to_string()))?
+}
+
+async fn entries(file_system: &dyn FileSystem, folder: &str) -> Result<Vec<FileStatus>> {
+    match file_system.list(folder).await {
+        // HDFS lists a file as itself.
+        Ok(entries) => Ok(entries.into_iter().filter(|entry| parent(&entry.path) == folder).collect()),
+        Err(Error::NotFound { .. }) => Ok(Vec::new()),
+        Err(error @ Error::Io { .. }) => match file_system.status(folder).await? {
+            Some(status) if status.is_dir => Err(error),
+            _ => Ok(Vec::new()),
+        },
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the path of a directory's entry.
+pub(super) fn join(folder: &str, name: &str) -> String {
+    format!("{}/{name}", folder.trim_end_matches('/'))
+}

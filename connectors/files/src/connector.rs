@@ -1,0 +1,266 @@
+//! Implements [`Connector`] for `filesystem` tables.
+
+use std::sync::Arc;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use async_trait::async_trait;
+use datafusion::{
+    catalog::TableProvider,
+    config::ConfigOptions,
+    datasource::physical_plan::FileScanConfig,
+    execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, runtime_env::RuntimeEnv},
+};
+use thalweg_connector_core::{
+    Connector, Environment,
+    condition::{Found, IsKnown},
+    error::{Error, Result},
+    lookup::{FULL_CACHE_OPTIONS, FullCache},
+    options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
+    source::{OpenReader, OpenScan, SourceReader},
+    writer::{CommitOutcome, OpenWriter, SinkWriter},
+};
+use thalweg_formats::{FileFormat, csv::SKIP_ROWS, options::with_session_zone, parquet};
+use thalweg_graph::{
+    Attempt, JobId,
+    table::{Committable, SinkDescriptor, TableDescriptor},
+    task::Written,
+};
+use thalweg_plan::{
+    connect::{LookupKind, Partition},
+    mutation::{Granularity, Mutation},
+};
+
+use crate::{
+    awaited, dead_letters, discover, many_files, metadata, mutation,
+    options::{FilesystemOptions, OPTIONS},
+    reader,
+    sink::{commit, committable::StagedFiles, leftovers, target::Target, writer::FilesystemWriter},
+    table::{self, FilesystemTable},
+    table_folder::TableFolder,
+    watched,
+};
+
+/// The `filesystem` connector.
+#[derive(Debug)]
+pub struct FilesystemConnector;
+
+#[async_trait]
+impl Connector for FilesystemConnector {
+    fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
+        let mut declared = DeclaredOptions::of(&[OPTIONS, FULL_CACHE_OPTIONS, COMMON_OPTIONS]);
+        declared.list_values("format", FileFormat::NAMES);
+        if let Some(format) = given.text("format").and_then(|name| FileFormat::parse(name).ok()) {
+            declared.add("", thalweg_formats::options::of(format));
+        }
+        declared
+    }
+
+    fn validate(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
+        metadata::check(table)?;
+        let FilesystemOptions { path, dead_letter_path, .. } = FilesystemOptions::of(table)?;
+        [path].into_iter().chain(dead_letter_path).try_for_each(|path| env.file_systems.check_file(&path))
+    }
+
+    fn has_metadata_columns(&self) -> bool {
+        true
+    }
+
+    fn can_infer_schema(&self, table: &TableDescriptor) -> bool {
+        table.options.contains_key("path")
+    }
+
+    async fn infer_schema(&self, env: &Environment, table: &TableDescriptor) -> Result<Schema> {
+        let options = FilesystemOptions::of(table)?;
+        let location = env.file_systems.locate(&options.path)?;
+        table::infer_schema(&session(env), &location, &options, table).await
+    }
+
+    async fn discover(&self, env: &Environment, table: &mut TableDescriptor) -> Result<Schema> {
+        discover::complete(&session(env), &env.file_systems, table).await
+    }
+
+    fn is_bounded(&self, table: &TableDescriptor) -> bool {
+        !is_watched(table)
+    }
+
+    fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
+        // Subtasks without a new file cannot know how far the directory's event time has come.
+        if is_watched(table) {
+            table.options.entry("scan.parallelism".to_owned()).or_insert_with(|| "1".to_owned());
+        }
+    }
+
+    async fn table_provider(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        schema: SchemaRef,
+    ) -> Result<Arc<dyn TableProvider>> {
+        let options = FilesystemOptions::of(table)?;
+        let location = env.file_systems.locate(&options.path)?;
+        dead_letters::check(&env.file_systems, &options, &location)?;
+        Ok(Arc::new(FilesystemTable::new(table.clone(), options, location, schema)?))
+    }
+
+    fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
+        let OpenScan { scan, splits, schema, context, skipped } = request;
+        if is_watched(&scan.table) {
+            return Err(Error::Unsupported(format!(
+                "table {} never ends, so a batch job cannot read it; unset `source.monitor-interval`, for \
+                 instance with `/*+ OPTIONS(...) */`",
+                scan.table.path
+            )));
+        }
+        reader::open(&env.file_systems, scan, splits, schema, context, skipped)
+    }
+
+    fn prepare_file_scan(
+        &self,
+        scan: FileScanConfig,
+        runtime: &RuntimeEnv,
+    ) -> datafusion::error::Result<FileScanConfig> {
+        parquet::scan::prepare(scan, runtime).map(many_files::lighten)
+    }
+
+    async fn open_reader(
+        &self,
+        env: &Environment,
+        request: OpenReader<'_>,
+    ) -> Result<Option<Box<dyn SourceReader>>> {
+        if !is_watched(&request.scan.table) {
+            return Ok(None);
+        }
+        watched::open_reader(&env.file_systems, Arc::clone(&env.runtime), request).await.map(Some)
+    }
+
+    fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
+        FullCache::of(table).map(|_| Some(LookupKind::Whole))
+    }
+
+    fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
+        if sink.table.options.contains_key(SKIP_ROWS) {
+            return Err(Error::Unsupported(format!(
+                "a table with `{SKIP_ROWS}` cannot be written, because it would skip the first rows of its own \
+                 files; declare another table without the option"
+            )));
+        }
+        Target::of(&env.file_systems, sink, schema).map(drop)
+    }
+
+    fn stages_output(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
+    fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
+        // Parquet files may store timestamps in the session's time zone.
+        *table = with_session_zone(table, session);
+    }
+
+    async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
+        let OpenWriter { sink, schema, attempt, partition, stream } = request;
+        let target = Target::of(&env.file_systems, sink, &schema)?;
+        let mut writer = FilesystemWriter::open(target, attempt, partition, Arc::clone(&env.runtime)).await?;
+        if let Some(stream) = stream {
+            writer.resume(&env.file_systems, stream).await?;
+        }
+        Ok(Box::new(writer))
+    }
+
+    fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {
+        let mut written = Written { rows, ..Written::default() };
+        for committable in committables {
+            let StagedFiles { files, .. } = StagedFiles::decode(committable)?;
+            written.files += files.len() as u64;
+            written.bytes += files.iter().map(|file| file.bytes).sum::<u64>();
+        }
+        Ok(written)
+    }
+
+    async fn commit_checkpoint(
+        &self,
+        env: &Environment,
+        sink: &SinkDescriptor,
+        committables: &[Committable],
+    ) -> Result<CommitOutcome> {
+        commit::commit_checkpoint(&env.file_systems, sink, committables).await
+    }
+
+    async fn commit(
+        &self,
+        env: &Environment,
+        job: JobId,
+        sink: &SinkDescriptor,
+        committables: &[Committable],
+    ) -> Result<CommitOutcome> {
+        commit::commit(&env.file_systems, job, sink, committables).await
+    }
+
+    async fn roll_back(
+        &self,
+        env: &Environment,
+        sink: &SinkDescriptor,
+        committables: &[Committable],
+    ) -> Result<bool> {
+        commit::roll_back(&env.file_systems, sink, committables).await.map(|()| true)
+    }
+
+    async fn abort(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
+        commit::abort(&env.file_systems, job, sink).await
+    }
+
+    async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
+        leftovers::remove(&env.file_systems, sink, attempt).await
+    }
+
+    fn granularity(&self) -> Option<Granularity> {
+        Some(Granularity::Partition)
+    }
+
+    async fn partitions(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
+        TableFolder::of(&env.file_systems, table)?.partitions().await
+    }
+
+    async fn open_mutation(
+        &self,
+        env: &Environment,
+        job: JobId,
+        table: &TableDescriptor,
+        mutation: Mutation,
+        _schema: &SchemaRef,
+    ) -> Result<Box<dyn SinkWriter>> {
+        mutation::open(TableFolder::of(&env.file_systems, table)?, mutation, job).await
+    }
+
+    async fn commit_mutation(
+        &self,
+        env: &Environment,
+        job: JobId,
+        table: &TableDescriptor,
+        mutation: Mutation,
+        staged: &[Committable],
+    ) -> Result<CommitOutcome> {
+        mutation::commit(&TableFolder::of(&env.file_systems, table)?, mutation, job, staged).await
+    }
+
+    async fn abort_mutation(&self, env: &Environment, job: JobId, table: &TableDescriptor) -> Result<()> {
+        mutation::abort(&TableFolder::of(&env.file_systems, table)?, job).await
+    }
+
+    async fn complete_partitions(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        wanted: &[(&str, &str)],
+        is_known: IsKnown<'_>,
+    ) -> Result<Vec<Found>> {
+        awaited::partitions(&env.file_systems, table, wanted, is_known).await
+    }
+}
+
+fn session(env: &Environment) -> SessionState {
+    SessionStateBuilder::new().with_runtime_env(Arc::clone(&env.runtime)).build()
+}
+
+fn is_watched(table: &TableDescriptor) -> bool {
+    FilesystemOptions::of(table).is_ok_and(|options| options.monitor_interval.is_some())
+}

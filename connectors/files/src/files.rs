@@ -1,0 +1,100 @@
+//! Lists a table's files together with their partition values and metadata column values.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use chrono::DateTime;
+use object_store::{ObjectMeta, path::Path};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    storage::{
+        FileStatus, Location,
+        listing::{self, ListingFilter},
+    },
+};
+use thalweg_formats::parquet;
+use thalweg_graph::table::TableDescriptor;
+
+use crate::{metadata, options::FilesystemOptions, partition};
+
+/// A data file, with the values that all its rows share.
+#[derive(Debug, Clone)]
+pub struct TableFile {
+    pub status: FileStatus,
+    /// The partition values followed by the metadata values, as strings. `None` is NULL.
+    pub constants: Vec<Option<String>>,
+}
+
+impl TableFile {
+    /// Finds a file's partition and metadata values.
+    pub(super) fn of(
+        status: FileStatus,
+        options: &FilesystemOptions,
+        table: &TableDescriptor,
+    ) -> Result<Self> {
+        let name = &options.default_partition_name;
+        let mut constants = partition::values_in_path(&status.path, &table.partition_keys, name)?;
+        constants.extend(metadata::values(&table.metadata, &status)?);
+        Ok(Self { status, constants })
+    }
+
+    /// Converts the file's metadata to the form that object stores use.
+    pub fn object_meta(&self) -> Result<ObjectMeta> {
+        object_meta(&self.status)
+    }
+}
+
+/// Converts a file's metadata to the form that object stores use.
+pub(super) fn object_meta(status: &FileStatus) -> Result<ObjectMeta> {
+    let location =
+        Path::parse(&status.path).map_err(|error| Error::from_store("read", &status.path, error.into()))?;
+    Ok(ObjectMeta {
+        location,
+        last_modified: DateTime::from_timestamp_millis(status.modified_ms).unwrap_or_default(),
+        size: status.bytes,
+        e_tag: None,
+        version: None,
+    })
+}
+
+/// Lists the table's data files, without empty ones and the directories that `filter` leaves out.
+pub(super) async fn list_filtered(
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+    filter: &dyn ListingFilter,
+) -> Result<Vec<TableFile>> {
+    let files = listing::list_filtered(location, filter).await?;
+    files.into_iter().filter(|file| file.bytes > 0).map(|file| TableFile::of(file, options, table)).collect()
+}
+
+/// Lists enough files to draw a sample from, skipping empty ones. Of very many directories, it enters only a
+/// sample.
+pub(super) async fn some_statuses(location: &Location) -> Result<Vec<FileStatus>> {
+    let sampling = Sampling::default();
+    let mut files = listing::list_filtered(location, &sampling).await?;
+    files.retain(|file| file.bytes > 0);
+    if sampling.has_left_out.into_inner() && files.len() < SAMPLED_FILES_MIN {
+        files = listing::list_files(location).await?;
+        files.retain(|file| file.bytes > 0);
+    }
+    Ok(files)
+}
+
+/// A sample has more directories than this. With fewer files, many are empty, and all files may fit a sample.
+const SAMPLED_FILES_MIN: usize = 512;
+
+#[derive(Default)]
+struct Sampling {
+    has_left_out: AtomicBool,
+}
+
+impl ListingFilter for Sampling {
+    fn choose(&self, _base: &str, folders: &mut Vec<String>) {
+        let sample = parquet::sample(folders.len());
+        if sample.len() < folders.len() {
+            self.has_left_out.store(true, Ordering::Relaxed);
+            folders.sort_unstable();
+            *folders = sample.into_iter().map(|position| std::mem::take(&mut folders[position])).collect();
+        }
+    }
+}

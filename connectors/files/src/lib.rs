@@ -1,0 +1,35 @@
+//! The `filesystem` connector: tables stored as directories of files.
+//!
+//! `table` plans scans, `reader` runs them, `watched` reads a directory continuously and `sink` writes. All
+//! of them access storage through the core's `storage` module.
+
+#![forbid(unsafe_code)]
+
+mod partition;
+mod partition_time;
+mod options;
+mod metadata;
+mod pruning;
+mod files;
+mod splits;
+mod digest;
+mod bucket;
+mod statistics;
+mod table;
+mod discover;
+mod parquet_files;
+mod many_files;
+pub mod filtered_scan;
+mod dead_letters;
+mod skipping;
+mod reader;
+mod watched;
+mod sink;
+mod table_folder;
+mod mutation;
+pub mod awaited;
+mod connector;
+#[cfg(test)]
+mod tests;
+
+pub use connector::FilesystemConnector;

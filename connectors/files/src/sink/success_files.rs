@@ -1,0 +1,60 @@
+//! Writes success files for complete partitions when a checkpoint is committed.
+//!
+//! One writer may announce a partition as complete while others lag behind. The committer then leaves one of
+//! the `markers`.
+
+use bytes::Bytes;
+use thalweg_connector_core::{
+    error::Result,
+    storage::{FileSystem, Location},
+};
+
+use super::{
+    committable::Progress,
+    manifest::folder_of,
+    markers,
+    partition_commits::{announced, is_complete},
+};
+use crate::options::PartitionCommit;
+
+/// Writes an empty success file into a directory.
+pub async fn write_success_file(
+    file_system: &dyn FileSystem,
+    folder: &str,
+    success_file: &str,
+) -> Result<()> {
+    write_empty(file_system, &format!("{}/{success_file}", folder.trim_end_matches('/'))).await
+}
+
+/// Writes a success file for each announced partition that all writers have completed. The call is
+/// idempotent.
+pub async fn commit_partitions(
+    table: &Location,
+    staging: &str,
+    commit: &PartitionCommit,
+    success_file: &str,
+    progress: &[Progress],
+) -> Result<()> {
+    let file_system = table.file_system.as_ref();
+    let recorded = markers::list(file_system, staging).await?;
+    for partition in announced(commit, progress)?.union(&recorded) {
+        let marker = markers::path(staging, partition);
+        match (is_complete(commit, partition, progress)?, recorded.contains(partition)) {
+            (true, was_recorded) => {
+                write_success_file(file_system, &folder_of(&table.path, partition), success_file).await?;
+                if was_recorded {
+                    file_system.delete(&marker).await?;
+                }
+            }
+            (false, true) => {}
+            (false, false) => write_empty(file_system, &marker).await?,
+        }
+    }
+    Ok(())
+}
+
+async fn write_empty(file_system: &dyn FileSystem, path: &str) -> Result<()> {
+    let mut file = file_system.create(path).await?;
+    file.write(Bytes::new()).await?;
+    file.close().await
+}

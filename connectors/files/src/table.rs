@@ -1,0 +1,391 @@
+//! Plans scans of `filesystem` tables.
+//!
+//! Planning lists the partitions that the filters leave, and prunes their files by partition and metadata
+//! columns. Parquet files then go to DataFusion's file scan. CSV, JSON, Avro and ORC files go to this crate's
+//! readers, and so do the Parquet files of a table that skips damaged ones.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Fields, Schema, SchemaRef},
+};
+use async_trait::async_trait;
+use datafusion::{
+    catalog::{Session, TableProvider},
+    common::{DFSchema, ScalarValue, TableReference, cast::as_boolean_array, project_schema},
+    datasource::{
+        TableType,
+        listing::{PartitionedFile, helpers::expr_applicable_for_cols},
+        physical_plan::FileScanConfigBuilder,
+        source::DataSourceExec,
+        table_schema::TableSchema,
+    },
+    error::DataFusionError,
+    execution::object_store::ObjectStoreUrl,
+    logical_expr::{Expr, TableProviderFilterPushDown, utils::conjunction},
+    physical_plan::{ExecutionPlan, empty::EmptyExec},
+};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    options::TableOptions,
+    storage::Location,
+};
+use thalweg_formats::{
+    FileFormat, infer, missing,
+    options::{LEGACY_ROWS, with_session_zone},
+    parquet::{self, time::ReadTime},
+    schema,
+    text::TextRange,
+};
+use thalweg_graph::{
+    Options, SqlError,
+    options::LEGACY_STATE,
+    table::{TableDescriptor, TablePath},
+};
+use thalweg_plan::{
+    exec::{ConnectorScan, ConnectorSourceExec},
+    sql_type::SqlType,
+};
+
+use crate::{
+    bucket::BUCKETS,
+    files::{self, TableFile},
+    metadata,
+    options::FilesystemOptions,
+    partition,
+    pruning::Pruning,
+    splits, statistics,
+};
+
+/// The DataFusion table provider for `filesystem`.
+#[derive(Debug)]
+pub struct FilesystemTable {
+    pub(super) descriptor: TableDescriptor,
+    pub(super) options: FilesystemOptions,
+    pub(super) location: Location,
+    /// The physical columns in declared order, then the metadata columns.
+    schema: SchemaRef,
+    /// The columns stored in the files.
+    file_schema: SchemaRef,
+    /// The columns that are constant within a file: partition columns, then metadata columns.
+    constant_schema: SchemaRef,
+}
+
+impl FilesystemTable {
+    /// Creates the provider without any I/O. `schema` holds the physical and metadata columns.
+    pub fn new(
+        descriptor: TableDescriptor,
+        options: FilesystemOptions,
+        location: Location,
+        schema: SchemaRef,
+    ) -> Result<Self> {
+        let (constant, file) = partition::positions(&schema, &metadata::constant_columns(&descriptor))?;
+        let project = |positions: &[usize]| {
+            schema.project(positions).map(Arc::new).map_err(|error| Error::Rows(error.into()))
+        };
+        let (constant_schema, file_schema) = (project(&constant)?, project(&file)?);
+        Ok(Self { descriptor, options, location, schema, file_schema, constant_schema })
+    }
+
+    async fn plan(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        limit: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        if self.options.monitor_interval.is_some() {
+            return self.watched_scan(session, projection);
+        }
+        let pruning = self.pruning(session, filters)?;
+        let files = files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await?;
+        let files = self.prune(session, files, filters)?;
+        if files.is_empty() {
+            return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
+        }
+        // The limit can be pushed into the scan only if pruning fully evaluated every filter.
+        let limit = limit.filter(|_| filters.iter().all(|filter| self.is_on_constants(filter)));
+        match self.options.format == FileFormat::Parquet && !self.options.skips_malformed {
+            true => self.file_scan(session, files, projection, limit).await,
+            false => self.connector_scan(session, files, projection, limit).await,
+        }
+    }
+
+    fn pruning(&self, session: &dyn Session, filters: &[Expr]) -> Result<Pruning<'_>> {
+        let keys: Vec<&str> = self.descriptor.partition_keys.iter().map(String::as_str).collect();
+        let on_keys = |filter: &&Expr| !keys.is_empty() && expr_applicable_for_cols(&keys, filter);
+        let filters: Vec<&Expr> = filters.iter().filter(on_keys).collect();
+        // Above its own level, a key has no value yet.
+        let fields = self.constant_schema.fields()[..keys.len()].iter();
+        let fields: Vec<_> = fields.map(|field| Field::clone(field).with_nullable(true)).collect();
+        Pruning::new(session, Arc::new(Schema::new(fields)), &self.options.default_partition_name, &filters)
+    }
+
+    fn is_on_constants(&self, filter: &Expr) -> bool {
+        let constant = metadata::constant_columns(&self.descriptor);
+        let constant: Vec<&str> = constant.iter().map(String::as_str).collect();
+        !constant.is_empty() && expr_applicable_for_cols(&constant, filter)
+    }
+
+    /// Keeps the files whose constant columns pass the filters, and returns each with those columns' values.
+    fn prune(
+        &self,
+        session: &dyn Session,
+        files: Vec<TableFile>,
+        filters: &[Expr],
+    ) -> Result<Vec<(TableFile, Vec<ScalarValue>)>> {
+        let typed = files.into_iter().map(|file| self.typed_constants(&file).map(|values| (file, values)));
+        let files = typed.collect::<Result<Vec<_>>>()?;
+        let filter = conjunction(filters.iter().filter(|filter| self.is_on_constants(filter)).cloned());
+        let Some(filter) = filter.filter(|_| !files.is_empty()) else { return Ok(files) };
+        let schema = Arc::clone(&self.constant_schema);
+        let filter = session.create_physical_expr(filter, &DFSchema::try_from(Arc::clone(&schema))?)?;
+        let column =
+            |index: usize| ScalarValue::iter_to_array(files.iter().map(|(_, values)| values[index].clone()));
+        let columns = (0..schema.fields().len()).map(column).collect::<Result<_, _>>()?;
+        let constants = RecordBatch::try_new(schema, columns).map_err(DataFusionError::from)?;
+        let passed = filter.evaluate(&constants)?.into_array(files.len())?;
+        let files = files.into_iter().zip(as_boolean_array(&passed)?);
+        Ok(files.filter_map(|(file, passed)| passed?.then_some(file)).collect())
+    }
+
+    fn in_session(&self, session: &dyn Session) -> TableDescriptor {
+        let mut table = with_session_zone(&self.descriptor, session.config_options());
+        let given = session.config().get_extension::<Options>().unwrap_or_default();
+        let is_text = matches!(self.options.format, FileFormat::Csv | FileFormat::Json);
+        if is_text && given.get(&LEGACY_STATE).unwrap_or_default() {
+            table.options.insert(LEGACY_ROWS.name.to_owned(), true.to_string());
+        }
+        table
+    }
+
+    fn typed_constants(&self, file: &TableFile) -> Result<Vec<ScalarValue>> {
+        let typed = |(field, value): (&Arc<Field>, &Option<String>)| {
+            partition::typed(&file.status.path, field.name(), value.as_deref(), field.data_type())
+        };
+        self.constant_schema.fields().iter().zip(&file.constants).map(typed).collect()
+    }
+
+    /// Plans the scan of a watched directory. It has no splits, because the readers discover the files.
+    fn watched_scan(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let asked = TableOptions(&self.descriptor.options).value::<u64>("scan.parallelism");
+        let partitions = asked.map_or(session.config().target_partitions(), |asked| asked as usize);
+        let partitions = partitions.clamp(1, usize::from(BUCKETS));
+        let scan = ConnectorScan::new(self.in_session(session), projection.cloned(), None);
+        let schema = project_schema(&self.schema, projection)?;
+        Ok(Arc::new(ConnectorSourceExec::new(scan, schema, vec![Vec::new(); partitions])))
+    }
+
+    /// Plans a scan of one Parquet file. Rows keep their order if the session has one target partition.
+    pub(super) async fn file_plan(
+        &self,
+        session: &dyn Session,
+        file: TableFile,
+        projection: Option<&Vec<usize>>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let values = self.typed_constants(&file)?;
+        self.file_scan(session, vec![(file, values)], projection, None).await
+    }
+
+    async fn file_scan(
+        &self,
+        session: &dyn Session,
+        files: Vec<(TableFile, Vec<ScalarValue>)>,
+        projection: Option<&Vec<usize>>,
+        limit: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let table_schema = TableSchema::builder(Arc::clone(&self.file_schema))
+            .with_table_partition_cols(self.constant_schema.fields().to_vec())
+            .build();
+        let TablePath { catalog, database, table } = &self.descriptor.path;
+        let name = TableReference::full(catalog.as_str(), database.as_str(), table.as_str());
+        let mut partitioned = Vec::with_capacity(files.len());
+        for (file, values) in files {
+            let file = PartitionedFile::new_from_meta(file.object_meta()?).with_partition_values(values);
+            partitioned.push(file.with_table_reference(Some(name.clone())));
+        }
+        let columns = self.parquet_columns(session, projection)?;
+        self.attach_statistics(session, &mut partitioned, &columns).await?;
+        let source = parquet::scan::source(session, table_schema.clone(), &columns.time);
+        let partitions = session.config().target_partitions();
+        let (groups, statistics) = statistics::grouped(partitioned, partitions, table_schema.table_schema())?;
+        let url = ObjectStoreUrl::parse(self.location.file_system.root())?;
+        let config = FileScanConfigBuilder::new(url, source)
+            .with_file_groups(groups)
+            .with_statistics(statistics)
+            .with_projection_indices(Some(self.source_projection(projection)?))?
+            .with_limit(limit)
+            .build();
+        Ok(DataSourceExec::from_data_source(parquet::scan::prepare(config, session.runtime_env())?))
+    }
+
+    fn parquet_columns(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+    ) -> Result<parquet::Columns> {
+        Ok(parquet::Columns {
+            table: Arc::clone(&self.file_schema),
+            wanted: Arc::unwrap_or_clone(project_schema(&self.schema, projection)?),
+            time: ReadTime::of(TableOptions(&self.in_session(session).options)),
+        })
+    }
+
+    /// Reads the footers of the files, or of a sample of them, and attaches their statistics.
+    async fn attach_statistics(
+        &self,
+        session: &dyn Session,
+        files: &mut [PartitionedFile],
+        columns: &parquet::Columns,
+    ) -> Result<()> {
+        let sample = parquet::sample(files.len());
+        let metas = sample.iter().map(|&position| files[position].object_meta.clone()).collect();
+        let (store, root) = (self.location.file_system.object_store(), self.location.file_system.root());
+        let footers = parquet::footers_for(session, &store, root, metas, columns).await?;
+        for (position, footer) in sample.into_iter().zip(footers) {
+            statistics::attach(&mut files[position], footer.statistics);
+        }
+        Ok(())
+    }
+
+    /// Maps a projection to the column order of DataFusion's file scan: file columns, then constant columns.
+    fn source_projection(&self, projection: Option<&Vec<usize>>) -> Result<Vec<usize>> {
+        let constant = metadata::constant_columns(&self.descriptor);
+        let (constant, file) = partition::positions(&self.schema, &constant)?;
+        let order: Vec<usize> = file.into_iter().chain(constant).collect();
+        let wanted = projection.cloned().unwrap_or_else(|| (0..self.schema.fields().len()).collect());
+        let position = |column: &usize| {
+            let found = order.iter().position(|other| other == column);
+            found.ok_or_else(|| Error::Internal(format!("column {column} is not in the table")))
+        };
+        wanted.iter().map(position).collect()
+    }
+
+    async fn connector_scan(
+        &self,
+        session: &dyn Session,
+        files: Vec<(TableFile, Vec<ScalarValue>)>,
+        projection: Option<&Vec<usize>>,
+        limit: Option<usize>,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        let files: Vec<TableFile> = files.into_iter().map(|(file, _)| file).collect();
+        let schema = project_schema(&self.schema, projection)?;
+        self.warn_of_missing_columns(&files, &schema).await?;
+        let statistics = splits::estimate(&self.schema, &files, projection);
+        let partitions = session.config().target_partitions();
+        let cuts = splits::Cuts::of(session, limit);
+        let splits =
+            splits::assign(&self.location, &self.options, &self.descriptor, files, partitions, cuts).await?;
+        let scan = ConnectorScan::new(self.in_session(session), projection.cloned(), limit);
+        Ok(Arc::new(ConnectorSourceExec::new(scan, schema, splits).with_statistics(statistics)))
+    }
+
+    async fn warn_of_missing_columns(&self, files: &[TableFile], wanted: &SchemaRef) -> Result<()> {
+        let (store, root) = (self.location.file_system.object_store(), self.location.file_system.root());
+        let mut sample = Vec::new();
+        for file in files.iter().step_by(files.len().div_ceil(missing::FILES_MAX).max(1)) {
+            sample.push(TextRange::whole(&store, root, file.object_meta()?));
+        }
+        let (format, options) = (self.options.format, TableOptions(&self.descriptor.options));
+        missing::warn(format, options, sample, &self.file_schema, wanted).await;
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl TableProvider for FilesystemTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Base
+    }
+
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
+        // The files of a watched directory are unknown during planning, so nothing can be pruned.
+        if self.options.monitor_interval.is_some() {
+            return Ok(vec![TableProviderFilterPushDown::Unsupported; filters.len()]);
+        }
+        let support = |filter: &&Expr| match self.is_on_constants(filter) {
+            true => TableProviderFilterPushDown::Exact,
+            false => TableProviderFilterPushDown::Inexact,
+        };
+        Ok(filters.iter().map(support).collect())
+    }
+
+    async fn scan(
+        &self,
+        session: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        filters: &[Expr],
+        limit: Option<usize>,
+    ) -> datafusion::error::Result<Arc<dyn ExecutionPlan>> {
+        let plan = self.plan(session, projection, filters, limit).await;
+        plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))
+    }
+}
+
+/// Infers the schema of a table declared without columns: the files' columns, then the partition columns as
+/// strings.
+pub async fn infer_schema(
+    session: &dyn Session,
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+) -> Result<Schema> {
+    let files = files::some_statuses(location).await?.into_iter();
+    let files = files.map(|status| TableFile::of(status, options, table)).collect::<Result<Vec<_>>>()?;
+    if files.is_empty() {
+        return Err(Error::Invalid(format!(
+            "`{}` has no files to take the columns from; declare the table's columns",
+            location.url()
+        )));
+    }
+    let keys =
+        table.partition_keys.iter().map(|key| Field::new(key, SqlType::String.to_arrow(), true)).collect();
+    schema_of_files(session, location, options, table, &files, keys).await
+}
+
+/// Returns the columns of a sample of `files`, followed by the partition columns `keys`.
+pub(super) async fn schema_of_files(
+    session: &dyn Session,
+    location: &Location,
+    options: &FilesystemOptions,
+    table: &TableDescriptor,
+    files: &[TableFile],
+    keys: Fields,
+) -> Result<Schema> {
+    let sample: Vec<_> = parquet::sample(files.len()).into_iter().map(|position| &files[position]).collect();
+    let metas = sample.iter().map(|file| file.object_meta()).collect::<Result<Vec<_>>>()?;
+    let store = location.file_system.object_store();
+    let root = location.file_system.root();
+    let in_files = match options.format {
+        FileFormat::Parquet if options.skips_malformed => {
+            let mut readable = Vec::new();
+            for meta in metas {
+                match parquet::infer(session, &store, root, vec![meta.clone()]).await {
+                    Err(Error::DamagedFile { .. }) => {}
+                    _ => readable.push(meta),
+                }
+            }
+            parquet::infer(session, &store, root, readable).await?
+        }
+        FileFormat::Parquet => parquet::infer(session, &store, root, metas).await?,
+        format => infer::infer(format, &store, root, metas, TableOptions(&table.options)).await?,
+    };
+    let stored_keys = schema::match_fields(in_files.fields(), &keys);
+    let fields = in_files.fields().iter().enumerate();
+    let fields = fields.filter(|(position, field)| {
+        !stored_keys.contains(&Some(*position)) && schema::has_sql_type(field, &table.path)
+    });
+    Ok(Schema::new(fields.map(|(_, field)| field).chain(&keys).cloned().collect::<Vec<_>>()))
+}

@@ -1,0 +1,17 @@
+//! Tests the `filesystem` connector on local files, through the interfaces that the planner and tasks use.
+
+mod bad_input;
+mod commit;
+mod compression;
+mod harness;
+mod large_text;
+mod leftovers;
+mod metadata;
+mod mutation;
+mod overwrite;
+mod pruning;
+mod read;
+mod rolling;
+mod skipping;
+mod watched;
+mod write;

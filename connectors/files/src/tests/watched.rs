@@ -1,0 +1,237 @@
+//! Tests that a watched directory reads each file once and in order, also across restores and rescaling.
+
+use std::{
+    fs::{self, File},
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
+use thalweg_connector_core::source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask};
+use thalweg_plan::{Connectors as _, exec::ConnectorScan, sql_type};
+use tokio::time::timeout;
+
+use super::{
+    bad_input::parquet,
+    harness::{Fixture, fixture, job, rows},
+    skipping::compressed,
+};
+
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+fn watched(columns: &[&str], partition_keys: &[&str], format: &str) -> Fixture {
+    fixture(columns, partition_keys, &[("format", format), ("source.monitor-interval", "20 ms")])
+}
+
+async fn open(
+    fixture: &Fixture,
+    (subtask, parallelism): (u32, u32),
+    batch_rows: usize,
+    restored: Option<&[SplitPosition]>,
+) -> Box<dyn SourceReader> {
+    let scan = ConnectorScan::new(fixture.table.clone(), None, None);
+    let schema = Arc::new(sql_type::schema(&fixture.table.columns).unwrap());
+    let subtask = Subtask { index: subtask, parallelism };
+    let request = OpenReader { scan: &scan, schema, batch_rows, subtask, splits: &[], restored };
+    fixture.connectors.open_reader(request).await.unwrap().unwrap()
+}
+
+/// Reads until it has at least `count` rows or has read all files of a listing.
+async fn take(reader: &mut dyn SourceReader, count: usize) -> Vec<String> {
+    let mut taken = Vec::new();
+    while taken.len() < count {
+        match timeout(READ_TIMEOUT, reader.next()).await.unwrap().unwrap().unwrap() {
+            SourceEvent::Rows { split: 0, batch } => taken.extend(rows(Ok(vec![batch])).unwrap()),
+            SourceEvent::Begin { .. } => {}
+            SourceEvent::End { .. } if count == usize::MAX => break,
+            SourceEvent::Idle { split: 0 } if count == usize::MAX || !taken.is_empty() => break,
+            SourceEvent::Idle { split: 0 } | SourceEvent::End { .. } => {}
+            other => panic!("{other:?}"),
+        }
+    }
+    taken
+}
+
+/// Sets a file's modification time, in seconds after a fixed instant.
+fn set_mtime(fixture: &Fixture, name: &str, seconds: u64) {
+    let file = File::options().append(true).open(fixture.path().join(name)).unwrap();
+    file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_000_000 + seconds)).unwrap();
+}
+
+#[tokio::test]
+async fn each_file_is_read_once_in_the_order_of_modification() {
+    let folder = watched(&["a INT"], &[], "csv");
+    assert!(!folder.connectors.is_bounded(&folder.table));
+    let mut reader = open(&folder, (0, 1), 100, None).await;
+    assert!(matches!(reader.next().await, Ok(Some(SourceEvent::Begin { .. }))));
+    assert!(
+        timeout(Duration::from_millis(100), reader.next()).await.is_err(),
+        "the reader waits for a missing directory"
+    );
+    folder.file(".first", "0\n");
+    fs::rename(folder.path().join(".first"), folder.path().join("first")).unwrap();
+    assert_eq!(take(&mut *reader, 1).await, ["0"]);
+    fs::remove_file(folder.path().join("first")).unwrap();
+    for (name, rows, seconds) in [("new", "3\n4\n", 20), ("old", "1\n2\n", 10), (".part", "9\n", 5)] {
+        folder.file(name, rows);
+        set_mtime(&folder, name, seconds);
+    }
+    folder.file("empty", "");
+    let mut reader = open(&folder, (0, 1), 100, None).await;
+    assert_eq!(take(&mut *reader, usize::MAX).await, ["1", "2", "3", "4"]);
+    folder.file("old", "7\n8\n");
+    folder.file("empty", "5\n");
+    assert_eq!(
+        take(&mut *reader, 1).await,
+        ["5"],
+        "a file is read once it has data, and a finished file is not read again"
+    );
+    fs::remove_file(folder.path().join("old")).unwrap();
+    folder.file("next", "6\n");
+    assert_eq!(take(&mut *reader, 1).await, ["6"]);
+    let done = |position: &SplitPosition| u32::from_le_bytes(position.position[2..6].try_into().unwrap());
+    let kept: u32 = reader.positions().unwrap().iter().map(done).sum();
+    assert_eq!(kept, 2, "`new` and `empty` are done, `next` is in progress, and deleted files are forgotten");
+}
+
+#[tokio::test]
+async fn readers_restore_at_any_parallelism() {
+    for format in ["parquet", "json", "csv"] {
+        let folder = watched(&["a INT", "b STRING"], &["b"], format);
+        let sink = folder.sink();
+        let mut expected = Vec::new();
+        for file in 0..60 {
+            let numbers: ArrayRef = Arc::new((file * 10..file * 10 + 10).map(Some).collect::<Int32Array>());
+            let texts: ArrayRef =
+                Arc::new(vec![Some(format!("p{}", file % 3)); 10].into_iter().collect::<StringArray>());
+            let batch = RecordBatch::try_from_iter([("a", numbers), ("b", texts)]).unwrap();
+            folder.insert(&sink, job(file as u128 + 1), &[batch]).await;
+            expected.extend((file * 10..file * 10 + 10).map(|a| format!("{a}|p{}", file % 3)));
+        }
+        let (mut found, mut positions) = (Vec::new(), Vec::new());
+        for (parallelism, wanted) in [(2, 24), (3, 17), (1, usize::MAX)] {
+            let restored = std::mem::take(&mut positions);
+            let restored: Option<&[SplitPosition]> = (parallelism != 2).then_some(&restored);
+            for subtask in 0..parallelism {
+                let mut reader = open(&folder, (subtask, parallelism), 4, restored).await;
+                found.extend(take(&mut *reader, wanted).await);
+                positions.extend(reader.positions().unwrap());
+            }
+        }
+        found.sort();
+        expected.sort();
+        assert_eq!(found, expected, "{format}");
+    }
+}
+
+/// Reads two rows of the file `name`, and returns the positions.
+async fn half_read(folder: &Fixture, name: &str, content: &[u8]) -> Vec<SplitPosition> {
+    folder.file(name, content);
+    set_mtime(folder, name, 0);
+    let mut reader = open(folder, (0, 1), 2, None).await;
+    assert_eq!(take(&mut *reader, 2).await, ["1", "2"]);
+    reader.positions().unwrap()
+}
+
+#[tokio::test]
+async fn a_corrected_file_is_resumed_after_the_rows_that_were_read() {
+    let parquet = |values: Vec<i32>| parquet("a", Arc::new(Int32Array::from(values)));
+    for (format, name, before, after) in [
+        ("csv", "f", b"1\n2\n9\n".to_vec(), b" 1\r\n2\r\n30\r\n".to_vec()),
+        ("csv", "f.gz", compressed("gzip", "1\n2\n9\n"), compressed("gzip", "1\n2\n30\n")),
+        ("parquet", "f", parquet(vec![1, 2, 9, 9]), parquet(vec![1, 2, 30])),
+    ] {
+        let folder = watched(&["a INT"], &[], format);
+        let positions = half_read(&folder, name, &before).await;
+        folder.file(name, after);
+        let mut reader = open(&folder, (0, 1), 3, Some(&positions)).await;
+        assert_eq!(take(&mut *reader, 1).await, ["30"], "{format} {name}");
+    }
+}
+
+#[tokio::test]
+async fn the_rows_before_a_fault_are_read() {
+    let gzip = compressed("gzip", "1\n2\n3");
+    for (name, content) in [("f", &b"1\n2\nx\n4\n"[..]), ("f.gz", &gzip[..gzip.len() - 4])] {
+        let folder = watched(&["a INT"], &[], "csv");
+        folder.file(name, content);
+        let mut reader = open(&folder, (0, 1), 9, None).await;
+        assert_eq!(take(&mut *reader, 1).await, ["1", "2"]);
+        let error = reader.next().await.unwrap_err().to_string();
+        assert!(error.contains(&format!("/{name}`")) && error.contains("correct or remove"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_change_within_the_rows_that_were_read_is_refused() {
+    for changed in ["2\n3\n4\n", "1\n"] {
+        let folder = watched(&["a INT"], &[], "csv");
+        let positions = half_read(&folder, "f", b"1\n2\n3\n").await;
+        folder.file("f", changed);
+        let mut reader = open(&folder, (0, 1), 2, Some(&positions)).await;
+        reader.next().await.unwrap();
+        let error = reader.next().await.unwrap_err().to_string();
+        assert!(error.contains("/f` has changed within its first 2 rows"), "{error}");
+        fs::rename(folder.path().join("f"), folder.path().join("g")).unwrap();
+        let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
+        assert_eq!(take(&mut *reader, 1).await, changed.lines().collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test]
+async fn options_that_change_the_rows_that_were_read_are_refused() {
+    let mut folder = watched(&["a INT"], &[], "csv");
+    let positions = half_read(&folder, "f", b"1\n2\nx\n4\n").await;
+    folder.table.options.insert("scan.malformed-records".to_owned(), "skip".to_owned());
+    assert_eq!(take(&mut *open(&folder, (0, 1), 9, Some(&positions)).await, 1).await, ["4"]);
+    folder.table.options.insert("csv.header".to_owned(), "true".to_owned());
+    let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
+    reader.next().await.unwrap();
+    let error = reader.next().await.unwrap_err().to_string();
+    assert!(error.contains("/f` no longer gives the 2 rows"), "{error}");
+}
+
+#[tokio::test]
+async fn a_removed_file_is_resumed_if_it_returns_and_its_name_may_be_reused() {
+    for (returning, expected) in [("1\n2\n30\n", &["30"][..]), ("7\n8\n9\n", &["7", "8", "9"])] {
+        let folder = watched(&["a INT"], &[], "csv");
+        let positions = half_read(&folder, "f", b"1\n2\n3\n").await;
+        fs::remove_file(folder.path().join("f")).unwrap();
+        let positions = open(&folder, (0, 1), 2, Some(&positions)).await.positions().unwrap();
+        folder.file("f", returning);
+        let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
+        assert_eq!(take(&mut *reader, 1).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn skipped_records_and_files_are_counted() {
+    let mut folder = watched(&["a INT"], &[], "csv");
+    folder.table.options.insert("scan.malformed-records".to_owned(), "skip".to_owned());
+    folder.file("f", "x\n1\ny\n");
+    folder.file("g.gz", "no gzip");
+    let mut reader = open(&folder, (0, 1), 9, None).await;
+    assert_eq!(take(&mut *reader, usize::MAX).await, ["1"]);
+    assert_eq!(reader.skipped().unwrap().value(), 3);
+}
+
+#[tokio::test]
+async fn a_file_that_vanishes_before_it_is_read_is_named() {
+    for (format, content) in [("csv", "1\n"), ("parquet", "PAR1PAR1PAR1")] {
+        let folder = watched(&["a INT"], &[], format);
+        folder.file("f", content);
+        let mut reader = open(&folder, (0, 1), 2, None).await;
+        fs::remove_file(folder.path().join("f")).unwrap();
+        reader.next().await.unwrap();
+        let error = reader.next().await.unwrap_err().to_string();
+        assert!(error.contains("/f` was deleted from the watched directory"), "{error}");
+    }
+}
+
+#[test]
+fn an_interval_of_zero_is_refused() {
+    let mut folder = watched(&["a INT"], &[], "csv");
+    folder.table.options.insert("source.monitor-interval".to_owned(), "0 s".to_owned());
+    let error = folder.connectors.validate(&folder.table).unwrap_err().to_string();
+    assert!(error.contains("`source.monitor-interval` cannot be 0"), "{error}");
+}

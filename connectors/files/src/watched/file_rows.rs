@@ -1,0 +1,114 @@
+//! Lists a watched directory and reads single files from it with the batch readers.
+//!
+//! A file's rows always come in the same order, so a restored reader can skip the rows it already emitted.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use datafusion::{
+    execution::{TaskContext, runtime_env::RuntimeEnv},
+    physical_plan::metrics::Count,
+    prelude::SessionConfig,
+};
+use futures::{StreamExt as _, stream::BoxStream};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    source::OpenReader,
+    storage::{FileStatus, Location, registry::FileSystems},
+};
+use thalweg_plan::exec::ConnectorScan;
+use tokio::sync::Mutex;
+
+use super::{
+    closing::wait_until_readable,
+    tree::{ListingOutcome, Tree},
+};
+use crate::{files::TableFile, options::FilesystemOptions, reader, splits::FileSplit};
+
+/// The batches of one file, in order.
+pub type Rows = BoxStream<'static, Result<RecordBatch>>;
+
+/// Lists and opens the files of one watched table.
+pub struct FileRows {
+    options: FilesystemOptions,
+    location: Location,
+    tree: Mutex<Tree>,
+    file_systems: Arc<FileSystems>,
+    scan: ConnectorScan,
+    /// The schema of the emitted batches.
+    schema: SchemaRef,
+    context: TaskContext,
+    /// Counts the malformed records and files that were skipped.
+    pub skipped: Count,
+}
+
+impl FileRows {
+    /// Resolves the request's table.
+    pub fn new(
+        file_systems: &Arc<FileSystems>,
+        runtime: Arc<RuntimeEnv>,
+        request: &OpenReader<'_>,
+    ) -> Result<Self> {
+        let options = FilesystemOptions::of(&request.scan.table)?;
+        let config = SessionConfig::new().with_batch_size(request.batch_rows);
+        let location = file_systems.locate(&options.path)?;
+        Ok(Self {
+            tree: Mutex::new(Tree::new(location.clone(), Instant::now())),
+            location,
+            options,
+            file_systems: Arc::clone(file_systems),
+            scan: request.scan.clone(),
+            schema: Arc::clone(&request.schema),
+            context: TaskContext::default().with_session_config(config).with_runtime(runtime),
+            skipped: Count::new(),
+        })
+    }
+
+    /// Looks for changes. A directory that does not exist counts as unchanged.
+    pub async fn look(&self) -> Result<ListingOutcome> {
+        match self.tree.lock().await.look(Instant::now()).await {
+            Err(Error::NotFound { .. }) => Ok(ListingOutcome::Unchanged { pause: Duration::ZERO }),
+            look => look,
+        }
+    }
+
+    /// Adds a file's partition and metadata values.
+    pub fn describe(&self, status: FileStatus) -> Result<TableFile> {
+        TableFile::of(status, &self.options, &self.scan.table)
+    }
+
+    /// Waits until a listed file is fully readable, then opens it.
+    pub async fn open(&self, file: TableFile) -> Result<Rows> {
+        let url = self.location.file_system.url(&file.status.path);
+        wait_until_readable(&self.location, &file)
+            .await
+            .map_err(|error| explain_deleted_file(error, &url))?;
+        let bytes = file.status.bytes;
+        let split = FileSplit { url, start: 0, end: bytes, file_bytes: bytes, constants: file.constants };
+        let (splits, schema) = ([split.encode(Vec::new())?], Arc::clone(&self.schema));
+        let rows = reader::open(
+            &self.file_systems,
+            &self.scan,
+            &splits,
+            schema,
+            &self.context,
+            self.skipped.clone(),
+        )?;
+        Ok(rows
+            .map(move |batch| batch.map_err(|error| explain_deleted_file(error.into(), &split.url)))
+            .boxed())
+    }
+}
+
+fn explain_deleted_file(error: Error, path: &str) -> Error {
+    match error {
+        Error::NotFound { .. } | Error::Vanished { .. } => Error::Invalid(format!(
+            "`{path}` was deleted from the watched directory before it was fully read; restore the job to go \
+             on without it, and leave files in place until they are read"
+        )),
+        other => other,
+    }
+}

@@ -1,0 +1,294 @@
+//! The source reader of a watched directory: a loop that waits, lists, and then reads each new file.
+
+use std::{
+    collections::{BTreeMap, HashSet, VecDeque},
+    pin::Pin,
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use arrow::array::RecordBatch;
+use async_trait::async_trait;
+use datafusion::{execution::runtime_env::RuntimeEnv, physical_plan::metrics::Count};
+use futures::{StreamExt as _, future::BoxFuture};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
+    storage::{FileStatus, registry::FileSystems},
+};
+use thalweg_graph::FailureKind;
+use tokio::time::{Instant, Sleep, sleep};
+
+use super::{
+    file_rows::{FileRows, Rows},
+    reading::{NextStep, Reading},
+    tree::ListingOutcome,
+};
+use crate::{
+    bucket::{Bucket, FileId, PartlyReadFile, is_own},
+    digest::Digester,
+    files::TableFile,
+    metadata,
+    options::FilesystemOptions,
+};
+
+/// The reader fails if listings keep failing for this long. Each listing also has the file system's own
+/// retries.
+const LISTING_RETRY_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A second split without rows. It holds back the watermark while several files of one listing are read,
+/// because they may overlap in time.
+const BACKLOG: u32 = 1;
+
+/// Reads one subtask's files of a watched directory, and presents them to the task as a single split.
+pub struct WatchedDirectoryReader {
+    table: String,
+    files: Arc<FileRows>,
+    digester: Digester,
+    subtask: Subtask,
+    interval: Duration,
+    /// How long the next listing may wait, if that is more than `interval`.
+    pause: Duration,
+    /// The read progress of this subtask's buckets, created on first use.
+    buckets: BTreeMap<u8, Bucket>,
+    /// The files still to read, in order.
+    queue: VecDeque<TableFile>,
+    step: Step,
+    /// Whether `SourceEvent::Begin` was emitted for the split with the rows.
+    started: bool,
+    has_backlog: bool,
+    /// Whether `SourceEvent::Idle` was emitted since the last rows.
+    idle: bool,
+    failing_since: Option<Instant>,
+}
+
+/// The reader's current state. It owns the pending future, which makes `next` cancel safe.
+enum Step {
+    Waiting(Pin<Box<Sleep>>),
+    Listing(BoxFuture<'static, Result<ListingOutcome>>),
+    Opening(TableFile, BoxFuture<'static, Result<Rows>>),
+    Reading(TableFile, Reading, Rows),
+}
+
+/// Opens one subtask's reader and restores the buckets assigned to it.
+pub async fn open_reader(
+    file_systems: &Arc<FileSystems>,
+    runtime: Arc<RuntimeEnv>,
+    request: OpenReader<'_>,
+) -> Result<Box<dyn SourceReader>> {
+    let options = FilesystemOptions::of(&request.scan.table)?;
+    let interval = options.monitor_interval.ok_or_else(|| {
+        Error::Internal("a streaming file reader needs `source.monitor-interval`".to_owned())
+    })?;
+    let mut buckets = BTreeMap::new();
+    for position in request.restored.into_iter().flatten() {
+        let (number, bucket) = Bucket::decode(position)?;
+        if is_own(number, request.subtask) {
+            buckets.insert(number, bucket);
+        }
+    }
+    let mut reader = WatchedDirectoryReader {
+        table: request.scan.table.path.table.clone(),
+        files: Arc::new(FileRows::new(file_systems, runtime, &request)?),
+        digester: Digester::new(&request.schema, &metadata::constant_columns(&request.scan.table))?,
+        subtask: request.subtask,
+        interval,
+        pause: Duration::ZERO,
+        buckets,
+        queue: VecDeque::new(),
+        step: Step::Waiting(Box::pin(sleep(interval))),
+        started: false,
+        has_backlog: false,
+        idle: false,
+        failing_since: None,
+    };
+    // List at once, so that existing files hold back the watermark from the start in every subtask.
+    let look = reader.files.look().await?;
+    reader.apply(look)?;
+    reader.advance();
+    Ok(Box::new(reader))
+}
+
+impl WatchedDirectoryReader {
+    fn apply(&mut self, look: ListingOutcome) -> Result<()> {
+        self.pause = Duration::ZERO;
+        match look {
+            ListingOutcome::Changed { existing, new } => self.apply_change(&existing, new)?,
+            ListingOutcome::Unchanged { pause } => self.pause = pause,
+        }
+        Ok(())
+    }
+
+    /// Queues this subtask's unread files among those `found`, and forgets the deleted ones.
+    fn apply_change(&mut self, existing: &HashSet<FileId>, found: Vec<FileStatus>) -> Result<()> {
+        let mut new = Vec::new();
+        for status in found {
+            let id = FileId::of(&status.path);
+            let is_done = self.buckets.get(&id.bucket()).is_some_and(|bucket| bucket.is_done(id));
+            if is_own(id.bucket(), self.subtask) && !is_done {
+                new.push(self.files.describe(status)?);
+            }
+        }
+        for bucket in self.buckets.values_mut() {
+            bucket.retain(existing);
+            if let Some(file) =
+                bucket.partly_read().filter(|file| !existing.contains(&FileId::of(&file.path)))
+            {
+                let PartlyReadFile { path, rows, .. } = file;
+                tracing::warn!(
+                    "`{path}` was removed after {rows} of its rows were read; going on without the rest"
+                );
+                bucket.given(PartlyReadFile { was_removed: true, ..file.clone() });
+            }
+        }
+        // Partly read files come first, as they did before the restore.
+        new.sort_by_cached_key(|file| {
+            (self.progress_of(file).is_none(), file.status.modified_ms, file.status.path.clone())
+        });
+        self.queue = new.into();
+        Ok(())
+    }
+
+    fn progress_of(&self, file: &TableFile) -> Option<&PartlyReadFile> {
+        let path = &file.status.path;
+        self.buckets.get(&FileId::of(path).bucket())?.progress_of(path)
+    }
+
+    /// Starts opening the next queued file, or schedules the next listing.
+    fn advance(&mut self) {
+        let Some(file) = self.queue.pop_front() else {
+            self.step = Step::Waiting(Box::pin(sleep(until_next(stretched(self.interval, self.pause)))));
+            return;
+        };
+        let (files, opened) = (Arc::clone(&self.files), file.clone());
+        self.step = Step::Opening(file, Box::pin(async move { files.open(opened).await }));
+    }
+
+    fn listed(&mut self, look: Result<ListingOutcome>) -> Result<()> {
+        match look {
+            Ok(look) => {
+                self.failing_since = None;
+                self.apply(look)?;
+            }
+            Err(error) => {
+                let is_transient = matches!(error.kind(), FailureKind::Io | FailureKind::Unreachable);
+                let since = *self.failing_since.get_or_insert_with(Instant::now);
+                if !is_transient || since.elapsed() > LISTING_RETRY_TIMEOUT {
+                    return Err(error);
+                }
+                let table = &self.table;
+                tracing::warn!(table, error = error.chain(), "cannot list a watched folder; trying again");
+            }
+        }
+        self.advance();
+        Ok(())
+    }
+
+    /// Records the progress that a batch, or the end of the file, makes. Returns the rows not emitted before.
+    fn read(&mut self, batch: Option<RecordBatch>) -> Result<Option<RecordBatch>> {
+        let Step::Reading(file, reading, _) = &mut self.step else { return Ok(None) };
+        let id = FileId::of(&file.status.path);
+        let bucket = self.buckets.entry(id.bucket()).or_default();
+        let verdict = match batch {
+            Some(batch) => reading.unread(&batch, &self.digester)?,
+            None => reading.end()?,
+        };
+        match verdict {
+            NextStep::Emit(batch) => {
+                bucket.given(reading.progress());
+                self.idle = false;
+                return Ok(Some(batch));
+            }
+            NextStep::Skip => return Ok(None),
+            NextStep::Finish => bucket.finish(id),
+            NextStep::StartOver => {
+                bucket.forget(id);
+                self.queue.push_front(file.clone());
+            }
+        }
+        self.advance();
+        Ok(None)
+    }
+
+    /// Returns the next change of a split's status, if one is due.
+    fn status_event(&mut self) -> Option<SourceEvent> {
+        let waits = matches!(self.step, Step::Waiting(_));
+        // A sole reader is never idle: other tables' event time would pass the rows of its next file.
+        let is_alone = self.subtask.parallelism == 1;
+        if (is_alone || !waits) && !std::mem::replace(&mut self.started, true) {
+            return Some(SourceEvent::Begin { split: 0, name: self.table.clone() });
+        }
+        if !self.queue.is_empty() && !std::mem::replace(&mut self.has_backlog, true) {
+            return Some(SourceEvent::Begin {
+                split: BACKLOG,
+                name: format!("unread files of {}", self.table),
+            });
+        }
+        if waits && std::mem::take(&mut self.has_backlog) {
+            return Some(SourceEvent::End { split: BACKLOG });
+        }
+        let is_caught_up = !is_alone && waits && self.started && self.failing_since.is_none();
+        (is_caught_up && !std::mem::replace(&mut self.idle, true)).then_some(SourceEvent::Idle { split: 0 })
+    }
+}
+
+/// Doubles `interval` as often as `pause` allows, so that subtasks with different pauses still meet.
+fn stretched(interval: Duration, pause: Duration) -> Duration {
+    let doubled =
+        |interval: &Duration| interval.checked_mul(2).filter(|next| next > interval && *next <= pause);
+    std::iter::successors(Some(interval), doubled).last().unwrap_or(interval)
+}
+
+/// Returns the time until the next multiple of `interval` on the wall clock. Subtasks list at the same
+/// instants, so that files which arrive together are read together.
+fn until_next(interval: Duration) -> Duration {
+    let interval_ns = interval.as_nanos().max(1);
+    let now_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
+    Duration::from_nanos((interval_ns - now_ns % interval_ns) as u64)
+}
+
+#[async_trait]
+impl SourceReader for WatchedDirectoryReader {
+    async fn next(&mut self) -> Result<Option<SourceEvent>> {
+        loop {
+            if let Step::Opening(..) | Step::Waiting(_) = self.step
+                && let Some(event) = self.status_event()
+            {
+                return Ok(Some(event));
+            }
+            match &mut self.step {
+                Step::Waiting(sleep) => {
+                    sleep.await;
+                    let files = Arc::clone(&self.files);
+                    self.step = Step::Listing(Box::pin(async move { files.look().await }));
+                }
+                Step::Listing(listing) => {
+                    let listed = listing.await;
+                    self.listed(listed)?;
+                }
+                Step::Opening(file, opening) => {
+                    let rows = opening.await?;
+                    let file = file.clone();
+                    let earlier = self.progress_of(&file).cloned();
+                    let reading = Reading::new(file.status.clone(), earlier, &self.digester);
+                    self.step = Step::Reading(file, reading, rows);
+                }
+                Step::Reading(_, _, rows) => {
+                    let batch = rows.next().await.transpose()?;
+                    if let Some(batch) = self.read(batch)? {
+                        return Ok(Some(SourceEvent::Rows { split: 0, batch }));
+                    }
+                }
+            }
+        }
+    }
+
+    fn positions(&self) -> Result<Vec<SplitPosition>> {
+        let positions = self.buckets.iter().map(|(number, bucket)| bucket.position(&self.table, *number));
+        positions.filter_map(Result::transpose).collect()
+    }
+
+    fn skipped(&self) -> Option<Count> {
+        Some(self.files.skipped.clone())
+    }
+}

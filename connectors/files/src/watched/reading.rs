@@ -1,0 +1,126 @@
+//! The progress within one file of a watched directory, and how a restored reader finds its place again.
+//!
+//! The reader skips as many rows as it had emitted. That is right also for a file that was corrected
+//! meanwhile, as long as those rows are the same, which their digest shows.
+
+use arrow::array::RecordBatch;
+use thalweg_connector_core::{
+    error::{Error, Result},
+    storage::FileStatus,
+};
+
+use crate::{
+    bucket::PartlyReadFile,
+    digest::{Digest, Digester},
+};
+
+/// Follows the batches of a file from its start.
+pub struct Reading {
+    status: FileStatus,
+    rows: u64,
+    digest: Digest,
+    /// The restored progress, until as many rows have been read again.
+    earlier: Option<PartlyReadFile>,
+}
+
+/// What the reader does after a batch, or at the end of the file.
+pub enum NextStep {
+    /// These rows were not emitted before.
+    Emit(RecordBatch),
+    /// The batch has no such rows.
+    Skip,
+    Finish,
+    /// Another file has taken the name of one that was removed, and must be read from its start.
+    StartOver,
+}
+
+impl Reading {
+    /// `earlier` is the restored progress in a file of this path.
+    pub fn new(status: FileStatus, earlier: Option<PartlyReadFile>, digester: &Digester) -> Self {
+        Self { status, rows: 0, digest: digester.empty, earlier }
+    }
+
+    /// Returns the progress for a checkpoint.
+    pub fn progress(&self) -> PartlyReadFile {
+        PartlyReadFile {
+            path: self.status.path.clone(),
+            bytes: self.status.bytes,
+            modified_ms: Some(self.status.modified_ms),
+            rows: self.rows,
+            digest: Some(self.digest),
+            was_removed: false,
+        }
+    }
+
+    /// Takes the file's next batch.
+    pub fn unread(&mut self, batch: &RecordBatch, digester: &Digester) -> Result<NextStep> {
+        let left = self.earlier.as_ref().map_or(0, |earlier| earlier.rows - self.rows);
+        let skipped = left.min(batch.num_rows() as u64) as usize;
+        self.count(&batch.slice(0, skipped), digester)?;
+        if let Some(earlier) = self.earlier.take_if(|earlier| earlier.rows == self.rows) {
+            let is_same = earlier.digest.and_then(|digest| digest.matches(self.digest));
+            if !self.resumes(&earlier, is_same)? {
+                return Ok(NextStep::StartOver);
+            }
+        }
+        let unread = batch.slice(skipped, batch.num_rows() - skipped);
+        self.count(&unread, digester)?;
+        Ok(if unread.num_rows() == 0 { NextStep::Skip } else { NextStep::Emit(unread) })
+    }
+
+    /// Checks, at the end of the file, that it had the rows that were emitted before.
+    pub fn end(&self) -> Result<NextStep> {
+        match &self.earlier {
+            Some(earlier) if !self.resumes(earlier, Some(false))? => Ok(NextStep::StartOver),
+            _ => Ok(NextStep::Finish),
+        }
+    }
+
+    fn count(&mut self, batch: &RecordBatch, digester: &Digester) -> Result<()> {
+        if batch.num_rows() > 0 {
+            self.digest = digester.extend(self.digest, batch)?;
+            self.rows += batch.num_rows() as u64;
+        }
+        Ok(())
+    }
+
+    /// Returns whether this is the file that was partly read. `is_same` says whether it begins with the rows
+    /// that were emitted, if that is known.
+    fn resumes(&self, earlier: &PartlyReadFile, is_same: Option<bool>) -> Result<bool> {
+        let PartlyReadFile { path, rows, was_removed, .. } = earlier;
+        let has_changed = earlier.bytes != self.status.bytes
+            || earlier.modified_ms.is_some_and(|ms| ms != self.status.modified_ms);
+        match (has_changed, is_same) {
+            (false, Some(true) | None) => {}
+            (true, Some(true)) => {
+                tracing::info!("`{path}` was corrected; going on after its first {rows} rows")
+            }
+            // An earlier release may have emitted wrong rows of a corrupt file, which are now left out.
+            (false, Some(false)) if earlier.digest.is_none() => {}
+            (false, Some(false)) => {
+                return Err(Error::Invalid(format!(
+                    "`{path}` no longer gives the {rows} rows that the job has already read, because it is now \
+                     read with other options; restore with the earlier ones, or remove the file \
+                     (`scan.malformed-records` = `skip` keeps the rows that `fail` gave)"
+                )));
+            }
+            (true, None) => tracing::warn!(
+                "`{path}` has changed; going on after its first {rows} rows, which cannot be compared with \
+                 those that were read"
+            ),
+            (true, Some(false)) if *was_removed => {
+                tracing::warn!(
+                    "`{path}` no longer begins with the {rows} rows that were read; it counts as a new file"
+                );
+                return Ok(false);
+            }
+            (true, Some(false)) => {
+                return Err(Error::Invalid(format!(
+                    "`{path}` has changed within its first {rows} rows, which the job has already read; put \
+                     those rows back, or give the file another name, and all its rows will be read"
+                )));
+            }
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,89 @@
+//! Reads the header of an Avro file, and amends it for `arrow-avro`.
+//!
+//! Flink's schema is a union of null and the record, but the library needs a record. A union is encoded as
+//! its branch number and then the value, so the same bytes are a record that begins with one more field.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+
+use crate::{
+    rebase::{self, SPARK_LEGACY, SPARK_VERSION},
+    varint,
+};
+
+const MAGIC: &[u8] = b"Obj\x01";
+const SCHEMA: &[u8] = b"avro.schema";
+const MARKER_BYTES: usize = 16;
+
+/// The header of one file.
+#[derive(Debug, Clone)]
+pub struct Header {
+    pub amended: Bytes,
+    /// If the schema is a union, the record's branch. Each row then has its branch as the first field.
+    pub record_branch: Option<i64>,
+    /// Whether the writer states that early dates are [Julian](rebase).
+    pub is_julian: bool,
+}
+
+impl Header {
+    /// Parses a whole header. Returns `None` if it is malformed.
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
+        let mut rest = bytes.strip_prefix(MAGIC)?;
+        let mut entries = take_entries(&mut rest)?;
+        let text = |key: &str| str::from_utf8(entries.get(key.as_bytes())?).ok();
+        let is_julian = text(SPARK_VERSION).is_some_and(|version| rebase::is_before(version, [3, 0]))
+            || text(SPARK_LEGACY).is_some()
+            || text("writer.proleptic") == Some("false");
+        let (record_branch, record) = record_of_union(entries.get(SCHEMA)?).unzip();
+        entries.extend(record.as_ref().map(|record| (SCHEMA, record.as_bytes())));
+        let amended = [MAGIC, &encoded(&entries), rest.get(..MARKER_BYTES)?].concat().into();
+        Some(Self { amended, record_branch, is_julian })
+    }
+
+    /// Returns the sync marker, with which the header and every block end.
+    pub fn marker(&self) -> &[u8] {
+        &self.amended[self.amended.len() - MARKER_BYTES..]
+    }
+}
+
+/// Returns the record's branch and its amended schema, if `schema` is a union with a record.
+fn record_of_union(schema: &[u8]) -> Option<(i64, String)> {
+    let branches: Vec<Value> = serde_json::from_slice(schema).ok()?;
+    let (branch, mut record) = (0..).zip(branches).find(|(_, branch)| branch["type"] == "record")?;
+    record["fields"].as_array_mut()?.insert(0, json!({"name": "__union_branch", "type": "long"}));
+    Some((branch, record.to_string()))
+}
+
+fn take_entries<'a>(bytes: &mut &'a [u8]) -> Option<BTreeMap<&'a [u8], &'a [u8]>> {
+    let mut entries = BTreeMap::new();
+    loop {
+        let count = varint::signed(varint::take(bytes)?);
+        match count {
+            0 => return Some(entries),
+            // A negative count is followed by the size of its entries.
+            ..0 => _ = varint::take(bytes)?,
+            _ => {}
+        }
+        for _ in 0..count.unsigned_abs() {
+            entries.insert(take_bytes(bytes)?, take_bytes(bytes)?);
+        }
+    }
+}
+
+fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(varint::signed(varint::take(bytes)?)).ok()?;
+    bytes.split_off(..length)
+}
+
+fn encoded(entries: &BTreeMap<&[u8], &[u8]>) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    varint::put(&mut bytes, varint::zigzag(entries.len() as i64));
+    for part in entries.iter().flat_map(|(key, value)| [*key, *value]) {
+        varint::put(&mut bytes, varint::zigzag(part.len() as i64));
+        bytes.extend_from_slice(part);
+    }
+    bytes.push(0);
+    bytes
+}

@@ -1,0 +1,134 @@
+//! Reads Avro object container files.
+//!
+//! Every block of a file ends with the file's sync marker. The blocks that have arrived are decoded behind a
+//! copy of the header, so that memory stays bounded and a truncated file is noticed.
+
+mod header;
+mod columns;
+
+use std::io::{BufRead, Cursor, Read as _};
+
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Fields, Schema, SchemaRef},
+};
+use arrow_avro::reader::{Reader, ReaderBuilder, read_header_info};
+use bytes::{Bytes, BytesMut};
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use memchr::memmem;
+use thalweg_connector_core::error::{Cause, Error, Result};
+
+use self::{columns::Selection, header::Header};
+use crate::{
+    blocks::{CHUNK_BYTES, HEAD_BYTES, TextRange},
+    schema,
+};
+
+/// A header that has not ended after this many bytes is corrupt.
+const HEADER_BYTES_MAX: usize = 16 << 20;
+
+/// Reads the schema from the file's header.
+pub async fn read_schema(file: TextRange) -> Result<Schema> {
+    Ok(Schema::new(Container::open(file, HEAD_BYTES).await?.fields()?))
+}
+
+/// Returns the columns and fields of `wanted` that the file lacks.
+pub async fn missing_columns(file: TextRange, table: &Schema, wanted: SchemaRef) -> Result<Vec<String>> {
+    Ok(Container::open(file, HEAD_BYTES).await?.select(table, wanted)?.missing)
+}
+
+/// Reads a whole file as batches of the `wanted` ones of the columns of `table`.
+pub fn read(
+    file: TextRange,
+    table: SchemaRef,
+    wanted: SchemaRef,
+    batch_size: usize,
+) -> BoxStream<'static, Result<RecordBatch>> {
+    let url = file.url.clone();
+    let opened = async move {
+        let container = Container::open(file, CHUNK_BYTES).await?;
+        let selection = container.select(&table, wanted)?;
+        if !selection.missing.is_empty() {
+            schema::warn_missing(&url, &selection.missing);
+        }
+        let projection = selection.projection.clone();
+        let readers = stream::try_unfold(container, move |mut container| {
+            let builder =
+                ReaderBuilder::new().with_batch_size(batch_size).with_projection(projection.clone());
+            async move {
+                let Some(blocks) = container.next_blocks().await? else { return Ok::<_, Error>(None) };
+                let url = container.url.clone();
+                let batches = stream::iter(container.reader(builder, blocks)?);
+                Ok(Some((batches.map_err(move |error| corrupt(&url, error.into())), container)))
+            }
+        });
+        let convert = move |batch: Result<RecordBatch>| {
+            selection.convert(&batch?).map_err(|error| schema::unfit(&url, &error))
+        };
+        Ok::<_, Error>(readers.try_flatten().map(convert))
+    };
+    stream::once(opened).try_flatten().boxed()
+}
+
+struct Container {
+    url: String,
+    chunks: BoxStream<'static, Result<Bytes>>,
+    header: Header,
+    buffer: BytesMut,
+}
+
+impl Container {
+    async fn open(file: TextRange, chunk_bytes: u64) -> Result<Self> {
+        let (mut chunks, mut buffer) = (file.chunks(chunk_bytes), BytesMut::new());
+        let header_bytes = loop {
+            let error: Cause = match read_header_info(&buffer[..]) {
+                Ok(header) => break header.header_len() as usize,
+                Err(error) => error.into(),
+            };
+            match chunks.try_next().await? {
+                Some(chunk) if buffer.len() < HEADER_BYTES_MAX => buffer.extend_from_slice(&chunk),
+                _ => return Err(corrupt(&file.url, error)),
+            }
+        };
+        let header = Header::parse(&buffer.split_to(header_bytes))
+            .ok_or_else(|| corrupt(&file.url, "its header is malformed".into()))?;
+        Ok(Self { url: file.url, chunks, header, buffer })
+    }
+
+    /// Returns the fields of the file's record.
+    fn fields(&self) -> Result<Fields> {
+        let amended = self.reader(ReaderBuilder::new(), Bytes::new())?.schema();
+        Ok(amended.fields()[usize::from(self.header.record_branch.is_some())..].into())
+    }
+
+    fn select(&self, table: &Schema, wanted: SchemaRef) -> Result<Selection> {
+        Selection::of(&self.url, self.header.clone(), &self.fields()?, table, wanted)
+    }
+
+    fn reader(&self, builder: ReaderBuilder, blocks: Bytes) -> Result<Reader<impl BufRead + use<>>> {
+        let file = Cursor::new(self.header.amended.clone()).chain(Cursor::new(blocks));
+        builder.build(file).map_err(|error| corrupt(&self.url, error.into()))
+    }
+
+    /// Fetches until the buffer has a whole block, and returns all whole ones.
+    async fn next_blocks(&mut self) -> Result<Option<Bytes>> {
+        let marker = self.header.marker();
+        loop {
+            if let Some(start) = memmem::rfind(&self.buffer, marker) {
+                return Ok(Some(self.buffer.split_to(start + marker.len()).freeze()));
+            }
+            match self.chunks.try_next().await? {
+                Some(chunk) => self.buffer.extend_from_slice(&chunk),
+                None if self.buffer.is_empty() => return Ok(None),
+                None => return Err(corrupt(&self.url, "it ends in the middle of a block".into())),
+            }
+        }
+    }
+}
+
+fn corrupt(url: &str, source: Cause) -> Error {
+    Error::damaged(url, "Avro", source)
+}

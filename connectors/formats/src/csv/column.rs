@@ -1,0 +1,122 @@
+//! Builds one column from CSV fields, and decides which of them are NULL or bad.
+
+use arrow::{
+    array::ArrayRef,
+    datatypes::{DataType, FieldRef},
+};
+
+use super::{fields::Splitter, index::Index, options::CsvOptions};
+use crate::{
+    bad_values::{BadValues, no_value},
+    scalar::{self, Cell, ScalarBuilder, Spelling},
+};
+
+/// A column of the batch being built.
+pub struct Column {
+    field: FieldRef,
+    /// The position of the column's field in a record.
+    pub position: Option<usize>,
+    is_string: bool,
+    may_be_hex: bool,
+    null: Option<String>,
+    empty_is_null: bool,
+    values: Box<dyn ScalarBuilder>,
+}
+
+impl Column {
+    pub fn new(field: FieldRef, position: Option<usize>, options: &CsvOptions, spelling: Spelling) -> Self {
+        let (is_string, is_binary) = (field.data_type().is_string(), *field.data_type() == DataType::Binary);
+        Self {
+            position,
+            is_string,
+            may_be_hex: spelling.may_be_hex && is_binary,
+            // Other fields are trimmed before they are compared.
+            null: options.null_literal.clone().filter(|null| is_string || null.trim() == null),
+            empty_is_null: !is_string && (options.null_literal.is_none() || !is_binary),
+            values: scalar::builder(field.data_type(), spelling),
+            field,
+        }
+    }
+
+    /// Appends this column's field of each record in the index. `cells` is room to work in.
+    pub fn extend(
+        &mut self,
+        text: &str,
+        index: &Index,
+        cells: &mut Vec<Cell>,
+        splitter: &mut Splitter,
+        bad_values: &mut BadValues,
+    ) -> Result<(), String> {
+        let Some(position) = self.position else {
+            return (0..index.records()).try_for_each(|_| self.push_null());
+        };
+        index.find_cells(text.as_bytes(), position, cells);
+        // The literal may well be a usual spelling too.
+        if let Some(literal) = &self.null {
+            self.mark_nulls(text, cells, literal);
+        }
+        let mut record = self.values.extend(text, cells);
+        // Only a column that has stopped early pays for the search for empty fields.
+        if self.empty_is_null {
+            self.mark_nulls(text, &mut cells[record..], "");
+            record += self.values.extend(text, &cells[record..]);
+        }
+        while let Some(cell) = cells.get(record) {
+            if let Cell::Text { start, end } = *cell {
+                self.push(&text[start..end], bad_values)?;
+            } else {
+                let (mut written, mut pushed) = (&text[index.written(record, position)], Ok(()));
+                splitter.split(&mut written, |_, text| pushed = self.push(text, bad_values))?;
+                pushed?;
+            }
+            record += 1 + self.values.extend(text, &cells[record + 1..]);
+        }
+        Ok(())
+    }
+
+    fn mark_nulls(&self, text: &str, cells: &mut [Cell], literal: &str) {
+        let null = if self.field.is_nullable() { Cell::Null } else { Cell::Other };
+        for cell in cells {
+            if matches!(*cell, Cell::Text { start, end } if text.as_bytes()[start..end] == *literal.as_bytes())
+            {
+                *cell = null;
+            }
+        }
+    }
+
+    /// Appends a field whose quotes and escapes are resolved.
+    pub fn push(&mut self, text: &str, bad_values: &mut BadValues) -> Result<(), String> {
+        let text = if self.is_string { text } else { trimmed(text) };
+        if Some(text) == self.null.as_deref() || text.is_empty() && self.empty_is_null {
+            return self.push_null();
+        }
+        let name = self.field.name();
+        if !(self.may_be_hex && bad_values.is_hex(name, text)) && self.values.push(text) {
+            return Ok(());
+        }
+        let hint = if text.eq_ignore_ascii_case(name) {
+            " (a header needs `csv.header`, and lines above it `csv.skip-rows`)"
+        } else {
+            ""
+        };
+        bad_values.tolerate(name, self.field.data_type(), text).map_err(|reason| reason + hint)?;
+        self.push_null()
+    }
+
+    pub fn push_null(&mut self) -> Result<(), String> {
+        self.values.push_null();
+        if self.field.is_nullable() { Ok(()) } else { Err(no_value(self.field.name())) }
+    }
+
+    pub fn finish(self) -> Result<ArrayRef, String> {
+        self.values.finish().map_err(|error| format!("column `{}`: {error}", self.field.name()))
+    }
+}
+
+/// Like `str::trim`, without decoding characters where there is plainly nothing to trim.
+fn trimmed(text: &str) -> &str {
+    match text.as_bytes() {
+        [b'!'..=b'~'] | [b'!'..=b'~', .., b'!'..=b'~'] => text,
+        _ => text.trim(),
+    }
+}

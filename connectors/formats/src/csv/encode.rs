@@ -1,0 +1,173 @@
+//! Writes rows as CSV lines from which Flink reads the same values.
+
+use arrow::{
+    array::{Array, AsArray as _, RecordBatch},
+    buffer::NullBuffer,
+    datatypes::{DataType, Schema},
+    error::ArrowError,
+    util::display::{ArrayFormatter, FormatOptions},
+};
+use thalweg_connector_core::options::TableOptions;
+
+use super::options::CsvOptions;
+use crate::{
+    bytes_text::BytesEncoding,
+    records::Quoting,
+    spelling::{Numbers, Strings, has_any},
+};
+
+const TIMES: FormatOptions<'static> = FormatOptions::new()
+    .with_timestamp_format(Some("%Y-%m-%d %H:%M:%S%.f"))
+    .with_timestamp_tz_format(Some("%Y-%m-%d %H:%M:%S%.fZ"));
+
+/// Appends CSV lines to a buffer.
+pub struct CsvWriter {
+    quoting: Quoting,
+    null_literal: String,
+    bytes: BytesEncoding,
+    /// The bytes that make a field need quotes or escapes.
+    special: [u8; 5],
+    /// Whether numbers and times never need quotes, as they do if the delimiter is a space or a colon.
+    are_numbers_plain: bool,
+}
+
+/// One column of a batch.
+struct Column<'a> {
+    array: &'a dyn Array,
+    nulls: Option<NullBuffer>,
+    values: Values<'a>,
+    formatter: ArrayFormatter<'a>,
+}
+
+enum Values<'a> {
+    Numbers(Numbers<'a>),
+    Strings(Strings<'a>),
+    Other,
+}
+
+impl<'a> Column<'a> {
+    fn of(array: &'a dyn Array) -> Result<Self, ArrowError> {
+        let numbers = Numbers::of(array, Some(b' ')).map(Values::Numbers);
+        let values = numbers.or_else(|| Strings::of(array).map(Values::Strings)).unwrap_or(Values::Other);
+        let nulls = array.logical_nulls().filter(|nulls| nulls.null_count() > 0);
+        Ok(Self { array, nulls, values, formatter: ArrayFormatter::try_new(array, &TIMES)? })
+    }
+}
+
+impl CsvWriter {
+    pub fn new(options: TableOptions<'_>) -> Self {
+        let csv = CsvOptions::of(options);
+        let quoting @ Quoting { quote, escape, delimiter, comment } = csv.quoting();
+        let special = [delimiter, b'\n', b'\r', quote.unwrap_or(delimiter), escape.unwrap_or(delimiter)];
+        Self {
+            quoting,
+            null_literal: csv.null_literal.unwrap_or_default(),
+            bytes: BytesEncoding::of(options, "csv"),
+            special,
+            are_numbers_plain: !special.iter().chain(&comment).any(|byte| Numbers::ALPHABET.contains(byte)),
+        }
+    }
+
+    /// Appends the line of column names.
+    pub fn write_header(&self, schema: &Schema, out: &mut Vec<u8>) {
+        let start = out.len();
+        for field in schema.fields() {
+            self.write_field(field.name().as_bytes(), start, out);
+        }
+        self.end_line(start, out);
+    }
+
+    /// Appends one line for each row.
+    pub fn write(&self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), ArrowError> {
+        let columns = batch.columns().iter().map(|array| Column::of(array));
+        let columns = columns.collect::<Result<Vec<_>, _>>()?;
+        let (mut digits, mut text) = (Vec::new(), String::new());
+        for row in 0..batch.num_rows() {
+            let start = out.len();
+            for column in &columns {
+                let field = match &column.values {
+                    _ if column.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => {
+                        self.null_literal.as_bytes()
+                    }
+                    Values::Strings(strings) => strings.value(row).as_bytes(),
+                    Values::Numbers(numbers) if self.are_numbers_plain && numbers.write(row, out) => {
+                        out.push(self.quoting.delimiter);
+                        continue;
+                    }
+                    _ => self.spell(column, row, &mut digits, &mut text)?,
+                };
+                self.write_field(field, start, out);
+            }
+            self.end_line(start, out);
+        }
+        Ok(())
+    }
+
+    /// Spells a value that may need quotes, in one of the two buffers.
+    fn spell<'a>(
+        &self,
+        column: &Column<'_>,
+        row: usize,
+        digits: &'a mut Vec<u8>,
+        text: &'a mut String,
+    ) -> Result<&'a [u8], ArrowError> {
+        digits.clear();
+        text.clear();
+        let data_type = column.array.data_type();
+        match (&column.values, data_type) {
+            (Values::Numbers(numbers), _) if numbers.write(row, digits) => return Ok(digits),
+            (_, DataType::Binary) => self.bytes.encode(column.array.as_binary::<i32>().value(row), text),
+            _ => column.formatter.value(row).write(text)?,
+        }
+        Ok(match (data_type.is_floating(), text.as_str()) {
+            (true, "inf") => b"Infinity",
+            (true, "-inf") => b"-Infinity",
+            (_, text) => text.as_bytes(),
+        })
+    }
+
+    /// Appends a field and a delimiter to the line that begins at `line_start`.
+    #[inline]
+    fn write_field(&self, field: &[u8], line_start: usize, out: &mut Vec<u8>) {
+        let looks_like_comment =
+            self.quoting.comment.is_some_and(|mark| out.len() == line_start && field.starts_with(&[mark]));
+        match looks_like_comment || has_any(field, |byte| self.is_special(byte)) {
+            true => self.write_quoted(field, out),
+            false => out.extend_from_slice(field),
+        }
+        out.push(self.quoting.delimiter);
+    }
+
+    #[inline]
+    fn is_special(&self, byte: u8) -> bool {
+        self.special.iter().fold(false, |found, special| found | (byte == *special))
+    }
+
+    fn write_quoted(&self, field: &[u8], out: &mut Vec<u8>) {
+        let Quoting { quote, escape, comment, .. } = self.quoting;
+        let needs_escape = |byte: &u8| match quote {
+            Some(quote) => *byte == quote || Some(*byte) == escape,
+            None => self.is_special(*byte) || Some(*byte) == comment,
+        };
+        out.extend(quote);
+        let mut rest = field;
+        while let Some(position) = rest.iter().position(needs_escape) {
+            out.extend_from_slice(&rest[..position]);
+            out.extend(escape.or(quote));
+            out.push(rest[position]);
+            rest = &rest[position + 1..];
+        }
+        out.extend_from_slice(rest);
+        out.extend(quote);
+    }
+
+    /// Replaces the last delimiter with a line end.
+    fn end_line(&self, line_start: usize, out: &mut Vec<u8>) {
+        out.truncate(out.len().saturating_sub(1).max(line_start));
+        // Most readers skip an empty line.
+        if let Some(quote) = self.quoting.quote.filter(|_| out.len() == line_start) {
+            out.extend([quote, quote]);
+        }
+        out.push(b'\n');
+    }
+}

@@ -1,0 +1,193 @@
+//! Decodes the JSON objects of files and Kafka records into batches.
+
+use std::{ops::Range, sync::Arc};
+
+use arrow::{
+    array::{RecordBatch, RecordBatchOptions},
+    datatypes::{Fields, Schema, SchemaRef},
+};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    options::TableOptions,
+};
+
+use super::{
+    columns::{Row, Rules},
+    framing,
+    objects::Objects,
+    tape::Tape,
+};
+use crate::{
+    bad_values::{BadValues, utf8},
+    blocks::BYTE_ORDER_MARK,
+    options::LEGACY_ROWS,
+    records::{Framing, Quoting, joined},
+    scalar::Spelling,
+    text::DecodeRecords,
+};
+
+/// The `json.*` options that apply to reading.
+#[derive(Debug, Clone, Copy)]
+pub struct JsonOptions {
+    /// Whether to read bad values as NULL and skip malformed rows.
+    pub ignore_parse_errors: bool,
+    /// Whether a missing field is an error instead of NULL.
+    pub fail_on_missing_field: bool,
+}
+
+impl JsonOptions {
+    /// Reads the settings from a table's validated options.
+    pub fn of(options: TableOptions<'_>) -> Self {
+        Self {
+            ignore_parse_errors: options.is_set("json.ignore-parse-errors"),
+            fail_on_missing_field: options.is_set("json.fail-on-missing-field"),
+        }
+    }
+}
+
+/// Decodes blocks of JSON objects into batches.
+#[derive(Debug)]
+pub struct JsonDecoder {
+    rules: Rules,
+    skips_malformed: bool,
+    framing: Framing,
+    /// All columns that the table expects in an object.
+    declared: Fields,
+    schema: SchemaRef,
+}
+
+impl JsonDecoder {
+    /// Creates a decoder that reads the columns of `schema` and ignores other fields.
+    pub fn new(options: JsonOptions, schema: SchemaRef) -> Self {
+        Self::with_spelling(options, Spelling::default(), schema)
+    }
+
+    /// Creates a decoder with all of a table's options, for the columns of `file` that `wanted` lists.
+    pub fn of(options: TableOptions<'_>, file: &Schema, wanted: &[usize]) -> Result<Self> {
+        let schema = Arc::new(file.project(wanted).map_err(|error| Error::Rows(error.into()))?);
+        let mut decoder =
+            Self::with_spelling(JsonOptions::of(options), Spelling::of(options, "json"), schema);
+        decoder.rules.bad_values.are_null &= !options.is_set(LEGACY_ROWS.name);
+        Ok(Self { declared: file.fields().clone(), ..decoder })
+    }
+
+    pub(crate) fn with_spelling(options: JsonOptions, spelling: Spelling, schema: SchemaRef) -> Self {
+        let JsonOptions { ignore_parse_errors, fail_on_missing_field } = options;
+        Self {
+            rules: Rules { spelling, bad_values: BadValues::new(ignore_parse_errors), fail_on_missing_field },
+            skips_malformed: ignore_parse_errors,
+            framing: Framing::Objects,
+            declared: schema.fields().clone(),
+            schema,
+        }
+    }
+
+    /// Decodes several texts into one batch. `check` is told each text and its number of objects.
+    pub(crate) fn decode_each(
+        &mut self,
+        texts: &[&[u8]],
+        check: impl FnMut(&str, usize) -> Result<(), String>,
+    ) -> Result<RecordBatch, String> {
+        let (bytes, ranges) = joined(texts.iter().map(|text| without_mark(text)));
+        self.decode_ranges(utf8(&bytes)?, &ranges, check)
+    }
+
+    fn decode_ranges(
+        &mut self,
+        whole: &str,
+        texts: &[Range<usize>],
+        mut check: impl FnMut(&str, usize) -> Result<(), String>,
+    ) -> Result<RecordBatch, String> {
+        let mut objects =
+            Objects::new(Row::new(self.schema.fields(), &self.declared, "", self.rules.spelling));
+        let (mut tape, mut rows) = (Tape::new(whole), 0);
+        let parsed = texts.iter().try_for_each(|text| {
+            let before = rows;
+            tape.read_objects(text.clone(), self.framing, |tape| {
+                rows += 1;
+                objects.read(tape, &mut self.rules)
+            })?;
+            check(&whole[text.clone()], rows - before)
+        });
+        // A bad value in a pending object lies before the place where parsing failed.
+        objects.flush(&mut tape, &mut self.rules).and(parsed)?;
+        let options = RecordBatchOptions::new().with_row_count(Some(rows));
+        objects
+            .finish()
+            .and_then(|columns| {
+                RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
+            })
+            .map_err(|error| error.to_string())
+    }
+}
+
+fn without_mark(text: &[u8]) -> &[u8] {
+    text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)
+}
+
+impl DecodeRecords for JsonDecoder {
+    fn format(&self) -> &'static str {
+        "json"
+    }
+
+    /// JSON escapes newlines inside strings, so quotes do not matter for finding lines.
+    fn quoting(&self) -> Quoting {
+        Quoting::default()
+    }
+
+    fn header_records(&self) -> usize {
+        0
+    }
+
+    fn skips_malformed(&self) -> bool {
+        self.skips_malformed
+    }
+
+    fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String> {
+        let text = utf8(without_mark(block))?;
+        self.decode_ranges(text, &[0..text.len()], |_, _| Ok(()))
+    }
+
+    fn detect_framing(&mut self, head: &[u8]) -> Framing {
+        self.framing = framing::detect(head);
+        self.framing
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::{DataType, Field, TimeUnit};
+
+    use super::*;
+
+    fn decoder(fail_on_missing_field: bool) -> JsonDecoder {
+        let schema = Schema::new(vec![
+            Field::new("i", DataType::Int32, true),
+            Field::new("s", DataType::Utf8View, true),
+            Field::new("t", DataType::Timestamp(TimeUnit::Millisecond, None), true),
+        ]);
+        JsonDecoder::new(JsonOptions { ignore_parse_errors: false, fail_on_missing_field }, Arc::new(schema))
+    }
+
+    #[test]
+    fn both_forms_of_timestamps_are_read() {
+        let lines = b"{\"t\":\"2024-01-02 03:04:05.6\"}\n{\"t\":\"2024-01-02T03:04:05.6\",\"i\":1,\"s\":2}\n";
+        let batch = decoder(false).decode(lines).unwrap();
+        assert_eq!(batch.num_rows(), 2);
+        assert_eq!(batch.column(2).slice(0, 1).as_ref(), batch.column(2).slice(1, 1).as_ref());
+        assert_eq!(batch.column(0).null_count(), 1);
+    }
+
+    #[test]
+    fn missing_fields_may_be_an_error() {
+        assert_eq!(decoder(true).decode(b"{\"i\":1,\"s\":null}\n").unwrap_err(), "the field `t` is missing");
+        assert!(decoder(true).decode(b"{\"i\":1,\"s\":null,\"t\":null}\n").is_ok());
+    }
+
+    #[test]
+    fn non_objects_and_truncated_objects_are_malformed() {
+        for line in ["[1]\n", "{\"i\":\"x\"}\n", "{\"i\":1", "{]\n"] {
+            assert!(decoder(false).decode(line.as_bytes()).is_err(), "{line}");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Encoders and decoders for files, and in [`record`] for single records such as Kafka's.
+//!
+//! DataFusion's file scans read Parquet. This crate reads CSV, JSON, Avro and ORC through a connector scan.
+
+pub mod schema;
+mod bytes_text;
+pub mod compression;
+pub mod options;
+pub mod malformed;
+mod usual;
+mod views;
+pub mod scalar;
+mod bad_values;
+pub mod records;
+pub mod hadoop_snappy;
+pub mod decompress;
+mod ahead;
+mod blocks;
+mod look_back;
+mod signature;
+pub mod text;
+mod sample;
+mod varint;
+mod moment;
+mod spelling;
+mod rebase;
+mod encode_file;
+pub mod avro;
+pub mod csv;
+pub mod json;
+pub mod legacy_rows;
+pub mod orc;
+pub mod parquet;
+pub mod parquet_damage;
+pub mod infer;
+pub mod detect;
+pub mod missing;
+pub mod encode;
+pub mod compress;
+pub mod record;
+#[cfg(test)]
+mod tests;
+
+use thalweg_connector_core::error::{Error, Result};
+use thalweg_graph::table::nearest;
+
+/// The `format` option of a `filesystem` table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FileFormat {
+    Parquet,
+    Csv,
+    /// One JSON object per line.
+    Json,
+    /// Avro object container files, which are read-only.
+    Avro,
+    /// ORC files, which are read-only.
+    Orc,
+}
+
+impl FileFormat {
+    const ALL: [Self; 5] = [Self::Parquet, Self::Csv, Self::Json, Self::Avro, Self::Orc];
+    /// The option value of each format, in the order of the variants.
+    pub const NAMES: &[&str] = &["parquet", "csv", "json", "avro", "orc"];
+
+    /// Parses the `format` option. The error suggests a similar name.
+    pub fn parse(name: &str) -> Result<Self> {
+        if let Some(format) = Self::ALL.into_iter().find(|format| format.name() == name) {
+            return Ok(format);
+        }
+        let names = Self::NAMES;
+        Err(Error::InvalidOption(match nearest(name, names.iter().copied()) {
+            Some(near) => format!("there is no format `{name}`; did you mean `{near}`?"),
+            None => format!("there is no format `{name}`; expected one of `{}`", names.join("`, `")),
+        }))
+    }
+
+    /// Returns the option value, which is also the file extension.
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize]
+    }
+}

@@ -1,0 +1,111 @@
+//! The options of each file format. They use Flink's names if Flink has the option.
+
+use datafusion::common::config::ConfigOptions;
+use thalweg_connector_core::options::{NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused};
+use thalweg_graph::{options::LEGACY_STATE, table::TableDescriptor};
+use thalweg_plan::functions::zone::Zone;
+
+use crate::{FileFormat, bytes_text::ENCODINGS, compression::COMPRESSIONS};
+
+/// Carries the session's time zone from the planner to a scan's readers, among the table's options.
+pub const SESSION_ZONE: OptionSpec =
+    option("table.local-time-zone", ValueType::Text, "The session's time zone, set by the planner");
+
+/// Makes CSV and JSON readers drop the rows that earlier releases dropped. A file position counts rows, so
+/// those in their checkpoints are right only then.
+pub const LEGACY_ROWS: OptionSpec =
+    option(LEGACY_STATE.name, ValueType::Bool, "Read rows as older builds did, set by the planner");
+
+/// The values that `parquet.compression` accepts.
+pub const PARQUET_COMPRESSIONS: &[&str] =
+    &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];
+
+const CSV: &[OptionSpec] = &[
+    LEGACY_ROWS,
+    SESSION_ZONE,
+    option("csv.field-delimiter", ValueType::Character, "Separates fields"),
+    option("csv.disable-quote-character", ValueType::Bool, "Treat quotes as ordinary characters"),
+    option("csv.quote-character", ValueType::Character, "Encloses fields"),
+    option("csv.allow-comments", ValueType::Bool, "Skip lines that start with `#`"),
+    option("csv.ignore-parse-errors", ValueType::Bool, "Read bad values as NULL and skip broken rows"),
+    option("csv.escape-character", ValueType::Character, "Makes the next character literal"),
+    option("csv.null-literal", ValueType::Text, "The string that represents NULL"),
+    option("csv.header", ValueType::Bool, "A file's first line holds the column names"),
+    option("csv.skip-rows", ValueType::Number, "Rows to skip above the header or the data"),
+    option(
+        "csv.match-columns",
+        ValueType::OneOf(&["auto", "name", "position"]),
+        "How a header's fields become columns",
+    ),
+    option("csv.bytes-encoding", ENCODINGS, "How bytes are written as text"),
+    option("csv.multi-line", ValueType::Bool, "Fields may contain line ends"),
+    option("csv.compression", ValueType::OneOf(COMPRESSIONS), "The codec for written files"),
+    refused("csv.array-element-delimiter", "columns of CSV files have simple types"),
+    refused("csv.write-bigdecimal-in-scientific-notation", "decimals are written in full"),
+];
+
+const JSON: &[OptionSpec] = &[
+    LEGACY_ROWS,
+    SESSION_ZONE,
+    option("json.fail-on-missing-field", ValueType::Bool, "A missing field is an error instead of NULL"),
+    option("json.ignore-parse-errors", ValueType::Bool, "Read bad values as NULL and skip broken rows"),
+    option(
+        "json.timestamp-format.standard",
+        ValueType::OneOf(&["SQL", "ISO-8601"]),
+        "How timestamps are written",
+    ),
+    option("json.encode.ignore-null-fields", ValueType::Bool, "Omit NULL fields when writing"),
+    option("json.bytes-encoding", ENCODINGS, "How bytes are written as text"),
+    option("json.compression", ValueType::OneOf(COMPRESSIONS), "The codec for written files"),
+    option("json.encode.decimal-as-plain-number", ValueType::Bool, NO_EFFECT),
+    refused("json.map-null-key.mode", "keys of maps cannot be NULL"),
+    refused("json.map-null-key.literal", "keys of maps cannot be NULL"),
+];
+
+const PARQUET: &[OptionSpec] = &[
+    SESSION_ZONE,
+    option("parquet.compression", ValueType::OneOf(PARQUET_COMPRESSIONS), "The codec for written files"),
+    option("parquet.block.size", ValueType::Size, "The maximum size of a row group"),
+    option("parquet.row-group.rows", ValueType::Number, "The maximum rows in a row group"),
+    option("parquet.page.size", ValueType::Size, "The size at which a data page ends"),
+    option("parquet.enable.dictionary", ValueType::Bool, "Use dictionary encoding where it pays"),
+    option("parquet.bloom.filter.enabled", ValueType::Bool, "Write bloom filters"),
+    option("parquet.utc-timezone", ValueType::Bool, "Do not shift timestamps by the session's zone"),
+    option("parquet.write.int64.timestamp", ValueType::Bool, "`false` writes timestamps as INT96"),
+    option(
+        "parquet.timestamp.time.unit",
+        ValueType::OneOf(&["millis", "micros", "nanos"]),
+        "The unit of written int64 timestamps",
+    ),
+];
+
+/// A file's header says what Flink's options chose when it was written.
+const AVRO: &[OptionSpec] = &[
+    SESSION_ZONE,
+    option("avro.codec", ValueType::Text, NO_EFFECT),
+    option("avro.timestamp_mapping.legacy", ValueType::Bool, NO_EFFECT),
+];
+
+/// Returns the options that a file format accepts.
+pub fn of(format: FileFormat) -> &'static [OptionSpec] {
+    match format {
+        FileFormat::Parquet => PARQUET,
+        FileFormat::Csv => CSV,
+        FileFormat::Json => JSON,
+        FileFormat::Avro => AVRO,
+        FileFormat::Orc => &[SESSION_ZONE],
+    }
+}
+
+/// Returns the table as a scan hands it to its readers: with the session's time zone.
+pub fn with_session_zone(table: &TableDescriptor, session: &ConfigOptions) -> TableDescriptor {
+    let mut table = table.clone();
+    let zone = session.execution.time_zone.clone();
+    table.options.extend(zone.map(|zone| (SESSION_ZONE.name.to_owned(), zone)));
+    table
+}
+
+/// Returns the zone that [`with_session_zone`] stored, or UTC.
+pub fn session_zone(options: TableOptions<'_>) -> Zone {
+    options.text(SESSION_ZONE.name).and_then(Zone::named).unwrap_or(Zone::UTC)
+}

@@ -1,0 +1,159 @@
+//! One column of a row group, with the codes of the window that was last asked for.
+
+use std::{ops::Range, sync::Arc};
+
+use arrow::{
+    array::{Array, ArrayRef},
+    buffer::{BooleanBuffer, NullBuffer},
+    compute::concat,
+};
+use parquet::errors::Result;
+
+use super::{
+    pages::{OpenPage, Pages},
+    selection::Selection,
+    values::{Positions, Values},
+};
+
+/// Reads windows in ascending order. It need not be asked for each.
+pub struct Column {
+    pages: Pages,
+    page: Option<OpenPage>,
+    /// The rows of the row group that `codes` belong to. The page continues after them.
+    window: Range<usize>,
+    codes: Vec<u32>,
+    /// For each row, 1 if it has a value. Valid only with `has_nulls`.
+    levels: Vec<u32>,
+    has_nulls: bool,
+    parts: Vec<Part>,
+}
+
+/// Rows of the window whose codes refer to the same values.
+struct Part {
+    rows: Range<usize>,
+    values: Arc<Values>,
+    is_plain: bool,
+}
+
+impl Column {
+    /// Creates a column that has read no page yet.
+    pub fn new(pages: Pages) -> Self {
+        let (codes, levels, parts) = Default::default();
+        Self { pages, page: None, window: 0..0, codes, levels, has_nulls: false, parts }
+    }
+
+    /// Reads the codes of `window`, unless it is the current one.
+    pub fn load(&mut self, window: &Range<usize>) -> Result<()> {
+        if self.window == *window {
+            return Ok(());
+        }
+        self.codes.resize(window.len(), 0);
+        self.levels.resize(window.len(), 0);
+        self.skip(window.start - self.window.end)?;
+        (self.window, self.has_nulls) = (window.clone(), false);
+        self.parts.clear();
+        let mut start = 0;
+        while start < window.len() {
+            let page = current(&mut self.page, &mut self.pages)?;
+            let rows = start..window.len().min(start + page.rows_left);
+            if page.read(&mut self.codes[rows.clone()], &mut self.levels[rows.clone()])? {
+                if !std::mem::replace(&mut self.has_nulls, true) {
+                    self.levels[..start].fill(1);
+                }
+            } else if self.has_nulls {
+                self.levels[rows.clone()].fill(1);
+            }
+            start = rows.end;
+            match self.parts.last_mut().filter(|last| Arc::ptr_eq(&last.values, &page.values)) {
+                Some(last) => last.rows.end = rows.end,
+                None => self.parts.push(Part {
+                    rows,
+                    values: Arc::clone(&page.values),
+                    is_plain: page.is_plain(),
+                }),
+            }
+        }
+        Ok(())
+    }
+
+    fn skip(&mut self, mut rows: usize) -> Result<()> {
+        if self.page.as_ref().is_none_or(|page| page.rows_left <= rows) {
+            rows -= self.page.take().map_or(0, |page| page.rows_left);
+            rows -= self.pages.skip(rows)?;
+        }
+        while rows > 0 {
+            let page = current(&mut self.page, &mut self.pages)?;
+            let count = rows.min(page.rows_left).min(self.codes.len());
+            page.read(&mut self.codes[..count], &mut self.levels[..count])?;
+            rows -= count;
+        }
+        Ok(())
+    }
+
+    /// Returns the dictionary, if it has values and all of the window's codes refer to it.
+    pub fn dictionary(&self) -> Option<&Arc<Values>> {
+        match self.parts.as_slice() {
+            [only] if self.pages.is_dictionary(&only.values) && only.values.len() > 0 => Some(&only.values),
+            _ => None,
+        }
+    }
+
+    /// Returns all of `values` as an array.
+    pub fn array_of(&self, values: &Values) -> Result<ArrayRef> {
+        values.pick(&self.pages.layout, &Positions::Range(0..values.len()), None)
+    }
+
+    /// Keeps the rows whose entry in the [dictionary](Self::dictionary) passes.
+    pub fn retain(&self, selection: &mut Selection, passes: &[bool], null_passes: bool) {
+        if !self.has_nulls {
+            return selection.retain(&self.codes, |_, code| passes[code as usize]);
+        }
+        selection.retain(&self.codes, |row, code| {
+            [null_passes, passes[code as usize]][self.levels[row] as usize & 1]
+        });
+    }
+
+    /// Returns the values of the selected rows, of which there must be some.
+    pub fn take(&self, selection: &Selection) -> Result<ArrayRef> {
+        if let [only] = self.parts.as_slice() {
+            return self.take_part(only, selection.rows());
+        }
+        let part = |part: &Part| {
+            let position = |rows: &[u32], bound| rows.partition_point(|row| (*row as usize) < bound);
+            let rows = selection
+                .rows()
+                .map(|rows| &rows[position(rows, part.rows.start)..position(rows, part.rows.end)]);
+            self.take_part(part, rows)
+        };
+        let arrays = self.parts.iter().map(part).collect::<Result<Vec<_>>>()?;
+        Ok(concat(&arrays.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?)
+    }
+
+    fn take_part(&self, part: &Part, rows: Option<&[u32]>) -> Result<ArrayRef> {
+        let (layout, start) = (&self.pages.layout, part.rows.start);
+        let Some(rows) = rows else {
+            let (codes, first) = (&self.codes[part.rows.clone()], self.codes[start] as usize);
+            let is_range = part.is_plain && !self.has_nulls;
+            let picks =
+                if is_range { Positions::Range(first..first + codes.len()) } else { Positions::Codes(codes) };
+            return part.values.pick(layout, &picks, self.nulls(codes.len(), |index| start + index));
+        };
+        let codes: Vec<u32> = rows.iter().map(|row| self.codes[*row as usize]).collect();
+        part.values.pick(
+            layout,
+            &Positions::Codes(&codes),
+            self.nulls(rows.len(), |index| rows[index] as usize),
+        )
+    }
+
+    fn nulls(&self, count: usize, row: impl Fn(usize) -> usize) -> Option<NullBuffer> {
+        self.has_nulls
+            .then(|| BooleanBuffer::collect_bool(count, |index| self.levels[row(index)] == 1).into())
+    }
+}
+
+/// Returns the page that has the next row.
+fn current<'a>(page: &'a mut Option<OpenPage>, pages: &mut Pages) -> Result<&'a mut OpenPage> {
+    let open = page.take().filter(|page| page.rows_left > 0).map_or_else(|| pages.open(), Ok)?;
+    Ok(page.insert(open))
+}

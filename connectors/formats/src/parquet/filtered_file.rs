@@ -1,0 +1,185 @@
+//! Opens the files of a scan that applies conditions itself.
+//!
+//! Our decoder reads a file if it can. DataFusion reads the others, and the conditions are then applied to its
+//! batches.
+
+use std::{collections::HashMap, sync::Arc};
+
+use arrow::{
+    array::{BooleanArray, RecordBatch},
+    compute::filter_record_batch,
+    datatypes::SchemaRef,
+};
+use datafusion::{
+    common::{Result, ScalarValue},
+    datasource::{
+        listing::PartitionedFile,
+        physical_plan::{
+            FileOpenFuture, FileOpener,
+            parquet::{ParquetFileReaderFactory, apply_file_schema_type_coercions},
+        },
+        table_schema::TableSchema,
+    },
+    execution::async_try_stream,
+    physical_expr::{PhysicalExprRef, projection::ProjectionExprs, simplifier::PhysicalExprSimplifier},
+    physical_expr_adapter::{
+        PhysicalExprAdapterFactory, replace_columns_with_literals,
+        rewrite::rewrite_input_file_name_in_projection,
+    },
+    physical_optimizer::pruning::FilePruner,
+    physical_plan::metrics::{Count, ExecutionPlanMetricsSet},
+};
+use datafusion_datasource::morsel::Morselizer;
+use futures::{
+    FutureExt as _, StreamExt as _,
+    stream::{self, BoxStream},
+};
+use parquet::{
+    arrow::{
+        arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions},
+        async_reader::AsyncFileReader,
+    },
+    file::metadata::PageIndexPolicy,
+};
+
+use super::{
+    decoding::{Condition, Decoder},
+    row_groups::RowGroups,
+};
+
+type Batches = BoxStream<'static, Result<RecordBatch>>;
+
+/// What a scan does beyond DataFusion's.
+#[derive(Clone, Debug)]
+pub struct Pushdown {
+    /// Conditions on the columns of DataFusion's scan.
+    pub conditions: Vec<Condition>,
+    /// The columns of that scan which are returned.
+    pub kept: Vec<usize>,
+}
+
+/// Opens the files of one partition.
+pub struct FilteredFiles {
+    pub table: TableSchema,
+    /// The columns of DataFusion's scan, and the predicate by which it skips data. Both refer to `table`.
+    pub projection: ProjectionExprs,
+    pub predicate: Option<PhysicalExprRef>,
+    pub pushdown: Pushdown,
+    pub output: SchemaRef,
+    pub batch_rows: usize,
+    pub partition: usize,
+    pub footer_bytes: Option<usize>,
+    pub readers: Arc<dyn ParquetFileReaderFactory>,
+    pub adapters: Arc<dyn PhysicalExprAdapterFactory>,
+    pub fallback: Box<dyn Morselizer>,
+    /// Counts the rows that were read and failed a condition.
+    pub dropped_rows: Count,
+}
+
+/// Shares a [`FilteredFiles`] with the files that it opens.
+pub struct Opener(pub Arc<FilteredFiles>);
+
+impl FileOpener for Opener {
+    fn open(&self, file: PartitionedFile) -> Result<FileOpenFuture> {
+        Ok(Arc::clone(&self.0).open(file).boxed())
+    }
+}
+
+impl FilteredFiles {
+    async fn open(self: Arc<Self>, file: PartitionedFile) -> Result<Batches> {
+        let names = self.table.table_partition_cols().iter().map(|field| field.name().clone());
+        let constants: HashMap<String, ScalarValue> = names.zip(file.partition_values.clone()).collect();
+        let with_constants = |expression| replace_columns_with_literals(expression, &constants);
+        let predicate = self.predicate.clone().map(with_constants).transpose()?;
+        if self.is_pruned(predicate.clone(), &file)? {
+            return Ok(stream::empty().boxed());
+        }
+        let metrics = ExecutionPlanMetricsSet::new();
+        let mut reader: Box<dyn AsyncFileReader> =
+            self.readers.create_reader(self.partition, file.clone(), self.footer_bytes, &metrics)?;
+        let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Skip);
+        let metadata = ArrowReaderMetadata::load_async(&mut reader, options).await?;
+        let (table, footer) = (self.table.file_schema(), metadata.metadata());
+        let stored = apply_file_schema_type_coercions(table, metadata.schema());
+        let stored = stored.map_or_else(|| Arc::clone(metadata.schema()), Arc::new);
+
+        let adapter = self.adapters.create(Arc::clone(table), Arc::clone(&stored))?;
+        let adapt = |expression| {
+            PhysicalExprSimplifier::new(&stored).simplify(adapter.rewrite(with_constants(expression)?)?)
+        };
+        let columns = rewrite_input_file_name_in_projection(self.projection.clone(), file.path().as_ref())?;
+        let conditions = self.pushdown.conditions.iter().map(|condition| {
+            Ok(Condition { expression: adapt(columns.unproject_expr(&condition.expression)?)?, ..*condition })
+        });
+        let conditions = conditions.collect::<Result<_>>()?;
+        let kept = self.pushdown.kept.iter().map(|column| adapt(Arc::clone(&columns.as_ref()[*column].expr)));
+        let decoder = Decoder::new(
+            footer,
+            &stored,
+            conditions,
+            kept.collect::<Result<_>>()?,
+            Arc::clone(&self.output),
+        )?;
+        let Some(decoder) = decoder else { return self.open_by_datafusion(file).await };
+
+        let predicate = predicate.map(adapt).transpose()?;
+        let groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate);
+        match groups.is_lookup(&mut reader).await? {
+            true => self.open_by_datafusion(file).await,
+            false => Ok(self.decode(reader, groups, decoder)),
+        }
+    }
+
+    /// Returns whether the file's partition or its statistics from planning rule it out.
+    fn is_pruned(&self, predicate: Option<PhysicalExprRef>, file: &PartitionedFile) -> Result<bool> {
+        let pruner = |predicate| FilePruner::try_new(predicate, self.table.file_schema(), file, Count::new());
+        predicate.and_then(pruner).map_or(Ok(false), |mut pruner| pruner.should_prune())
+    }
+
+    fn decode(
+        self: Arc<Self>,
+        mut reader: Box<dyn AsyncFileReader>,
+        mut groups: RowGroups,
+        mut decoder: Decoder,
+    ) -> Batches {
+        async_try_stream(|mut output| async move {
+            while let Some(group) = groups.next() {
+                let chunks = reader.get_byte_ranges(decoder.ranges(group)?).await?;
+                let mut group = decoder.start(group, chunks)?;
+                while let before @ 1.. = group.rows_left() {
+                    let batch = decoder.read(&mut group, self.batch_rows)?;
+                    self.dropped_rows
+                        .add(before - group.rows_left() - batch.as_ref().map_or(0, RecordBatch::num_rows));
+                    match batch {
+                        Some(batch) => output.emit(batch).await,
+                        None => tokio::task::consume_budget().await,
+                    }
+                }
+            }
+            Ok(())
+        })
+        .boxed()
+    }
+
+    async fn open_by_datafusion(self: Arc<Self>, file: PartitionedFile) -> Result<Batches> {
+        let (mut planners, mut streams) = (vec![self.fallback.plan_file(file)?], Vec::new());
+        while let Some(planner) = planners.pop() {
+            let Some(mut plan) = planner.plan()? else { continue };
+            streams.extend(plan.take_morsels().into_iter().map(|morsel| morsel.into_stream()));
+            planners.extend(plan.take_ready_planners());
+            if let Some(pending) = plan.take_pending_planner() {
+                planners.push(pending.await?);
+            }
+        }
+        Ok(stream::iter(streams).flatten().map(move |batch| self.narrow(batch?)).boxed())
+    }
+
+    fn narrow(&self, mut batch: RecordBatch) -> Result<RecordBatch> {
+        let rows = batch.num_rows();
+        for condition in &self.pushdown.conditions {
+            batch = filter_record_batch(&batch, &BooleanArray::new(condition.evaluate(&batch)?, None))?;
+        }
+        self.dropped_rows.add(rows - batch.num_rows());
+        Ok(batch.project(&self.pushdown.kept)?)
+    }
+}

@@ -1,0 +1,23 @@
+//! Parquet files. `decoding` reads flat columns, and DataFusion's scan all others. Both see a footer that this
+//! module has vetted, and expressions that it has adapted to each file.
+
+mod origin;
+mod bounds;
+mod amend;
+pub mod int96;
+mod calendar;
+pub mod time;
+mod adapter;
+mod nested_views;
+mod statistics;
+mod footer;
+mod cached;
+pub mod scan;
+pub mod decoding;
+mod row_groups;
+pub mod filtered_file;
+mod encoding;
+pub(super) mod writer;
+
+pub use self::footer::{Columns, footers_for};
+pub use self::footer::{Footer, footers, infer, read_options, sample};

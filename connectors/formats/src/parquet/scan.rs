@@ -1,0 +1,180 @@
+//! Sets up DataFusion's Parquet scan, so that it checks each file's schema, sees only vetted footers and
+//! adapts columns by our rules.
+
+use std::{collections::HashSet, ops::Range, sync::Arc};
+
+use arrow::datatypes::Schema;
+use bytes::Bytes;
+use datafusion::{
+    catalog::Session,
+    common::{DataFusionError, Result},
+    datasource::{
+        listing::PartitionedFile,
+        physical_plan::{
+            FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource,
+            parquet::{CachedParquetFileReaderFactory, ParquetFileReaderFactory},
+        },
+        table_schema::TableSchema,
+    },
+    execution::runtime_env::RuntimeEnv,
+    physical_expr::utils::collect_columns,
+    physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricValue},
+};
+use futures::{FutureExt as _, future::BoxFuture};
+use parquet::{
+    arrow::{arrow_reader::ArrowReaderOptions, async_reader::AsyncFileReader, parquet_to_arrow_schema},
+    errors::ParquetError,
+    file::metadata::ParquetMetaData,
+};
+
+use super::{
+    adapter::{self, Adapters},
+    bounds,
+    cached::CachedFile,
+    footer::{Columns, read_options},
+    int96, nested_views,
+    time::ReadTime,
+};
+use crate::schema;
+
+/// The key in the source's options under which [`ReadTime`] travels to the workers.
+const READ_TIME: &str = "read-time";
+
+/// Creates the source of a scan, which must go through [`prepare`] before it runs.
+pub fn source(session: &dyn Session, schema: TableSchema, time: &ReadTime) -> Arc<dyn FileSource> {
+    let mut options = read_options(session);
+    if *time != ReadTime::default() {
+        options.key_value_metadata.insert(READ_TIME.to_owned(), serde_json::to_string(time).ok());
+    }
+    Arc::new(ParquetSource::new(schema).with_table_parquet_options(options))
+}
+
+/// Installs our readers and adapters in a Parquet scan. They are lost when a plan is encoded, so workers call
+/// this again.
+pub fn prepare(config: FileScanConfig, runtime: &RuntimeEnv) -> Result<FileScanConfig> {
+    let Some(source) = config.file_source().downcast_ref::<ParquetSource>() else { return Ok(config) };
+    let time: ReadTime = match source.table_parquet_options().key_value_metadata.get(READ_TIME) {
+        Some(Some(time)) => {
+            serde_json::from_str(time).map_err(|error| DataFusionError::External(error.into()))?
+        }
+        _ => ReadTime::default(),
+    };
+    let adapters = Arc::new(Adapters(time.zone()));
+    let store = runtime.object_store(&config.object_store_url)?;
+    let table = Arc::clone(source.table_schema().file_schema());
+    let readers = Readers {
+        inner: CachedParquetFileReaderFactory::new(store, runtime.cache_manager.get_file_metadata_cache()),
+        root: config.object_store_url.as_str().to_owned(),
+        columns: Arc::new(Columns { wanted: wanted(source, &table), table, time }),
+    };
+    let source = Arc::new(source.clone().with_parquet_file_reader_factory(Arc::new(readers)));
+    Ok(FileScanConfigBuilder::from(config).with_source(source).with_expr_adapter(Some(adapters)).build())
+}
+
+/// Returns the columns that the scan projects or filters by.
+fn wanted(source: &ParquetSource, table: &Schema) -> Schema {
+    let projected = source.projection().into_iter().flat_map(|projection| projection.expr_iter());
+    let columns = projected.chain(source.filter()).flat_map(|expr| collect_columns(&expr));
+    let names: HashSet<String> = columns.map(|column| column.name().to_owned()).collect();
+    Schema::new(
+        table.fields().iter().filter(|field| names.contains(field.name())).cloned().collect::<Vec<_>>(),
+    )
+}
+
+#[derive(Debug)]
+struct Readers {
+    inner: CachedParquetFileReaderFactory,
+    root: String,
+    columns: Arc<Columns>,
+}
+
+impl ParquetFileReaderFactory for Readers {
+    fn create_reader(
+        &self,
+        partition: usize,
+        file: PartitionedFile,
+        footer_bytes: Option<usize>,
+        metrics: &ExecutionPlanMetricsSet,
+    ) -> Result<Box<dyn AsyncFileReader + Send>> {
+        let url = format!("{}{}", self.root, file.object_meta.location);
+        let file_bytes = file.object_meta.size;
+        let (location, own) = (file.object_meta.location.clone(), ExecutionPlanMetricsSet::new());
+        let inner = self.inner.create_reader(partition, file, footer_bytes, &own)?;
+        let mut bytes_read = Count::new();
+        for metric in own.clone_inner().iter() {
+            if let MetricValue::Count { name, count } = metric.value()
+                && name == "bytes_scanned"
+            {
+                bytes_read = count.clone();
+            }
+            metrics.register(Arc::clone(metric));
+        }
+        let cached = self.root.starts_with("file:").then(|| (CachedFile::new(location), bytes_read));
+        Ok(Box::new(Reader { inner, cached, url, file_bytes, columns: Arc::clone(&self.columns) }))
+    }
+}
+
+struct Reader {
+    inner: Box<dyn AsyncFileReader + Send>,
+    /// For a local file, the way around `inner`, and `inner`'s count of the bytes read.
+    cached: Option<(CachedFile, Count)>,
+    url: String,
+    file_bytes: u64,
+    columns: Arc<Columns>,
+}
+
+impl Reader {
+    /// A corrupt footer may point outside the file. The store's refusal would pass for a failed read.
+    fn check(&self, range: &Range<u64>) -> Result<(), ParquetError> {
+        match range.start <= range.end && range.end <= self.file_bytes {
+            true => Ok(()),
+            false => Err(ParquetError::EOF(format!("bytes {range:?} reach beyond the file"))),
+        }
+    }
+}
+
+impl AsyncFileReader for Reader {
+    fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
+        async move {
+            self.check(&range)?;
+            self.inner.get_bytes(range).await
+        }
+        .boxed()
+    }
+
+    fn get_byte_ranges(
+        &mut self,
+        ranges: Vec<Range<u64>>,
+    ) -> BoxFuture<'_, Result<Vec<Bytes>, ParquetError>> {
+        async move {
+            ranges.iter().try_for_each(|range| self.check(range))?;
+            if let Some((file, bytes_read)) = &mut self.cached
+                && let Some(parts) = file.read(&ranges).await
+            {
+                bytes_read.add(parts.iter().map(Bytes::len).sum());
+                return Ok(parts);
+            }
+            self.inner.get_byte_ranges(ranges).await
+        }
+        .boxed()
+    }
+
+    fn get_metadata<'a>(
+        &'a mut self,
+        options: Option<&'a ArrowReaderOptions>,
+    ) -> BoxFuture<'a, Result<Arc<ParquetMetaData>, ParquetError>> {
+        async move {
+            let footer = self.inner.get_metadata(options).await?;
+            let Columns { table, wanted, time } = self.columns.as_ref();
+            let file = footer.file_metadata();
+            let stored = parquet_to_arrow_schema(file.schema_descr(), file.key_value_metadata())?;
+            // Planning checks only a sample of the files.
+            schema::check_columns(&self.url, &stored, table, wanted)
+                .map_err(|error| ParquetError::External(error.into()))?;
+            let views = nested_views::footer_key(&footer, &stored, wanted);
+            let keys = adapter::footer_key(time.of_file(&footer)).into_iter().chain(views).collect();
+            Ok(int96::as_bytes(bounds::vetted(footer)?, keys))
+        }
+        .boxed()
+    }
+}

@@ -1,0 +1,225 @@
+//! Converts between `TIMESTAMP` values and what Parquet files store for them.
+//!
+//! Flink and Hive store the instant at which the writer's clock showed the value, and shift it back when they
+//! read. Most other writers store the value itself. `parquet.utc-timezone` chooses; if it is unset, the file
+//! does.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, AsArray, FixedSizeBinaryArray},
+    datatypes::{DataType, TimeUnit},
+    error::ArrowError,
+};
+use parquet::file::metadata::{FileMetaData, ParquetMetaData};
+use serde::{Deserialize, Serialize};
+use thalweg_connector_core::options::TableOptions;
+use thalweg_plan::functions::zone::Zone;
+
+use super::{
+    calendar::{Rebased, may_precede_epoch},
+    int96, origin,
+};
+use crate::{
+    moment::{self, Moment},
+    options::{SESSION_ZONE, session_zone},
+    rebase, schema,
+};
+
+const UTC_TIMEZONE: &str = "parquet.utc-timezone";
+const NANOS_PER_MILLI: i64 = 1_000_000;
+
+/// How a scan reads timestamps. The default shifts nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadTime {
+    /// The zone to which instants are shifted, unless that is UTC.
+    zone: Option<String>,
+    /// Whether `parquet.utc-timezone` is `false` rather than unset.
+    always: bool,
+    /// Whether it is `true`.
+    #[serde(default)]
+    never: bool,
+}
+
+/// How the dates and timestamps of one file are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct FileTime {
+    shift: Shift,
+    rebased: Rebased,
+    /// Flink rounds the seconds of INT96 towards 1970, and then adds the fraction.
+    rounds_int96_up: bool,
+    pub may_precede_epoch: bool,
+}
+
+/// Which timestamps of one file are shifted from UTC to the session's zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+enum Shift {
+    #[default]
+    Nothing,
+    /// INT96 and values marked as adjusted to UTC, if they are read as `TIMESTAMP`.
+    Instants,
+    /// All that are read as `TIMESTAMP`.
+    Timestamps,
+    /// Also those read as `TIMESTAMP_LTZ`, which Flink writes as it writes `TIMESTAMP`.
+    All,
+}
+
+impl ReadTime {
+    /// Parses the options of a table, which include the session's zone.
+    pub fn of(options: TableOptions<'_>) -> Self {
+        let utc = options.value::<bool>(UTC_TIMEZONE);
+        let never = utc == Some(true);
+        let zone = options.text(SESSION_ZONE.name).filter(|_| !never && session_zone(options) != Zone::UTC);
+        Self { zone: zone.map(str::to_owned), always: utc == Some(false), never }
+    }
+
+    /// Returns the zone to which instants are shifted.
+    pub fn zone(&self) -> Zone {
+        self.zone.as_deref().and_then(Zone::named).unwrap_or(Zone::UTC)
+    }
+
+    /// Decides how a file is read.
+    pub fn of_file(&self, footer: &ParquetMetaData) -> FileTime {
+        let (file, may_precede_epoch) = (footer.file_metadata(), may_precede_epoch(footer));
+        // Flink writes through `java.sql.Timestamp` unless it is told to use UTC.
+        let is_flinks_default = origin::is_by_flink(file) && !self.never;
+        let rebased = match is_flinks_default {
+            true => Rebased { dates: false, int64: may_precede_epoch || self.zone.is_some(), int96: true },
+            false => Rebased::of(footer),
+        };
+        FileTime { shift: self.shift(file), rebased, rounds_int96_up: is_flinks_default, may_precede_epoch }
+    }
+
+    fn shift(&self, file: &FileMetaData) -> Shift {
+        let is_verbatim = origin::is_by(file, origin::THALWEG) && !origin::states(file, origin::INSTANTS);
+        if self.zone.is_none() || is_verbatim {
+            Shift::Nothing
+        } else if origin::is_by_flink(file) {
+            Shift::All
+        } else if self.always {
+            Shift::Timestamps
+        } else {
+            Shift::Instants
+        }
+    }
+}
+
+impl Shift {
+    /// Returns whether values stored as `from` are shifted when they are read as `to`.
+    fn applies(self, from: &DataType, to: &DataType) -> bool {
+        let DataType::Timestamp(_, zone) = to else { return false };
+        match self {
+            Shift::Nothing => false,
+            Shift::Instants => zone.is_none() && !matches!(from, DataType::Timestamp(_, None)),
+            Shift::Timestamps => zone.is_none(),
+            Shift::All => true,
+        }
+    }
+}
+
+impl FileTime {
+    /// Returns whether values stored as `from` are shifted or rebased when they are read as `to`.
+    pub fn changes(self, from: &DataType, to: &DataType) -> bool {
+        self.shift.applies(from, to) || self.rebased.includes(from)
+    }
+
+    /// Converts stored values that are not nested to the table's type.
+    pub fn read(self, zone: Zone, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
+        let from = array.data_type();
+        match to {
+            DataType::Date32 if self.rebased.includes(from) => Ok(rebase::dates(array)),
+            DataType::Timestamp(..) if from != to || self.changes(from, to) => {
+                convert(array, to, self.conversion(zone, from, to))
+            }
+            _ => schema::cast(array, to),
+        }
+    }
+
+    fn conversion(self, zone: Zone, from: &DataType, to: &DataType) -> impl Fn(Moment) -> Moment {
+        let (is_shifted, is_rebased) = (self.shift.applies(from, to), self.rebased.includes(from));
+        let is_rounded_up = self.rounds_int96_up && *from == int96::BYTES;
+        let rebased = move |instant| rebase::timestamp(rebase::local(zone, instant));
+        move |mut stored: Moment| {
+            stored.seconds -=
+                i64::from(is_rounded_up && stored.seconds < 0 && stored.nanos >= NANOS_PER_MILLI);
+            match (is_rebased && rebase::affects(stored), is_shifted) {
+                (true, true) => rebased(stored),
+                (true, false) if stored.seconds < 0 => rebased(stored).shifted(|local| zone.instant(local)),
+                (false, true) => stored.shifted(|instant| zone.local(instant)),
+                (_, false) => stored,
+            }
+        }
+    }
+}
+
+/// How a sink stores timestamps.
+#[derive(Debug, Clone, Copy)]
+pub struct WriteTime {
+    pub is_int96: bool,
+    /// Set if `TIMESTAMP` values are stored as instants.
+    pub zone: Option<Zone>,
+    /// `None` keeps each column's own unit.
+    unit: Option<TimeUnit>,
+}
+
+impl WriteTime {
+    /// Parses the options of a table, which include the session's zone.
+    pub fn of(options: TableOptions<'_>) -> Self {
+        let is_int96 = options.value("parquet.write.int64.timestamp") == Some(false);
+        let is_utc = options.value(UTC_TIMEZONE).unwrap_or(!is_int96);
+        let unit = options.text("parquet.timestamp.time.unit").map(str::to_ascii_lowercase);
+        let unit = unit.map(|unit| match unit.as_str() {
+            "millis" => TimeUnit::Millisecond,
+            "nanos" => TimeUnit::Nanosecond,
+            _ => TimeUnit::Microsecond,
+        });
+        Self { is_int96, zone: (!is_utc).then(|| session_zone(options)), unit }
+    }
+
+    /// Returns the type in which a type that is not nested is stored.
+    pub fn stored_type(&self, data_type: &DataType) -> DataType {
+        match data_type {
+            DataType::Timestamp(..) if self.is_int96 => int96::BYTES,
+            DataType::Timestamp(unit, zone) => {
+                let zone = zone.clone().or_else(|| self.zone.map(|_| "UTC".into()));
+                DataType::Timestamp(self.unit.unwrap_or(*unit), zone)
+            }
+            other => other.clone(),
+        }
+    }
+
+    /// Converts values that are not nested to their stored type. Values that already have it stay as they
+    /// are.
+    pub fn write(&self, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
+        match (array.data_type(), self.zone) {
+            (from, _) if from == to => Ok(Arc::clone(array)),
+            (DataType::Timestamp(_, None), Some(zone)) => {
+                convert(array, to, |moment| moment.shifted(|local| zone.instant(local)))
+            }
+            _ => convert(array, to, |moment| moment),
+        }
+    }
+}
+
+/// Converts between timestamps and INT96, passing each value through `change`. Other types are cast.
+fn convert(
+    array: &ArrayRef,
+    to: &DataType,
+    change: impl Fn(Moment) -> Moment,
+) -> Result<ArrayRef, ArrowError> {
+    match array.data_type() {
+        DataType::Timestamp(unit, _) => collect(moment::all(array, *unit).map(|time| time.map(&change)), to),
+        DataType::FixedSizeBinary(int96::WIDTH) => {
+            collect(array.as_fixed_size_binary().iter().map(|bytes| int96::decode(bytes?).map(&change)), to)
+        }
+        _ => schema::cast(array, to),
+    }
+}
+
+fn collect(moments: impl Iterator<Item = Option<Moment>>, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    if *to != int96::BYTES {
+        return moment::timestamps(moments, to);
+    }
+    let values = moments.map(|moment| moment.map(int96::encode));
+    Ok(Arc::new(FixedSizeBinaryArray::try_from_sparse_iter_with_size(values, int96::WIDTH)?))
+}

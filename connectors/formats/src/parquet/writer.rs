@@ -1,0 +1,151 @@
+//! Encodes batches as one Parquet file in memory, from which the caller takes the finished row groups.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, AsArray, RecordBatch},
+    datatypes::{DataType, Float32Type, Float64Type, Schema, SchemaRef},
+};
+use bytes::Bytes;
+use parquet::{
+    arrow::arrow_writer::ArrowWriterOptions,
+    basic::{Compression, GzipLevel, ZstdLevel},
+    errors::ParquetError,
+    file::{
+        FOOTER_SIZE,
+        metadata::{FooterTail, KeyValue, ParquetMetaData, ParquetMetaDataWriter},
+        properties::{WriterProperties, WriterVersion},
+    },
+};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    options::TableOptions,
+};
+use thalweg_graph::options::MemorySize;
+
+use super::{encoding::FileWriter, int96, origin, time::WriteTime};
+use crate::{encode_file::EncodeFile, schema};
+
+/// The default `parquet.block.size`. It is small enough for a worker to buffer several row groups, and large
+/// enough for efficient column reads.
+const ROW_GROUP_BYTES: u64 = 64 << 20;
+
+/// The encoder of the `parquet` format.
+pub struct ParquetEncoder {
+    writer: FileWriter,
+    time: WriteTime,
+    /// The columns with their timestamps as they are stored.
+    stored: SchemaRef,
+    has_nan: bool,
+}
+
+impl ParquetEncoder {
+    /// Starts a file with the table's `parquet.*` options.
+    pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
+        let time = WriteTime::of(options);
+        let fields =
+            schema.fields().iter().map(|field| schema::map_leaves(field, &|leaf| time.stored_type(leaf)));
+        let stored = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        let settings = ArrowWriterOptions::new()
+            .with_properties(properties(options)?)
+            .with_skip_arrow_metadata(time.is_int96);
+        let writer = FileWriter::new(Arc::clone(&stored), settings);
+        Ok(Self { writer: writer.map_err(unwritable)?, time, stored, has_nan: false })
+    }
+}
+
+impl EncodeFile for ParquetEncoder {
+    fn write(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.has_nan = self.has_nan || batch.columns().iter().any(has_nan);
+        if batch.schema_ref().fields() == self.stored.fields() {
+            return self.writer.write(batch).map_err(unwritable);
+        }
+        let stored = schema::convert_batch(batch, &self.stored, &|array, to| self.time.write(array, to));
+        self.writer.write(&stored.map_err(|error| Error::Rows(error.into()))?).map_err(unwritable)
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.writer.flush().map_err(unwritable)
+    }
+
+    fn take(&mut self) -> Bytes {
+        self.take_pieces().concat().into()
+    }
+
+    fn take_pieces(&mut self) -> Vec<Bytes> {
+        self.writer.take()
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.writer.held_bytes()
+    }
+
+    fn finish(self: Box<Self>) -> Result<Bytes> {
+        Ok(self.finish_pieces()?.concat().into())
+    }
+
+    fn finish_pieces(mut self: Box<Self>) -> Result<Vec<Bytes>> {
+        self.flush()?;
+        let mut pieces = self.writer.take();
+        let facts = [(origin::NO_NAN, !self.has_nan), (origin::INSTANTS, self.time.zone.is_some())];
+        let facts = facts.into_iter().filter(|(_, holds)| *holds);
+        let keys = facts.map(|(key, _)| KeyValue::new(key.to_owned(), "true".to_owned()));
+        let footer = self.writer.finish(keys).map_err(unwritable)?;
+        let mut tail = self.writer.take().concat();
+        if self.time.is_int96 {
+            declare_int96(&mut tail, &footer).map_err(unwritable)?;
+        }
+        pieces.push(tail.into());
+        Ok(pieces)
+    }
+}
+
+/// Replaces the footer at the end of `tail`.
+fn declare_int96(tail: &mut Vec<u8>, footer: &ParquetMetaData) -> Result<(), ParquetError> {
+    let end = tail.len() - FOOTER_SIZE;
+    tail.truncate(end - FooterTail::try_from(&tail[end..])?.metadata_length());
+    ParquetMetaDataWriter::new(tail, &int96::from_bytes(footer)?).finish()
+}
+
+/// May also find a NaN under a NULL, which only costs some pruning.
+fn has_nan(array: &ArrayRef) -> bool {
+    match array.data_type() {
+        DataType::Float32 => array.as_primitive::<Float32Type>().values().iter().any(|value| value.is_nan()),
+        DataType::Float64 => array.as_primitive::<Float64Type>().values().iter().any(|value| value.is_nan()),
+        DataType::Struct(_) => array.as_struct().columns().iter().any(has_nan),
+        _ => false,
+    }
+}
+
+fn properties(options: TableOptions<'_>) -> Result<WriterProperties> {
+    let MemorySize(block) = options.value("parquet.block.size").unwrap_or(MemorySize(ROW_GROUP_BYTES));
+    let mut properties = WriterProperties::builder()
+        .set_writer_version(WriterVersion::PARQUET_1_0)
+        .set_created_by(format!("{} {}", origin::THALWEG, env!("CARGO_PKG_VERSION")))
+        .set_compression(compression(options.text("parquet.compression").unwrap_or("snappy"))?)
+        .set_dictionary_enabled(options.value("parquet.enable.dictionary").unwrap_or(true))
+        .set_bloom_filter_enabled(options.is_set("parquet.bloom.filter.enabled"))
+        .set_max_row_group_bytes(Some(block.max(1) as usize));
+    if let Some(rows) = options.value::<u64>("parquet.row-group.rows") {
+        properties = properties.set_max_row_group_row_count(Some(rows.max(1) as usize));
+    }
+    if let Some(MemorySize(page)) = options.value("parquet.page.size") {
+        properties = properties.set_data_page_size_limit(page.max(1) as usize);
+    }
+    Ok(properties.build())
+}
+
+fn unwritable(error: ParquetError) -> Error {
+    Error::Rows(error.into())
+}
+
+fn compression(name: &str) -> Result<Compression> {
+    match name.to_ascii_lowercase().as_str() {
+        "uncompressed" | "none" => Ok(Compression::UNCOMPRESSED),
+        "snappy" => Ok(Compression::SNAPPY),
+        "gzip" => Ok(Compression::GZIP(GzipLevel::default())),
+        "zstd" => Ok(Compression::ZSTD(ZstdLevel::default())),
+        "lz4" | "lz4_raw" => Ok(Compression::LZ4_RAW),
+        other => Err(Error::InvalidOption(format!("option `parquet.compression` cannot be `{other}`"))),
+    }
+}

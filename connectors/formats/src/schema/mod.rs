@@ -1,0 +1,20 @@
+//! Schema evolution: reads files whose columns differ from the table's in name, order, type or fields.
+
+mod names;
+mod types;
+mod check;
+mod union;
+mod convert;
+
+pub use self::{
+    check::check,
+    convert::adapt,
+    types::{can_read, type_text},
+    union::Union,
+};
+pub use self::{
+    check::{check_columns, has_sql_type, listed, warn_missing},
+    convert::{cast, convert, convert_batch, unfit},
+    names::{match_columns, match_fields},
+    types::{children, map_leaves, with_children},
+};

@@ -1,0 +1,26 @@
+//! Recognises a binary file in a CSV or JSON table by its first bytes.
+
+use thalweg_connector_core::error::{Error, Result};
+
+/// The first bytes of a kind of file, its name, and what to do with it. No text begins like one of these.
+const SIGNATURES: &[(&[u8], &str, &str)] = &[
+    (b"\x1f\x8b", "gzip", "end its name with `.gz`"),
+    (b"BZh91AY&SY", "bzip2", "end its name with `.bz2`"),
+    (b"\x28\xb5\x2f\xfd", "zstd", "end its name with `.zst`"),
+    (b"\xfd7zXZ\0", "xz", "end its name with `.xz`"),
+    (b"\x04\x22\x4d\x18", "LZ4", "decompress it"),
+    (b"\x89LZO\0", "LZO", "decompress it"),
+    (b"PK\x03\x04", "ZIP or Excel", "unpack it, or save it as text"),
+    (b"PAR1\x15", "Parquet", "set `format` to `parquet`, or move the file"),
+    (b"Obj\x01", "Avro", "set `format` to `avro`, or move the file"),
+];
+
+/// Fails if `head`, the start of a file after decompression, is not text.
+pub fn check(url: &str, head: &[u8]) -> Result<()> {
+    match SIGNATURES.iter().find(|(start, ..)| head.starts_with(start)) {
+        Some((_, kind, advice)) => {
+            Err(Error::Invalid(format!("`{url}` holds {kind} data, not text; {advice}")))
+        }
+        None => Ok(()),
+    }
+}

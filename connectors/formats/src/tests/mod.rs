@@ -1,0 +1,138 @@
+//! Tests CSV, JSON and Avro as people have them, on files in memory and on records.
+
+mod avro;
+mod csv;
+mod files;
+mod json;
+mod written;
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+use arrow::{
+    array::RecordBatch,
+    datatypes::{DataType, Schema, SchemaRef},
+    util::display::{ArrayFormatter, FormatOptions},
+};
+use datafusion::physical_plan::metrics::Count;
+use futures::{TryStreamExt as _, executor::block_on};
+use object_store::{ObjectStore, ObjectStoreExt as _, memory::InMemory, path::Path};
+use thalweg_connector_core::options::TableOptions;
+use thalweg_plan::sql_type::SqlType;
+
+use crate::{
+    FileFormat,
+    csv::CsvDecoder,
+    infer::infer,
+    json::JsonDecoder,
+    legacy_rows, missing,
+    schema::type_text,
+    text::{self, TextRange},
+};
+
+struct Table {
+    format: FileFormat,
+    schema: SchemaRef,
+    options: BTreeMap<String, String>,
+}
+
+fn table(format: FileFormat, columns: &str) -> Table {
+    let row: SqlType = format!("ROW<{columns} >").parse().unwrap();
+    let DataType::Struct(fields) = row.to_arrow() else { panic!("{row} is no struct") };
+    Table { format, schema: Arc::new(Schema::new(fields)), options: BTreeMap::new() }
+}
+
+fn file(name: &str, content: &[u8]) -> TextRange {
+    let (store, location, file_bytes) = (Arc::new(InMemory::new()), Path::from(name), content.len() as u64);
+    block_on(store.put(&location, content.to_vec().into())).unwrap();
+    TextRange { store, location, url: name.to_owned(), range: 0..file_bytes, file_bytes }
+}
+
+/// Returns each row with its values joined by `|`.
+fn rows(batches: &[RecordBatch]) -> Vec<String> {
+    let options = FormatOptions::new().with_null("NULL");
+    let mut rows = Vec::new();
+    for batch in batches {
+        let columns: Vec<_> =
+            batch.columns().iter().map(|column| ArrayFormatter::try_new(column, &options).unwrap()).collect();
+        let values = |row| columns.iter().map(|column| column.value(row).to_string()).collect::<Vec<_>>();
+        rows.extend((0..batch.num_rows()).map(|row| values(row).join("|")));
+    }
+    rows
+}
+
+impl Table {
+    /// Sets an option of the table's format.
+    fn with(mut self, option: &str, value: &str) -> Self {
+        self.options.insert(format!("{}.{option}", self.format.name()), value.to_owned());
+        self
+    }
+
+    fn options(&self) -> TableOptions<'_> {
+        TableOptions(&self.options)
+    }
+
+    fn all_columns(&self) -> Vec<usize> {
+        (0..self.schema.fields().len()).collect()
+    }
+
+    fn scan(&self, file: TextRange, wanted: &[usize]) -> Result<Vec<RecordBatch>, String> {
+        let (options, schema) = (self.options(), &self.schema);
+        let projected = Arc::new(schema.project(wanted).unwrap());
+        let read = |file: TextRange, decoder: Box<dyn text::DecodeRecords>| {
+            text::read(file, legacy_rows::keep(decoder, options, schema, &projected), Count::new())
+        };
+        let batches = match self.format {
+            FileFormat::Csv => read(file, Box::new(CsvDecoder::of(options, schema, wanted).unwrap())),
+            FileFormat::Json => read(file, Box::new(JsonDecoder::of(options, schema, wanted).unwrap())),
+            _ => super::avro::read(file, Arc::clone(schema), Arc::clone(&projected), 1024),
+        };
+        block_on(batches.try_collect()).map_err(|error| error.chain())
+    }
+
+    #[track_caller]
+    fn batch(&self, content: impl AsRef<[u8]>) -> RecordBatch {
+        let batches = self.scan(file("f", content.as_ref()), &self.all_columns()).unwrap();
+        arrow::compute::concat_batches(&self.schema, &batches).unwrap()
+    }
+
+    #[track_caller]
+    fn read(&self, content: impl AsRef<[u8]>) -> Vec<String> {
+        rows(&[self.batch(content)])
+    }
+
+    fn read_range(&self, content: &str, range: Range<u64>) -> Vec<String> {
+        rows(&self.scan(TextRange { range, ..file("f", content.as_bytes()) }, &self.all_columns()).unwrap())
+    }
+
+    #[track_caller]
+    fn refuses(&self, content: impl AsRef<[u8]>, words: &str) {
+        let error = self.scan(file("f", content.as_ref()), &self.all_columns()).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
+
+    /// Returns the columns of which planning warns.
+    fn missing(&self, contents: &[impl AsRef<[u8]>]) -> Vec<String> {
+        let files = contents.iter().map(|content| file("f", content.as_ref())).collect();
+        let found = block_on(missing::find(self.format, self.options(), files, &self.schema, &self.schema));
+        found.unwrap_or_default().1
+    }
+
+    /// Returns the columns of these files, or the error.
+    fn infer(&self, files: &[impl AsRef<[u8]>]) -> String {
+        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        for (number, content) in files.iter().enumerate() {
+            block_on(store.put(&number.to_string().into(), content.as_ref().to_vec().into())).unwrap();
+        }
+        let files = block_on(store.list(None).try_collect()).unwrap();
+        match block_on(infer(self.format, &store, "", files, self.options())) {
+            Ok(schema) => {
+                let columns = schema
+                    .fields()
+                    .iter()
+                    .map(|field| format!("{} {}", field.name(), type_text(field.data_type())));
+                columns.collect::<Vec<_>>().join(", ")
+            }
+            Err(error) => error.chain(),
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! The errors that only the `jdbc` connector has.
+
+use thalweg_connector_core::error::{Cause, Error};
+use thalweg_graph::FailureKind;
+
+#[derive(Debug, thiserror::Error)]
+pub enum JdbcError {
+    /// The database stayed unreachable for the whole retry timeout.
+    #[error(
+        "cannot reach PostgreSQL at `{server}`: gave up after {seconds} s; check the table's `url` and that \
+         the server is running, or raise `connection.max-retry-timeout`"
+    )]
+    NoDatabase {
+        /// The address as `host:port`.
+        server: String,
+        seconds: u64,
+        source: Cause,
+    },
+    /// A database request failed, and a retry may succeed.
+    #[error("cannot {action} table `{table}` in PostgreSQL at `{server}`")]
+    Request { action: &'static str, table: String, server: String, source: Cause },
+}
+
+impl From<JdbcError> for Error {
+    fn from(error: JdbcError) -> Self {
+        let kind = match error {
+            JdbcError::NoDatabase { .. } => FailureKind::Unreachable,
+            JdbcError::Request { .. } => FailureKind::Io,
+        };
+        Error::external(kind, error)
+    }
+}

@@ -1,0 +1,188 @@
+//! Parses `jdbc:postgresql://host:port/database?parameter=value`, the URL syntax of PostgreSQL's Java driver.
+
+use std::{path::PathBuf, str::FromStr, time::Duration};
+
+use thalweg_connector_core::error::{Error, Result};
+use url::form_urlencoded;
+
+const PORT: u16 = 5432;
+
+const FORM: &str = "`jdbc:postgresql://host:port/database`";
+
+/// The address and connection settings from a JDBC URL.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct JdbcUrl {
+    /// The hosts and ports, which are tried in order.
+    pub hosts: Vec<(String, u16)>,
+    pub database: String,
+    pub user: Option<String>,
+    pub password: Option<String>,
+    pub encryption: Encryption,
+    /// `sslrootcert`: a PEM file of trusted CA certificates.
+    pub authorities: Option<PathBuf>,
+    pub connect_timeout: Option<Duration>,
+    /// `currentSchema`: the session's search path.
+    pub schema: Option<String>,
+    /// The name shown in `pg_stat_activity`.
+    pub application_name: Option<String>,
+    /// Extra session settings in command-line form, such as `-c name=value`.
+    pub options: Option<String>,
+}
+
+/// The `sslmode` of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Encryption {
+    /// `disable`: never use TLS.
+    Disabled,
+    /// `prefer`: use TLS if the server supports it.
+    #[default]
+    Preferred,
+    /// `require`: always use TLS, and verify the server only if `sslrootcert` is set.
+    Required,
+    /// `verify-full`: always use TLS, and verify the certificate and host name.
+    Verified,
+}
+
+impl JdbcUrl {
+    /// Formats the hosts for messages, without credentials.
+    pub fn server(&self) -> String {
+        let hosts: Vec<String> = self.hosts.iter().map(|(host, port)| format!("{host}:{port}")).collect();
+        hosts.join(",")
+    }
+
+    fn parameter(&mut self, name: &str, value: String) -> Result<()> {
+        match name {
+            "user" => self.user = Some(value),
+            "password" => self.password = Some(value),
+            "ssl" if value == "true" => self.encryption = Encryption::Required,
+            "ssl" if value == "false" => self.encryption = Encryption::Disabled,
+            "sslmode" => self.encryption = encryption(&value)?,
+            "sslrootcert" => self.authorities = Some(value.into()),
+            "connectTimeout" => {
+                let seconds = value.parse().map_err(|_| invalid("connectTimeout", &value, "seconds"))?;
+                self.connect_timeout = (seconds > 0).then(|| Duration::from_secs(seconds));
+            }
+            "currentSchema" => self.schema = Some(value),
+            "ApplicationName" => self.application_name = Some(value),
+            "options" => self.options = Some(value),
+            other => {
+                return Err(Error::Unsupported(format!(
+                    "the parameter `{other}` in `url` is not supported; expected one of `user`, \
+                     `password`, `ssl`, `sslmode`, `sslrootcert`, `connectTimeout`, `currentSchema`, \
+                     `ApplicationName` and `options`"
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn encryption(mode: &str) -> Result<Encryption> {
+    Ok(match mode {
+        "disable" | "allow" => Encryption::Disabled,
+        "prefer" => Encryption::Preferred,
+        "require" => Encryption::Required,
+        "verify-full" => Encryption::Verified,
+        "verify-ca" => {
+            let message =
+                "`sslmode=verify-ca` in `url` is not supported: `verify-full` also checks the server's name";
+            return Err(Error::Unsupported(message.to_owned()));
+        }
+        _ => return Err(invalid("sslmode", mode, "`disable`, `prefer`, `require` or `verify-full`")),
+    })
+}
+
+fn invalid(name: &str, value: &str, expected: &str) -> Error {
+    Error::InvalidOption(format!("`{name}` in `url` cannot be `{value}`: expected {expected}"))
+}
+
+impl FromStr for JdbcUrl {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let Some(rest) = text.strip_prefix("jdbc:") else {
+            return Err(Error::InvalidOption(format!(
+                "option `url` must begin with `jdbc:`: expected {FORM}"
+            )));
+        };
+        let (system, rest) = rest.split_once(':').unwrap_or((rest, ""));
+        if system != "postgresql" {
+            return Err(Error::Unsupported(format!(
+                "connector `jdbc` does not support `{system}` databases: it reads and writes PostgreSQL, \
+                 {FORM}"
+            )));
+        }
+        let (address, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+        let found = address.strip_prefix("//").and_then(|address| address.split_once('/'));
+        let Some((hosts, database)) = found.filter(|(_, database)| !database.is_empty()) else {
+            return Err(Error::InvalidOption(format!(
+                "option `url` names no host or no database: expected {FORM}"
+            )));
+        };
+        let hosts = hosts.split(',').map(host_and_port).collect::<Result<_>>()?;
+        let mut url = Self { hosts, database: decoded(database), ..Self::default() };
+        for (name, value) in form_urlencoded::parse(parameters.as_bytes()) {
+            url.parameter(&name, value.into_owned())?;
+        }
+        if url.encryption == Encryption::Verified && url.authorities.is_none() {
+            let message =
+                "`sslmode=verify-full` in `url` needs `sslrootcert`: a PEM file of trusted CA certificates";
+            return Err(Error::InvalidOption(message.to_owned()));
+        }
+        Ok(url)
+    }
+}
+
+fn host_and_port(text: &str) -> Result<(String, u16)> {
+    // An IPv6 address contains colons, so it is written in brackets.
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
+        _ => (text, None),
+    };
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let host = if host.is_empty() { "localhost" } else { host };
+    let port = match port {
+        Some(port) => port.parse().map_err(|_| invalid("port", port, "a number up to 65535"))?,
+        None => PORT,
+    };
+    Ok((host.to_owned(), port))
+}
+
+/// Percent-decodes a string, leaving `+` unchanged.
+fn decoded(text: &str) -> String {
+    let pair = text.replace('+', "%2B");
+    form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse_error(text: &str) -> String {
+        text.parse::<JdbcUrl>().unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_url_names_servers_database_and_how_to_connect() {
+        let url: JdbcUrl = "jdbc:postgresql://db1:5433,[::1]/my%20shop?user=a&password=b%26c&sslmode=require&connectTimeout=3"
+            .parse()
+            .unwrap();
+        assert_eq!(url.hosts, [("db1".to_owned(), 5433), ("::1".to_owned(), PORT)]);
+        assert_eq!((url.database.as_str(), url.server().as_str()), ("my shop", "db1:5433,::1:5432"));
+        assert_eq!((url.user.as_deref(), url.password.as_deref()), (Some("a"), Some("b&c")));
+        assert_eq!(
+            (url.encryption, url.connect_timeout),
+            (Encryption::Required, Some(Duration::from_secs(3)))
+        );
+    }
+
+    #[test]
+    fn invalid_urls_are_rejected() {
+        assert!(parse_error("jdbc:mysql://h/db").contains("`mysql` databases"));
+        assert!(parse_error("postgres://h/db").contains("must begin with `jdbc:`"));
+        assert!(parse_error("jdbc:postgresql://h").contains("no database"));
+        assert!(parse_error("jdbc:postgresql://h:port/db").contains("`port`"));
+        assert!(parse_error("jdbc:postgresql://h/db?loglevel=1").contains("`loglevel`"));
+        assert!(parse_error("jdbc:postgresql://h/db?sslmode=verify-full").contains("`sslrootcert`"));
+    }
+}

@@ -1,0 +1,155 @@
+//! Implements [`Connector`] for `kafka` and `upsert-kafka` tables.
+
+use std::{borrow::Cow, sync::Arc};
+
+use arrow::datatypes::{Schema, SchemaRef};
+use async_trait::async_trait;
+use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
+use thalweg_connector_core::{
+    Connector, Environment,
+    condition::TopicProgress,
+    error::{Error, Result},
+    options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
+    source::{OpenReader, OpenScan, SourceReader},
+    writer::{CommitOutcome, OpenWriter, SinkWriter},
+};
+use thalweg_formats::record::{self, RecordFormat};
+use thalweg_graph::{
+    JobId,
+    table::{Committable, SinkDescriptor, TableDescriptor},
+};
+use thalweg_plan::changes::Changes;
+use tokio::task::spawn_blocking;
+
+use crate::{
+    columns::RecordSchemas,
+    metadata,
+    options::{self, Guarantee, KafkaOptions},
+    progress::progress,
+    reader, sink,
+    table::{self, KafkaTable},
+};
+
+/// The options that name local files.
+const TLS_FILES: [&str; 3] =
+    ["properties.ssl.ca.location", "properties.ssl.certificate.location", "properties.ssl.key.location"];
+
+/// The `kafka` and `upsert-kafka` connectors. They differ only in their options.
+#[derive(Debug)]
+pub struct KafkaConnector;
+
+#[async_trait]
+impl Connector for KafkaConnector {
+    fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
+        let general = options::general(given.text("connector").unwrap_or_default());
+        let mut declared = DeclaredOptions::of(&[&general, COMMON_OPTIONS]);
+        for prefix in ["", "key.", "value."] {
+            let name = format!("{prefix}format");
+            if !declared.0.contains_key(&name) {
+                continue;
+            }
+            declared.list_values(&name, RecordFormat::NAMES);
+            if let Some(format) = given.text(&name).and_then(|name| RecordFormat::parse(name).ok()) {
+                declared.add(prefix, record::options_of(format));
+            }
+        }
+        declared
+    }
+
+    fn validate(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
+        let options = KafkaOptions::of(table)?;
+        metadata::check(table)?;
+        RecordSchemas::of(table, &options)?;
+        check_tls_files(env, table)
+    }
+
+    fn has_metadata_columns(&self) -> bool {
+        true
+    }
+
+    fn is_bounded(&self, table: &TableDescriptor) -> bool {
+        KafkaOptions::of(table).ok().is_none_or(|options| options.bounded.is_some())
+    }
+
+    fn source_changes(&self, table: &TableDescriptor) -> Result<Changes> {
+        let options = KafkaOptions::of(table)?;
+        Ok(match options.value.format.is_changelog() {
+            true => Changes::All,
+            false if options.is_upsert() => Changes::Upsert,
+            false => Changes::Append,
+        })
+    }
+
+    async fn table_provider(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        schema: SchemaRef,
+    ) -> Result<Arc<dyn TableProvider>> {
+        Ok(Arc::new(KafkaTable::new(table.clone(), schema, env.keyring.clone())?))
+    }
+
+    fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
+        let scan = env.keyring.revealed_scan(request.scan)?;
+        table::open(&scan, request.splits, request.schema, request.context)
+    }
+
+    async fn open_reader(
+        &self,
+        env: &Environment,
+        request: OpenReader<'_>,
+    ) -> Result<Option<Box<dyn SourceReader>>> {
+        let scan = env.keyring.revealed_scan(request.scan)?;
+        reader::open_reader(OpenReader { scan: &scan, ..request }).await.map(Some)
+    }
+
+    fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
+        sink::validate(sink, schema)
+    }
+
+    fn sink_changes(&self, table: &TableDescriptor) -> Result<Changes> {
+        self.source_changes(table)
+    }
+
+    fn stages_output(&self, table: &TableDescriptor) -> bool {
+        KafkaOptions::of(table).is_ok_and(|options| options.guarantee == Guarantee::ExactlyOnce)
+    }
+
+    async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
+        sink::open(&env.keyring.revealed_sink(request.sink)?, request.attempt, request.partition).await
+    }
+
+    async fn commit_checkpoint(
+        &self,
+        env: &Environment,
+        sink: &SinkDescriptor,
+        committables: &[Committable],
+    ) -> Result<CommitOutcome> {
+        sink::commit(&env.keyring.revealed_sink(sink)?, committables).await
+    }
+
+    async fn abort(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
+        sink::abort(job, &env.keyring.revealed_sink(sink)?).await
+    }
+
+    async fn topic_progress(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        time_ms: i64,
+    ) -> Result<TopicProgress> {
+        let (env, table) = (env.clone(), table.clone());
+        // Both steps read local files, which blocks for as long as a mount hangs.
+        let revealed = spawn_blocking(move || {
+            check_tls_files(&env, &table)?;
+            env.keyring.revealed(&table).map(Cow::into_owned)
+        });
+        let table = revealed.await.map_err(|error| Error::Internal(error.to_string()))??;
+        progress(&table, time_ms).await
+    }
+}
+
+fn check_tls_files(env: &Environment, table: &TableDescriptor) -> Result<()> {
+    let mut files = TLS_FILES.iter().filter_map(|name| table.options.get(*name));
+    files.try_for_each(|file| env.file_systems.check_file(file))
+}

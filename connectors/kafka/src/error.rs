@@ -1,0 +1,57 @@
+//! The errors that only the Kafka connector has.
+
+use thalweg_connector_core::error::{Cause, Error};
+use thalweg_graph::FailureKind;
+
+#[derive(Debug, thiserror::Error)]
+pub enum KafkaError {
+    /// A Kafka record cannot be parsed with the table's schema.
+    #[error(
+        "topic `{topic}`, partition {partition}, offset {offset}: not a valid {format} record: {reason}; \
+         fix the producer, or set `scan.malformed-records` to `skip` or `dead-letter`"
+    )]
+    MalformedRecord { topic: String, partition: i32, offset: i64, format: &'static str, reason: String },
+    /// No Kafka broker responded before the timeout.
+    #[error(
+        "cannot reach Kafka at `{servers}`: gave up after {seconds} s; check that it is running and that this \
+         machine can reach the addresses that its brokers advertise, or raise \
+         `properties.default.api.timeout.ms`"
+    )]
+    NoBroker {
+        /// The value of `properties.bootstrap.servers`.
+        servers: String,
+        seconds: u64,
+        source: Cause,
+    },
+    /// A Kafka request failed.
+    #[error("cannot {action} `{subject}`")]
+    Request {
+        action: &'static str,
+        /// The target of the request, such as a topic or a transactional id.
+        subject: String,
+        source: Cause,
+    },
+    /// Kafka aborted a transaction that belongs to a completed checkpoint, so its rows are lost.
+    #[error(
+        "{rows} rows of transaction `{transaction}` are lost: Kafka has aborted it before it could be committed, because it was \
+         open for longer than `properties.transaction.timeout.ms`, or because another job uses the same \
+         `sink.transactional-id-prefix`"
+    )]
+    LostTransaction {
+        /// The Kafka transactional id.
+        transaction: String,
+        rows: u64,
+    },
+}
+
+impl From<KafkaError> for Error {
+    fn from(error: KafkaError) -> Self {
+        let kind = match error {
+            KafkaError::MalformedRecord { .. } => FailureKind::Deterministic,
+            KafkaError::NoBroker { .. } => FailureKind::Unreachable,
+            KafkaError::Request { .. } => FailureKind::Io,
+            KafkaError::LostTransaction { .. } => FailureKind::CommitFailed,
+        };
+        Error::external(kind, error)
+    }
+}

@@ -1,0 +1,25 @@
+//! The `kafka` and `upsert-kafka` connectors, which read and write topics as tables.
+//!
+//! They use the `krafka` client. See `docs/internals/decisions/0006-kafka-client.md` for the reasons.
+
+#![forbid(unsafe_code)]
+
+mod error;
+mod properties;
+mod options;
+mod client;
+mod metadata;
+mod columns;
+mod topics;
+mod creation;
+mod offsets;
+mod progress;
+mod rows;
+mod dead_letters;
+mod poller;
+mod reader;
+mod table;
+pub mod sink;
+mod connector;
+
+pub use connector::KafkaConnector;

@@ -1,0 +1,379 @@
+//! Maps the `properties.*` options, which use Kafka's standard setting names, to the `krafka` client.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use krafka::{
+    Compression, Kafka, KafkaBuilder,
+    auth::{AuthConfig, TlsConfig},
+    consumer::{AutoOffsetReset, ConsumerBuilder, IsolationLevel},
+    producer::{Acks, ProducerBuilder},
+};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    options::{OptionSpec, ValueType, option, refused},
+};
+use thalweg_graph::secret::is_sealed;
+
+/// The default value of `properties.default.api.timeout.ms`.
+const API_TIMEOUT_MS: u64 = 60_000;
+/// The default `properties.transaction.timeout.ms`, equal to the brokers' default
+/// `transaction.max.timeout.ms`. A job must recover and commit its checkpoint's transactions within this
+/// time.
+const TRANSACTION_TIMEOUT_MS: u64 = 15 * 60_000;
+
+const JVM: &str = "it belongs to Kafka's client for the JVM; remove it";
+const GROUPS: &str = "readers own their partitions and join no consumer group; `properties.group.id` names where offsets are committed";
+const STORES: &str =
+    "Java key stores are not read; set PEM files with `properties.ssl.ca.location` and the related options";
+
+/// The recognized `properties.*` options. Any other is an error.
+pub const KNOWN: &[OptionSpec] = &[
+    option("properties.bootstrap.servers", ValueType::Text, "The brokers to connect to first"),
+    option("properties.client.id", ValueType::Text, "The client's name in the brokers' logs"),
+    option("properties.client.rack", ValueType::Text, "The rack whose replicas are preferred"),
+    option("properties.group.id", ValueType::Text, "The group to commit offsets to"),
+    option("properties.request.timeout.ms", ValueType::Number, "How long to wait for one response"),
+    option("properties.default.api.timeout.ms", ValueType::Number, "How long to retry a call"),
+    option("properties.metadata.max.age.ms", ValueType::Number, "How often to refresh metadata"),
+    option("properties.connections.max.idle.ms", ValueType::Number, "When to close an idle connection"),
+    // Security.
+    option(
+        "properties.security.protocol",
+        ValueType::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
+        "Whether to use TLS and SASL",
+    ),
+    option(
+        "properties.sasl.mechanism",
+        ValueType::OneOf(&["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]),
+        "How to authenticate",
+    ),
+    option("properties.sasl.jaas.config", ValueType::Text, "The credentials, as for Java clients"),
+    option("properties.sasl.username", ValueType::Text, "The SASL user"),
+    option("properties.sasl.password", ValueType::Text, "The SASL password"),
+    option("properties.ssl.ca.location", ValueType::Text, "A PEM file with the trusted authorities"),
+    option(
+        "properties.ssl.certificate.location",
+        ValueType::Text,
+        "A PEM file with the client's certificate",
+    ),
+    option("properties.ssl.key.location", ValueType::Text, "A PEM file with the client's key"),
+    refused(
+        "properties.ssl.key.password",
+        "encrypted keys are not supported; use an unencrypted key that only this user can read",
+    ),
+    refused("properties.ssl.truststore.location", STORES),
+    refused("properties.ssl.truststore.password", STORES),
+    refused("properties.ssl.keystore.location", STORES),
+    refused("properties.ssl.keystore.password", STORES),
+    // Consumer.
+    option(
+        "properties.isolation.level",
+        ValueType::OneOf(&["read_committed", "read_uncommitted"]),
+        "Whether to read uncommitted records",
+    ),
+    option(
+        "properties.auto.offset.reset",
+        ValueType::OneOf(&["earliest", "latest", "none"]),
+        "Where to start if an offset is missing",
+    ),
+    option("properties.fetch.min.bytes", ValueType::Number, "The bytes that a fetch waits for"),
+    option("properties.fetch.max.bytes", ValueType::Number, "The size limit of a fetch"),
+    option("properties.fetch.max.wait.ms", ValueType::Number, "How long a fetch waits"),
+    option(
+        "properties.max.partition.fetch.bytes",
+        ValueType::Number,
+        "The size limit of a fetch per partition",
+    ),
+    option("properties.max.poll.records", ValueType::Number, "The most records that one poll returns"),
+    refused("properties.key.deserializer", JVM),
+    refused("properties.value.deserializer", JVM),
+    refused("properties.enable.auto.commit", GROUPS),
+    refused("properties.auto.commit.interval.ms", GROUPS),
+    refused("properties.session.timeout.ms", GROUPS),
+    refused("properties.heartbeat.interval.ms", GROUPS),
+    refused("properties.partition.assignment.strategy", GROUPS),
+    // Producer.
+    option("properties.allow.auto.create.topics", ValueType::Bool, "Have the broker create a missing topic"),
+    option(
+        "properties.acks",
+        ValueType::OneOf(&["all", "-1", "1", "0"]),
+        "The replicas that must acknowledge a batch",
+    ),
+    option("properties.enable.idempotence", ValueType::Bool, "Have brokers drop repeated batches"),
+    option("properties.batch.size", ValueType::Number, "The limit for a batch before compression"),
+    option("properties.linger.ms", ValueType::Number, "How long a batch waits for more records"),
+    option(
+        "properties.compression.type",
+        ValueType::OneOf(&["none", "gzip", "snappy", "lz4"]),
+        "The codec for batches",
+    ),
+    option(
+        "properties.buffer.memory",
+        ValueType::Number,
+        "The unacknowledged bytes at which a subtask waits",
+    ),
+    option("properties.max.request.size", ValueType::Number, "The size limit of a request"),
+    option("properties.max.block.ms", ValueType::Number, "How long a subtask may wait for buffer space"),
+    option("properties.delivery.timeout.ms", ValueType::Number, "How long a batch may take, with retries"),
+    option("properties.retry.backoff.ms", ValueType::Number, "The pause before a retry"),
+    option("properties.transaction.timeout.ms", ValueType::Number, "How long a transaction may stay open"),
+    refused("properties.transactional.id", "transactional ids are made from `sink.transactional-id-prefix`"),
+    refused("properties.key.serializer", JVM),
+    refused("properties.value.serializer", JVM),
+];
+
+/// A table's validated client settings, without the `properties.` prefix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Properties(BTreeMap<String, String>);
+
+impl Properties {
+    /// Extracts the settings from table options. Fails if SASL is enabled without credentials.
+    pub fn of(options: &BTreeMap<String, String>) -> Result<Self> {
+        let own = |(name, value): (&String, &String)| {
+            name.strip_prefix("properties.").map(|name| (name.to_owned(), value.clone()))
+        };
+        let properties = Self(options.iter().filter_map(own).collect());
+        properties.security()?;
+        Ok(properties)
+    }
+
+    /// Returns a setting's raw value. `name` has no prefix.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    fn number(&self, name: &str) -> Option<u64> {
+        self.text(name).and_then(|text| text.trim().parse().ok())
+    }
+
+    /// Returns a setting that is a number of bytes.
+    pub fn bytes(&self, name: &str) -> Option<usize> {
+        self.number(name).and_then(|number| usize::try_from(number).ok())
+    }
+
+    fn size(&self, name: &str) -> Option<i32> {
+        self.number(name).map(|number| i32::try_from(number).unwrap_or(i32::MAX))
+    }
+
+    /// Returns a setting that is a number of milliseconds.
+    pub fn duration(&self, name: &str) -> Option<Duration> {
+        self.number(name).map(Duration::from_millis)
+    }
+
+    /// Returns how long to retry unavailable brokers (`default.api.timeout.ms`).
+    pub fn api_timeout(&self) -> Duration {
+        self.duration("default.api.timeout.ms").unwrap_or(Duration::from_millis(API_TIMEOUT_MS))
+    }
+
+    /// Returns how long a transaction may stay open before Kafka aborts it.
+    pub fn transaction_timeout(&self) -> Duration {
+        self.duration("transaction.timeout.ms").unwrap_or(Duration::from_millis(TRANSACTION_TIMEOUT_MS))
+    }
+
+    /// Returns whether the isolation level is `read_committed`, which is the default.
+    pub fn reads_committed(&self) -> bool {
+        !self.text("isolation.level").is_some_and(|level| level.eq_ignore_ascii_case("read_uncommitted"))
+    }
+
+    /// Returns whether a writer may have the broker create a missing topic, which is the default.
+    pub fn may_create_topics(&self) -> bool {
+        !self
+            .text("allow.auto.create.topics")
+            .is_some_and(|allows| allows.trim().eq_ignore_ascii_case("false"))
+    }
+
+    /// Returns the `auto.offset.reset` policy. `None` means that a missing offset is an error.
+    pub fn offset_reset(&self) -> Option<AutoOffsetReset> {
+        match self.text("auto.offset.reset")?.to_ascii_lowercase().as_str() {
+            "earliest" => Some(AutoOffsetReset::Earliest),
+            "latest" => Some(AutoOffsetReset::Latest),
+            _ => None,
+        }
+    }
+
+    /// Returns a connection builder with the security and timeout settings applied.
+    pub fn connection(&self, servers: &str) -> Result<KafkaBuilder> {
+        let mut builder = Kafka::builder(servers).client_id(self.text("client.id").unwrap_or("thalweg"));
+        if let Some(security) = self.security()? {
+            builder = builder.security(security);
+        }
+        if let Some(timeout) = self.duration("request.timeout.ms") {
+            builder = builder.request_timeout(timeout).connect_timeout(timeout.min(Duration::from_secs(10)));
+        }
+        if let Some(age) = self.duration("metadata.max.age.ms") {
+            builder = builder.metadata_max_age(age);
+        }
+        if let Some(idle) = self.duration("connections.max.idle.ms") {
+            builder = builder.connections_max_idle(Some(idle));
+        }
+        Ok(builder)
+    }
+
+    fn security(&self) -> Result<Option<AuthConfig>> {
+        let protocol = self.text("security.protocol").unwrap_or("PLAINTEXT").to_ascii_uppercase();
+        let base = match protocol.as_str() {
+            "SSL" => return Ok(Some(AuthConfig::ssl(self.tls()))),
+            "SASL_SSL" | "SASL_PLAINTEXT" => self.sasl()?,
+            _ => return Ok(None),
+        };
+        Ok(Some(match protocol.as_str() {
+            "SASL_SSL" => base.with_tls(self.tls()),
+            _ => base,
+        }))
+    }
+
+    fn sasl(&self) -> Result<AuthConfig> {
+        let jaas = self.text("sasl.jaas.config").unwrap_or_default();
+        let given = |name: &str, in_jaas: &str| {
+            let text = self.text(name).map(str::to_owned).or_else(|| quoted(jaas, in_jaas));
+            // A table is checked with its secrets still encrypted.
+            let text = text.or_else(|| is_sealed(jaas).then(String::new));
+            text.ok_or_else(|| {
+                Error::InvalidOption(format!(
+                    "`properties.security.protocol` requires credentials: set \
+                     `properties.sasl.jaas.config`, or `properties.{name}`"
+                ))
+            })
+        };
+        let (username, password) = (given("sasl.username", "username")?, given("sasl.password", "password")?);
+        let mechanism = self.text("sasl.mechanism").unwrap_or("PLAIN").to_ascii_uppercase();
+        Ok(match mechanism.as_str() {
+            "SCRAM-SHA-256" => AuthConfig::sasl_scram_sha256(username, password),
+            "SCRAM-SHA-512" => AuthConfig::sasl_scram_sha512(username, password),
+            _ => AuthConfig::sasl_plain(username, password),
+        })
+    }
+
+    fn tls(&self) -> TlsConfig {
+        let mut tls = TlsConfig::new();
+        if let Some(authorities) = self.text("ssl.ca.location") {
+            tls = tls.with_ca_cert(authorities);
+        }
+        if let (Some(certificate), Some(key)) =
+            (self.text("ssl.certificate.location"), self.text("ssl.key.location"))
+        {
+            tls = tls.with_client_cert(certificate, key);
+        }
+        tls
+    }
+
+    /// Returns a builder for a consumer that joins no group. The caller assigns its partitions.
+    pub fn consumer(&self, kafka: &Kafka, batch_rows: usize) -> ConsumerBuilder {
+        let rows = self.size("max.poll.records").unwrap_or(i32::MAX).min(batch_rows.max(1) as i32);
+        let isolation = match self.reads_committed() {
+            true => IsolationLevel::ReadCommitted,
+            false => IsolationLevel::ReadUncommitted,
+        };
+        let mut builder = kafka
+            .consumer_without_group()
+            .isolation_level(isolation)
+            .auto_offset_reset(self.offset_reset().unwrap_or(AutoOffsetReset::None))
+            .max_poll_records(rows)
+            .max_buffered_records(rows.saturating_mul(2))
+            .metrics_push(false);
+        if let Some(rack) = self.text("client.rack") {
+            builder = builder.client_rack(rack);
+        }
+        if let Some(bytes) = self.size("fetch.min.bytes") {
+            builder = builder.fetch_min_bytes(bytes);
+        }
+        if let Some(bytes) = self.size("fetch.max.bytes") {
+            builder = builder.fetch_max_bytes(bytes);
+        }
+        if let Some(bytes) = self.size("max.partition.fetch.bytes") {
+            builder = builder.max_partition_fetch_bytes(bytes);
+        }
+        if let Some(wait) = self.duration("fetch.max.wait.ms") {
+            builder = builder.fetch_max_wait(wait);
+        }
+        builder
+    }
+
+    /// Returns which replicas must have a record before it is acknowledged. The default is all.
+    pub fn acks(&self) -> Acks {
+        match self.text("acks") {
+            Some("0") => Acks::None,
+            Some("1") => Acks::Leader,
+            _ => Acks::All,
+        }
+    }
+
+    /// Returns whether brokers drop repeated batches, which is the default if all replicas acknowledge.
+    pub fn is_idempotent(&self) -> bool {
+        self.text("enable.idempotence").map_or(self.acks() == Acks::All, |is| is.eq_ignore_ascii_case("true"))
+    }
+
+    /// Returns the codec for written batches.
+    pub fn compression(&self) -> Compression {
+        match self.text("compression.type").unwrap_or_default().to_ascii_lowercase().as_str() {
+            "gzip" => Compression::Gzip,
+            "snappy" => Compression::Snappy,
+            "lz4" => Compression::Lz4,
+            _ => Compression::None,
+        }
+    }
+
+    /// Returns a builder of the client library's producer with these settings applied.
+    pub fn producer(&self, kafka: &Kafka) -> ProducerBuilder {
+        let builder = kafka.producer().metrics_push(false).compression(self.compression());
+        let mut builder = builder.acks(self.acks()).idempotent(self.is_idempotent());
+        if let Some(bytes) = self.bytes("batch.size") {
+            builder = builder.batch_size(bytes);
+        }
+        if let Some(linger) = self.duration("linger.ms") {
+            builder = builder.linger(linger);
+        }
+        if let Some(bytes) = self.bytes("buffer.memory") {
+            builder = builder.buffer_memory(bytes);
+        }
+        if let Some(bytes) = self.bytes("max.request.size") {
+            builder = builder.max_request_size(bytes);
+        }
+        if let Some(time) = self.duration("max.block.ms") {
+            builder = builder.max_block(time);
+        }
+        if let Some(time) = self.duration("delivery.timeout.ms") {
+            builder = builder.delivery_timeout(time);
+        }
+        if let Some(time) = self.duration("retry.backoff.ms") {
+            builder = builder.retry_backoff(time);
+        }
+        builder
+    }
+}
+
+/// Extracts the value of `name="value"` from a JAAS configuration.
+fn quoted(jaas: &str, name: &str) -> Option<String> {
+    let (_, rest) = jaas.split_once(&format!("{name}="))?;
+    let quote = rest.chars().next().filter(|quote| matches!(quote, '"' | '\''))?;
+    rest[1..].split(quote).next().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn properties(options: &[(&str, &str)]) -> Result<Properties> {
+        Properties::of(&options.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect())
+    }
+
+    #[test]
+    fn a_login_is_read_from_jaas() {
+        let jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password='a b';";
+        assert_eq!(quoted(jaas, "username").as_deref(), Some("alice"));
+        assert_eq!(quoted(jaas, "password").as_deref(), Some("a b"));
+        let protocol = ("properties.security.protocol", "SASL_PLAINTEXT");
+        let security = properties(&[protocol, ("properties.sasl.jaas.config", jaas)]).unwrap().security();
+        assert!(security.unwrap().unwrap().requires_sasl());
+        let error = properties(&[protocol]).unwrap_err().to_string();
+        assert!(error.contains("`properties.sasl.jaas.config`"), "{error}");
+    }
+
+    #[test]
+    fn rows_of_open_transactions_are_not_read_unless_asked_for() {
+        assert!(properties(&[]).unwrap().reads_committed());
+        assert!(
+            !properties(&[("properties.isolation.level", "read_uncommitted")]).unwrap().reads_committed()
+        );
+    }
+}

@@ -1,0 +1,302 @@
+//! Converts Kafka records to rows: decodes keys and values with their formats and adds the metadata columns.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array},
+    compute::take,
+    datatypes::{Schema, SchemaRef},
+};
+use krafka::consumer::ConsumerRecord;
+use thalweg_connector_core::{
+    error::{Error, Result},
+    options::TableOptions,
+};
+use thalweg_formats::record::{self, DecodeRecords, Salvaged, salvage};
+use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::stream::changelog::with_weight;
+
+use crate::{
+    columns::{ColumnSource, RecordSchemas},
+    options::{KafkaOptions, SideFormat},
+};
+
+/// A record whose key or value failed to decode.
+#[derive(Debug, Clone)]
+pub struct MalformedRecord {
+    pub record: ConsumerRecord,
+    /// The name of the format that rejected it.
+    pub format: &'static str,
+    pub reason: String,
+}
+
+/// Decodes Kafka records into batches of the projected columns.
+pub struct RowDecoder {
+    key: Option<FieldDecoder>,
+    value: FieldDecoder,
+    /// The source of each output column.
+    sources: Vec<ColumnSource>,
+    schema: SchemaRef,
+    kind: Kind,
+    /// For `upsert-kafka`: `(output column, key field)` for each key column that is also in the value.
+    key_columns: Vec<(usize, usize)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// Each record is one inserted row.
+    Rows,
+    /// Each record holds changelog rows with weights.
+    Changes,
+    /// Each record replaces its key's row, and a tombstone deletes it.
+    Upserts,
+}
+
+/// The decoder of a record's key or value.
+struct FieldDecoder {
+    decoder: Box<dyn DecodeRecords>,
+    /// The indices of the decoded fields, in ascending order.
+    wanted: Vec<usize>,
+}
+
+impl FieldDecoder {
+    fn new(format: &SideFormat, fields: &SchemaRef, mut wanted: Vec<usize>) -> Result<Self> {
+        wanted.sort_unstable();
+        wanted.dedup();
+        let decoder = record::decoder(format.format, TableOptions(&format.options), fields, &wanted)?;
+        Ok(Self { decoder, wanted })
+    }
+
+    fn column(&self, rows: &RecordBatch, field: usize) -> Result<ArrayRef> {
+        let position = self.wanted.iter().position(|wanted| *wanted == field);
+        let position = position.ok_or_else(|| Error::Internal(format!("field {field} was not decoded")))?;
+        Ok(Arc::clone(rows.column(position)))
+    }
+}
+
+impl RowDecoder {
+    /// Creates a decoder that emits batches of `schema`, plus a weight column if the table is a changelog.
+    pub fn new(
+        table: &TableDescriptor,
+        options: &KafkaOptions,
+        projection: Option<&[usize]>,
+        schema: &SchemaRef,
+    ) -> Result<Self> {
+        let schemas = RecordSchemas::of(table, options)?;
+        let readable = schemas.readable(table)?;
+        let source = |position: &usize| {
+            let source = readable.get(*position).copied();
+            source.ok_or_else(|| Error::Internal(format!("column {position} is not in the table")))
+        };
+        let sources = match projection {
+            Some(projection) => projection.iter().map(source).collect::<Result<Vec<_>>>()?,
+            None => readable.clone(),
+        };
+        let kind = match options.value.format.is_changelog() {
+            true => Kind::Changes,
+            false if options.is_upsert() => Kind::Upserts,
+            false => Kind::Rows,
+        };
+        let fields =
+            |pick: fn(&ColumnSource) -> Option<usize>| sources.iter().filter_map(pick).collect::<Vec<_>>();
+        let mut key_fields = fields(|source| match source {
+            ColumnSource::Key(field) => Some(*field),
+            _ => None,
+        });
+        let mut value_fields = fields(|source| match source {
+            ColumnSource::Value(field) => Some(*field),
+            _ => None,
+        });
+        if value_fields.is_empty() && !schemas.value.fields().is_empty() {
+            // Decode at least one field, so that `COUNT(*)` does not count malformed records.
+            value_fields.push(0);
+        }
+        let mut key_columns = Vec::new();
+        if kind == Kind::Upserts {
+            for (column, source) in sources.iter().enumerate() {
+                let ColumnSource::Value(field) = source else { continue };
+                let name = schemas.value.field(*field).name();
+                if let Some(field) = options.key_fields.iter().position(|key| key == name) {
+                    key_columns.push((column, field));
+                    key_fields.push(field);
+                }
+            }
+        }
+        let key = match &options.key {
+            Some(format) if !key_fields.is_empty() => {
+                Some(FieldDecoder::new(format, &schemas.key, key_fields)?)
+            }
+            _ => None,
+        };
+        let value = FieldDecoder::new(&options.value, &schemas.value, value_fields)?;
+        let schema = match kind {
+            Kind::Rows => Arc::clone(schema),
+            Kind::Changes | Kind::Upserts => with_weight(schema),
+        };
+        Ok(Self { key, value, sources, schema, kind, key_columns })
+    }
+
+    /// Decodes records and appends the malformed ones to `malformed`. Tombstones are skipped, except in
+    /// `upsert-kafka`, where they become deletions.
+    pub fn decode(
+        &mut self,
+        records: &[ConsumerRecord],
+        malformed: &mut Vec<MalformedRecord>,
+    ) -> Result<RecordBatch> {
+        let to_malformed = |format, failures: Vec<record::Malformed>, record_indices: &[u32]| {
+            let failure = |failure: record::Malformed| MalformedRecord {
+                record: records[record_indices[failure.record] as usize].clone(),
+                format,
+                reason: failure.reason,
+            };
+            failures.into_iter().map(failure).collect::<Vec<_>>()
+        };
+        // Decode the keys. `key_rows[i]` is the index of record `i` among the decoded keys.
+        let mut readable = vec![true; records.len()];
+        let mut key_rows: Vec<Option<u32>> = vec![None; records.len()];
+        let mut keys = None;
+        if let Some(side) = &mut self.key {
+            let record_indices = positions(records, |record| record.key.is_some());
+            let bytes: Vec<&[u8]> = record_indices
+                .iter()
+                .filter_map(|position| records[*position as usize].key.as_deref())
+                .collect();
+            let Salvaged { decoded, origins, malformed: failures } = salvage(side.decoder.as_mut(), &bytes)?;
+            for failure in &failures {
+                readable[record_indices[failure.record] as usize] = false;
+            }
+            malformed.extend(to_malformed(side.decoder.format(), failures, &record_indices));
+            if let Some(decoded) = decoded {
+                for row in 0..decoded.rows.num_rows() {
+                    let origin = origins.as_ref().map_or(row, |origins| origins[row] as usize);
+                    key_rows[record_indices[origin] as usize] = Some(row as u32);
+                }
+                keys = Some(decoded.rows);
+            }
+        }
+        let record_indices = positions(records, |record| record.value.is_some());
+        let record_indices: Vec<u32> =
+            record_indices.into_iter().filter(|position| readable[*position as usize]).collect();
+        let bytes: Vec<&[u8]> = record_indices
+            .iter()
+            .filter_map(|position| records[*position as usize].value.as_deref())
+            .collect();
+        let Salvaged { decoded, origins, malformed: failures } =
+            salvage(self.value.decoder.as_mut(), &bytes)?;
+        malformed.extend(to_malformed(self.value.decoder.format(), failures, &record_indices));
+        // List the output rows, each with its record, decoded value and weight.
+        let mut rows = OutputRows::default();
+        let values = decoded.as_ref().map(|decoded| &decoded.rows);
+        let weights = decoded.as_ref().and_then(|decoded| decoded.changes.as_ref());
+        for row in 0..values.map_or(0, RecordBatch::num_rows) {
+            let origin = origins.as_ref().map_or(row, |origins| origins[row] as usize);
+            let weight = weights.map_or(1, |changes| changes.weights[row]);
+            rows.push(record_indices[origin], Some(row as u32), weight);
+        }
+        if self.kind == Kind::Upserts {
+            for position in positions(records, |record| record.value.is_none() && record.key.is_some()) {
+                if readable[position as usize] {
+                    rows.push(position, None, -1);
+                }
+            }
+            rows.sort();
+        }
+        self.assemble(records, &rows, keys.as_ref(), &key_rows, values)
+    }
+
+    fn assemble(
+        &self,
+        records: &[ConsumerRecord],
+        rows: &OutputRows,
+        keys: Option<&RecordBatch>,
+        key_rows: &[Option<u32>],
+        values: Option<&RecordBatch>,
+    ) -> Result<RecordBatch> {
+        let failed = |error: arrow::error::ArrowError| Error::Rows(error.into());
+        let records_of = UInt32Array::from(rows.records.clone());
+        let values_of = UInt32Array::from(rows.values.clone());
+        let keys_of: UInt32Array = rows.records.iter().map(|record| key_rows[*record as usize]).collect();
+        let mut columns = Vec::with_capacity(self.schema.fields().len());
+        for (position, source) in self.sources.iter().enumerate() {
+            let field = self.schema.field(position);
+            let nulls = || new_null_array(field.data_type(), rows.records.len());
+            let key = |field: usize| match (&self.key, keys) {
+                (Some(side), Some(keys)) => take(&side.column(keys, field)?, &keys_of, None).map_err(failed),
+                _ => Ok(nulls()),
+            };
+            let column = match source {
+                ColumnSource::Metadata(metadata) => {
+                    take(&metadata.column(records, field.data_type())?, &records_of, None).map_err(failed)?
+                }
+                ColumnSource::Key(field) => key(*field)?,
+                ColumnSource::Value(field) => {
+                    match self.key_columns.iter().find(|(column, _)| *column == position) {
+                        // Read key columns from the key, because a tombstone has no value.
+                        Some((_, field)) => key(*field)?,
+                        None => match values {
+                            Some(values) => {
+                                take(&self.value.column(values, *field)?, &values_of, None).map_err(failed)?
+                            }
+                            None => nulls(),
+                        },
+                    }
+                }
+            };
+            columns.push(column);
+        }
+        let mut schema = Arc::clone(&self.schema);
+        if self.kind != Kind::Rows {
+            columns.push(Arc::new(Int64Array::from(rows.weights.clone())));
+        }
+        if self.kind == Kind::Upserts {
+            // A deletion has only its key, so its other columns are NULL even if declared NOT NULL.
+            schema = Arc::new(nullable_except_key(&schema, &self.key_columns));
+        }
+        let options = RecordBatchOptions::new().with_row_count(Some(rows.records.len()));
+        RecordBatch::try_new_with_options(schema, columns, &options).map_err(|error| {
+            Error::Invalid(format!(
+                "a record has no value for a NOT NULL column: {}",
+                error.to_string().split_once("error: ").map_or("", |(_, reason)| reason)
+            ))
+        })
+    }
+}
+
+fn nullable_except_key(schema: &Schema, keys: &[(usize, usize)]) -> Schema {
+    let last = schema.fields().len() - 1;
+    let fields = schema.fields().iter().enumerate().map(|(position, field)| {
+        let is_key = position == last || keys.iter().any(|(column, _)| *column == position);
+        field.as_ref().clone().with_nullable(field.is_nullable() || !is_key)
+    });
+    Schema::new(fields.collect::<Vec<_>>())
+}
+
+fn positions(records: &[ConsumerRecord], wanted: impl Fn(&ConsumerRecord) -> bool) -> Vec<u32> {
+    (0..records.len() as u32).filter(|position| wanted(&records[*position as usize])).collect()
+}
+
+/// For each output row: its record's index, its decoded value's index (`None` for a tombstone) and its
+/// weight.
+#[derive(Default)]
+struct OutputRows {
+    records: Vec<u32>,
+    values: Vec<Option<u32>>,
+    weights: Vec<i64>,
+}
+
+impl OutputRows {
+    fn push(&mut self, record: u32, value: Option<u32>, weight: i64) {
+        self.records.push(record);
+        self.values.push(value);
+        self.weights.push(weight);
+    }
+
+    /// Sorts the rows into record order.
+    fn sort(&mut self) {
+        let mut order: Vec<usize> = (0..self.records.len()).collect();
+        order.sort_by_key(|position| self.records[*position]);
+        self.records = order.iter().map(|position| self.records[*position]).collect();
+        self.values = order.iter().map(|position| self.values[*position]).collect();
+        self.weights = order.iter().map(|position| self.weights[*position]).collect();
+    }
+}

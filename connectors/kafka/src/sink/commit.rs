@@ -1,0 +1,279 @@
+//! Commits and aborts the writers' Kafka transactions from the JobManager.
+//!
+//! Any process can commit a transaction by sending `EndTxn` with its transactional id, producer id and epoch.
+//! A commit may be repeated after a failover, when the id is already in use for a later transaction. The
+//! committer therefore describes the id first, and falls back to reading a sample record. See
+//! `docs/internals/decisions/0006-kafka-client.md`.
+
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use krafka::{
+    __private::protocol::{ApiKey, EndTxnRequest, EndTxnResponse},
+    KrafkaError,
+    admin::{DescribeTransactionsOptions, TransactionDescription},
+    error::ErrorCode,
+};
+use thalweg_connector_core::{
+    committable,
+    error::{Error, Result},
+    writer::CommitOutcome,
+};
+use thalweg_graph::{
+    Attempt, JobId,
+    table::{Committable, SinkDescriptor},
+};
+use tokio::time::sleep;
+
+use super::{
+    committable::Transaction,
+    coordinator::coordinator,
+    ids,
+    outcome::{self, Outcome},
+    transactions::{OPEN_STATES, fence, list},
+};
+use crate::{
+    client::{ADMIN_TIMEOUT, Client, RETRY_DELAY, failed},
+    error::KafkaError,
+    options::{Guarantee, KafkaOptions},
+};
+
+/// The poll interval while brokers complete a commit, which normally takes milliseconds.
+const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Request versions. Version 3 is the first with compact strings, and `EndTxn` 5 selects transaction protocol
+/// v2.
+const END_V1: i16 = 3;
+const END_V2: i16 = 5;
+
+/// Commits the prepared transactions. One that is already committed counts as success.
+pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Result<CommitOutcome> {
+    let mut outcome = CommitOutcome::default();
+    if committables.is_empty() {
+        return Ok(outcome);
+    }
+    let options = KafkaOptions::of(&sink.table)?;
+    let client = Client::connect(&options).await?;
+    let api_timeout = client.properties.api_timeout();
+    let (mut unresolved, mut committed) = (Vec::new(), Vec::new());
+    for committable in committables {
+        let transaction: Transaction = committable::decode(committable)?;
+        outcome.rows += transaction.rows;
+        outcome.bytes += transaction.bytes;
+        committed.extend(ids::owner(&options.transactional_id_prefix, &transaction.id));
+        if let Resolution::Unknown = commit_with_retries(&client, &transaction, api_timeout).await? {
+            unresolved.push(transaction);
+        }
+    }
+    // Check sample records last, because any open transaction hides later records from a `read_committed`
+    // consumer.
+    for transaction in unresolved {
+        match outcome::read(&client, &transaction, api_timeout).await? {
+            Outcome::Committed => {}
+            Outcome::Aborted => return Err(lost(&transaction)),
+            Outcome::Gone => settle_unknown(sink, &transaction)?,
+        }
+    }
+    abort_superseded(&client, &options.transactional_id_prefix, &committed).await;
+    Ok(outcome)
+}
+
+fn lost(transaction: &Transaction) -> Error {
+    KafkaError::LostTransaction { transaction: transaction.id.clone(), rows: transaction.rows }.into()
+}
+
+/// Fails, unless the operator has decided that a transaction without any trace counts as committed.
+fn settle_unknown(sink: &SinkDescriptor, Transaction { id, rows, .. }: &Transaction) -> Result<()> {
+    let decision = sink.table.options.get("sink.restore.unknown-transactions");
+    if decision.is_some_and(|word| word.trim().eq_ignore_ascii_case("assume-committed")) {
+        tracing::warn!(
+            transaction = id,
+            rows,
+            "assuming that a transaction which Kafka has forgotten was committed"
+        );
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "cannot tell whether the {rows} rows of transaction `{id}` were committed: Kafka has forgotten the \
+         transaction, and retention, compaction or deletion has removed its record; if the job reported the \
+         checkpoint or savepoint as complete, they were: set 'sink.restore.unknown-transactions' = \
+         'assume-committed' on table `{}`",
+        sink.table.path.table
+    )))
+}
+
+/// The outcome of a commit, as far as the transaction coordinator knows it.
+enum Resolution {
+    /// The rows are visible, or will be.
+    Committed,
+    /// The id has moved on, so the sample record must decide.
+    Unknown,
+}
+
+/// Aborts every open transaction that has the sink's transactional id prefix.
+pub async fn abort(_job: JobId, sink: &SinkDescriptor) -> Result<()> {
+    let options = KafkaOptions::of(&sink.table)?;
+    if options.guarantee != Guarantee::ExactlyOnce {
+        return Ok(());
+    }
+    abort_open(&Client::connect(&options).await?, &options.transactional_id_prefix).await.map(|_| ())
+}
+
+/// Aborts the open transactions with this prefix, and returns their ids.
+pub async fn abort_open(client: &Client, prefix: &str) -> Result<Vec<String>> {
+    abort_matching(client, |id| ids::owner(prefix, id).is_some()).await
+}
+
+/// Aborts the open transactions of these subtasks' earlier attempts.
+///
+/// A stalled attempt may start a transaction after its successor has cleaned up. That transaction would block
+/// `read_committed` consumers.
+async fn abort_superseded(client: &Client, prefix: &str, committed: &[Attempt]) {
+    let is_superseded = |id: &str| {
+        ids::owner(prefix, id).is_some_and(|owner| {
+            committed.iter().any(|attempt| {
+                (attempt.job, attempt.subtask) == (owner.job, owner.subtask) && attempt.number > owner.number
+            })
+        })
+    };
+    match abort_matching(client, is_superseded).await {
+        Ok(aborted) if aborted.is_empty() => {}
+        Ok(aborted) => tracing::info!(?aborted, "aborted the transactions of earlier attempts"),
+        // The next commit retries, and Kafka aborts them on timeout anyway.
+        Err(error) => tracing::warn!(%error, "could not abort the transactions of earlier attempts"),
+    }
+}
+
+async fn abort_matching(client: &Client, should_abort: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+    let mut aborted = Vec::new();
+    for (id, state) in list(client).await? {
+        if OPEN_STATES.contains(&state.as_str()) && should_abort(&id) {
+            fence(client, &id).await?;
+            aborted.push(id);
+        }
+    }
+    Ok(aborted)
+}
+
+async fn commit_with_retries(
+    client: &Client,
+    transaction: &Transaction,
+    retry_timeout: Duration,
+) -> Result<Resolution> {
+    let started = Instant::now();
+    loop {
+        match try_commit(client, transaction).await {
+            Ok(CommitStatus::Committed) => return Ok(Resolution::Committed),
+            Ok(CommitStatus::Committing) if started.elapsed() < retry_timeout => {
+                sleep(COMMIT_POLL_INTERVAL).await
+            }
+            // The commit is decided, and the brokers will complete it.
+            Ok(CommitStatus::Committing) => return Ok(Resolution::Committed),
+            Ok(CommitStatus::Aborted) => return Err(lost(transaction)),
+            Ok(CommitStatus::Open | CommitStatus::Unknown) => return Ok(Resolution::Unknown),
+            Err(error) if error.is_retriable() && started.elapsed() < retry_timeout => {
+                tracing::debug!(transaction = transaction.id, %error, "retrying a commit");
+                sleep(RETRY_DELAY).await;
+            }
+            Err(error) => return Err(failed("commit transaction", &transaction.id, error)),
+        }
+    }
+}
+
+#[derive(Debug, PartialEq)]
+enum CommitStatus {
+    Open,
+    Aborted,
+    Committed,
+    /// The commit is decided, and the brokers are writing its markers to the partitions.
+    Committing,
+    /// The id has expired, was fenced, or had some transaction aborted.
+    Unknown,
+}
+
+async fn try_commit(client: &Client, transaction: &Transaction) -> Result<CommitStatus, KrafkaError> {
+    let Some(description) = describe(client, &transaction.id).await? else {
+        return Ok(CommitStatus::Unknown);
+    };
+    if ["PrepareAbort", "PrepareEpochFence"].contains(&description.state.as_str()) {
+        return Err(concurrent(&transaction.id));
+    }
+    match status(transaction, &description.state, (description.producer_id, description.producer_epoch)) {
+        CommitStatus::Open => send_end_txn(client, transaction).await,
+        status => Ok(status),
+    }
+}
+
+/// Deduces a transaction's status from the state, producer id and epoch of its transactional id.
+fn status(transaction: &Transaction, state: &str, (producer, epoch): (i64, i16)) -> CommitStatus {
+    let epochs_since =
+        (producer == transaction.producer_id).then(|| epoch.wrapping_sub(transaction.producer_epoch));
+    match (state, epochs_since) {
+        ("Ongoing", Some(0)) => CommitStatus::Open,
+        // Only one attempt writes under an id, and it starts a transaction only after the last was committed.
+        ("Ongoing" | "CompleteCommit", _) => CommitStatus::Committed,
+        ("PrepareCommit", _) => CommitStatus::Committing,
+        // In protocol v2, the end of each transaction bumps the epoch.
+        ("CompleteAbort", Some(1)) if transaction.is_v2 => CommitStatus::Aborted,
+        _ => CommitStatus::Unknown,
+    }
+}
+
+fn concurrent(id: &str) -> KrafkaError {
+    KrafkaError::broker(ErrorCode::ConcurrentTransactions, format!("transaction {id} is being ended"))
+}
+
+async fn describe(client: &Client, id: &str) -> Result<Option<TransactionDescription>, KrafkaError> {
+    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
+    match client.admin().describe_transactions([id], options).await?.remove(id) {
+        Some(Ok(description)) => Ok(Some(description)),
+        Some(Err(KrafkaError::Broker { code: ErrorCode::TransactionalIdNotFound, .. })) | None => Ok(None),
+        Some(Err(error)) => Err(error),
+    }
+}
+
+async fn send_end_txn(client: &Client, transaction: &Transaction) -> Result<CommitStatus, KrafkaError> {
+    let coordinator = coordinator(&client.kafka, &transaction.id).await?;
+    let version = if transaction.is_v2 { END_V2 } else { END_V1 };
+    let request = EndTxnRequest::commit(&transaction.id, transaction.producer_id, transaction.producer_epoch);
+    let mut response = coordinator
+        .send_request(ApiKey::EndTxn, version, |buffer: &mut BytesMut| request.encode_v3(buffer))
+        .await?;
+    let response = match transaction.is_v2 {
+        true => EndTxnResponse::decode_v5(&mut response)?,
+        false => EndTxnResponse::decode_v3(&mut response)?,
+    };
+    match response.error_code {
+        ErrorCode::None => Ok(CommitStatus::Committing),
+        ErrorCode::InvalidProducerEpoch
+        | ErrorCode::ProducerFenced
+        | ErrorCode::InvalidTxnState
+        | ErrorCode::InvalidProducerIdMapping => Ok(CommitStatus::Unknown),
+        code => Err(KrafkaError::broker(code, "EndTxn was refused")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_commit_lets_the_writer_use_an_id_again() {
+        let (id, sample) = (String::new(), None);
+        let last = Transaction {
+            id,
+            producer_id: 7,
+            producer_epoch: 32_766,
+            is_v2: true,
+            rows: 1,
+            bytes: 1,
+            sample,
+        };
+        assert_eq!(status(&last, "Ongoing", (7, 32_766)), CommitStatus::Open);
+        // Kafka replaces the producer id when its epochs run out.
+        assert_eq!(status(&last, "PrepareCommit", (7, 32_767)), CommitStatus::Committing);
+        assert_eq!(status(&last, "CompleteCommit", (8, 0)), CommitStatus::Committed);
+        assert_eq!(status(&last, "Ongoing", (8, 5)), CommitStatus::Committed);
+        assert_eq!(status(&last, "CompleteAbort", (8, 6)), CommitStatus::Unknown);
+        assert_eq!(status(&last, "Empty", (8, 1)), CommitStatus::Unknown);
+    }
+}

@@ -1,0 +1,135 @@
+//! Converts rows to Kafka records, encoding the key and the value with their formats.
+
+use arrow::{
+    array::{AsArray as _, Int64Array, RecordBatch},
+    datatypes::Int64Type,
+};
+use bytes::Bytes;
+use thalweg_connector_core::{
+    error::{Error, Result},
+    last_rows::last_of_each_key,
+    options::TableOptions,
+};
+use thalweg_formats::record::{self, EncodeRecords};
+use thalweg_graph::table::SinkDescriptor;
+use thalweg_plan::stream::changelog::is_updating;
+
+use super::producer::Record;
+use crate::{
+    columns::{ColumnSource, RecordSchemas},
+    options::KafkaOptions,
+};
+
+/// Encodes batches as records for the sink's topic.
+pub struct RecordEncoder {
+    kind: Kind,
+    /// The indices of the key columns, and their encoder.
+    key: Option<(Vec<usize>, Box<dyn EncodeRecords>)>,
+    value: (Vec<usize>, Box<dyn EncodeRecords>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Rows,
+    Changes,
+    Upserts,
+}
+
+impl RecordEncoder {
+    /// Creates an encoder for rows with the sink's physical columns.
+    pub fn new(sink: &SinkDescriptor, options: &KafkaOptions) -> Result<Self> {
+        let schemas = RecordSchemas::of(&sink.table, options)?;
+        let column = |name: &str| {
+            let position = sink.table.columns.iter().position(|column| column.name == name);
+            position.ok_or_else(|| Error::Internal(format!("column `{name}` is not in the table")))
+        };
+        let key = match &options.key {
+            None => None,
+            Some(format) => {
+                let columns =
+                    options.key_fields.iter().map(|name| column(name)).collect::<Result<Vec<_>>>()?;
+                let encoder = record::encoder(format.format, TableOptions(&format.options), &schemas.key)?;
+                Some((columns, encoder))
+            }
+        };
+        let in_value = |(position, source): (usize, &ColumnSource)| {
+            matches!(source, ColumnSource::Value(_)).then_some(position)
+        };
+        let columns = schemas.physical.iter().enumerate().filter_map(in_value).collect();
+        let value = &options.value;
+        let encoder = record::encoder(value.format, TableOptions(&value.options), &schemas.value)?;
+        let kind = match value.format.is_changelog() {
+            true => Kind::Changes,
+            false if options.is_upsert() => Kind::Upserts,
+            false => Kind::Rows,
+        };
+        Ok(Self { kind, key, value: (columns, encoder) })
+    }
+
+    /// Encodes a batch in row order. An updating batch has its weights in the last column.
+    pub fn encode(&mut self, rows: &RecordBatch) -> Result<Vec<Record>> {
+        let weights = match is_updating(&rows.schema()) {
+            true => Some(rows.column(rows.num_columns() - 1).as_primitive::<Int64Type>().clone()),
+            false => None,
+        };
+        match self.kind {
+            Kind::Rows => self.rows(rows, weights.as_ref()),
+            Kind::Changes => self.changes(rows, weights.as_ref()),
+            Kind::Upserts => self.upserts(rows, weights.as_ref()),
+        }
+    }
+
+    fn keys(&mut self, rows: &RecordBatch) -> Result<Option<Vec<Bytes>>> {
+        match &mut self.key {
+            None => Ok(None),
+            Some((columns, encoder)) => encoder.encode(&project(rows, columns)?, None).map(Some),
+        }
+    }
+
+    fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
+        if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
+            return Err(Error::Invalid(
+                "the query retracts rows, which connector `kafka` cannot write in this format; use \
+                 `upsert-kafka` or the format `debezium-json`"
+                    .to_owned(),
+            ));
+        }
+        let keys = self.keys(rows)?;
+        let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;
+        Ok(records(keys, values.into_iter().map(Some)))
+    }
+
+    fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
+        let mut keys = self.keys(rows)?;
+        if let (Some(keys), Some(weights)) = (&mut keys, weights) {
+            let repeated = |(key, weight): (&Bytes, &i64)| {
+                std::iter::repeat_n(key.clone(), weight.unsigned_abs() as usize)
+            };
+            *keys = keys.iter().zip(weights.values()).flat_map(repeated).collect();
+        }
+        let values = self.value.1.encode(&project(rows, &self.value.0)?, weights)?;
+        Ok(records(keys, values.into_iter().map(Some)))
+    }
+
+    /// Compacts an updating batch to one record per key: the new row, or a tombstone.
+    fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
+        let keys = self.keys(rows)?.unwrap_or_default();
+        let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;
+        let Some(weights) = weights else {
+            return Ok(records(Some(keys), values.into_iter().map(Some)));
+        };
+        let last = last_of_each_key(&keys, &values, Some(weights));
+        let keys: Vec<Bytes> = last.iter().map(|(row, _)| keys[*row].clone()).collect();
+        let values = last.iter().map(|(row, exists)| exists.then(|| values[*row].clone()));
+        Ok(records(Some(keys), values))
+    }
+}
+
+fn records(keys: Option<Vec<Bytes>>, values: impl Iterator<Item = Option<Bytes>>) -> Vec<Record> {
+    let mut keys = keys.into_iter().flatten();
+    values.map(|value| Record { key: keys.next(), value }).collect()
+}
+
+fn project(rows: &RecordBatch, columns: &[usize]) -> Result<RecordBatch> {
+    rows.project(columns).map_err(|error| Error::Rows(error.into()))
+}

@@ -1,0 +1,222 @@
+//! A subtask's pool of transactional producers.
+//!
+//! A producer alternates between writing and prepared. It can write again once the JobManager has committed
+//! its transaction. These producers only begin and end transactions: the records go through `producer`.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use krafka::{
+    KrafkaError,
+    admin::{DescribeTransactionsOptions, ListTransactionsOptions},
+    error::ErrorCode,
+    producer::TransactionalProducer,
+};
+use thalweg_connector_core::error::{Error, Result};
+
+use super::{
+    committable::Transaction,
+    ids::{IdOwner, IdSpace},
+};
+use crate::client::{ADMIN_TIMEOUT, Client, failed};
+
+/// The Kafka states of a transaction that is neither committed nor aborted.
+pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
+
+/// The highest epoch that Kafka gives to a producer.
+const LAST_EPOCH: i16 = i16::MAX - 1;
+
+/// A producer, with the sequence number of its transactional id.
+pub struct NumberedProducer {
+    number: u32,
+    pub producer: TransactionalProducer,
+}
+
+/// The transactional producers of one attempt.
+///
+/// If another process takes over one of the ids to abort its transaction, this attempt is fenced for good.
+pub struct Transactions {
+    client: Client,
+    ids: IdSpace,
+    /// Producers whose transaction was handed to the JobManager, oldest first.
+    prepared: Vec<NumberedProducer>,
+    /// The next unused sequence number.
+    next: u32,
+}
+
+impl Transactions {
+    /// Creates the pool, after aborting the transactions left open by earlier attempts and earlier jobs.
+    /// Fails if a later attempt of the subtask has already started.
+    ///
+    /// Aborting is safe because the transactions of completed checkpoints are committed before a new attempt
+    /// starts.
+    pub async fn open(client: Client, ids: IdSpace) -> Result<Self> {
+        // Read the clock first. If this process stalls, it must not abort transactions started in the
+        // meantime.
+        let opened = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let known = list(&client).await?;
+        let classify = |id: &str| ids.classify(id);
+        let earlier = known.iter().filter_map(|(id, _)| match classify(id) {
+            Some(IdOwner::Earlier(attempt)) => Some(attempt),
+            _ => None,
+        });
+        // The previous attempt may still be running, so fence its idle ids too.
+        let last = earlier.max();
+        for (id, state) in known {
+            let is_open = OPEN_STATES.contains(&state.as_str());
+            let must_fence = match classify(&id) {
+                Some(IdOwner::Later(later)) => {
+                    let reason = format!(
+                        "attempt {later} of this subtask has begun and supersedes attempt {}",
+                        ids.attempt()
+                    );
+                    let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, reason);
+                    return Err(failed("begin transactions at", &client.servers, fenced));
+                }
+                Some(IdOwner::Earlier(attempt)) => is_open || Some(attempt) == last,
+                Some(IdOwner::OtherJob) => is_open && started_before(&client, &id, opened).await?,
+                Some(IdOwner::Own) | None => false,
+            };
+            if must_fence {
+                fence(&client, &id).await?;
+            }
+        }
+        Ok(Self { client, ids, prepared: Vec::new(), next: 0 })
+    }
+
+    async fn producer(&self, number: u32) -> Result<TransactionalProducer> {
+        let id = self.ids.id(number);
+        let timeout = self.client.properties.transaction_timeout();
+        let builder = self.client.properties.producer(&self.client.kafka).transaction_timeout(timeout);
+        let built = builder.build_transactional(&id).await;
+        built.map_err(|error| match &error {
+            KrafkaError::Broker { code: ErrorCode::InvalidTransactionTimeout, .. } => Error::InvalidOption(format!(
+                "the job's transactions may take {} ms (`properties.transaction.timeout.ms`), which is more than the brokers at \
+                 `{}` allow; raise `transaction.max.timeout.ms` there, or lower it here: a job that is not restored within \
+                 this time loses rows",
+                timeout.as_millis(),
+                self.client.servers
+            )),
+            _ => failed("begin a transaction as", &id, error),
+        })
+    }
+
+    /// Starts a transaction on a free producer, or on a new one if none is free.
+    pub async fn begin(&mut self) -> Result<NumberedProducer> {
+        let numbered = match self.reclaim().await? {
+            Some(numbered) => numbered,
+            None => {
+                let number = self.next;
+                let producer = self.producer(number).await?;
+                self.next += 1;
+                NumberedProducer { number, producer }
+            }
+        };
+        let started = numbered.producer.begin();
+        started.map_err(|error| failed("begin a transaction as", &self.ids.id(numbered.number), error))?;
+        Ok(numbered)
+    }
+
+    /// Parks the producer of a flushed transaction, and returns the identity that the JobManager needs to
+    /// commit it.
+    pub fn prepared(&mut self, numbered: NumberedProducer) -> Transaction {
+        let producer = &numbered.producer;
+        let transaction = Transaction {
+            id: producer.transactional_id().to_owned(),
+            producer_id: producer.producer_id(),
+            producer_epoch: producer.producer_epoch(),
+            is_v2: producer.transaction_version().is_v2(),
+            rows: 0,
+            bytes: 0,
+            sample: None,
+        };
+        self.prepared.push(numbered);
+        transaction
+    }
+
+    /// Takes a producer whose transaction the JobManager has committed. The others stay parked, so that each
+    /// is checked right before its use: Kafka lets idle ids expire.
+    async fn reclaim(&mut self) -> Result<Option<NumberedProducer>> {
+        if self.prepared.is_empty() {
+            return Ok(None);
+        }
+        let ids: Vec<String> = self.prepared.iter().map(|numbered| self.ids.id(numbered.number)).collect();
+        let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
+        let described = self.client.admin().describe_transactions(&ids, options).await;
+        let described =
+            described.map_err(|error| failed("describe the transactions at", &self.client.servers, error))?;
+        let mut free = None;
+        for numbered in std::mem::take(&mut self.prepared) {
+            let id = self.ids.id(numbered.number);
+            let description = match described.get(&id) {
+                Some(Ok(description)) => description,
+                Some(Err(KrafkaError::Broker { code: ErrorCode::TransactionalIdNotFound, .. })) => continue,
+                _ => {
+                    self.prepared.push(numbered);
+                    continue;
+                }
+            };
+            let producer = &numbered.producer;
+            let is_own = description.producer_id == producer.producer_id();
+            match description.state.as_str() {
+                // Kafka replaces a producer id whose epochs run out. Retire the transactional id with it.
+                "CompleteCommit" if producer.producer_epoch() == LAST_EPOCH => {}
+                "CompleteCommit" if is_own && free.is_some() => self.prepared.push(numbered),
+                "CompleteCommit" if is_own && producer.transaction_version().is_v2() => {
+                    // Repeat the commit to update the producer's local state. This fails if it was fenced.
+                    let committed = producer.commit().await;
+                    committed.map_err(|error| failed("continue after transaction", &id, error))?;
+                    free = Some(numbered);
+                }
+                // Protocol v1 would reuse the epoch, so a repeated commit after a failover could commit the
+                // next transaction half-written. A new producer bumps the epoch.
+                "CompleteCommit" if is_own && description.producer_epoch == producer.producer_epoch() => {
+                    let number = numbered.number;
+                    drop(numbered);
+                    free = Some(NumberedProducer { number, producer: self.producer(number).await? });
+                }
+                "CompleteCommit" | "CompleteAbort" | "Empty" | "Dead" => {
+                    let reason =
+                        format!("its id is in state {} and no longer this subtask's", description.state);
+                    let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, reason);
+                    return Err(failed("continue after transaction", &id, fenced));
+                }
+                _ => self.prepared.push(numbered),
+            }
+        }
+        Ok(free)
+    }
+}
+
+/// Returns whether the id's transaction started before `time`, measured from the Unix epoch.
+async fn started_before(client: &Client, id: &str, time: Duration) -> Result<bool> {
+    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
+    let described = client.admin().describe_transactions([id], options).await;
+    let mut described =
+        described.map_err(|error| failed("describe the transactions at", &client.servers, error))?;
+    // An id that Kafka cannot describe has no open transaction.
+    let Some(Ok(description)) = described.remove(id) else { return Ok(false) };
+    let started = u64::try_from(description.start_time_ms).map(Duration::from_millis);
+    Ok(started.is_ok_and(|started| started < time))
+}
+
+/// Initializes a producer with this id, which aborts its open transaction and fences the previous producer.
+pub async fn fence(client: &Client, id: &str) -> Result<()> {
+    let builder = client.properties.producer(&client.kafka);
+    let builder = builder.transaction_timeout(client.properties.transaction_timeout());
+    let producer = builder.build_transactional(id).await;
+    let producer = producer.map_err(|error| failed("abort transaction", id, error))?;
+    producer.close().await.map_err(|error| failed("abort transaction", id, error))
+}
+
+/// Lists every transactional id in the cluster, with its state.
+pub async fn list(client: &Client) -> Result<Vec<(String, String)>> {
+    let options = ListTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
+    let by_broker = client.admin().list_transactions(options).await;
+    let by_broker = by_broker.map_err(|error| failed("list the transactions at", &client.servers, error))?;
+    let mut transactions = Vec::new();
+    for listed in by_broker.into_values() {
+        let listed = listed.map_err(|error| failed("list the transactions at", &client.servers, error))?;
+        transactions.extend(listed.into_iter().map(|listed| (listed.transactional_id, listed.state)));
+    }
+    Ok(transactions)
+}

@@ -1,0 +1,165 @@
+//! Reads splits of a generated source, with checkpointed positions for streaming jobs and without for batch
+//! jobs.
+
+use std::future::pending;
+
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use async_trait::async_trait;
+use datafusion::{
+    execution::{SendableRecordBatchStream, TaskContext},
+    physical_plan::stream::RecordBatchStreamAdapter,
+};
+use futures::stream;
+use serde::{Deserialize, Serialize};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
+};
+use thalweg_graph::source::Split;
+use thalweg_plan::exec::ConnectorScan;
+
+use super::{MakeRows, Numbering, cursor::SplitCursor, indices_of, rate_limiter::RateLimiter};
+
+/// The most row numbers that one batch covers. It keeps event time advancing evenly when a filter drops most
+/// rows.
+const NUMBERS_MAX: u64 = 1 << 16;
+
+/// The checkpointed state of one split, stored as JSON.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Position {
+    /// The next row number to generate.
+    next: u64,
+    /// The block size. It is stored because the table's rate may change between runs, while the splits must
+    /// not.
+    block: u64,
+}
+
+/// Reads a subtask's splits in row order. The task sees a single split with ascending event time.
+pub struct NumberedReader<M> {
+    rows: M,
+    cursor: SplitCursor,
+    rate_limiter: Option<RateLimiter>,
+    stays: bool,
+    batch_rows: usize,
+    table: String,
+    stage: Stage,
+}
+
+enum Stage {
+    New,
+    Reading,
+    Finished,
+}
+
+impl<M: MakeRows> NumberedReader<M> {
+    /// Opens the request's splits, at their restored positions if there are any.
+    pub fn open(request: &OpenReader<'_>, numbering: Numbering, rows: M) -> Result<Self> {
+        let table = request.scan.table.path.table.clone();
+        let indices = indices_of(request.splits)?;
+        let restored = request.restored.unwrap_or_default();
+        let restored = restored.iter().map(decode).collect::<Result<Vec<_>>>()?;
+        let block = restored.first().map_or(numbering.block(), |(_, position)| position.block);
+        let next = |index: u32| {
+            let name = name(&table, index);
+            let known = restored.iter().find(|(split, _)| *split == name);
+            (known.map_or(SplitCursor::start(index, block), |(_, position)| position.next), index)
+        };
+        let cursor = SplitCursor::new(indices.into_iter().map(next), block, numbering.limit());
+        let rate_limiter =
+            numbering.rate.map(|rate| RateLimiter::new(rate, cursor.next().unwrap_or_default()));
+        let (stays, batch_rows) = (numbering.stays, request.batch_rows);
+        Ok(Self { rows, cursor, rate_limiter, stays, batch_rows, table, stage: Stage::New })
+    }
+}
+
+fn name(table: &str, index: u32) -> String {
+    format!("{table}-{index}")
+}
+
+fn decode(position: &SplitPosition) -> Result<(&str, Position)> {
+    let decoded: Position = serde_json::from_slice(&position.position)
+        .map_err(|error| Error::Internal(format!("the position of split `{}`: {error}", position.split)))?;
+    match decoded.block {
+        0 => Err(Error::Internal(format!("the position of split `{}` has empty blocks", position.split))),
+        _ => Ok((&position.split, decoded)),
+    }
+}
+
+#[async_trait]
+impl<M: MakeRows> SourceReader for NumberedReader<M> {
+    async fn next(&mut self) -> Result<Option<SourceEvent>> {
+        // Rows are always ready, so yield explicitly to avoid starving other tasks.
+        tokio::task::consume_budget().await;
+        match self.stage {
+            Stage::New if self.cursor.positions().next().is_none() => return Ok(None),
+            Stage::New => {
+                self.stage = Stage::Reading;
+                return Ok(Some(SourceEvent::Begin { split: 0, name: self.table.clone() }));
+            }
+            Stage::Reading => {}
+            Stage::Finished => return Ok(None),
+        }
+        let count = self.rows.numbers_for(self.batch_rows).clamp(1, NUMBERS_MAX);
+        while let Some(next) = self.cursor.next() {
+            let mut bound = u64::MAX;
+            if let Some(rate_limiter) = &mut self.rate_limiter {
+                rate_limiter.wait(next).await;
+                bound = rate_limiter.due().max(next + 1);
+            }
+            let batch = self.rows.rows(&self.cursor.take(count, bound))?;
+            if batch.num_rows() > 0 {
+                return Ok(Some(SourceEvent::Rows { split: 0, batch }));
+            }
+            tokio::task::consume_budget().await;
+        }
+        if self.stays {
+            pending::<()>().await;
+        }
+        self.stage = Stage::Finished;
+        Ok(Some(SourceEvent::End { split: 0 }))
+    }
+
+    fn positions(&self) -> Result<Vec<SplitPosition>> {
+        let position = |(next, index)| {
+            let position = serde_json::to_vec(&Position { next, block: self.cursor.block() });
+            let position = position.map_err(|error| Error::Internal(error.to_string()))?.into();
+            Ok(SplitPosition { split: name(&self.table, index), position })
+        };
+        self.cursor.positions().map(position).collect()
+    }
+}
+
+/// Reads all rows of the given splits for a batch job, ignoring the rate limit.
+pub fn batches(
+    scan: &ConnectorScan,
+    splits: &[Split],
+    schema: SchemaRef,
+    context: &TaskContext,
+    numbering: Numbering,
+    mut rows: impl MakeRows,
+) -> Result<SendableRecordBatchStream> {
+    let block = numbering.block();
+    let starts = indices_of(splits)?.into_iter().map(|index| (SplitCursor::start(index, block), index));
+    let mut cursor = SplitCursor::new(starts, block, numbering.limit());
+    let count = rows.numbers_for(context.session_config().batch_size()).max(1);
+    let mut left = scan.limit.unwrap_or(usize::MAX);
+    let batches = std::iter::from_fn(move || {
+        while left > 0 && cursor.next().is_some() {
+            match rows.rows(&cursor.take(count, u64::MAX)) {
+                Ok(batch) if batch.num_rows() == 0 => {}
+                Ok(batch) => {
+                    let wanted = batch.num_rows().min(left);
+                    left -= wanted;
+                    return Some(Ok(batch.slice(0, wanted)));
+                }
+                Err(error) => {
+                    left = 0;
+                    return Some(Err(error.into()));
+                }
+            }
+        }
+        None
+    });
+    let batches: Box<dyn Iterator<Item = datafusion::error::Result<RecordBatch>> + Send> = Box::new(batches);
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, stream::iter(batches))))
+}
