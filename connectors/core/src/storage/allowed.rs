@@ -307,13 +307,16 @@ mod tests {
         assert!(matches!(listed, Err(Error::NotAllowed { .. })), "{listed:?}");
     }
 
-    /// Runs `work` on a thread to which permissions apply, also if the tests run as root.
+    /// Runs `work` on a thread to which permissions apply, on Linux also if the tests run as root.
     fn unprivileged<T: Send>(work: impl FnOnce() -> T + Send) -> T {
-        const NOBODY: libc::uid_t = 65_534;
         let as_nobody = || {
-            // SAFETY: setfsuid has no preconditions. It changes only this thread, and nothing unless that is
-            // root's.
-            unsafe { libc::setfsuid(NOBODY) };
+            #[cfg(target_os = "linux")]
+            {
+                const NOBODY: libc::uid_t = 65_534;
+                // SAFETY: setfsuid has no preconditions. It changes only this thread, and nothing unless that is
+                // root's.
+                unsafe { libc::setfsuid(NOBODY) };
+            }
             work()
         };
         std::thread::scope(|scope| scope.spawn(as_nobody).join().unwrap())

@@ -1,16 +1,19 @@
-//! The `FileSystem` implementation for local disks. Renames and swaps use `renameat2` to be atomic.
+//! The `FileSystem` implementation for local disks. Renames and swaps are atomic: they use `renameat2` on
+//! Linux, and `renameatx_np` on macOS.
 //!
 //! Every change also syncs the directories that it touches. Syncing a file does not make its name survive a
 //! power cut.
 
-use std::{
-    collections::BTreeSet, ffi::CString, io, mem::MaybeUninit, path::Path, sync::Arc, time::UNIX_EPOCH,
-};
+use std::{collections::BTreeSet, io, path::Path, sync::Arc, time::UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use object_store::{ObjectStore, local::LocalFileSystem};
+use rustix::{
+    fs::{CWD, RenameFlags, renameat_with},
+    io::Errno,
+};
 use tokio::{fs, task::spawn_blocking};
 
 use super::{
@@ -27,10 +30,6 @@ use crate::error::{Error, Result};
 const SYNC_THREADS: usize = 16;
 /// Renames between directories take turns in the kernel, so more threads would only spin.
 const RENAME_THREADS: usize = 2;
-/// The `statfs` types of ext2 to ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs. Network and FUSE file
-/// systems may cache a directory's time or make it up.
-const DATING_TYPES: [u32; 7] =
-    [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0x0102_1994, 0x794c_7630];
 
 /// The file system of this machine.
 #[derive(Debug)]
@@ -144,13 +143,13 @@ impl FileSystem for Local {
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
-        rename_with(from, to, libc::RENAME_NOREPLACE).await.map_err(|error| rename_error(from, to, error))
+        rename_with(from, to, RenameFlags::NOREPLACE).await.map_err(|error| rename_error(from, to, error))
     }
 
     async fn exchange(&self, one: &str, other: &str) -> Result<bool> {
-        match rename_with(one, other, libc::RENAME_EXCHANGE).await {
+        match rename_with(one, other, RenameFlags::EXCHANGE).await {
             Ok(()) => Ok(true),
-            Err(error) if matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS)) => Ok(false),
+            Err(error) if is_unsupported(&error) => Ok(false),
             Err(error) => Err(Error::from_io("swap folders with", other, error)),
         }
     }
@@ -190,7 +189,7 @@ impl FileSystem for Local {
 
     async fn dates_changes(&self, folder: &str) -> bool {
         let folder = folder.to_owned();
-        matches!(spawn_blocking(move || type_of(&folder)).await, Ok(Some(kind)) if DATING_TYPES.contains(&kind))
+        spawn_blocking(move || has_reliable_times(&folder)).await.unwrap_or(false)
     }
 
     async fn write_all(&self, files: Vec<(String, Vec<Bytes>)>) -> Result<()> {
@@ -245,7 +244,7 @@ fn rename_unsynced(moves: &[(String, String)]) -> Result<Vec<RefusedMove>> {
         std::fs::create_dir_all(folder).map_err(|error| Error::from_io("create folder", folder, error))?;
         for (from, to) in siblings {
             let renamed =
-                rename(from, to, libc::RENAME_NOREPLACE).map_err(|error| rename_error(from, to, error));
+                rename(from, to, RenameFlags::NOREPLACE).map_err(|error| rename_error(from, to, error));
             refused.extend(RefusedMove::of(renamed, from, to)?);
         }
     }
@@ -262,13 +261,19 @@ fn rename_error(from: &str, to: &str, error: io::Error) -> Error {
     }
 }
 
-/// Returns the magic number of the file system that holds `path`.
-fn type_of(path: &str) -> Option<u32> {
-    let (path, mut found) = (CString::new(path).ok()?, MaybeUninit::uninit());
-    // SAFETY: the path is NUL-terminated, and `statfs` fills the whole struct if it succeeds.
-    unsafe {
-        (libc::statfs(path.as_ptr(), found.as_mut_ptr()) == 0).then(|| found.assume_init().f_type as u32)
-    }
+/// Returns whether `path` is on a file system that is known to keep the times of directories. Network and FUSE
+/// file systems may cache a directory's time or make it up.
+#[cfg(target_os = "linux")]
+fn has_reliable_times(path: &str) -> bool {
+    /// The `statfs` types of ext2 to ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs.
+    const TYPES: [u32; 7] =
+        [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0x0102_1994, 0x794c_7630];
+    rustix::fs::statfs(path).is_ok_and(|found| TYPES.contains(&(found.f_type as u32)))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn has_reliable_times(_path: &str) -> bool {
+    false
 }
 
 /// How many times to try deleting a directory that is being modified concurrently.
@@ -278,14 +283,10 @@ fn is_race(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty)
 }
 
-/// Calls `renameat2`. If the file system lacks `RENAME_NOREPLACE`, falls back to a non-atomic check and
-/// rename.
-fn rename(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
-    match renameat2(from, to, flags) {
-        Err(error)
-            if flags == libc::RENAME_NOREPLACE
-                && matches!(error.raw_os_error(), Some(libc::EINVAL | libc::ENOSYS)) =>
-        {
+/// Renames with `flags`. If the file system lacks `NOREPLACE`, falls back to a non-atomic check and rename.
+fn rename(from: &str, to: &str, flags: RenameFlags) -> io::Result<()> {
+    match renameat_with(CWD, from, CWD, to, flags).map_err(io::Error::from) {
+        Err(error) if flags == RenameFlags::NOREPLACE && is_unsupported(&error) => {
             if Path::new(to).exists() {
                 return Err(io::ErrorKind::AlreadyExists.into());
             }
@@ -295,7 +296,7 @@ fn rename(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
     }
 }
 
-async fn rename_with(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
+async fn rename_with(from: &str, to: &str, flags: RenameFlags) -> io::Result<()> {
     let (from, to) = (from.to_owned(), to.to_owned());
     blocking(move || {
         rename(&from, &to, flags)?;
@@ -314,14 +315,9 @@ async fn blocking(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io:
     spawn_blocking(call).await?
 }
 
-fn renameat2(from: &str, to: &str, flags: libc::c_uint) -> io::Result<()> {
-    let from = CString::new(from)?;
-    let to = CString::new(to)?;
-    // SAFETY: both pointers refer to NUL-terminated strings that outlive the call, and `AT_FDCWD` needs no
-    // open file descriptor.
-    let status =
-        unsafe { libc::renameat2(libc::AT_FDCWD, from.as_ptr(), libc::AT_FDCWD, to.as_ptr(), flags) };
-    if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+/// Returns whether a rename failed because the kernel or the file system lacks its flag.
+fn is_unsupported(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP))
 }
 
 #[cfg(test)]
@@ -360,6 +356,7 @@ mod tests {
         assert!(std::fs::read(&path).unwrap() == pieces.concat());
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn a_failed_write_is_reported_by_the_next_call() {
         let mut writer = Local::default().create("/dev/full").await.unwrap();

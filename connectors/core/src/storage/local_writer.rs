@@ -3,7 +3,6 @@
 use std::{
     fs::File,
     io::{self, Write as _},
-    os::fd::AsRawFd as _,
     path::Path,
     sync::Arc,
 };
@@ -103,8 +102,14 @@ fn create_parent(path: &str) -> Result<()> {
 }
 
 /// Only a hint: the sync at the end reports any failure.
+#[cfg(target_os = "linux")]
 fn start_writeback(file: &File, from: u64, to: u64) {
+    use std::os::fd::AsRawFd as _;
+
     let (offset, bytes) = (from.cast_signed(), (to - from).cast_signed());
     // SAFETY: the descriptor is open, and the call takes no pointers.
     unsafe { libc::sync_file_range(file.as_raw_fd(), offset, bytes, libc::SYNC_FILE_RANGE_WRITE) };
 }
+
+#[cfg(not(target_os = "linux"))]
+fn start_writeback(_file: &File, _from: u64, _to: u64) {}
