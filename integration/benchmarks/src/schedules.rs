@@ -203,7 +203,7 @@ async fn scale(cluster: &Cluster, count: usize) -> Result<Report> {
     Ok(report)
 }
 
-/// Times the leader's due_queue in this process: from the wake-up to the proposal for the schedule that is due.
+/// Times the leader's due queue in this process: from the wake-up to the proposal for the schedule that is due.
 fn next_run_searches(definitions: &[Value]) -> Result<Vec<f64>> {
     let save: Vec<Schedule> = serde_json::from_value(definitions.into())?;
     let (mut schedules, mut due_queue, now) = (Schedules::default(), DueQueue::default(), Timestamp::wall());
