@@ -4,8 +4,10 @@ use std::{env, ffi::OsString, path::PathBuf, process::ExitCode};
 
 use anyhow::Result;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use thalweg_console::{output, runner::StatementFailed};
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
+use thalweg_process::interrupt::Interrupted;
 use thalweg_scheduler::LogRing;
 use thalweg_yarn::{launch::Manifest, login};
 use tokio::runtime::{Builder, Runtime};
@@ -14,13 +16,12 @@ use crate::{
     config::{self, ConfigArgs},
     hosted::System,
     logging::{self, LogArgs},
-    output,
-    runner::{Interrupted, StatementFailed},
 };
 
 // Flags that several commands share.
 mod flink_flags;
 mod address;
+mod last_session;
 mod cluster;
 mod application_flags;
 

@@ -1,55 +1,68 @@
-//! The commands of the `thalweg` binary, and the [`Client`] that runs SQL from a Rust program.
+//! Runs Flink SQL from a Rust program, in the same process or on a cluster. Start with [`Client`].
 //!
 //! ```no_run
 //! # async fn example() -> anyhow::Result<()> {
-//! use thalweg::Client;
+//! use thalweg::{Client, Options};
 //!
-//! let mut client = Client::embedded(Default::default()).await?;
+//! let mut client = Client::embedded(Options::default()).await?;
 //! let batches = client.sql("SELECT id, id * 2 FROM (VALUES (1), (2)) AS t (id)").await?;
 //! assert_eq!(batches.iter().map(|batch| batch.num_rows()).sum::<usize>(), 2);
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! Modules are listed lowest first; a module uses only those above it.
+//! All features are on by default. A program that only runs SQL may turn them off:
+//!
+//! | Feature | Adds |
+//! | --- | --- |
+//! | `cli` | The `thalweg` binary, and the modules of its commands, configuration, logging and shell |
+//! | `kubernetes` | Clusters on Kubernetes, for those commands |
+//! | `kafka`, `jdbc` | The connectors of these names |
+//!
+//! The `thalweg-*` crates are internal. This crate exports what a program needs of them.
 
-pub mod resident;
-pub mod large_buffers;
-pub mod memory;
+// Modules are listed lowest first; a module uses only those above it.
+#[cfg(feature = "cli")]
 pub mod logging;
+#[cfg(feature = "cli")]
 pub mod config;
-pub mod output;
-pub mod job_id;
-mod schedules;
-mod statistics;
-pub mod connectors;
-pub mod rows;
-pub mod backend;
-pub mod table_committer;
-pub mod checkpoint_files;
-pub mod shared_files;
-mod catalog;
-pub mod script_planner;
-mod data_sensor;
-pub mod embedded;
-pub mod remote;
-pub mod client;
-pub mod report;
-pub mod progress;
-mod notices;
-pub mod interrupt;
-pub mod terminal;
-pub mod runner;
-pub mod shell;
-mod courier;
-mod server;
-mod application;
-pub mod yarn;
+#[cfg(feature = "cli")]
 mod hosted;
-mod container;
+#[cfg(feature = "cli")]
 pub mod command;
 
-pub use client::{Client, Execution};
+pub use arrow;
+pub use thalweg_adapters::{
+    checkpoint_files, connectors, job_id, script_planner, shared_files, table_committer,
+};
+pub use thalweg_client::{
+    backend,
+    client::{self, Client, Execution},
+    embedded, rows,
+};
+pub use thalweg_connectors::ConnectorRegistry;
+#[cfg(feature = "cli")]
+pub use thalweg_console::{output, progress, report, runner, shell, terminal};
+pub use thalweg_graph::{Failure, FailureKind, JobId, JobStatus, Options, SqlError, options};
+pub use thalweg_plan::{Session, Statement, StatementKind, functions::zone::Zone};
+pub use thalweg_process::{interrupt, large_buffers, memory, resident};
+pub use thalweg_scheduler::{JobProgress, LogRing, diagnosis::Diagnosis, view::VertexEventTime};
+pub use thalweg_worker::WorkerConfig;
+
+/// Runs a client's jobs on a cluster, and administers the cluster, through its REST API.
+pub mod remote {
+    pub use http::Method;
+    pub use thalweg_client::remote::{Operator, Remote, Rest, ScriptJob};
+
+    pub use thalweg_scheduler::{MemberAddress, QuorumStatus, log_ring::MergedLog};
+}
+
+/// Starts YARN applications, connects to their clusters and ends them. Progress goes to stderr.
+pub mod yarn {
+    pub use thalweg_client::yarn::{Cluster, create, find, start, stop};
+    pub use thalweg_deploy::application::{FinalStatus, Outcome, Script};
+    pub use thalweg_yarn::{application::Application, id::ApplicationId};
+}
 
 /// Makes the manual's Rust example a test.
 #[cfg(doctest)]

@@ -4,8 +4,7 @@ use anyhow::Result;
 use thalweg_deploy::scaler::Policy;
 use thalweg_graph::{Options, options};
 use thalweg_rpc::{Security, Tls};
-
-use crate::container::Ports;
+use thalweg_server::container::Ports;
 
 const HEADING: &str = "New YARN application";
 

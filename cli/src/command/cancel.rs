@@ -4,10 +4,10 @@ use std::io::{self, Write as _};
 
 use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
+use thalweg_client::backend::Jobs as _;
 use thalweg_graph::{JobId, JobStatus};
 
 use super::cluster::ClusterArgs;
-use crate::backend::Jobs as _;
 
 /// Cancels a job and discards its uncommitted output
 #[derive(Debug, clap::Args)]

@@ -6,15 +6,18 @@
 
 use anyhow::{Context as _, Result, bail};
 use clap::ValueEnum;
+use thalweg_client::{
+    remote::{Operator, Rest},
+    yarn,
+};
 use thalweg_graph::{Options, options};
 use thalweg_yarn::id::ApplicationId;
 
 use super::{address::AddressArgs, warn};
 use crate::{
+    command::last_session,
     config,
     hosted::{self, System},
-    remote::{Operator, Rest},
-    yarn::{self, last_session},
 };
 
 /// The flags that select a cluster.

@@ -6,16 +6,15 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use thalweg_client::backend::Jobs as _;
 use thalweg_deploy::{hosted::ContainerStatus, system::Role};
+use thalweg_process::interrupt::{Shutdown, interruptible};
 use tokio::time::timeout;
 
 use super::warn;
 use crate::{
-    backend::Jobs as _,
     config::{self, Config, ConfigArgs},
     hosted::{Cluster, System},
-    interrupt::Shutdown,
-    runner::interruptible,
 };
 
 /// `status` is what one asks of a cluster that is not well, so it must not wait long for a leader.

@@ -8,13 +8,13 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use thalweg_adapters::{catalog::Folders, connectors, job_id};
+use thalweg_client::remote::RemoteCatalogs;
+use thalweg_console::{output, report, runner::StatementFailed};
 use thalweg_graph::{explain, options};
 use thalweg_plan::{Outcome, Session, Target, session::ParsedTables};
 
 use super::cluster::ClusterArgs;
-use crate::{
-    catalog::Folders, connectors, job_id, output, remote::RemoteCatalogs, report, runner::StatementFailed,
-};
 
 /// Prints the plan of each job of a script as JSON, without running it; for a cluster's slots with -m or -yid
 #[derive(Debug, clap::Args)]

@@ -16,10 +16,12 @@ use thalweg_graph::{
     Options,
     options::{self, HighAvailability},
 };
+use thalweg_process::interrupt::Shutdown;
 use thalweg_rpc::Security;
 use thalweg_scheduler::{
     JobManager, JobManagerConfig, LogLimits, LogRing, Login, MemberAddress, MemberConfig,
 };
+use thalweg_server::assembly;
 use thalweg_yarn::master::{Setup, YarnDriver};
 use tokio::net::TcpListener;
 
@@ -28,8 +30,6 @@ use super::{address, warn};
 use crate::{
     config::{self, Config, ConfigArgs},
     hosted::Member,
-    interrupt::Shutdown,
-    server,
 };
 
 /// Starts a JobManager, which accepts scripts over REST, plans them and runs them on workers
@@ -83,7 +83,7 @@ pub async fn run(args: Args, log: LogRing) -> Result<()> {
     };
     let job_manager = match (args.containers.yarn, &config.quorum) {
         (true, _) => start_with_yarn(config, bound).await?,
-        (false, Some(_)) => server::start_job_manager(config).await?,
+        (false, Some(_)) => assembly::start_job_manager(config).await?,
         (false, None) => start_alone(config, bound).await?,
     };
     if let Some(member) = &member {
@@ -123,7 +123,7 @@ async fn bind(options: &Options, security: &Security, insecure: bool) -> Result<
 /// Starts a JobManager without high availability, as a quorum of one if it has a directory for its state.
 async fn start_alone(mut config: JobManagerConfig, bound: SocketAddr) -> Result<JobManager> {
     let Some(folder) = state_dir::create(&config.options)? else {
-        return server::start_lone_job_manager(config).await;
+        return assembly::start_lone_job_manager(config).await;
     };
     let itself =
         MemberAddress { member: member_id(&config.options)?, address: advertised_address(&config, bound)? };
@@ -136,7 +136,7 @@ async fn start_alone(mut config: JobManagerConfig, bound: SocketAddr) -> Result<
         election_timeout: config.options.get(&options::HA_ELECTION_TIMEOUT)?,
         log: LogLimits::default(),
     });
-    server::start_lone_job_manager(config).await.map_err(|error| match error.downcast_ref() {
+    assembly::start_lone_job_manager(config).await.map_err(|error| match error.downcast_ref() {
         Some(thalweg_scheduler::job_manager::Error::Quorum(_)) => error.context(failed),
         _ => error,
     })
@@ -151,7 +151,7 @@ async fn start_with_yarn(config: JobManagerConfig, bound: SocketAddr) -> Result<
     let setup =
         Setup { options: config.options.clone(), security: config.security.clone(), address, tracking_url };
     let driver = YarnDriver::unmanaged(setup, this_binary()?).await?;
-    let job_manager = server::start_job_manager(config).await?;
+    let job_manager = assembly::start_job_manager(config).await?;
     job_manager.manage_containers(driver, policy).await;
     Ok(job_manager)
 }
@@ -178,7 +178,7 @@ fn advertised_address(config: &JobManagerConfig, bound: SocketAddr) -> Result<St
     let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     Ok(match (is_local, bound.ip().is_unspecified()) {
         (false, _) => format!("{host}:{}", bound.port()),
-        (true, true) => format!("{}:{}", server::host_name(), bound.port()),
+        (true, true) => format!("{}:{}", assembly::host_name(), bound.port()),
         (true, false) => bound.to_string(),
     })
 }

@@ -4,10 +4,10 @@ use std::io::{self, Write};
 
 use anyhow::Result;
 use chrono::{DateTime, Local};
+use thalweg_client::backend::{JobLine, Jobs as _};
 use thalweg_graph::JobStatus;
 
 use super::cluster::ClusterArgs;
-use crate::backend::{JobLine, Jobs as _};
 
 /// Lists a cluster's jobs, by default the running and scheduled ones
 #[derive(Debug, clap::Args)]

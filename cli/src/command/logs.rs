@@ -3,6 +3,7 @@
 use std::io::{BufWriter, Write as _};
 
 use anyhow::{Context as _, Result, bail};
+use thalweg_client::yarn;
 use thalweg_graph::JobId;
 use thalweg_scheduler::log_ring::{LogGap, LogLine, MergedLog};
 use thalweg_yarn::{id::ContainerId, logs};
@@ -12,7 +13,7 @@ use super::{
     cluster::{ClusterArgs, named_application},
     warn,
 };
-use crate::yarn::{self, last_session};
+use crate::command::last_session;
 
 /// Prints the log lines about a job from all its processes, or the logs of a YARN application
 #[derive(Debug, clap::Args)]

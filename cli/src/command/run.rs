@@ -9,6 +9,8 @@ mod hosted;
 use std::{fs, io, path::PathBuf};
 
 use anyhow::{Context as _, Result};
+use thalweg_client::client::JobError;
+use thalweg_console::{output::Notation, report, runner::StatementFailed};
 use thalweg_deploy::application::Script;
 use thalweg_graph::{Options, SqlError, options};
 
@@ -17,7 +19,6 @@ use super::{
     cluster::{ClusterArgs, Target},
     savepoint, warn,
 };
-use crate::{client::JobError, output::Notation, report, runner::StatementFailed};
 
 /// Submits a script to a cluster, or with `-t` to a new one on YARN, Mesos or Kubernetes
 #[derive(Debug, clap::Args)]

@@ -10,11 +10,13 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, bail};
 use futures::StreamExt as _;
 use serde_json::json;
+use thalweg_adapters::connectors;
+use thalweg_client::{backend::Jobs as _, remote::Rest};
 use thalweg_connectors::checkpoint_storage;
+use thalweg_console::notices;
 use thalweg_graph::{JobId, JobStatus};
 
 use super::cluster::ClusterArgs;
-use crate::{backend::Jobs as _, connectors, notices, remote::Rest};
 
 /// Takes a savepoint of a running streaming job, or deletes a savepoint
 #[derive(Debug, clap::Args)]

@@ -4,12 +4,10 @@
 use std::io::{self, Write};
 
 use anyhow::Result;
+use thalweg_client::remote::{Listing, Rerunning};
+use thalweg_schedules::status::date;
 
 use super::cluster::ClusterArgs;
-use crate::{
-    remote::{Listing, Rerunning},
-    schedules::status::date,
-};
 
 mod print;
 mod conditions;

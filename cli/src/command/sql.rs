@@ -10,16 +10,15 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
-use tokio::{runtime::Runtime, time::timeout};
-
-use super::cluster::ClusterArgs;
-use crate::{
-    backend::Jobs,
-    client::Client,
+use thalweg_client::{backend::Jobs, client::Client};
+use thalweg_console::{
     output::Notation,
     runner::{Next, Runner},
     shell,
 };
+use tokio::{runtime::Runtime, time::timeout};
+
+use super::cluster::ClusterArgs;
 
 /// How long an ending process waits for its jobs to be cancelled. It may follow a second Ctrl-C.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);

@@ -9,14 +9,12 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use clap::Subcommand;
+use thalweg_adapters::connectors;
 #[cfg(feature = "kafka")]
 use thalweg_connectors::kafka::sink::TransactionAdmin;
 use thalweg_connectors::{Error, checkpoint_storage, commit};
 
-use crate::{
-    config::{self, ConfigArgs},
-    connectors,
-};
+use crate::config::{self, ConfigArgs};
 
 /// Lists, commits or aborts the open transactions of exactly-once Kafka sinks
 #[derive(Debug, clap::Args)]

@@ -3,11 +3,11 @@
 use std::io::{self, Write as _};
 
 use anyhow::Result;
+use thalweg_client::backend::Jobs as _;
 use thalweg_graph::JobId;
 use thalweg_scheduler::diagnosis::{Diagnosis, Finding};
 
 use super::cluster::ClusterArgs;
-use crate::backend::Jobs as _;
 
 /// Explains why a job waits, restarts, is slow or late, or has failed, and what to do
 #[derive(Debug, clap::Args)]

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 use thalweg_graph::options;
+use thalweg_server::assembly;
 
 use super::{
     address::{self, AddressArgs},
     warn,
 };
-use crate::server;
 
 /// Starts a worker, which registers with a JobManager and runs tasks
 #[derive(Debug, clap::Args)]
@@ -36,10 +36,10 @@ pub async fn run(args: Args) -> Result<()> {
     if args.cluster.config.value_of(id).is_none() && options.0.remove(id).is_some() {
         warn(&[format!("`{id}` has an effect only if it is set with `-D`")]);
     }
-    let config = server::worker_config(&options)?;
+    let config = assembly::worker_config(&options)?;
     if let Some(bind) = config.bind {
         address::check_bind(options::WORKER_BIND_HOST.name, bind, &config.security, args.insecure)?;
         address::warn_if_unencrypted(options::WORKER_BIND_HOST.name, bind, &config.security);
     }
-    server::run_worker(&options, config, job_managers).await
+    assembly::run_worker(&options, config, job_managers).await
 }

@@ -4,11 +4,9 @@ use anyhow::Result;
 use thalweg_deploy::system::Role;
 use thalweg_graph::Options;
 use thalweg_scheduler::LogRing;
+use thalweg_server::container::{self, Container};
 
-use crate::{
-    config,
-    container::{self, Container},
-};
+use crate::config;
 
 /// Runs the process of a YARN container, from the manifest in the working directory
 #[derive(Debug, clap::Args)]

@@ -7,7 +7,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use thalweg_client::yarn::{self, Cluster};
 use thalweg_graph::Options;
+use thalweg_process::interrupt::{Interrupted, Shutdown, interruptible};
 use thalweg_yarn::{
     application::{Application, Client},
     id::ApplicationId,
@@ -17,10 +19,8 @@ use tokio::{sync::oneshot, time::sleep};
 
 use super::{application_flags::ApplicationArgs, cluster::named_application, flink_flags, warn};
 use crate::{
+    command::last_session,
     config::{self, Config, ConfigArgs},
-    interrupt::Shutdown,
-    runner::{Interrupted, interruptible},
-    yarn::{self, Cluster, last_session},
 };
 
 const PROMPT: &str = "Enter `stop` to stop the session, or `quit` to leave it running.";

@@ -5,21 +5,20 @@ use std::{io, sync::Arc, time::Duration};
 use anyhow::Result;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
+use thalweg_client::{
+    remote::{Ended, Registry, Rest},
+    script,
+};
 use thalweg_deploy::{
     application::Script,
     hosted::{ContainerStatus, Endpoints, Error, HostedCluster},
 };
 use thalweg_graph::Options;
+use thalweg_process::interrupt::{Interrupted, Shutdown, interruptible};
 use thalweg_rpc::{Network, Tcp, network::Stream};
 use thalweg_scheduler::ScriptRequest;
 
 use super::{SCRIPT_KEY, blueprint, system::System};
-use crate::{
-    application::script,
-    interrupt::Shutdown,
-    remote::{Ended, Registry, Rest},
-    runner::{Interrupted, interruptible},
-};
 
 /// The name of a session that the user has not named.
 pub(super) const SESSION_NAME: &str = "thalweg";

@@ -3,6 +3,7 @@
 use std::{fs, sync::Arc};
 
 use anyhow::{Context as _, Result, bail};
+use thalweg_client::script;
 use thalweg_deploy::{
     application::{FinalStatus, Script},
     scaler::Policy,
@@ -10,14 +11,13 @@ use thalweg_deploy::{
 };
 use thalweg_graph::{Options, options};
 use thalweg_scheduler::JobManager;
+use thalweg_server::application::{
+    self,
+    leader::{Admin, CLIENT_WAIT, Leader},
+};
 use tokio::net::TcpListener;
 
 use super::{SCRIPT_KEY, cluster::SESSION_NAME, system::System};
-use crate::application::{
-    self,
-    leader::{Admin, CLIENT_WAIT, Leader},
-    script,
-};
 
 const TOKEN_NAME: &str = "admin-token";
 

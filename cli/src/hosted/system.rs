@@ -12,6 +12,10 @@ use thalweg_graph::{
     options::{self, Key},
 };
 
+#[cfg(not(feature = "kubernetes"))]
+const NO_KUBERNETES: &str =
+    "this binary was built without the Cargo feature `kubernetes`; `make install` builds one that has it";
+
 /// A container system that can run a whole cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum System {
@@ -39,14 +43,20 @@ impl System {
     pub(super) async fn driver(self, setup: Setup) -> Result<Arc<dyn ContainerSystem>> {
         Ok(match self {
             System::Mesos => thalweg_mesos::driver(setup).await?,
+            #[cfg(feature = "kubernetes")]
             System::Kubernetes => thalweg_kubernetes::driver(setup).await?,
+            #[cfg(not(feature = "kubernetes"))]
+            System::Kubernetes => anyhow::bail!(NO_KUBERNETES),
         })
     }
 
     pub(super) async fn cluster(self, options: &Options) -> Result<Arc<dyn HostedCluster>> {
         Ok(match self {
             System::Mesos => thalweg_mesos::cluster(options).await?,
+            #[cfg(feature = "kubernetes")]
             System::Kubernetes => thalweg_kubernetes::cluster(options).await?,
+            #[cfg(not(feature = "kubernetes"))]
+            System::Kubernetes => anyhow::bail!(NO_KUBERNETES),
         })
     }
 }

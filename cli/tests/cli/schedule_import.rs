@@ -49,7 +49,7 @@ fn an_edited_file_is_only_replaced_by_force() {
 #[test]
 fn a_coordinator_finds_its_properties_and_bad_input_writes_nothing() {
     let site = Site::new();
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oozie/aggregator");
+    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/import/tests/oozie/aggregator");
     let example = |file: &str| format!("{examples}/{file}");
     site.write("broken.xml", "<coordinator-app>\n<action></coordinator-app>");
     site.write("bare.xml", "<coordinator-app start='${start}'/>");

@@ -4,18 +4,18 @@
 //! the same jobs, and the leader leaves it time to read their results.
 
 use anyhow::Result;
+use thalweg_client::{
+    client::JobError,
+    remote::{Ended, Rest, ScriptJob},
+    script,
+};
+use thalweg_console::output::{self, Notation};
 use thalweg_deploy::application::Outcome;
 use thalweg_graph::{Options, SqlError};
+use thalweg_process::interrupt::Interrupted;
 use tokio::time::{sleep, timeout};
 
 use super::jobs;
-use crate::{
-    application::script,
-    client::JobError,
-    output::{self, Notation},
-    remote::{Ended, Rest, ScriptJob},
-    runner::Interrupted,
-};
 
 /// Shows the jobs until they have ended, and until the application may end too.
 pub async fn follow(rest: &Rest, jobs: &[ScriptJob], notation: Notation, options: &Options) -> Result<()> {

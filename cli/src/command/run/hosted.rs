@@ -3,20 +3,17 @@
 use std::io::{self, Write as _};
 
 use anyhow::{Result, anyhow};
+use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::Options;
 use thalweg_plan::Session;
+use thalweg_process::interrupt::{Shutdown, interruptible};
 
 use super::{
     application::{self, Ending},
     jobs,
 };
-use crate::{
-    hosted::{Cluster, System},
-    interrupt::Shutdown,
-    output::Notation,
-    runner::interruptible,
-};
+use crate::hosted::{Cluster, System};
 
 /// Creates the cluster. Unless it is detached, returns the script's result once the cluster is gone.
 pub async fn run(system: System, script: Script, notation: Notation, options: &Options) -> Result<()> {

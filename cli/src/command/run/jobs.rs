@@ -7,14 +7,10 @@ use std::{
 };
 
 use anyhow::Result;
+use thalweg_client::remote::{Rest, ScriptJob};
+use thalweg_console::{output::Notation, runner::Follower};
 use thalweg_graph::Options;
 use tokio::time::timeout;
-
-use crate::{
-    output::Notation,
-    remote::{Rest, ScriptJob},
-    runner::Follower,
-};
 
 /// The details of a job that has ended are not worth waiting for an election.
 pub const DETAIL_TIMEOUT: Duration = Duration::from_secs(1);

@@ -6,22 +6,21 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use thalweg_client::{
+    script,
+    yarn::{self, Cluster},
+};
+use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::Options;
 use thalweg_plan::{Session, StatementKind};
+use thalweg_process::interrupt::{Shutdown, interruptible};
 use thalweg_yarn::{Error, application::Application};
 use tokio::time::timeout;
 
 use super::{
     application::{Ending, follow},
     jobs,
-};
-use crate::{
-    application::script,
-    interrupt::Shutdown,
-    output::Notation,
-    runner::interruptible,
-    yarn::{self, Cluster},
 };
 
 /// How long the command waits for YARN to confirm the end. The script's result is known by then.

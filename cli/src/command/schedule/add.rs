@@ -5,23 +5,20 @@ use std::{fs, io::Write, path::PathBuf};
 
 use anyhow::{Context as _, Result};
 use clap::ArgGroup;
+use thalweg_client::remote::Rest;
+use thalweg_console::{report, runner::StatementFailed};
 use thalweg_graph::{SqlError, options};
+use thalweg_schedules::{
+    file,
+    settings::{self, Setting},
+};
 
 use super::{
     NamedArgs,
     conditions::{CAUSE, Conditions, WAITING},
     print,
 };
-use crate::{
-    command::warn,
-    remote::Rest,
-    report,
-    runner::StatementFailed,
-    schedules::{
-        file,
-        settings::{self, Setting},
-    },
-};
+use crate::command::warn;
 
 const NOTICES: &str = "Notices (a TARGET is https://…, mailto:ADDRESS or command:NAME)";
 

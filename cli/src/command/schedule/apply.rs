@@ -10,18 +10,16 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use thalweg_client::remote::{Applying, Culprit, Refusal};
 use thalweg_graph::{SqlError, sql_error::Position};
+use thalweg_schedules::{
+    difference,
+    folder::{self, Source},
+    status::Action,
+};
 
 use super::add::warn_if_in_memory;
-use crate::{
-    command::cluster::ClusterArgs,
-    remote::{Applying, Culprit, Refusal},
-    schedules::{
-        difference,
-        folder::{self, Source},
-        status::Action,
-    },
-};
+use crate::command::cluster::ClusterArgs;
 
 /// Length of the longest name of a group.
 const GROUP_CHARS_MAX: usize = 64;

@@ -2,8 +2,7 @@
 //! schedule without times is the one that starts its runs.
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
-
-use crate::schedules::settings::Setting;
+use thalweg_schedules::settings::Setting;
 
 /// The heading in the help under which these flags stand.
 pub const WAITING: &str = "Waiting";

@@ -9,14 +9,12 @@ use std::{
 
 use anyhow::{Context as _, Result, bail};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_client::remote::Listing;
 use thalweg_graph::secret::MASK;
 use thalweg_scheduler::schedules::Schedule;
+use thalweg_schedules::{file, folder, settings};
 
-use crate::{
-    command::{cluster::ClusterArgs, warn},
-    remote::Listing,
-    schedules::{file, folder, settings},
-};
+use crate::command::{cluster::ClusterArgs, warn};
 
 /// Number of schedules that are fetched at a time.
 const REQUESTS_AT_ONCE: usize = 8;

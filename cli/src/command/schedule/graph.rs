@@ -6,16 +6,14 @@ use std::{
 };
 
 use anyhow::{Result, anyhow};
-
-use crate::{
-    command::{cluster::ClusterArgs, warn},
-    remote::Listing,
-    schedules::{
-        folder,
-        status::Summary,
-        tree::{self, Cycle, upstream_name},
-    },
+use thalweg_client::remote::Listing;
+use thalweg_schedules::{
+    folder,
+    status::Summary,
+    tree::{self, Cycle, upstream_name},
 };
+
+use crate::command::{cluster::ClusterArgs, warn};
 
 /// Shows schedules as a tree of who waits for whom, with the state of each newest run
 #[derive(Debug, clap::Args)]

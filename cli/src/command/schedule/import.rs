@@ -9,12 +9,9 @@ use std::{
 
 use anyhow::{Result, bail, ensure};
 use chrono_tz::Tz;
+use thalweg_import::{Imported, Source, crontab, oozie};
 use thalweg_scheduler::clock::Timestamp;
-
-use crate::schedules::{
-    folder,
-    import::{Imported, Source, crontab, oozie},
-};
+use thalweg_schedules::folder;
 
 /// The folder for schedules that need work. `apply` skips it because of its `_`.
 const TODO_FOLDER: &str = "_todo";

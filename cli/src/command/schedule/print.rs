@@ -5,8 +5,7 @@ use std::io::Write;
 use anyhow::Result;
 use serde_json::{Value, json};
 use thalweg_scheduler::schedules::{NoticeStatus, Receipt};
-
-use crate::schedules::{
+use thalweg_schedules::{
     settings,
     status::{Details, Run, Summary, date},
 };

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context as _, Error, Result, anyhow};
 use serde_json::json;
+use thalweg_client::remote::Operator;
 use thalweg_scheduler::quorum::{MemberState, QuorumStatus};
 use tokio::time::{sleep, timeout};
 
 use super::{hosts::Host, plan::Plan, request::Process};
-use crate::remote::Operator;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

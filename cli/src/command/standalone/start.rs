@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
+use thalweg_client::remote::Operator;
 use thalweg_graph::{BUILD_ID, Options};
 
 use super::{
@@ -16,7 +17,6 @@ use super::{
     readiness::{self, Census},
     request::{Action, Process},
 };
-use crate::remote::Operator;
 
 /// A host that fails does not keep the others from starting.
 pub async fn run(plan: &Plan, options: &Options, mut fanout: Fanout, timeout: Duration) -> Result<()> {

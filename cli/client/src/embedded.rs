@@ -1,0 +1,224 @@
+//! Embedded mode: a JobManager and one worker in this process, connected by channels. It opens no ports.
+
+mod scratch_checkpoints;
+
+use std::{sync::Arc, thread, time::Duration};
+
+use anyhow::{Context as _, Result, bail};
+use async_trait::async_trait;
+use futures::StreamExt as _;
+use thalweg_adapters::{
+    catalog::Folders, checkpoint_files::CheckpointFiles, connectors, job_id, script_planner::ScriptPlanner,
+    table_committer::TableCommitter,
+};
+use thalweg_connectors::ConnectorRegistry;
+use thalweg_graph::{
+    JobId, Options, WorkerId,
+    checkpoint::AfterBarrier,
+    options::{self, MemorySize},
+};
+use thalweg_plan::{Outcome, Session, Statement, Target, session::ParsedTables};
+use thalweg_process::{memory, resident};
+use thalweg_rpc::Session as RpcSession;
+use thalweg_scheduler::{
+    DispatcherHandle, JobManager, JobManagerConfig, JobSummary, SavepointRequest, SavepointStatus,
+    diagnosis::Diagnosis, savepoint_folder, view::VertexEventTime,
+};
+use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
+use tokio_stream::wrappers::WatchStream;
+
+use self::scratch_checkpoints::ScratchCheckpoints;
+use crate::{
+    backend::{Backend, JobLine, Jobs, ProgressStream},
+    rows::Rows,
+};
+
+const HOST: &str = "localhost";
+
+/// How often a pending savepoint is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A JobManager and a worker in this process.
+pub struct Embedded {
+    job_manager: JobManager,
+    worker: Worker,
+    connectors: Arc<ConnectorRegistry>,
+    catalogs: Arc<Folders>,
+    threads: u32,
+    checkpoints: ScratchCheckpoints,
+}
+
+impl Embedded {
+    /// Starts the JobManager and the worker. By default they use all cores and half of the memory.
+    pub async fn start(options: &Options) -> Result<Embedded> {
+        let threads = threads(options)?;
+        let catalogs = Arc::new(Folders::of(options)?);
+        let config = WorkerConfig {
+            id: Some(WorkerId(format!("{HOST}:{}", std::process::id()))),
+            host: HOST.to_owned(),
+            bind: None,
+            data_port: 0,
+            // The session may raise its parallelism later.
+            slots: threads.max(cores()),
+            memory_bytes: memory_bytes(options)?,
+            ..WorkerConfig::from_options(&without_trust(options), HOST)?
+        };
+        resident::limit_to(config.memory_bytes);
+        let connectors = connectors::open_for(options, &config)?;
+        let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
+        let committer = Arc::new(TableCommitter::new(connectors.clone()));
+        let storage = Arc::new(CheckpointFiles::new(connectors.clone()));
+        let manager_config = JobManagerConfig { options: options.clone(), ..JobManagerConfig::default() };
+        let job_manager = JobManager::start(manager_config, planner, committer, storage)
+            .await
+            .context("cannot start the JobManager")?;
+        let (to_worker, to_leader) = RpcSession::pair();
+        job_manager.attach_worker(to_worker);
+        let worker = Worker::start(config, connectors.clone(), LeaderLink::InProcess(to_leader)).await?;
+        let tmp_dir = options.tmp_dirs()?.into_iter().next().unwrap_or_else(std::env::temp_dir);
+        Ok(Embedded {
+            job_manager,
+            worker,
+            connectors,
+            catalogs,
+            threads,
+            checkpoints: ScratchCheckpoints::under(&tmp_dir),
+        })
+    }
+
+    /// Creates a SQL session that plans jobs for this process.
+    pub fn session(&self, mut options: Options) -> Session {
+        // A local directory is a safe default here, because there are no remote workers.
+        let folder = options.0.entry(options::CHECKPOINT_DIR.name.to_owned()).or_default();
+        if folder.is_empty() {
+            *folder = self.checkpoints.url();
+        }
+        self.checkpoints.keep_restore_point(&options);
+        let mut session =
+            Session::new(self.connectors.clone(), options, Target::Embedded { threads: self.threads });
+        session.use_catalog_stores(self.catalogs.clone(), ParsedTables::default());
+        session
+    }
+}
+
+/// Removes the secret and TLS options. Embedded mode accepts no connections, and its user may not be able to
+/// read those files.
+fn without_trust(options: &Options) -> Options {
+    let is_trust_option =
+        |name: &str| name.starts_with("security.cluster.") || name.starts_with("security.ssl.");
+    options
+        .0
+        .iter()
+        .filter(|(name, _)| !is_trust_option(name))
+        .map(|(name, value)| (name.as_str(), value.as_str()))
+        .collect()
+}
+
+fn threads(options: &Options) -> Result<u32> {
+    let configured = options.get(&options::PARALLELISM_DEFAULT)?;
+    Ok(if configured > 0 { configured } else { cores() })
+}
+
+fn cores() -> u32 {
+    thread::available_parallelism().map_or(1, |cores| cores.get() as u32)
+}
+
+fn memory_bytes(options: &Options) -> Result<u64> {
+    if let Some(MemorySize(bytes)) = options.get_optional(&options::PROCESS_MEMORY)? {
+        return Ok(bytes);
+    }
+    match memory::available_bytes() {
+        Some(bytes) => Ok(bytes / 2),
+        None => Ok(options.get(&options::PROCESS_MEMORY)?.0),
+    }
+}
+
+impl Drop for Embedded {
+    fn drop(&mut self) {
+        // First, so that no job counts as failed because its worker has left.
+        self.checkpoints.close();
+        self.worker.stop();
+    }
+}
+
+#[async_trait]
+impl Backend for Embedded {
+    async fn start(&mut self, session: &mut Session, statement: &Statement) -> Result<Option<JobId>> {
+        self.checkpoints.keep_restore_point(session.options());
+        let Outcome::Job(graph) = session.execute(statement, job_id::random()).await? else {
+            return Ok(None);
+        };
+        let claim = self.checkpoints.claim(&graph);
+        let dispatcher = self.job_manager.dispatcher();
+        let job = dispatcher.submit(*graph).await?;
+        if let Some(claim) = claim {
+            self.checkpoints.release_at_end(claim, dispatcher.watch(job).await?);
+        }
+        Ok(Some(job))
+    }
+
+    fn remember(&mut self, _statement: &Statement) {}
+
+    fn jobs(&self) -> Arc<dyn Jobs> {
+        Arc::new(LocalJobs(self.job_manager.dispatcher()))
+    }
+}
+
+/// Implements `Jobs` with direct calls to the dispatcher.
+struct LocalJobs(DispatcherHandle);
+
+#[async_trait]
+impl Jobs for LocalJobs {
+    async fn list(&self) -> Result<Vec<JobLine>> {
+        let jobs = self.0.jobs().await?.into_iter();
+        let line = |job: JobSummary| JobLine {
+            job: job.job,
+            name: job.name,
+            status: job.status,
+            start_ms: job.submitted.0 as i64,
+        };
+        Ok(jobs.map(line).collect())
+    }
+
+    async fn watch(&self, job: JobId) -> Result<ProgressStream> {
+        Ok(WatchStream::new(self.0.watch(job).await?).map(Ok).boxed())
+    }
+
+    async fn result(&self, job: JobId) -> Result<Rows> {
+        Rows::open(self.0.result(job).await?).await
+    }
+
+    async fn live_result(&self, job: JobId) -> Result<Rows> {
+        self.result(job).await
+    }
+
+    async fn event_time(&self, job: JobId) -> Result<Vec<VertexEventTime>> {
+        Ok(self.0.event_time(job).await?)
+    }
+
+    async fn why(&self, job: JobId) -> Result<Diagnosis> {
+        Ok(self.0.why(job).await?)
+    }
+
+    async fn cancel(&self, job: JobId) -> Result<()> {
+        Ok(self.0.cancel(job).await?)
+    }
+
+    async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String> {
+        let details = self.0.job(job).await?;
+        let folder = savepoint_folder(job, &details.options, None, job_id::random());
+        let folder = folder
+            .with_context(|| format!("a savepoint needs a folder: set `{}`", options::SAVEPOINT_DIR.name))?;
+        let trigger = job_id::random().to_string();
+        let then = if drain { AfterBarrier::Drain } else { AfterBarrier::Stop };
+        let order = SavepointRequest { trigger: trigger.clone(), folder: Some(folder), then };
+        self.0.savepoint(job, order).await?;
+        loop {
+            match self.0.savepoint_status(job, &trigger).await? {
+                SavepointStatus::InProgress => tokio::time::sleep(POLL_INTERVAL).await,
+                SavepointStatus::Completed(folder) => return Ok(folder),
+                SavepointStatus::Failed(why) => bail!("{why}"),
+            }
+        }
+    }
+}

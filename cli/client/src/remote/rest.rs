@@ -1,0 +1,501 @@
+//! The command line's REST client. It finds the leader, follows redirects and retries idempotent requests.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use async_trait::async_trait;
+use http::{Method, StatusCode, Uri, header};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use thalweg_graph::{
+    JobId, JobStatus, Options, SqlError,
+    failure::chain,
+    options,
+    sql_error::{Position, SqlErrorCode},
+};
+use thalweg_rpc::{Network, Security, Tcp, Tls, security};
+use thalweg_scheduler::{
+    MemberAddress, QuorumStatus, ScriptRequest, diagnosis::Diagnosis, log_ring::MergedLog,
+    view::VertexEventTime,
+};
+
+use super::{
+    events,
+    http::{self as calls, Http, Response},
+    job_managers::{JobManagers, Registry},
+};
+use crate::{
+    backend::{JobLine, Jobs, ProgressStream},
+    rows::Rows,
+};
+
+/// Limits the wait for the headers and for each chunk of the body, not the whole request.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How often a pending savepoint is polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Maximum number of consecutive redirects.
+pub(super) const REDIRECTS_MAX: usize = 5;
+
+/// A REST client for one JobManager or a quorum. Followers redirect it to the leader.
+#[derive(Clone)]
+pub struct Rest {
+    job_managers: Arc<JobManagers>,
+    http: Http,
+    token: Option<Arc<str>>,
+}
+
+/// The response of `GET /jobs/overview`.
+#[derive(Deserialize)]
+struct Overview {
+    jobs: Vec<JobBody>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct JobBody {
+    jid: JobId,
+    name: String,
+    state: JobStatus,
+    start_time: i64,
+}
+
+/// One job of a submitted script.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ScriptJob {
+    pub jobid: JobId,
+    /// Whether the job returns rows.
+    #[serde(alias = "is_query")]
+    pub is_query: bool,
+}
+
+/// An error response. Flink has only `errors`; the other fields are extensions.
+#[derive(Default, Deserialize)]
+struct ErrorBody {
+    #[serde(default)]
+    errors: Vec<String>,
+    code: Option<String>,
+    line: Option<u64>,
+    column: Option<u64>,
+    schedule: Option<String>,
+    field: Option<String>,
+}
+
+/// A JobManager's refusal of anything but a SQL script.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub struct Refusal {
+    pub code: Option<String>,
+    text: String,
+}
+
+/// The context of an error that is about one of several schedules in a request.
+#[derive(Debug, thiserror::Error)]
+#[error("schedule `{schedule}`")]
+pub struct Culprit {
+    pub schedule: String,
+    /// The field at fault, such as `cron` or `when[1]`.
+    pub field: Option<String>,
+    /// The line of the script.
+    pub line: Option<u64>,
+}
+
+impl Rest {
+    /// Creates a client for comma-separated `host:port` addresses, without connecting.
+    pub fn new(addresses: &str, options: &Options) -> Result<Rest> {
+        Rest::with(JobManagers::fixed(addresses), token(options)?.as_deref(), options, Arc::new(Tcp))
+    }
+
+    /// Creates a client that follows a cluster's JobManagers as its container system replaces them.
+    #[doc(hidden)]
+    pub fn following(
+        registry: Arc<dyn Registry>,
+        addresses: &[String],
+        token: &str,
+        options: &Options,
+        network: Arc<dyn Network>,
+    ) -> Result<Rest> {
+        Rest::with(JobManagers::following(registry, addresses), Some(token), options, network)
+    }
+
+    fn with(
+        job_managers: JobManagers,
+        token: Option<&str>,
+        options: &Options,
+        network: Arc<dyn Network>,
+    ) -> Result<Rest> {
+        // Skip the cluster secret: a client with a token may not be able to read its file.
+        let http = Http::new(Security { secret: None, tls: Tls::from_options(options)?, network });
+        Ok(Rest { job_managers: Arc::new(job_managers), http, token: token.map(Arc::from) })
+    }
+
+    /// Returns the addresses of the known JobManagers.
+    #[doc(hidden)]
+    pub fn job_managers(&self) -> Vec<String> {
+        self.job_managers.all()
+    }
+
+    /// Sends a request to any path under `/v1` and returns the JSON response.
+    pub async fn ask(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
+        let response = self.send(method, path, body).await?;
+        self.body(response).await
+    }
+
+    /// Returns the quorum's status as seen by the first JobManager that responds.
+    pub async fn quorum(&self) -> Result<QuorumStatus> {
+        self.get("/quorum").await
+    }
+
+    /// Adds a member to the quorum.
+    pub async fn add_member(&self, member: &MemberAddress) -> Result<QuorumStatus> {
+        let response = self.send(Method::POST, "/quorum/members", Some(&json!(member))).await?;
+        self.body(response).await
+    }
+
+    /// Removes a member from the quorum.
+    pub async fn remove_member(&self, member: u64) -> Result<QuorumStatus> {
+        let response = self.send(Method::DELETE, &format!("/quorum/members/{member}"), None).await?;
+        self.body(response).await
+    }
+
+    /// Returns the cluster's total number of slots.
+    pub async fn slots(&self) -> Result<u32> {
+        let overview: Value = self.get("/overview").await?;
+        let slots =
+            overview["slots-total"].as_u64().context("the JobManager's overview has no `slots-total`")?;
+        Ok(u32::try_from(slots)?)
+    }
+
+    /// Submits a script and returns its jobs in statement order.
+    pub async fn submit(
+        &self,
+        script: &str,
+        name: Option<&str>,
+        options: &Options,
+        parallelism: Option<u32>,
+    ) -> Result<Vec<ScriptJob>> {
+        // Never send `security.*` options or the token as job options.
+        let mut configuration = options.of_jobs();
+        if self.job_managers.are_in_containers() {
+            configuration.0.retain(|name, value| overrides_session(name, value));
+        }
+        let request = ScriptRequest {
+            script: script.to_owned(),
+            name: name.map(str::to_owned),
+            configuration,
+            parallelism,
+            idempotency_key: Some(thalweg_adapters::job_id::random().to_string()),
+        };
+        self.submit_request(&request).await
+    }
+
+    /// Submits a request as it is. It must have an idempotency key, which makes retries safe.
+    #[doc(hidden)]
+    pub async fn submit_request(&self, request: &ScriptRequest) -> Result<Vec<ScriptJob>> {
+        #[derive(Deserialize)]
+        struct Accepted {
+            jobs: Vec<ScriptJob>,
+        }
+        let response = self.send(Method::POST, "/sql/jobs", Some(&json!(request))).await?;
+        Ok(self.body::<Accepted>(response).await?.jobs)
+    }
+
+    /// Returns the share of a job's HDFS input that was read on a host that stores it, if it has such input.
+    #[doc(hidden)]
+    pub async fn local_input_share(&self, job: JobId) -> Result<Option<f64>> {
+        let metrics: Value = self.get(&format!("/jobs/{job}/metrics?get=localInputShare")).await?;
+        Ok(metrics[0]["value"].as_str().and_then(|share| share.parse().ok()))
+    }
+
+    /// Returns the log lines about a job from all processes of the cluster.
+    pub async fn job_log(&self, job: JobId) -> Result<MergedLog> {
+        self.get(&format!("/jobs/{job}/logs")).await
+    }
+
+    /// Returns whether a savepoint is among a job's recent checkpoints.
+    #[doc(hidden)]
+    pub async fn has_savepoint(&self, job: JobId) -> Result<bool> {
+        Ok(self.get::<Value>(&format!("/jobs/{job}/checkpoints")).await?["latest"]["savepoint"].is_object())
+    }
+
+    /// Triggers a savepoint or checkpoint, waits for it, and returns its directory. `route` is `savepoints`,
+    /// `stop` or `checkpoints`.
+    pub async fn trigger(&self, job: JobId, route: &str, body: &Value) -> Result<String> {
+        let response = self.send(Method::POST, &format!("/jobs/{job}/{route}"), Some(body)).await?;
+        let asked: Value = self.body(response).await?;
+        let trigger = asked["request-id"].as_str().context("the JobManager gave no `request-id`")?;
+        loop {
+            let status: Value = self.get(&format!("/jobs/{job}/savepoints/{trigger}")).await?;
+            if status["status"]["id"] == "COMPLETED" {
+                let operation = &status["operation"];
+                if let Some(folder) = operation["location"].as_str() {
+                    return Ok(folder.to_owned());
+                }
+                let why = operation["failure-cause"]["stack-trace"].as_str().unwrap_or("it was aborted");
+                return Err(anyhow!("{why}"));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Sets the parallelism of every vertex of a streaming job.
+    pub async fn rescale(&self, job: JobId, parallelism: u32) -> Result<()> {
+        let path = format!("/jobs/{job}/resource-requirements");
+        let mut wanted: BTreeMap<String, Value> = self.get(&path).await?;
+        for vertex in wanted.values_mut() {
+            *vertex = json!({ "parallelism": { "lowerBound": 1, "upperBound": parallelism } });
+        }
+        let response = self.send(Method::PUT, &path, Some(&json!(wanted))).await?;
+        self.body::<Value>(response).await.map(drop)
+    }
+
+    /// Opens a stream of server-sent events.
+    pub(super) async fn event_stream(&self, path: &str) -> Result<Response> {
+        self.send(Method::GET, path, None).await
+    }
+
+    async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let response = self.send(Method::GET, path, None).await?;
+        self.body(response).await
+    }
+
+    async fn body<T: DeserializeOwned>(&self, response: Response) -> Result<T> {
+        let path = response.path.clone();
+        let bytes = response.bytes().await.with_context(|| self.broken())?;
+        serde_json::from_slice(&bytes).with_context(|| {
+            format!("`{}{path}` sent an unexpected response; it may run another version", self.address())
+        })
+    }
+
+    async fn rows(&self, job: JobId, read_timeout: Option<Duration>) -> Result<Rows> {
+        let path = format!("/sql/jobs/{job}/result?format=arrow");
+        let response = self.send_within(read_timeout, Method::GET, &path, None).await?;
+        Rows::open(response.bytes_stream()).await
+    }
+
+    async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response> {
+        self.send_within(Some(READ_TIMEOUT), method, path, body).await
+    }
+
+    async fn send_within(
+        &self,
+        read_timeout: Option<Duration>,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Response> {
+        // Only idempotent requests are retried after a lost response.
+        let is_idempotent = method != Method::POST || path == "/sql/jobs" || path.starts_with("/schedules");
+        let mut search = self.job_managers.search();
+        let mut leader = None;
+        let mut redirects = 0;
+        loop {
+            let address = leader.take().unwrap_or_else(|| self.address());
+            let path = format!("/v1{path}");
+            let token = self.token.as_deref();
+            let calling = self.http.call(method.clone(), &address, &path, token, body, read_timeout);
+            let problem = match calling.await {
+                Ok(response) if response.status.is_success() => {
+                    self.job_managers.served_by(address);
+                    return Ok(response);
+                }
+                Ok(response) => {
+                    let status = response.status;
+                    leader = redirect_target(&response).filter(|_| redirects < REDIRECTS_MAX);
+                    if leader.is_some() {
+                        redirects += 1;
+                        continue;
+                    }
+                    let body = response.bytes().await.unwrap_or_default();
+                    let body: ErrorBody = serde_json::from_slice(&body).unwrap_or_default();
+                    let is_leader = !self.calls_for_search(body.code.as_deref());
+                    let problem = to_error(status.as_u16(), body);
+                    if is_leader {
+                        return Err(problem);
+                    }
+                    problem
+                }
+                Err(error) if error.is_connect() || is_idempotent => self.unreachable(&error),
+                Err(error) => return Err(self.unreachable(&error)),
+            };
+            search.advance(problem).await?;
+            redirects = 0;
+        }
+    }
+
+    /// Returns whether an error code means that the leader is elsewhere or not ready yet.
+    fn calls_for_search(&self, code: Option<&str>) -> bool {
+        match code {
+            Some("no-leader" | "not-leader" | "stopping") => true,
+            // The application is starting, or another one has taken over a dead member's port.
+            Some("unknown-token") => self.job_managers.are_in_containers(),
+            _ => false,
+        }
+    }
+
+    fn address(&self) -> String {
+        self.job_managers.first()
+    }
+
+    fn unreachable(&self, error: &calls::Error) -> anyhow::Error {
+        let mut causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+        let security = causes.clone().find_map(|cause| cause.downcast_ref::<security::Error>());
+        let cause = match security {
+            Some(security) if security.is_refusal() => chain(security),
+            // hyper's own message is generic; the root cause says what happened.
+            _ => causes.by_ref().last().map(ToString::to_string).unwrap_or_default(),
+        };
+        anyhow!("cannot reach the JobManager at `{}`: {cause}", self.address())
+    }
+
+    fn broken(&self) -> String {
+        format!("the connection to the JobManager at `{}` broke", self.address())
+    }
+}
+
+/// Returns whether a client's option applies to its jobs on a session in containers. The configuration
+/// also describes its own disks and ports, and the applications that it would start.
+fn overrides_session(name: &str, value: &str) -> bool {
+    const OF_PROCESSES: [&str; 11] = [
+        "containerized.",
+        "external-resource",
+        "flink.",
+        "high-availability.",
+        "io.tmp.",
+        "jobmanager.",
+        "kubernetes.",
+        "mesos.",
+        "rest.",
+        "taskmanager.",
+        "yarn.",
+    ];
+    let is_unset = name == options::PARALLELISM_DEFAULT.name && value == "0";
+    !is_unset && !OF_PROCESSES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Reads the token from `rest.token`, or else from `rest.token-file`.
+pub(super) fn token(options: &Options) -> Result<Option<String>> {
+    let given = options.get(&options::REST_TOKEN)?;
+    let path = options.get(&options::REST_TOKEN_FILE)?;
+    let text = match (given.is_empty(), path.is_empty()) {
+        (false, _) => given,
+        (true, false) => {
+            std::fs::read_to_string(&path).with_context(|| format!("cannot read the token from `{path}`"))?
+        }
+        (true, true) => return Ok(None),
+    };
+    let token = text.trim();
+    // A malformed token would otherwise fail later with an obscure error.
+    if token.is_empty() || !token.chars().all(|c| c.is_ascii_graphic()) {
+        bail!("the token is malformed: expected a line of letters and digits");
+    }
+    Ok(Some(token.to_owned()))
+}
+
+/// Returns the `host:port` that a response redirects to.
+fn redirect_target(response: &Response) -> Option<String> {
+    let location: Uri = response.headers.get(header::LOCATION)?.to_str().ok()?.parse().ok()?;
+    let is_redirect = response.status == StatusCode::TEMPORARY_REDIRECT;
+    is_redirect.then(|| location.authority().map(ToString::to_string)).flatten()
+}
+
+/// Converts a raw error response into an error.
+pub(super) fn parse_error(status: u16, body: &[u8]) -> anyhow::Error {
+    to_error(status, serde_json::from_slice(body).unwrap_or_default())
+}
+
+#[async_trait]
+impl Jobs for Rest {
+    async fn list(&self) -> Result<Vec<JobLine>> {
+        let jobs = self.get::<Overview>("/jobs/overview").await?.jobs.into_iter();
+        let line = |job: JobBody| JobLine {
+            job: job.jid,
+            name: job.name,
+            status: job.state,
+            start_ms: job.start_time,
+        };
+        Ok(jobs.map(line).collect())
+    }
+
+    async fn watch(&self, job: JobId) -> Result<ProgressStream> {
+        events::watch(self.clone(), job).await
+    }
+
+    async fn result(&self, job: JobId) -> Result<Rows> {
+        self.rows(job, Some(READ_TIMEOUT)).await
+    }
+
+    async fn live_result(&self, job: JobId) -> Result<Rows> {
+        // No read timeout: a query may be quiet for a long time, and the progress stream detects a dead
+        // JobManager.
+        self.rows(job, None).await
+    }
+
+    async fn event_time(&self, job: JobId) -> Result<Vec<VertexEventTime>> {
+        #[derive(Deserialize)]
+        struct EventTime {
+            vertices: Vec<VertexEventTime>,
+        }
+        Ok(self.get::<EventTime>(&format!("/jobs/{job}/event-time")).await?.vertices)
+    }
+
+    async fn why(&self, job: JobId) -> Result<Diagnosis> {
+        self.get(&format!("/jobs/{job}/why")).await
+    }
+
+    async fn cancel(&self, job: JobId) -> Result<()> {
+        self.send(Method::PATCH, &format!("/jobs/{job}?mode=cancel"), None).await?;
+        Ok(())
+    }
+
+    async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String> {
+        self.trigger(job, "stop", &json!({ "drain": drain })).await
+    }
+}
+
+/// Converts an error response. A SQL error keeps its position, so that it can be shown with a caret.
+fn to_error(status: u16, body: ErrorBody) -> anyhow::Error {
+    let text = match body.errors.is_empty() {
+        true => format!("the JobManager answered with status {status}"),
+        false => body.errors.join("; "),
+    };
+    let error: anyhow::Error = match body.code.as_deref().and_then(|code| code.strip_prefix("sql-")) {
+        None => Refusal { code: body.code, text }.into(),
+        Some(code) => {
+            let code = serde_json::from_value(json!(code)).unwrap_or(SqlErrorCode::Invalid);
+            let position = body.line.zip(body.column).map(|(line, column)| Position { line, column });
+            SqlError { code, message: text, position }.into()
+        }
+    };
+    match body.schedule {
+        Some(schedule) => error.context(Culprit { schedule, field: body.field, line: body.line }),
+        None => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gateway_only_overrides_the_job_options_of_a_yarn_session() {
+        assert!(overrides_session("parallelism.default", "2"));
+        assert!(!overrides_session("parallelism.default", "0"));
+        assert!(!overrides_session("io.tmp.dirs", "/scratch"));
+    }
+
+    #[test]
+    fn sql_errors_keep_their_position() {
+        let body = r#"{"errors":["unknown table `t`"],"code":"sql-unknown-table","line":2,"column":15}"#;
+        let error = to_error(400, serde_json::from_str(body).unwrap());
+        let sql = error.downcast_ref::<SqlError>().unwrap();
+        assert_eq!(sql.code, SqlErrorCode::UnknownTable);
+        assert_eq!(sql.position, Some(Position { line: 2, column: 15 }));
+        assert_eq!(
+            to_error(500, ErrorBody::default()).to_string(),
+            "the JobManager answered with status 500"
+        );
+    }
+}

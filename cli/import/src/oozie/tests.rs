@@ -1,0 +1,234 @@
+//! Imports Apache Oozie's own examples (see `tests/oozie`), and coordinators for what those do not have.
+
+use std::{fs, path::Path};
+
+use thalweg_scheduler::{
+    clock::Timestamp,
+    schedules::{Schedule, Timing, substitute},
+};
+use thalweg_schedules::file::ScheduleFile;
+
+use super::{
+    super::{Imported, Source},
+    *,
+};
+
+/// A time in December 2009, before Oozie's examples start.
+const NOW: Timestamp = Timestamp(1_260_000_000_000);
+
+fn read(path: &str) -> Source {
+    Source::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oozie").join(path)).unwrap()
+}
+
+fn example(coordinator: &str, workflow: Option<&str>) -> Imported {
+    let (folder, _) = coordinator.split_once('/').unwrap();
+    let job = Job {
+        properties: Some(read(&format!("{folder}/job.properties"))),
+        overrides: vec![("user.name".to_owned(), "joe".to_owned())],
+        workflow: workflow.map(|path| read(path).path),
+    };
+    import(&read(coordinator), &job, NOW).unwrap()
+}
+
+fn schedule(imported: &Imported) -> Schedule {
+    ScheduleFile::parse(&imported.name, &imported.text).unwrap().schedule
+}
+
+fn todos(imported: &Imported) -> Vec<&str> {
+    imported.notes.iter().filter(|note| note.is_todo).map(|note| note.text.as_str()).collect()
+}
+
+#[track_caller]
+fn assert_has(imported: &Imported, expected: &[&str]) {
+    for expected in expected {
+        assert!(imported.text.contains(expected), "no `{expected}` in:\n{}", imported.text);
+    }
+}
+
+/// Returns the paths that the first run waits for.
+fn first_awaited(imported: &Imported) -> Vec<String> {
+    let schedule = schedule(imported);
+    let timing = Timing::of(&schedule).unwrap();
+    let filled = |path: &str| {
+        let as_script = Schedule { script: path.to_owned(), ..schedule.clone() };
+        substitute(&as_script, &timing, timing.next(NOW).unwrap()).unwrap()
+    };
+    schedule.when.iter().filter_map(|condition| condition.path()).map(filled).collect()
+}
+
+#[test]
+fn the_aggregator_waits_for_the_same_three_folders_by_current_and_by_offset() {
+    let expected = ["01/00", "00/40", "00/20"].map(|time| {
+        format!("hdfs://localhost:8020/user/joe/examples/input-data/rawLogs/2010/01/01/{time}/_SUCCESS")
+    });
+    for coordinator in ["aggregator/coordinator.xml", "aggregator/coordinator-with-offset.xml"] {
+        let imported = example(coordinator, None);
+        assert_eq!(first_awaited(&imported), expected);
+        assert_has(
+            &imported,
+            &["@every 1 h", "@end 2010-01-01 02:59", "@overlap queue", "@wait-at-most 2 h"],
+        );
+        let left_out =
+            "the action `aggregator` was left out: a schedule runs SQL, and has nothing like `<map-reduce>`";
+        assert_eq!(todos(&imported), [left_out]);
+    }
+}
+
+#[test]
+fn the_other_examples_keep_what_has_a_counterpart_and_name_the_rest() {
+    for (coordinator, workflow, expected) in [
+        ("cron/coordinator.xml", None, &["@every 10 min", "nothing here writes to a table"][..]),
+        ("cron-schedule/coordinator.xml", None, &["@cron 0-59/10 * * * *"]),
+        (
+            "sla/coordinator.xml",
+            None,
+            &["@late-after 10 min", "@on-late mailto:alert@oozie.com", "max-duration"],
+        ),
+        (
+            "hcatalog/coordinator.xml",
+            None,
+            &["@when-partition `default`.`invites` ds=${scheduled.date}/region=usa"],
+        ),
+        ("coord-input-logic/coordinator.xml", None, &["`<input-logic>` has no counterpart"]),
+        (
+            "cron/coordinator.xml",
+            Some("demo/workflow.xml"),
+            &["one after another", "cannot decide", "`<pig>`"],
+        ),
+        ("cron/coordinator.xml", Some("subwf/workflow.xml"), &["map-reduce/workflow.xml:", "`<map-reduce>`"]),
+        (
+            "cron/coordinator.xml",
+            Some("hive2/workflow.xml"),
+            &["LOCATION '/user/joe/examples/input-data/table'", "script.q:19: rewrite this in Flink SQL"],
+        ),
+    ] {
+        let imported = example(coordinator, workflow);
+        assert_has(&imported, expected);
+        assert!(!imported.is_ready());
+        schedule(&imported).check(NOW).unwrap();
+    }
+    let bundle = import(&read("bundle/bundle.xml"), &Job::default(), NOW).unwrap_err();
+    assert!(bundle.to_string().ends_with("is a bundle: import each of its coordinators"));
+}
+
+const DAILY: &str = "frequency='${coord:days(1)}' start='2010-01-01T01:30Z' timezone='Europe/Berlin'";
+
+fn hive(name: &str, next: &str) -> String {
+    format!(
+        "<action name='{name}'><hive2><query>INSERT INTO {name} VALUES ('${{value}}')</query></hive2>\
+         <ok to='{next}'/><error to='fail'/></action>"
+    )
+}
+
+/// Imports a coordinator that passes `value` to a workflow, which starts at the node `a`.
+fn own(times: &str, parts: &str, value: &str, nodes: &str) -> Imported {
+    let folder = tempfile::tempdir().unwrap();
+    let workflow =
+        format!("<workflow-app><start to='a'/>{nodes}<kill name='fail'/><end name='end'/></workflow-app>");
+    fs::write(folder.path().join("workflow.xml"), workflow).unwrap();
+    let text = format!(
+        "<coordinator-app name='own' end='2030-01-01T00:00Z' {times}>{parts}<action><workflow>\
+         <app-path>${{nameNode}}/apps/own</app-path><configuration><property><name>value</name>\
+         <value>{value}</value></property></configuration></workflow></action></coordinator-app>"
+    );
+    let overrides = vec![("self".to_owned(), "${self}${self}".to_owned())];
+    let source = Source { path: folder.path().join("coordinator.xml"), text };
+    import(&source, &Job { overrides, ..Job::default() }, NOW).unwrap()
+}
+
+fn input(frequency: &str, template: &str, instance: &str) -> String {
+    format!(
+        "<datasets><dataset name='d' frequency='${{coord:{frequency}}}' initial-instance='2009-01-01T00:00Z' \
+         timezone='UTC'><uri-template>{template}</uri-template><done-flag/></dataset></datasets><input-events>\
+         <data-in name='in' dataset='d'><instance>${{coord:{instance}}}</instance></data-in></input-events>"
+    )
+}
+
+#[test]
+fn a_workflow_of_hive_actions_is_ready() {
+    let nodes = format!(
+        "<fork name='a'><path start='b'/><path start='c'/></fork>{}{}<join name='j' to='d'/>{}\
+         <action name='mail'><email><to>ops@example.com</to></email><ok to='fail'/><error to='fail'/></action>",
+        hive("d", "end")
+            .replace("'fail'", "'mail'")
+            .replace("<action", "<action retry-max='2' retry-interval='5'"),
+        hive("c", "j"),
+        hive("b", "j"),
+    );
+    let yesterday = "${coord:formatTime(coord:dateOffset(coord:nominalTime(), -1, 'DAY'), 'yyyyMMdd')}";
+    let imported =
+        own(DAILY, &input("days(1)", "/in/${YEAR}-${MONTH}-${DAY}", "current(-1)"), yesterday, &nodes);
+    assert!(imported.is_ready(), "{}", imported.text);
+    assert_has(
+        &imported,
+        &["@cron 30 2 * * *", "@time-zone Europe/Berlin", "@retries 2", "@retry-delay 5 min"],
+    );
+    assert_has(&imported, &["@when-exists /in/${scheduled-1d.date}\n", "@on-failure mailto:ops@example.com"]);
+    let inserts: Vec<_> = imported.text.lines().filter(|line| line.starts_with("INSERT")).collect();
+    assert_eq!(
+        inserts,
+        ["b", "c", "d"].map(|table| format!("INSERT INTO {table} VALUES ('${{scheduled-1d.date_nodash}}');"))
+    );
+}
+
+#[test]
+fn a_time_is_carried_over_only_if_one_offset_gives_it_in_every_run() {
+    let at = |frequency, start, zone| {
+        format!("frequency='${{coord:{frequency}}}' start='{start}' timezone='{zone}'")
+    };
+    let (day, month, hour) = ("/${YEAR}${MONTH}${DAY}", "/${YEAR}/${MONTH}", "/${DAY}/${HOUR}");
+    for (times, dataset, expected) in [
+        // 08:00 in Tokyo is still the day before in UTC.
+        (
+            at("days(1)", "2009-12-31T23:00Z", "Asia/Tokyo"),
+            ("days(1)", day, "current(0)"),
+            "/${scheduled-1d.date_nodash}",
+        ),
+        (
+            at("days(1)", "2009-12-31T23:00Z", "Asia/Tokyo"),
+            ("hours(1)", hour, "current(0)"),
+            "${scheduled-9h.hour}",
+        ),
+        (
+            at("hours(1)", "2010-01-01T00:00Z", "UTC"),
+            ("days(1)", day, "current(-1)"),
+            "/${scheduled-1d.date_nodash}",
+        ),
+        (
+            at("endOfMonths(1)", "2010-01-09T00:00Z", "UTC"),
+            ("months(1)", month, "current(-1)"),
+            "${scheduled-1d.month}",
+        ),
+        (at("days(1)", "2010-01-01T00:00Z", "UTC"), ("months(1)", month, "current(-1)"), "no fixed offset"),
+        (DAILY.to_owned(), ("hours(1)", hour, "current(0)"), "Oozie writes this time in UTC"),
+        (DAILY.to_owned(), ("hours(1)", hour, "latest(0)"), "`coord:latest` has no counterpart"),
+        (DAILY.to_owned(), ("hours(1)", hour, "current(9223372036854775807)"), "outside the calendar"),
+        (DAILY.to_owned(), ("hours(0)", hour, "current(0)"), "a frequency must be positive"),
+    ] {
+        let imported = own(&times, &input(dataset.0, dataset.1, dataset.2), "", &hive("a", "end"));
+        assert_has(&imported, &[expected]);
+        assert_eq!(imported.is_ready(), expected.contains("${"), "{}", imported.text);
+    }
+}
+
+#[test]
+fn a_workflow_that_cannot_be_followed_is_a_todo() {
+    let itself = "<action name='a'><sub-workflow><app-path>x/../own/</app-path></sub-workflow><ok to='end'/>\
+                  <error to='fail'/></action>";
+    let deep = format!("${{{}}}", "(".repeat(100_000));
+    for (value, nodes, expected) in [
+        ("", hive("a", "b") + &hive("b", "a"), "the workflow has a cycle"),
+        ("", hive("a", "gone"), "the workflow has no node `gone`"),
+        ("", hive("a", "b").replace("'fail'", "'b'") + &hive("b", "end"), "does not go on to `b`"),
+        ("", itself.to_owned(), "the action `a` was left out"),
+        ("", "<a>".repeat(50_000), "it nests too deeply"),
+        ("", "<_a>".repeat(50_000), "it nests too deeply"),
+        ("${absent}", hive("a", "end"), "add `--property absent=...`"),
+        ("${self}", hive("a", "end"), "refers to itself"),
+        ("${1 / 0}", hive("a", "end"), "is no whole number"),
+        (&deep, hive("a", "end"), "has no counterpart"),
+    ] {
+        let imported = own(DAILY, "", value, &nodes);
+        assert!(todos(&imported).iter().any(|todo| todo.contains(expected)), "{expected}: {}", imported.text);
+    }
+}

@@ -1,0 +1,8 @@
+//! What a process asks of the operating system: memory and signals.
+//!
+//! Modules are listed lowest first; a module uses only those above it.
+
+pub mod resident;
+pub mod large_buffers;
+pub mod memory;
+pub mod interrupt;

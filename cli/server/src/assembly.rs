@@ -1,0 +1,101 @@
+//! Assembles a JobManager or a worker from options, for standalone processes and YARN containers alike.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    sync::Arc,
+};
+
+use anyhow::{Context as _, Result};
+use thalweg_adapters::{
+    checkpoint_files::CheckpointFiles, connectors, data_sensor::DataSensor, script_planner::ScriptPlanner,
+    shared_files, table_committer::TableCommitter,
+};
+use thalweg_graph::{Options, WorkerId, options};
+use thalweg_process::{interrupt::Shutdown, resident};
+use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, OptionalSensor};
+use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
+
+use crate::courier::ListedCourier;
+
+/// Opens the stores that the options name, and starts a JobManager with them. It serves no port yet.
+pub async fn start_job_manager(config: JobManagerConfig) -> Result<JobManager> {
+    start(config, false).await
+}
+
+/// Like [`start_job_manager`], for a JobManager that shares nothing with others.
+pub async fn start_lone_job_manager(config: JobManagerConfig) -> Result<JobManager> {
+    start(config, true).await
+}
+
+async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManager> {
+    config.notifier = Some(Arc::new(ListedCourier::new(&config.options)?));
+    let connectors = connectors::open(&config.options)?;
+    config.sensing = OptionalSensor(Some(Arc::new(DataSensor::new(connectors.clone(), &config.options))));
+    config.history = shared_files::history(&config.options, &connectors)?;
+    if config.quorum.is_some() && !is_alone {
+        (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();
+    }
+    let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
+    let committer = Arc::new(TableCommitter::new(connectors.clone()));
+    let storage = Arc::new(CheckpointFiles::new(connectors));
+    Ok(match is_alone {
+        true => JobManager::start_alone(config, planner, committer, storage).await?,
+        false => JobManager::start(config, planner, committer, storage).await?,
+    })
+}
+
+/// Reads and validates the settings of a worker with a data port.
+pub fn worker_config(options: &Options) -> Result<WorkerConfig> {
+    let id = Some(options.get(&options::WORKER_ID)?).filter(|id| !id.is_empty()).map(WorkerId);
+    let config = WorkerConfig { id, ..WorkerConfig::from_options(options, &host_name())? };
+    config.security.check_serves()?;
+    Ok(config)
+}
+
+/// Starts a worker that registers with whichever of `job_managers` leads.
+pub async fn start_worker(
+    options: &Options,
+    config: WorkerConfig,
+    job_managers: Vec<String>,
+) -> Result<Worker> {
+    resident::limit_to(config.memory_bytes);
+    let connectors = connectors::open_for(options, &config)?;
+    Ok(Worker::start(config, connectors, LeaderLink::Remote { addresses: job_managers }).await?)
+}
+
+/// Runs a worker until a signal or the JobManager stops it. If the first signal is SIGTERM, it drains.
+pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: Vec<String>) -> Result<()> {
+    let mut shutdown = Shutdown::listen()?;
+    let mut drain_timeout = Some(options.get(&options::WORKER_DRAIN_TIMEOUT)?);
+    let (slots, address) = (config.slots, job_managers.join(","));
+    let mut worker = start_worker(options, config, job_managers).await?;
+    worker.serve_log(|job| LogRing::of_process().about(job));
+    // Scripts and tests wait for this line.
+    writeln!(
+        io::stdout(),
+        "Worker {} ready with {slots} slots for the JobManager at {address}",
+        worker.id()
+    )?;
+    let reason = loop {
+        let signal = tokio::select! {
+            reason = worker.stopped() => break reason,
+            signal = shutdown.requested() => signal,
+        };
+        tracing::info!(signal, "stopping");
+        match drain_timeout.take().filter(|_| signal == "SIGTERM") {
+            Some(timeout) => worker.drain(timeout),
+            None => worker.stop(),
+        }
+    };
+    let reason = reason.context("the worker stopped")?;
+    tracing::info!(reason, "stopped");
+    Ok(())
+}
+
+/// Returns the host name, which the scheduler matches against HDFS block locations.
+pub fn host_name() -> String {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let name = name.trim();
+    if name.is_empty() { "localhost".to_owned() } else { name.to_owned() }
+}

@@ -1,0 +1,8 @@
+//! Assembles JobManagers and workers from options, and runs them inside containers.
+//!
+//! Modules are listed lowest first; a module uses only those above it.
+
+mod courier;
+pub mod assembly;
+pub mod application;
+pub mod container;
