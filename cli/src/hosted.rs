@@ -2,7 +2,7 @@
 //! one from the other.
 
 mod system;
-mod blueprint;
+mod cluster_spec;
 mod cluster;
 mod member;
 

@@ -52,9 +52,12 @@ pub use thalweg_worker::WorkerConfig;
 /// Runs a client's jobs on a cluster, and administers the cluster, through its REST API.
 pub mod remote {
     pub use http::Method;
-    pub use thalweg_client::remote::{Operator, Remote, Rest, ScriptJob};
+    pub use thalweg_client::remote::{AdminClient, Remote, Rest, ScriptJob};
 
     pub use thalweg_scheduler::{MemberAddress, QuorumStatus, log_ring::MergedLog};
+
+    /// The earlier name of [`AdminClient`].
+    pub type Operator = AdminClient;
 }
 
 /// Starts YARN applications, connects to their clusters and ends them. Progress goes to stderr.

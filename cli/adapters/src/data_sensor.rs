@@ -27,21 +27,21 @@ pub struct DataSensor {
 
 /// The reason why a look has no answer.
 #[derive(Debug)]
-struct Blind {
+struct ProbeError {
     why: String,
     /// Whether every look will fail until somebody acts, unlike with a store that is down.
-    is_lasting: bool,
+    is_permanent: bool,
 }
 
-impl Blind {
-    fn lasting(why: impl ToString) -> Self {
-        Self { why: why.to_string(), is_lasting: true }
+impl ProbeError {
+    fn permanent(why: impl ToString) -> Self {
+        Self { why: why.to_string(), is_permanent: true }
     }
 }
 
-impl From<thalweg_connectors::Error> for Blind {
+impl From<thalweg_connectors::Error> for ProbeError {
     fn from(error: thalweg_connectors::Error) -> Self {
-        Self { why: error.chain(), is_lasting: error.kind() == FailureKind::Deterministic }
+        Self { why: error.chain(), is_permanent: error.kind() == FailureKind::Deterministic }
     }
 }
 
@@ -56,7 +56,7 @@ impl DataSensor {
         probe: &Probe,
         known: Option<&KnownMatches>,
         now: Timestamp,
-    ) -> Result<ProbeResult, Blind> {
+    ) -> Result<ProbeResult, ProbeError> {
         let file_systems = self.connectors.file_systems();
         let is_known = |path: &str, partition: &[(String, String)]| {
             known.is_some_and(|known| known.contains(path, partition))
@@ -67,7 +67,7 @@ impl DataSensor {
                 awaited::files(file_systems, path).await?
             }
             Condition::Partition { partition, .. } => {
-                let wanted = partition_values(partition).map_err(Blind::lasting)?;
+                let wanted = partition_values(partition).map_err(ProbeError::permanent)?;
                 let table = self.tables.of(probe).await?;
                 self.connectors.complete_partitions(&table, &wanted, &is_known).await?
             }
@@ -80,7 +80,7 @@ impl DataSensor {
                 return Ok(verdict::of_topic(&progress, probe.time));
             }
             Condition::Watermark { .. } => {
-                return Err(Blind::lasting("only the dispatcher knows watermarks"));
+                return Err(ProbeError::permanent("only the dispatcher knows watermarks"));
             }
         };
         let matches = found.into_iter().map(as_match).collect();
@@ -101,13 +101,13 @@ impl Sensor for DataSensor {
     async fn look(&self, look: &Look, now: Timestamp) -> ProbeResult {
         self.see(&look.probe, look.known.as_ref(), now)
             .await
-            .unwrap_or_else(|blind| ProbeResult::Failed(blind.why))
+            .unwrap_or_else(|error| ProbeResult::Failed(error.why))
     }
 
     async fn check(&self, probe: &Probe) -> Result<(), String> {
         self.tables.forget(probe);
         match self.see(probe, None, Timestamp(0)).await {
-            Err(blind) if blind.is_lasting => Err(blind.why),
+            Err(error) if error.is_permanent => Err(error.why),
             _ => Ok(()),
         }
     }

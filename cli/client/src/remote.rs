@@ -25,16 +25,16 @@ mod events;
 mod http;
 mod job_managers;
 mod rest;
-mod operator;
+mod admin_client;
 mod schedules;
 mod catalog;
 
+pub use admin_client::AdminClient;
 pub use catalog::RemoteCatalogs;
 pub use job_managers::{Ended, Registry};
-pub use operator::Operator;
-pub use rest::{Culprit, Refusal};
+pub use rest::{ErrorLocation, Refusal};
 pub use rest::{Rest, ScriptJob};
-pub use schedules::{Applying, Listing, Rerunning};
+pub use schedules::{ApplyOptions, Listing, RerunOptions};
 
 /// One SQL session's connection to a cluster.
 pub struct Remote {

@@ -14,14 +14,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Streams the warnings about a job, each once. The stream never ends.
 pub(crate) fn watch(jobs: Arc<dyn Jobs>, job: JobId) -> BoxStream<'static, Diagnosis> {
-    let polls = stream::unfold((jobs, Told::default()), move |(jobs, mut told)| async move {
+    let polls = stream::unfold((jobs, Reported::default()), move |(jobs, mut reported)| async move {
         loop {
             sleep(POLL_INTERVAL).await;
             // The progress stream reports a JobManager that is gone, and the job's end.
             let Ok(diagnosis) = jobs.why(job).await else { continue };
-            let findings = told.news(&diagnosis);
+            let findings = reported.news(&diagnosis);
             if !findings.is_empty() && !diagnosis.status.is_terminal() {
-                return Some((Diagnosis { findings, ..diagnosis }, (jobs, told)));
+                return Some((Diagnosis { findings, ..diagnosis }, (jobs, reported)));
             }
         }
     });
@@ -68,7 +68,7 @@ fn subject(Finding { code, vertex, cause, .. }: &Finding) -> Subject {
 
 /// What the user has been told since the job last restarted.
 #[derive(Default)]
-struct Told {
+struct Reported {
     restarts: u32,
     of_restart: bool,
     subjects: BTreeSet<Subject>,
@@ -76,7 +76,7 @@ struct Told {
     previous: BTreeSet<Subject>,
 }
 
-impl Told {
+impl Reported {
     /// Returns the warnings to print now: a restart at once, and others if they have lasted for two polls.
     fn news(&mut self, diagnosis: &Diagnosis) -> Vec<Finding> {
         if diagnosis.restarts != self.restarts {
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_restart_is_told_at_once_and_a_passing_wait_never() {
-        let mut told = Told::default();
+        let mut reported = Reported::default();
         let mut poll = |restarts, codes: &[&str]| {
             let finding = |code: &&str| Finding {
                 code: (*code).to_owned(),
@@ -116,7 +116,7 @@ mod tests {
             };
             let (job, name, status) = (JobId(1), String::new(), JobStatus::Running);
             let findings = codes.iter().map(finding).collect();
-            let news = told.news(&Diagnosis { job, name, status, restarts, findings });
+            let news = reported.news(&Diagnosis { job, name, status, restarts, findings });
             news.into_iter().map(|finding| finding.code).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(poll(0, &["slots-taken"]), "");

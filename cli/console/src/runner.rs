@@ -29,7 +29,7 @@ use crate::{
     output::{Format, Notation, RowPrinter, Style},
     progress::{Bars, QUIET_TIME, print_written},
     report,
-    terminal::Unechoed,
+    terminal::EchoGuard,
 };
 
 mod print;
@@ -40,7 +40,7 @@ pub use thalweg_process::interrupt::Interrupted;
 /// Runs statements and prints their results.
 pub struct Runner {
     client: Client,
-    follower: Follower,
+    monitor: JobMonitor,
     notation: Notation,
     interactive: bool,
     /// Inserts that were not awaited because `table.dml-sync` is off.
@@ -68,8 +68,8 @@ impl Runner {
     /// Like [`Self::new`], for any value of `--output`.
     #[doc(hidden)]
     pub fn in_notation(client: Client, notation: Notation, interactive: bool) -> io::Result<Self> {
-        let follower = Follower::new(client.jobs())?;
-        Ok(Self { client, follower, notation, interactive, unwatched: Vec::new() })
+        let monitor = JobMonitor::new(client.jobs())?;
+        Ok(Self { client, monitor, notation, interactive, unwatched: Vec::new() })
     }
 
     /// Returns the underlying client.
@@ -88,11 +88,11 @@ impl Runner {
         };
         // A Ctrl-C meant for the previous statement must not cancel this one.
         if self.interactive {
-            self.follower.shutdown.forget_interrupts();
+            self.monitor.shutdown.forget_interrupts();
         }
-        let _unechoed = self.interactive.then(Unechoed::stdin).flatten();
+        let _echo = self.interactive.then(EchoGuard::stdin).flatten();
         let verifying = self.client.session().verify_checks(&statements);
-        if let Err(error) = interruptible(&mut self.follower.shutdown, verifying).await {
+        if let Err(error) = interruptible(&mut self.monitor.shutdown, verifying).await {
             return Err(failed(error, script));
         }
         for statement in &statements {
@@ -108,21 +108,21 @@ impl Runner {
     /// Waits for all inserts that are still running in the background.
     pub async fn finish(&mut self) -> Result<()> {
         for job in std::mem::take(&mut self.unwatched) {
-            self.follower.follow(job).await?;
+            self.monitor.follow(job).await?;
         }
         Ok(())
     }
 
     async fn run_statement(&mut self, statement: &Statement) -> Result<Next> {
         let started = Instant::now();
-        let execution = interruptible(&mut self.follower.shutdown, self.client.execute(statement)).await?;
+        let execution = interruptible(&mut self.monitor.shutdown, self.client.execute(statement)).await?;
         match execution {
             Execution::Done(None) => eprintln!("[INFO] Execute statement succeeded."),
             Execution::Done(Some(message)) => eprintln!("{message}"),
             Execution::Listing { schema, batches } => self.print_listing(schema, &batches, started)?,
             Execution::Job { job, is_query: true } => {
                 let started = self.interactive.then_some(started);
-                self.follower
+                self.monitor
                     .print_result(job, self.notation, self.client.session().options(), started)
                     .await?;
             }
@@ -138,7 +138,7 @@ impl Runner {
         eprintln!("[INFO] SQL update statement has been successfully submitted:\nJob ID: {job}");
         let wait = self.client.session().options().get(&options::DML_SYNC)? || statement.is_synchronous();
         if wait {
-            self.follower.follow(job).await?;
+            self.monitor.follow(job).await?;
             eprintln!("[INFO] Complete execution of the SQL update statement.");
         } else {
             self.unwatched.push(job);
@@ -210,12 +210,15 @@ pub fn rows_of_first_column(batch: &RecordBatch) -> Vec<String> {
 }
 
 /// Shows the progress and results of submitted jobs, and cancels them on a signal.
-pub struct Follower {
+pub struct JobMonitor {
     jobs: Arc<dyn Jobs>,
     shutdown: Shutdown,
 }
 
-impl Follower {
+/// The earlier name of [`JobMonitor`].
+pub type Follower = JobMonitor;
+
+impl JobMonitor {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub fn new(jobs: Arc<dyn Jobs>) -> io::Result<Self> {
         Ok(Self { jobs, shutdown: Shutdown::listen()? })

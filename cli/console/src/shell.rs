@@ -35,7 +35,7 @@ mod prompt;
 mod history;
 
 use completer::{Completer, Names, SharedNames};
-use history::{Lasting, MaskingHistory};
+use history::{LastingCatalogs, MaskingHistory};
 use option_lists::Declared;
 use thalweg_client::client::Client;
 use thalweg_process::interrupt::Interrupted;
@@ -48,7 +48,7 @@ const MENU: &str = "completion";
 /// Reads and runs statements until the user quits.
 pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> Result<()> {
     let names = SharedNames::default();
-    let lasting = Arc::<Mutex<Lasting>>::default();
+    let lasting = Arc::<Mutex<LastingCatalogs>>::default();
     let mut editor = editor(names.clone(), lasting.clone(), history)?.with_break_signal(terminated(runtime)?);
     eprintln!(
         "Thalweg {}. A statement ends with `;`. HELP; lists the commands, Ctrl-C cancels, QUIT; or Ctrl-D exits.",
@@ -58,7 +58,7 @@ pub fn run(runtime: &Runtime, runner: &mut Runner, history: Option<PathBuf>) -> 
         *names.lock().unwrap_or_else(PoisonError::into_inner) =
             runtime.block_on(known_names(runner.client_mut()));
         *lasting.lock().unwrap_or_else(PoisonError::into_inner) =
-            Lasting::of(runner.client_mut().session().catalogs());
+            LastingCatalogs::of(runner.client_mut().session().catalogs());
         match editor.read_line(&prompt::Prompt).context("cannot read from the terminal")? {
             Signal::Success(text) => {
                 // Save at once: there is no chance later if the terminal is closed.
@@ -132,7 +132,11 @@ fn column_names(entry: &Entry) -> Vec<String> {
     }
 }
 
-fn editor(names: SharedNames, lasting: Arc<Mutex<Lasting>>, history: Option<PathBuf>) -> Result<Reedline> {
+fn editor(
+    names: SharedNames,
+    lasting: Arc<Mutex<LastingCatalogs>>,
+    history: Option<PathBuf>,
+) -> Result<Reedline> {
     let mut bindings = default_emacs_keybindings();
     let menu = ReedlineEvent::UntilFound(vec![ReedlineEvent::Menu(MENU.to_owned()), ReedlineEvent::MenuNext]);
     bindings.add_binding(KeyModifiers::NONE, KeyCode::Tab, menu);

@@ -24,11 +24,14 @@ fn size() -> Option<(usize, usize)> {
 /// Turns off terminal echo until dropped, so that typing does not garble the progress bars.
 ///
 /// Typed input stays buffered for the next reader, and Ctrl-C still sends its signal.
-pub struct Unechoed {
+pub struct EchoGuard {
     before: libc::termios,
 }
 
-impl Unechoed {
+/// The earlier name of [`EchoGuard`].
+pub type Unechoed = EchoGuard;
+
+impl EchoGuard {
     /// Turns off echo. Returns `None` if stdin is not a terminal.
     pub fn stdin() -> Option<Self> {
         let mut settings = MaybeUninit::<libc::termios>::uninit();
@@ -44,7 +47,7 @@ impl Unechoed {
     }
 }
 
-impl Drop for Unechoed {
+impl Drop for EchoGuard {
     fn drop(&mut self) {
         apply(&self.before);
     }

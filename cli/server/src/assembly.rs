@@ -16,7 +16,7 @@ use thalweg_process::{interrupt::Shutdown, resident};
 use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, OptionalSensor};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
-use crate::courier::ListedCourier;
+use crate::notifier::AllowlistNotifier;
 
 /// Opens the stores that the options name, and starts a JobManager with them. It serves no port yet.
 pub async fn start_job_manager(config: JobManagerConfig) -> Result<JobManager> {
@@ -29,7 +29,7 @@ pub async fn start_lone_job_manager(config: JobManagerConfig) -> Result<JobManag
 }
 
 async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManager> {
-    config.notifier = Some(Arc::new(ListedCourier::new(&config.options)?));
+    config.notifier = Some(Arc::new(AllowlistNotifier::new(&config.options)?));
     let connectors = connectors::open(&config.options)?;
     config.sensing = OptionalSensor(Some(Arc::new(DataSensor::new(connectors.clone(), &config.options))));
     config.history = shared_files::history(&config.options, &connectors)?;

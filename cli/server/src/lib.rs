@@ -2,7 +2,7 @@
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 
-mod courier;
+mod notifier;
 pub mod assembly;
 pub mod application;
 pub mod container;

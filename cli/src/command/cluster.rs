@@ -7,7 +7,7 @@
 use anyhow::{Context as _, Result, bail};
 use clap::ValueEnum;
 use thalweg_client::{
-    remote::{Operator, Rest},
+    remote::{AdminClient, Rest},
     yarn,
 };
 use thalweg_graph::{Options, options};
@@ -90,11 +90,11 @@ impl ClusterArgs {
     }
 
     /// Like [`rest`](Self::rest), for requests that may log in with the cluster secret.
-    pub async fn operator(&self) -> Result<Operator> {
+    pub async fn admin_client(&self) -> Result<AdminClient> {
         let options = self.load()?;
         match self.hosted_by(&options)?.is_some() || self.application(&options)?.is_some() {
             true => Ok(self.connect(&options).await?.into()),
-            false => Operator::new(&self.address.job_managers(&options)?, &options),
+            false => AdminClient::new(&self.address.job_managers(&options)?, &options),
         }
     }
 

@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 
 use anyhow::Result;
-use thalweg_client::remote::{Listing, Rerunning};
+use thalweg_client::remote::{Listing, RerunOptions};
 use thalweg_schedules::status::date;
 
 use super::cluster::ClusterArgs;
@@ -176,7 +176,7 @@ pub async fn run(args: Args) -> Result<()> {
 async fn rerun(args: RerunArgs, out: &mut impl Write) -> Result<()> {
     let RerunArgs { named: NamedArgs { cluster, name }, from, to, downstream, concurrency, dry_run, .. } =
         args;
-    let which = Rerunning { from, to, downstream, concurrency };
+    let which = RerunOptions { from, to, downstream, concurrency };
     let runs = cluster.rest().await?.rerun_schedule(&name, &which, dry_run).await?;
     match (runs.len(), dry_run) {
         (0, _) => writeln!(out, "Schedule {name} has no failed run to start again.")?,

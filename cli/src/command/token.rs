@@ -78,7 +78,7 @@ pub async fn run(args: Args) -> Result<()> {
             if let Some(expires) = expires {
                 body["expiresInMs"] = json!(expires.as_millis() as u64);
             }
-            let response = cluster.operator().await?.post("/tokens", &body).await?;
+            let response = cluster.admin_client().await?.post("/tokens", &body).await?;
             let token = response["token"].as_str().context("the JobManager gave no token")?;
             eprintln!(
                 "Token {} ({role}); it is not shown again:",
@@ -87,7 +87,7 @@ pub async fn run(args: Args) -> Result<()> {
             writeln!(out, "{token}")?;
         }
         Verb::List { cluster } => {
-            let mut listed = cluster.operator().await?.get("/tokens").await?;
+            let mut listed = cluster.admin_client().await?.get("/tokens").await?;
             let tokens: Vec<Token> = serde_json::from_value(listed["tokens"].take())?;
             for Token { name, role, created, expires, created_by } in tokens {
                 let expires = expires.map_or("never".to_owned(), date);
@@ -95,7 +95,7 @@ pub async fn run(args: Args) -> Result<()> {
             }
         }
         Verb::Revoke { cluster, name } => {
-            cluster.operator().await?.delete(&format!("/tokens/{name}")).await?;
+            cluster.admin_client().await?.delete(&format!("/tokens/{name}")).await?;
             writeln!(out, "Token {name} is revoked.")?;
         }
     }

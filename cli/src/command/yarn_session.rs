@@ -111,9 +111,9 @@ impl Session {
     async fn attend(&mut self) -> Result<()> {
         eprintln!("{PROMPT}");
         tokio::select! {
-            Ok(wish) = read_wish() => match wish {
-                Wish::Stop => self.stop().await,
-                Wish::Quit => Ok(()),
+            Ok(input) = read_input() => match input {
+                Input::Stop => self.stop().await,
+                Input::Quit => Ok(()),
             },
             _ = self.shutdown.requested() => {
                 if self.is_new {
@@ -139,19 +139,19 @@ impl Session {
     }
 }
 
-enum Wish {
+enum Input {
     Stop,
     Quit,
 }
 
 /// Reads stdin on a thread of its own, because the runtime would wait for a blocked read when it shuts down.
-fn read_wish() -> oneshot::Receiver<Wish> {
+fn read_input() -> oneshot::Receiver<Input> {
     let (sender, receiver) = oneshot::channel();
     thread::spawn(|| {
         for line in io::stdin().lines().map_while(Result::ok) {
             match line.trim() {
-                "stop" => return drop(sender.send(Wish::Stop)),
-                "quit" => return drop(sender.send(Wish::Quit)),
+                "stop" => return drop(sender.send(Input::Stop)),
+                "quit" => return drop(sender.send(Input::Quit)),
                 _ => eprintln!("{PROMPT}"),
             }
         }

@@ -18,7 +18,7 @@ use thalweg_process::interrupt::{Interrupted, Shutdown, interruptible};
 use thalweg_rpc::{Network, Tcp, network::Stream};
 use thalweg_scheduler::ScriptRequest;
 
-use super::{SCRIPT_KEY, blueprint, system::System};
+use super::{SCRIPT_KEY, cluster_spec, system::System};
 
 /// The name of a session that the user has not named.
 pub(super) const SESSION_NAME: &str = "thalweg";
@@ -68,11 +68,11 @@ impl Cluster {
     /// Creates the cluster, which is a session unless it has a script, and waits until it takes jobs. A signal
     /// deletes it.
     pub async fn start(&self, script: Option<Script>, shutdown: &mut Shutdown) -> Result<Rest> {
-        let blueprint = blueprint::new(&self.options, script)?;
+        let spec = cluster_spec::new(&self.options, script)?;
         // A signal must not delete a cluster that was there before.
         let is_new = matches!(self.hosted.locate().await, Err(Error::Absent(_)));
         let starting = async {
-            let rest = self.rest(&self.hosted.create(&blueprint, progress).await?)?;
+            let rest = self.rest(&self.hosted.create(&spec, progress).await?)?;
             // The leader accepts the token only once it is ready for jobs.
             match rest.slots().await {
                 Ok(_) => Ok(rest),

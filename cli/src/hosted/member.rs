@@ -13,7 +13,7 @@ use thalweg_graph::{Options, options};
 use thalweg_scheduler::JobManager;
 use thalweg_server::application::{
     self,
-    leader::{Admin, CLIENT_WAIT, Leader},
+    leader::{AdminToken, CLIENT_WAIT, Leader},
 };
 use tokio::net::TcpListener;
 
@@ -63,7 +63,7 @@ impl Member {
             dispatcher: job_manager.dispatcher(),
             system: &*self.driver,
             options: &self.options,
-            admin: (!token.is_empty()).then_some(Admin { name: TOKEN_NAME, token, by }),
+            admin: (!token.is_empty()).then_some(AdminToken { name: TOKEN_NAME, token, by }),
             script: self.script.as_ref().map(|script| (SCRIPT_KEY.to_owned(), script)),
             own_workers,
             // Once the cluster is gone, its client could not learn that the script has run.

@@ -48,7 +48,7 @@ impl QuorumCatalogs {
     }
 
     fn named(&self, name: &str) -> Arc<dyn CatalogStore> {
-        Arc::new(InQuorum { catalogs: self.clone(), name: name.to_owned() })
+        Arc::new(QuorumCatalog { catalogs: self.clone(), name: name.to_owned() })
     }
 }
 
@@ -67,13 +67,13 @@ impl CatalogStores for QuorumCatalogs {
 }
 
 #[derive(Debug)]
-struct InQuorum {
+struct QuorumCatalog {
     catalogs: QuorumCatalogs,
     name: String,
 }
 
 #[async_trait]
-impl CatalogStore for InQuorum {
+impl CatalogStore for QuorumCatalog {
     async fn read(&self) -> Result<Arc<Contents>, SqlError> {
         self.catalogs.access.read(&self.name, self.catalogs.statement(), Purpose::LookUp).await
     }

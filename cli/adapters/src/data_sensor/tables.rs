@@ -17,7 +17,7 @@ use thalweg_scheduler::{
 };
 use tokio::{task::spawn_blocking, time::Instant};
 
-use super::Blind;
+use super::ProbeError;
 use crate::catalog::QuorumCatalogs;
 
 /// How long it can take until a waiting run notices that a table of a lasting catalog was altered.
@@ -59,8 +59,8 @@ impl Tables {
     }
 
     /// Returns the table of a probe's condition.
-    pub(super) async fn of(&self, probe: &Probe) -> Result<Arc<TableDescriptor>, Blind> {
-        let key = key_of(probe).ok_or_else(|| Blind::lasting("the condition names no table"))?;
+    pub(super) async fn of(&self, probe: &Probe) -> Result<Arc<TableDescriptor>, ProbeError> {
+        let key = key_of(probe).ok_or_else(|| ProbeError::permanent("the condition names no table"))?;
         if let Some(table) = self.kept().0.get(&key) {
             return Ok(table.clone());
         }
@@ -76,16 +76,17 @@ impl Tables {
         }
     }
 
-    async fn resolve(&self, scope: Arc<Scope>, name: &str) -> Result<TableDescriptor, Blind> {
+    async fn resolve(&self, scope: Arc<Scope>, name: &str) -> Result<TableDescriptor, ProbeError> {
         let options = self.options.overridden_by(&Options(scope.configuration.clone()));
-        let parsed = spawn_blocking(move || Session::parse(&scope.script)).await.map_err(Blind::lasting)?;
-        let script = parsed.map_err(Blind::lasting)?;
+        let parsed =
+            spawn_blocking(move || Session::parse(&scope.script)).await.map_err(ProbeError::permanent)?;
+        let script = parsed.map_err(ProbeError::permanent)?;
         let target = Target::Cluster { parallelism: 1, max_slots: 1 };
         let mut session = Session::new(self.connectors.clone(), options, target);
         if let Some(catalogs) = self.catalogs.get() {
             session.use_catalog_stores(catalogs.clone(), self.parsed.clone());
         }
-        session.declared_table(&script, name).await.map_err(Blind::lasting)
+        session.declared_table(&script, name).await.map_err(ProbeError::permanent)
     }
 
     fn kept(&self) -> MutexGuard<'_, (Resolved, Instant)> {

@@ -94,7 +94,7 @@ pub struct Refusal {
 /// The context of an error that is about one of several schedules in a request.
 #[derive(Debug, thiserror::Error)]
 #[error("schedule `{schedule}`")]
-pub struct Culprit {
+pub struct ErrorLocation {
     pub schedule: String,
     /// The field at fault, such as `cron` or `when[1]`.
     pub field: Option<String>,
@@ -470,7 +470,7 @@ fn to_error(status: u16, body: ErrorBody) -> anyhow::Error {
         }
     };
     match body.schedule {
-        Some(schedule) => error.context(Culprit { schedule, field: body.field, line: body.line }),
+        Some(schedule) => error.context(ErrorLocation { schedule, field: body.field, line: body.line }),
         None => error,
     }
 }

@@ -27,7 +27,7 @@ pub struct Listing {
 
 /// How [`Rest::apply_schedules`] treats the schedules that the cluster has.
 #[derive(Debug, Clone, Default)]
-pub struct Applying {
+pub struct ApplyOptions {
     /// The group that the schedules make up. Without one, each stays in the group that it has.
     pub group: Option<String>,
     /// Whether the user named the group. If not, a group that has none of these schedules is refused.
@@ -43,7 +43,7 @@ pub struct Applying {
 
 /// Selects the failed runs that [`Rest::rerun_schedule`] starts again.
 #[derive(Debug, Clone, Serialize)]
-pub struct Rerunning {
+pub struct RerunOptions {
     pub from: Option<String>,
     pub to: Option<String>,
     /// Includes the runs that have failed because of these.
@@ -122,8 +122,8 @@ impl Rest {
     }
 
     /// Creates, replaces and removes schedules in one step. An error about one of them has a
-    /// [`Culprit`](super::Culprit).
-    pub async fn apply_schedules(&self, schedules: &[&Schedule], how: &Applying) -> Result<Vec<Change>> {
+    /// [`ErrorLocation`](super::ErrorLocation).
+    pub async fn apply_schedules(&self, schedules: &[&Schedule], how: &ApplyOptions) -> Result<Vec<Change>> {
         let body = json!({
             "schedules": schedules.iter().copied().map(definition).collect::<Vec<_>>(),
             "group": how.group,
@@ -165,7 +165,12 @@ impl Rest {
     }
 
     /// Starts the failed runs in a range again, and returns them.
-    pub async fn rerun_schedule(&self, name: &str, which: &Rerunning, dry_run: bool) -> Result<Vec<Rerun>> {
+    pub async fn rerun_schedule(
+        &self,
+        name: &str,
+        which: &RerunOptions,
+        dry_run: bool,
+    ) -> Result<Vec<Rerun>> {
         let mut body = json!(which);
         body["idempotencyKey"] = json!(job_id::random());
         let path = path_of(name, &format!("/rerun?dryRun={dry_run}"));

@@ -20,12 +20,12 @@ use super::lexer::{Kind, Token, tokens};
 
 /// How a line may address a lasting catalog. The shell updates this after each line.
 #[derive(Debug, Default)]
-pub struct Lasting {
+pub struct LastingCatalogs {
     is_current: bool,
     names: Vec<String>,
 }
 
-impl Lasting {
+impl LastingCatalogs {
     /// Takes the lasting catalogs of a session.
     pub fn of(catalogs: &Catalogs) -> Self {
         let names = catalogs.catalogs.keys().filter(|name| catalogs.is_lasting(name)).cloned().collect();
@@ -58,7 +58,7 @@ fn unquoted<'a>(token: &Token<'a>) -> &'a str {
 /// A history that masks each line before it keeps it.
 pub struct MaskingHistory {
     pub file: FileBackedHistory,
-    pub lasting: Arc<Mutex<Lasting>>,
+    pub lasting: Arc<Mutex<LastingCatalogs>>,
 }
 
 impl History for MaskingHistory {
@@ -109,8 +109,8 @@ mod tests {
         let line = |table: &str, password: &str| {
             format!("ALTER TABLE {table} SET ('password' = /* new */ '{password}', 'username' = 'é');")
         };
-        let named = Lasting { is_current: false, names: vec!["lake".to_owned()] };
-        let current = Lasting { is_current: true, names: Vec::new() };
+        let named = LastingCatalogs { is_current: false, names: vec!["lake".to_owned()] };
+        let current = LastingCatalogs { is_current: true, names: Vec::new() };
         assert_eq!(named.masked(&line("t", "it''s")), line("t", "it''s"));
         assert_eq!(named.masked(&line("`lake`.d.t", "it''s")), line("`lake`.d.t", MASK));
         assert_eq!(current.masked(&line("t", "it''s")), line("t", MASK));

@@ -30,7 +30,7 @@ pub struct Leader<'a> {
     pub dispatcher: DispatcherHandle,
     pub system: &'a dyn ContainerSystem,
     pub options: &'a Options,
-    pub admin: Option<Admin>,
+    pub admin: Option<AdminToken>,
     /// With its idempotency key. `None` for a session.
     pub script: Option<(String, &'a Script)>,
     /// Workers beside this JobManager. Until they have registered, a job would ask for needless containers.
@@ -40,7 +40,7 @@ pub struct Leader<'a> {
 }
 
 /// The token of whoever has created the cluster.
-pub struct Admin {
+pub struct AdminToken {
     pub name: &'static str,
     pub token: String,
     pub by: String,
@@ -97,7 +97,7 @@ impl Leader<'_> {
     }
 
     async fn admit(&self) -> Result<(), Error> {
-        let Some(Admin { name, token, by }) = &self.admin else { return Ok(()) };
+        let Some(AdminToken { name, token, by }) = &self.admin else { return Ok(()) };
         let token = TokenRecord {
             name: (*name).to_owned(),
             digest: TokenDigest::of(token),

@@ -26,7 +26,7 @@ use super::{membership::Quorum, node::Container, ports::Ports, tracking::Trackin
 use crate::{
     application::{
         self,
-        leader::{Admin, Leader},
+        leader::{AdminToken, Leader},
     },
     assembly,
 };
@@ -127,7 +127,11 @@ impl Member {
             dispatcher,
             system: &*self.driver,
             options: &manifest.options,
-            admin: Some(Admin { name: TOKEN_NAME, token: manifest.rest_token(), by: manifest.user.clone() }),
+            admin: Some(AdminToken {
+                name: TOKEN_NAME,
+                token: manifest.rest_token(),
+                by: manifest.user.clone(),
+            }),
             script: manifest.script.as_ref().map(|script| (manifest.application.to_string(), script)),
             own_workers: 0,
             life_min: Duration::ZERO,

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Result;
 use thalweg_client::remote::{Rest, ScriptJob};
-use thalweg_console::{output::Notation, runner::Follower};
+use thalweg_console::{output::Notation, runner::JobMonitor};
 use thalweg_graph::Options;
 use tokio::time::timeout;
 
@@ -22,13 +22,13 @@ pub fn announce(jobs: &[ScriptJob], mut out: impl Write) -> Result<()> {
 
 /// Shows each job's progress and result in turn. Stdout is reserved for rows.
 pub async fn follow(rest: &Rest, jobs: &[ScriptJob], notation: Notation, options: &Options) -> Result<()> {
-    let mut follower = Follower::new(Arc::new(rest.clone()))?;
+    let mut monitor = JobMonitor::new(Arc::new(rest.clone()))?;
     announce(jobs, io::stderr())?;
     for &ScriptJob { jobid, is_query } in jobs {
         let started = Instant::now();
         match is_query {
-            true => follower.print_result(jobid, notation, options, None).await?,
-            false => follower.follow(jobid).await?,
+            true => monitor.print_result(jobid, notation, options, None).await?,
+            false => monitor.follow(jobid).await?,
         }
         eprintln!("Job with JobID {jobid} has finished.\nJob Runtime: {} ms", started.elapsed().as_millis());
         if let Ok(Ok(Some(share))) = timeout(DETAIL_TIMEOUT, rest.local_input_share(jobid)).await {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use thalweg_client::remote::{Applying, Culprit, Refusal};
+use thalweg_client::remote::{ApplyOptions, ErrorLocation, Refusal};
 use thalweg_graph::{SqlError, sql_error::Position};
 use thalweg_schedules::{
     difference,
@@ -67,7 +67,7 @@ pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
         None if is_folder => Some(group_of(&path)?),
         group => group,
     };
-    let how = Applying { group, is_group_named, prune, adopt, paused, dry_run };
+    let how = ApplyOptions { group, is_group_named, prune, adopt, paused, dry_run };
     let rest = cluster.rest().await?;
     let schedules: Vec<_> = sources.values().map(|source| &source.file.schedule).collect();
     let mut changes =
@@ -102,11 +102,11 @@ fn group_of(folder: &Path) -> Result<String> {
 /// Turns the JobManager's error about a schedule into one about its file and line.
 fn in_file(error: anyhow::Error, sources: &BTreeMap<String, Source>) -> anyhow::Error {
     let text = format!("{}{}", error.root_cause(), advice(&error));
-    let Some(culprit) = error.downcast_ref::<Culprit>() else {
+    let Some(location) = error.downcast_ref::<ErrorLocation>() else {
         return if error.is::<Refusal>() { anyhow!(text) } else { error };
     };
-    let Some(source) = sources.get(&culprit.schedule) else { return anyhow!(text) };
-    let line = match (culprit.line, &culprit.field) {
+    let Some(source) = sources.get(&location.schedule) else { return anyhow!(text) };
+    let line = match (location.line, &location.field) {
         (Some(line), _) => source.file.line_of_script(line as usize),
         (None, field) => field.as_ref().and_then(|field| source.file.line_of_field(field)),
     };
@@ -117,7 +117,7 @@ fn in_file(error: anyhow::Error, sources: &BTreeMap<String, Source>) -> anyhow::
             let caret = placed.split_once(&error.message).map_or("", |(_, caret)| caret);
             anyhow!("{}:{column}: {}{caret}", source.place(Some(line)), error.message)
         }
-        _ => anyhow!("{}: {}", source.place(line), without_line(&text, culprit.line)),
+        _ => anyhow!("{}: {}", source.place(line), without_line(&text, location.line)),
     }
 }
 

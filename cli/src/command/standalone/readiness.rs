@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::{Context as _, Error, Result, anyhow};
 use serde_json::json;
-use thalweg_client::remote::Operator;
+use thalweg_client::remote::AdminClient;
 use thalweg_scheduler::quorum::{MemberState, QuorumStatus};
 use tokio::time::{sleep, timeout};
 
@@ -13,25 +13,25 @@ use super::{hosts::Host, plan::Plan, request::Process};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What the leader knows of the started processes.
-pub struct Census {
+pub struct Readiness {
     pub workers: usize,
     pub slots: u64,
     /// Why a host is not part of the cluster yet.
     pub missing: Vec<(Host, Error)>,
 }
 
-/// Returns as soon as nothing is missing, or else the last census before the timeout. Fails if there was none.
+/// Returns as soon as nothing is missing, or else the last answer before the timeout. Fails if there was none.
 pub async fn wait(
-    cluster: &Operator,
+    cluster: &AdminClient,
     plan: &Plan,
     started: &BTreeMap<Host, Vec<Process>>,
     time: Duration,
-) -> Result<Census> {
+) -> Result<Readiness> {
     let mut last = Err(anyhow!("no JobManager has answered"));
     let polling = async {
         loop {
-            last = census(cluster, plan, started).await;
-            if last.as_ref().is_ok_and(|census| census.missing.is_empty()) {
+            last = poll(cluster, plan, started).await;
+            if last.as_ref().is_ok_and(|readiness| readiness.missing.is_empty()) {
                 return;
             }
             sleep(POLL_INTERVAL).await;
@@ -41,7 +41,11 @@ pub async fn wait(
     last
 }
 
-async fn census(cluster: &Operator, plan: &Plan, started: &BTreeMap<Host, Vec<Process>>) -> Result<Census> {
+async fn poll(
+    cluster: &AdminClient,
+    plan: &Plan,
+    started: &BTreeMap<Host, Vec<Process>>,
+) -> Result<Readiness> {
     // Only a leader answers this.
     let listed = cluster.get("/taskmanagers").await?;
     let workers = listed["taskmanagers"].as_array().context("the JobManager lists no workers")?;
@@ -69,5 +73,5 @@ async fn census(cluster: &Operator, plan: &Plan, started: &BTreeMap<Host, Vec<Pr
         }));
     }
     let slots = workers.iter().filter_map(|worker| worker["slotsNumber"].as_u64()).sum();
-    Ok(Census { workers: workers.len(), slots, missing })
+    Ok(Readiness { workers: workers.len(), slots, missing })
 }

@@ -7,23 +7,23 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use thalweg_client::remote::Operator;
+use thalweg_client::remote::AdminClient;
 use thalweg_graph::{BUILD_ID, Options};
 
 use super::{
     fanout::Fanout,
     hosts::Master,
     plan::Plan,
-    readiness::{self, Census},
+    readiness::{self, Readiness},
     request::{Action, Process},
 };
 
 /// A host that fails does not keep the others from starting.
 pub async fn run(plan: &Plan, options: &Options, mut fanout: Fanout, timeout: Duration) -> Result<()> {
-    let cluster = Operator::new(&plan.addresses(), options)?;
+    let cluster = AdminClient::new(&plan.addresses(), options)?;
     let started = start(plan, &cluster, &mut fanout, timeout).await;
     let failed = fanout.report();
-    let Census { workers, slots, .. } = started?;
+    let Readiness { workers, slots, .. } = started?;
     let address = plan.addresses();
     if let Some(hosts) = failed {
         bail!(
@@ -35,7 +35,12 @@ pub async fn run(plan: &Plan, options: &Options, mut fanout: Fanout, timeout: Du
     Ok(writeln!(io::stdout(), "Cluster ready with {size} at {address}")?)
 }
 
-async fn start(plan: &Plan, cluster: &Operator, fanout: &mut Fanout, timeout: Duration) -> Result<Census> {
+async fn start(
+    plan: &Plan,
+    cluster: &AdminClient,
+    fanout: &mut Fanout,
+    timeout: Duration,
+) -> Result<Readiness> {
     let veterans = find_veterans(plan, fanout, timeout).await?;
     let actions = plan
         .launches(&veterans)
@@ -52,10 +57,10 @@ async fn start(plan: &Plan, cluster: &Operator, fanout: &mut Fanout, timeout: Du
         "a quorum needs a majority of the {} JobManagers in `masters`, and {running} started. {advice}",
         plan.members.len()
     );
-    let census = readiness::wait(cluster, plan, &started, timeout).await;
-    let mut census = census.with_context(|| format!("no leader has answered within {timeout:?}"))?;
-    census.missing.drain(..).for_each(|(host, error)| fanout.fail(host, error));
-    Ok(census)
+    let readiness = readiness::wait(cluster, plan, &started, timeout).await;
+    let mut readiness = readiness.with_context(|| format!("no leader has answered within {timeout:?}"))?;
+    readiness.missing.drain(..).for_each(|(host, error)| fanout.fail(host, error));
+    Ok(readiness)
 }
 
 /// Returns the masters that have been members of the quorum before.

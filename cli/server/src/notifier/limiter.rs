@@ -1,4 +1,4 @@
-//! Limits the attempts towards one destination, in number and in time. Each destination has a lane of its
+//! Limits the attempts towards one destination, in number and in time. Each destination has a limiter of its
 //! own, so one that hangs holds up no other.
 
 use std::time::Duration;
@@ -11,25 +11,25 @@ use tokio::sync::Semaphore;
 /// Thousands of runs can fail together, and must not use up the leader's sockets and processes.
 const ATTEMPTS_MAX: usize = 8;
 
-pub(super) struct Lane {
-    places: Semaphore,
+pub(super) struct Limiter {
+    permits: Semaphore,
     timeout: Duration,
 }
 
-impl Lane {
+impl Limiter {
     pub(super) fn new(options: &Options) -> Result<Self> {
         let timeout = options.get(&ALERTS_TIMEOUT)?;
         ensure!(!timeout.is_zero(), "`{}` cannot be 0: no notice would be delivered", ALERTS_TIMEOUT.name);
-        Ok(Self { places: Semaphore::new(ATTEMPTS_MAX), timeout })
+        Ok(Self { permits: Semaphore::new(ATTEMPTS_MAX), timeout })
     }
 
-    /// Waits for a place, and then makes the attempt. `overdue` begins the reason of a timeout.
-    pub(super) async fn pass(
+    /// Waits for a permit, and then makes the attempt. `overdue` begins the reason of a timeout.
+    pub(super) async fn run(
         &self,
         overdue: &str,
         attempt: impl Future<Output = Result<(), Undelivered>>,
     ) -> Result<(), Undelivered> {
-        let _place = self.places.acquire().await.expect("the semaphore is never closed");
+        let _permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let timed_out = |_| Undelivered::for_now(format!("{overdue} within {:?}", self.timeout));
         tokio::time::timeout(self.timeout, attempt).await.map_err(timed_out)?
     }

@@ -10,8 +10,8 @@ use thalweg_rpc::{Security, call::call};
 
 use super::rest::{REDIRECTS_MAX, Rest, token};
 
-/// A REST client for the cluster's administrator. It is not a dataflow operator.
-pub struct Operator {
+/// A REST client for the cluster's administrator.
+pub struct AdminClient {
     rest: Rest,
     /// Set if the options have the secret but no token. A token takes precedence because it identifies the
     /// caller.
@@ -19,13 +19,13 @@ pub struct Operator {
 }
 
 /// Uses the client's token.
-impl From<Rest> for Operator {
+impl From<Rest> for AdminClient {
     fn from(rest: Rest) -> Self {
         Self { rest, security: None }
     }
 }
 
-impl Operator {
+impl AdminClient {
     /// Creates a client for comma-separated `host:port` addresses, without connecting.
     pub fn new(addresses: &str, options: &Options) -> Result<Self> {
         let security = Security::from_options(options)?;

@@ -20,7 +20,7 @@ use tokio::{
     process::{Child, ChildStderr, Command},
 };
 
-use super::{lane::Lane, settings};
+use super::{limiter::Limiter, settings};
 
 /// All that a program gets of the JobManager's environment, which may hold the cluster's secret.
 const INHERITED: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
@@ -36,7 +36,7 @@ pub(super) struct Programs(BTreeMap<String, Program>);
 pub(super) struct Program {
     path: PathBuf,
     arguments: Vec<String>,
-    lane: Lane,
+    limiter: Limiter,
 }
 
 impl Programs {
@@ -45,7 +45,7 @@ impl Programs {
         for entry in settings::list(options, &ALERTS_COMMANDS)? {
             let (name, path, arguments) =
                 parse(&entry).with_context(|| format!("`{}` cannot list `{entry}`", ALERTS_COMMANDS.name))?;
-            let program = Program { path: path.to_owned(), arguments, lane: Lane::new(options)? };
+            let program = Program { path: path.to_owned(), arguments, limiter: Limiter::new(options)? };
             let is_new = programs.insert(name.to_owned(), program).is_none();
             ensure!(is_new, "`{}` lists `{name}` twice", ALERTS_COMMANDS.name);
         }
@@ -91,7 +91,7 @@ impl Program {
                 None => Err(Undelivered::for_now(format!("it ended with {status}"))),
             }
         };
-        self.lane.pass("it was killed, because it did not end", attempt).await
+        self.limiter.run("it was killed, because it did not end", attempt).await
     }
 
     async fn execute(&self, message: &Message, tail: &mut Vec<u8>) -> Result<ExitStatus> {

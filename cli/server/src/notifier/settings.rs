@@ -1,4 +1,4 @@
-//! Reads the kinds of options that the courier's channels share: lists, secrets and CA certificates.
+//! Reads the kinds of options that the notifier's channels share: lists, secrets and CA certificates.
 
 use std::{
     fs::{self, File},

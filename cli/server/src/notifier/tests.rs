@@ -13,20 +13,20 @@ const MAIL: [(&str, &str); 4] = [
     ("mail.from", "etl@example.com"),
 ];
 
-fn courier(options: &[(&str, &str)]) -> Result<ListedCourier> {
-    ListedCourier::new(
+fn notifier(options: &[(&str, &str)]) -> Result<AllowlistNotifier> {
+    AllowlistNotifier::new(
         &options.iter().map(|(name, value)| (format!("security.alerts.{name}"), *value)).collect(),
     )
 }
 
-fn admits(courier: &ListedCourier, target: &str) -> bool {
-    courier.admit(&Target::parse(target).unwrap()).is_ok()
+fn admits(notifier: &AllowlistNotifier, target: &str) -> bool {
+    notifier.admit(&Target::parse(target).unwrap()).is_ok()
 }
 
 #[test]
 fn a_listed_url_allows_only_what_is_under_it() {
-    let courier =
-        courier(&[("webhook.allow", "http://hooks.example/etl/, http://chat.example:8065")]).unwrap();
+    let notifier =
+        notifier(&[("webhook.allow", "http://hooks.example/etl/, http://chat.example:8065")]).unwrap();
     for (url, is_allowed) in [
         ("http://hooks.example/etl", true),
         ("http://HOOKS.example:80/etl/night?next=../x", true),
@@ -42,13 +42,13 @@ fn a_listed_url_allows_only_what_is_under_it() {
         ("http://hooks.example/etl/%2E%2e/admin", false),
         ("http://hooks.example/etl/%252e%252e/admin", false),
     ] {
-        assert_eq!(admits(&courier, url), is_allowed, "{url}");
+        assert_eq!(admits(&notifier, url), is_allowed, "{url}");
     }
 }
 
 #[test]
 fn mail_goes_to_listed_addresses_and_domains() {
-    let courier = courier(&MAIL).unwrap();
+    let notifier = notifier(&MAIL).unwrap();
     for (address, is_allowed) in [
         ("ops@EXAMPLE.com", true),
         ("boss@example.org", true),
@@ -56,7 +56,7 @@ fn mail_goes_to_listed_addresses_and_domains() {
         ("ops@inner.example.com", false),
         ("example.com@other.example", false),
     ] {
-        assert_eq!(admits(&courier, &format!("mailto:{address}")), is_allowed, "{address}");
+        assert_eq!(admits(&notifier, &format!("mailto:{address}")), is_allowed, "{address}");
     }
 }
 
@@ -80,7 +80,7 @@ async fn a_target_that_is_no_longer_listed_is_not_called() {
         text: String::new(),
     };
     let why = "the operator has not listed this URL in `security.alerts.webhook.allow`";
-    assert_eq!(courier(&[]).unwrap().deliver(&target, &message).await, Err(Undelivered::for_now(why)));
+    assert_eq!(notifier(&[]).unwrap().deliver(&target, &message).await, Err(Undelivered::for_now(why)));
     assert!(listener.accept().is_err());
 }
 
@@ -117,7 +117,7 @@ fn a_mistake_in_the_settings_is_named_and_no_secret_is_shown() {
         (&[("timeout", "0 s")], "`security.alerts.timeout` cannot be 0"),
     ];
     for (options, expected) in cases {
-        let error = format!("{:#}", courier(&[&MAIL[..], *options].concat()).unwrap_err());
+        let error = format!("{:#}", notifier(&[&MAIL[..], *options].concat()).unwrap_err());
         assert!(error.contains(expected) && !error.contains("s3cret"), "{options:?}: {error}");
     }
 }

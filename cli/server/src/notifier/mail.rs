@@ -24,7 +24,7 @@ use thalweg_graph::{
 };
 use thalweg_scheduler::schedules::{Message, Target, Undelivered};
 
-use super::{lane::Lane, settings};
+use super::{limiter::Limiter, settings};
 
 /// The entries of `security.alerts.mail.allow`, and the server if there are any.
 pub(super) struct Mail {
@@ -37,7 +37,7 @@ pub(super) struct Mail {
 pub(super) struct Server {
     transport: AsyncSmtpTransport<Tokio1Executor>,
     from: Mailbox,
-    lane: Lane,
+    limiter: Limiter,
 }
 
 impl Mail {
@@ -76,7 +76,7 @@ impl Server {
             MailEncryption::Tls => (Tls::Wrapper(tls_parameters(options, &host)?), smtp::SUBMISSIONS_PORT),
             MailEncryption::None => (Tls::None, smtp::SMTP_PORT),
         };
-        // The builder is only "dangerous" until it is given `tls`. The lane keeps the time.
+        // The builder is only "dangerous" until it is given `tls`. The limiter sets the timeout.
         let builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(host);
         let mut builder = builder.tls(tls).port(port.unwrap_or(default_port)).timeout(None);
         if let Some(credentials) = credentials(options)? {
@@ -91,7 +91,7 @@ impl Server {
         let from = options.get(&ALERTS_MAIL_FROM)?.parse().ok().with_context(|| {
             format!("`{}` must name the sender, such as `Thalweg <etl@example.com>`", ALERTS_MAIL_FROM.name)
         })?;
-        Ok(Self { transport: builder.build(), from, lane: Lane::new(options)? })
+        Ok(Self { transport: builder.build(), from, limiter: Limiter::new(options)? })
     }
 
     /// Sends the message to `address`, which is allowed.
@@ -99,7 +99,7 @@ impl Server {
         let unwritable = |error| Undelivered::for_good(format!("cannot write the mail: {error:#}"));
         let mail = self.write(address, message).map_err(unwritable)?;
         let attempt = async { self.transport.send(mail).await.map(drop).map_err(|error| judge(&error)) };
-        self.lane.pass("the mail server did not take the mail", attempt).await
+        self.limiter.run("the mail server did not take the mail", attempt).await
     }
 
     fn write(&self, address: &str, message: &Message) -> Result<lettre::Message> {

@@ -30,7 +30,7 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use super::{lane::Lane, settings};
+use super::{limiter::Limiter, settings};
 
 /// The shortest key that Standard Webhooks allows.
 const KEY_BYTES_MIN: usize = 24;
@@ -44,7 +44,7 @@ pub(super) struct Endpoint {
     /// Set for `https`.
     tls: Option<TlsConnector>,
     key: Option<hmac::Key>,
-    lane: Lane,
+    limiter: Limiter,
 }
 
 impl Webhooks {
@@ -55,7 +55,7 @@ impl Webhooks {
         let key = key(options)?;
         let endpoint = |prefix: Uri| {
             let tls = tls.clone().filter(|_| is_https(&prefix));
-            Ok(Endpoint { prefix, tls, key: key.clone(), lane: Lane::new(options)? })
+            Ok(Endpoint { prefix, tls, key: key.clone(), limiter: Limiter::new(options)? })
         };
         prefixes.into_iter().map(endpoint).collect::<Result<_>>().map(Self)
     }
@@ -85,7 +85,7 @@ impl Endpoint {
             let posted = self.post(url, message).await;
             judge(posted.map_err(|error| Undelivered::for_now(format!("{error:#}")))?)
         };
-        self.lane.pass("it did not answer", attempt).await
+        self.limiter.run("it did not answer", attempt).await
     }
 
     async fn post(&self, url: &Uri, message: &Message) -> Result<StatusCode> {

@@ -4,7 +4,7 @@
 //! get what it needs for sending, so nothing can be sent past the list.
 
 mod settings;
-mod lane;
+mod limiter;
 mod webhook;
 mod mail;
 mod program;
@@ -21,14 +21,14 @@ use thalweg_scheduler::{
 
 use self::{mail::Mail, program::Programs, webhook::Webhooks};
 
-/// The courier of a JobManager. It reaches only what the operator has listed.
-pub struct ListedCourier {
+/// The notifier of a JobManager. It reaches only what the operator has listed.
+pub struct AllowlistNotifier {
     webhooks: Webhooks,
     mail: Mail,
     programs: Programs,
 }
 
-impl ListedCourier {
+impl AllowlistNotifier {
     /// Reads the options and the files that they name. A mistake fails here rather than at the first notice.
     pub fn new(options: &Options) -> Result<Self> {
         let (webhooks, mail, programs) =
@@ -38,7 +38,7 @@ impl ListedCourier {
 }
 
 #[async_trait]
-impl Notifier for ListedCourier {
+impl Notifier for AllowlistNotifier {
     fn admit(&self, target: &Target) -> Result<(), String> {
         match target {
             Target::Webhook(url) => self.webhooks.find(url).map(drop),
@@ -59,9 +59,9 @@ impl Notifier for ListedCourier {
 }
 
 /// Keeps the secrets out of debug output.
-impl fmt::Debug for ListedCourier {
+impl fmt::Debug for AllowlistNotifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ListedCourier")
+        f.write_str("AllowlistNotifier")
     }
 }
 
