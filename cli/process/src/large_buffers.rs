@@ -9,6 +9,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use crate::resident::before_allocating;
 
 /// Smaller buffers come from the heap. This is the highest mmap threshold that glibc accepts.
+#[cfg(any(target_os = "linux", test))]
 pub(crate) const MAPPED_BYTES_MIN: usize = 32 << 20;
 
 /// Maps large buffers directly and passes the rest to the system allocator.

@@ -1,4 +1,4 @@
-//! What a process asks of the operating system: memory and signals.
+//! What a process asks of the operating system: memory, signals and the host name.
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 
@@ -6,3 +6,4 @@ pub mod resident;
 pub mod large_buffers;
 pub mod memory;
 pub mod interrupt;
+pub mod host;

@@ -48,6 +48,7 @@ pub fn limit_to(bytes: u64) {
 
 /// Called by the allocator before it hands out `bytes`.
 #[inline]
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only the allocator of Linux calls it"))]
 pub(crate) fn before_allocating(bytes: usize) {
     let allocated = ALLOCATED_SINCE_LOOK.get().saturating_add(bytes);
     if allocated < LOOK_BYTES {

@@ -1,7 +1,6 @@
 //! Assembles a JobManager or a worker from options, for standalone processes and YARN containers alike.
 
 use std::{
-    fs,
     io::{self, Write as _},
     sync::Arc,
 };
@@ -12,7 +11,7 @@ use thalweg_adapters::{
     shared_files, table_committer::TableCommitter,
 };
 use thalweg_graph::{Options, WorkerId, options};
-use thalweg_process::{interrupt::Shutdown, resident};
+use thalweg_process::{host, interrupt::Shutdown, resident};
 use thalweg_scheduler::{JobManager, JobManagerConfig, LogRing, OptionalSensor};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 
@@ -48,7 +47,7 @@ async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManage
 /// Reads and validates the settings of a worker with a data port.
 pub fn worker_config(options: &Options) -> Result<WorkerConfig> {
     let id = Some(options.get(&options::WORKER_ID)?).filter(|id| !id.is_empty()).map(WorkerId);
-    let config = WorkerConfig { id, ..WorkerConfig::from_options(options, &host_name())? };
+    let config = WorkerConfig { id, ..WorkerConfig::from_options(options, &host::name())? };
     config.security.check_serves()?;
     Ok(config)
 }
@@ -91,11 +90,4 @@ pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: V
     let reason = reason.context("the worker stopped")?;
     tracing::info!(reason, "stopped");
     Ok(())
-}
-
-/// Returns the host name, which the scheduler matches against HDFS block locations.
-pub fn host_name() -> String {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let name = name.trim();
-    if name.is_empty() { "localhost".to_owned() } else { name.to_owned() }
 }

@@ -16,7 +16,7 @@ use thalweg_graph::{
     Options,
     options::{self, HighAvailability},
 };
-use thalweg_process::interrupt::Shutdown;
+use thalweg_process::{host, interrupt::Shutdown};
 use thalweg_rpc::Security;
 use thalweg_scheduler::{
     JobManager, JobManagerConfig, LogLimits, LogRing, Login, MemberAddress, MemberConfig,
@@ -178,7 +178,7 @@ fn advertised_address(config: &JobManagerConfig, bound: SocketAddr) -> Result<St
     let is_local = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     Ok(match (is_local, bound.ip().is_unspecified()) {
         (false, _) => format!("{host}:{}", bound.port()),
-        (true, true) => format!("{}:{}", assembly::host_name(), bound.port()),
+        (true, true) => format!("{}:{}", host::name(), bound.port()),
         (true, false) => bound.to_string(),
     })
 }

@@ -41,7 +41,7 @@ impl Terminal {
             .stderr(Stdio::from(theirs));
         // SAFETY: both calls are allowed between fork and exec; stdin is the terminal by then.
         unsafe {
-            program.pre_exec(|| match libc::setsid() >= 0 && libc::ioctl(0, libc::TIOCSCTTY, 0) == 0 {
+            program.pre_exec(|| match libc::setsid() >= 0 && libc::ioctl(0, libc::TIOCSCTTY as _, 0) == 0 {
                 true => Ok(()),
                 false => Err(io::Error::last_os_error()),
             });
@@ -119,10 +119,11 @@ fn show(mut terminal: File, screen: &(Mutex<vt100::Parser>, Condvar)) {
 
 fn open_terminal() -> (File, OwnedFd) {
     let (mut ours, mut theirs) = (-1, -1);
-    let size = libc::winsize { ws_row: ROWS.get(), ws_col: COLUMNS.get(), ws_xpixel: 0, ws_ypixel: 0 };
+    let mut size = libc::winsize { ws_row: ROWS.get(), ws_col: COLUMNS.get(), ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: each pointer is valid, or null where that is allowed. On success we own both descriptors.
     unsafe {
-        let opened = libc::openpty(&mut ours, &mut theirs, std::ptr::null_mut(), std::ptr::null(), &size);
+        let opened =
+            libc::openpty(&mut ours, &mut theirs, std::ptr::null_mut(), std::ptr::null_mut(), &raw mut size);
         assert_eq!(opened, 0, "{}", io::Error::last_os_error());
         let (ours, theirs) = (File::from_raw_fd(ours), OwnedFd::from_raw_fd(theirs));
         for end in [ours.as_raw_fd(), theirs.as_raw_fd()] {

@@ -4,7 +4,7 @@ use std::{env, fs::DirBuilder, os::unix::fs::DirBuilderExt as _, path::PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use thalweg_graph::{Options, options};
-use thalweg_server::assembly;
+use thalweg_process::host;
 
 /// Creates and returns the directory. Returns `None` if the state stays in memory.
 pub fn create(options: &Options) -> Result<Option<PathBuf>> {
@@ -44,7 +44,7 @@ fn default_dir(port: u32) -> Result<PathBuf> {
     else {
         bail!("neither XDG_STATE_HOME nor HOME is set");
     };
-    Ok(base.join("thalweg").join(format!("jobmanager-{}-{port}", assembly::host_name())))
+    Ok(base.join("thalweg").join(format!("jobmanager-{}-{port}", host::name())))
 }
 
 /// Only the owner gets access, because scripts may hold passwords.
