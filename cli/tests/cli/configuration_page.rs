@@ -1,15 +1,17 @@
 //! Checks that the table in `docs/operations/configuration.md` matches the options defined in the code.
 
-use std::{env, fs, path::Path};
+use std::{env, fs};
 
 use thalweg_graph::options::KNOWN;
+
+use crate::thalweg::in_package;
 
 const START: &str = "| Option | Default | What it does |\n| --- | --- | --- |\n";
 
 /// To regenerate the table, run `THALWEG_UPDATE_DOCS=1 cargo test --workspace configuration`.
 #[test]
 fn the_configuration_page_lists_every_option() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/configuration.md");
+    let path = in_package("../docs/operations/configuration.md");
     let page = fs::read_to_string(&path).unwrap();
     let (head, _) = page.split_once(START).expect("the page has the table's head");
     let current = head.to_owned()

@@ -10,7 +10,8 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::{
-    job_states::{HEARTBEATS, submit, worker},
+    job_states::{HEARTBEATS, worker},
+    jobs::submit,
     site::{Process, Site, free_port, wait_until},
 };
 

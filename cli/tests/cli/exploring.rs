@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::site::Site;
+use crate::{site::Site, thalweg::in_package};
 
 const ORDERS: &str = "id,customer,amount,day\n1,7,9.5,2026-01-01\n2,8,,2026-01-02\n3,7,20.5,2026-01-02\n";
 const CUSTOMERS: &str =
@@ -75,9 +75,9 @@ fn written_directories_are_read_back_with_their_partitions() {
 #[test]
 fn files_without_an_extension_are_known_by_their_content() {
     let site = shop();
-    let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/../integration/sql/columnar/data/flink");
+    let samples = in_package("../integration/sql/columnar/data/flink");
     for name in ["times.orc", "times.avro", "int64.parquet"] {
-        fs::copy(format!("{samples}/{name}"), site.path("part-0")).unwrap();
+        fs::copy(samples.join(name), site.path("part-0")).unwrap();
         let count =
             format!("SELECT COUNT(*) AS n FROM 'part-0' AS a JOIN '{samples}/{name}' AS b ON a.s = b.s");
         assert_eq!(csv(&site, &count), "n\n8\n", "{name}");

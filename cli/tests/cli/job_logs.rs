@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    job_states::{Cluster, ENDLESS_PAIR, HEARTBEATS, deliver, submit, submit_with, watched, worker},
+    job_states::{Cluster, ENDLESS_PAIR, HEARTBEATS, deliver, watched, worker},
+    jobs::{submit, submit_with},
     site::{Process, Site, free_port, wait_until},
 };
 

@@ -7,14 +7,14 @@ use http::Method;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use crate::site::{Process, Site, free_port, wait_until};
+use crate::{
+    jobs::{TABLES, job_ids, submit, submit_with},
+    site::{Process, Site, free_port, wait_until},
+};
 
 /// Workers report often, and one that a test has paused never counts as lost.
 pub const HEARTBEATS: &str = "heartbeat.interval: 200 ms\nheartbeat.timeout: 10 min";
 
-const TABLES: &str = "\
-CREATE TABLE numbers (id BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');
-CREATE TABLE nowhere (id BIGINT) WITH ('connector' = 'blackhole');";
 /// Its subtasks can run one by one.
 const ENDLESS: &str = "INSERT INTO nowhere SELECT id FROM numbers;";
 /// Needs two slots at once.
@@ -97,27 +97,12 @@ pub fn worker(site: &Site, name: &str, slots: u32) -> (Process, String) {
     (process, id)
 }
 
-/// Submits statements that may use `TABLES`, and returns the id of the first job.
-pub fn submit(site: &Site, statements: &str) -> String {
-    submit_with(site, statements, &[]).remove(0)
-}
-
-pub fn submit_with(site: &Site, statements: &str, flags: &[&str]) -> Vec<String> {
-    site.write("job.sql", &format!("{TABLES}\n{statements}"));
-    job_ids(&site.stdout(&[&["run", "-d"], flags, &["job.sql"]].concat()))
-}
-
 /// Starts an attached `run`, and returns it with the id of its first job.
 fn attach(site: &Site, statements: &str) -> (Process, String) {
     site.write("attached.sql", &format!("{TABLES}\n{statements}"));
     let run = site.start("run", &["run", "attached.sql"]);
     let job = wait_until("a job id", || job_ids(&run.output()), |jobs| !jobs.is_empty()).remove(0);
     (run, job)
-}
-
-fn job_ids(output: &str) -> Vec<String> {
-    let ids = output.lines().filter_map(|line| line.strip_prefix("Job has been submitted with JobID "));
-    ids.filter(|id| id.len() == 32).map(str::to_owned).collect()
 }
 
 /// Declares a table that watches the directory of its name, and creates that directory.

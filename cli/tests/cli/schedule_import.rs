@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use crate::site::{Site, wait_until};
+use crate::{
+    site::{Site, wait_until},
+    thalweg::in_package,
+};
 
 const CRONTAB: &str = "\
 30 2 1 1 * hive --hivevar day=$(date -d yesterday +\\%Y\\%m\\%d) -f /nowhere/etl/daily.hql
@@ -49,8 +52,8 @@ fn an_edited_file_is_only_replaced_by_force() {
 #[test]
 fn a_coordinator_finds_its_properties_and_bad_input_writes_nothing() {
     let site = Site::new();
-    let examples = concat!(env!("CARGO_MANIFEST_DIR"), "/import/tests/oozie/aggregator");
-    let example = |file: &str| format!("{examples}/{file}");
+    let examples = in_package("import/tests/oozie/aggregator");
+    let example = |file: &str| examples.join(file).display().to_string();
     site.write("broken.xml", "<coordinator-app>\n<action></coordinator-app>");
     site.write("bare.xml", "<coordinator-app start='${start}'/>");
     for (file, expected) in [

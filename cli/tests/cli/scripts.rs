@@ -3,13 +3,12 @@
 use std::{
     fs,
     os::unix::fs::symlink,
-    path::Path,
     process::{Command, Stdio},
 };
 
 use crate::{
     site::{Site, wait_until},
-    thalweg::capture,
+    thalweg::{binary, capture, in_package},
 };
 
 /// An installation whose binary has another name. Dropping it stops what its scripts have started.
@@ -18,12 +17,12 @@ struct Installation(Site);
 impl Installation {
     fn new() -> Self {
         let site = Site::for_cluster();
-        symlink(env!("CARGO_BIN_EXE_thalweg"), site.path("engine-1.2.3")).unwrap();
+        symlink(binary(), site.path("engine-1.2.3")).unwrap();
         Self(site)
     }
 
     fn command(&self, script: &str) -> Command {
-        let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../bin").join(script));
+        let mut command = Command::new(in_package("../bin").join(script));
         for (name, value) in self.0.command(&[]).get_envs() {
             match value {
                 Some(value) => command.env(name, value),

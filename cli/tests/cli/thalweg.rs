@@ -1,6 +1,10 @@
 //! Runs the binary and captures its output.
 
-use std::process::{Command, Output, Stdio};
+use std::{
+    env,
+    path::PathBuf,
+    process::{Command, Output, Stdio},
+};
 
 pub struct Captured {
     pub code: i32,
@@ -8,9 +12,23 @@ pub struct Captured {
     pub stderr: String,
 }
 
+pub fn binary() -> PathBuf {
+    cargo_path("CARGO_BIN_EXE_thalweg")
+}
+
+/// Resolves a path relative to `cli/`.
+pub fn in_package(path: &str) -> PathBuf {
+    cargo_path("CARGO_MANIFEST_DIR").join(path)
+}
+
+/// Reads the variable at run time, because another checkout may have built this test.
+fn cargo_path(variable: &str) -> PathBuf {
+    env::var_os(variable).expect("`cargo test` sets it").into()
+}
+
 /// Builds a command that ignores this machine's configuration variables.
 pub fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_thalweg"));
+    let mut command = Command::new(binary());
     command.args(arguments).stdin(Stdio::null());
     for variable in ["THALWEG_CONF_DIR", "FLINK_CONF_DIR", "RUST_LOG"] {
         command.env_remove(variable);

@@ -17,7 +17,8 @@ use super::{
 const NOW: Timestamp = Timestamp(1_260_000_000_000);
 
 fn read(path: &str) -> Source {
-    Source::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/oozie").join(path)).unwrap()
+    // Cargo runs a test in its package's directory.
+    Source::read(&Path::new("tests/oozie").join(path)).unwrap()
 }
 
 fn example(coordinator: &str, workflow: Option<&str>) -> Imported {

@@ -46,7 +46,7 @@ impl Sshd {
         let mut command = Command::new("/usr/sbin/sshd");
         command.args(["-D", "-e", "-f"]).arg(site.path("ssh/server"));
         command.stderr(File::create(site.path("ssh/log")).unwrap());
-        let server = Self(command.spawn().expect("`make services` installs sshd"));
+        let server = Self(command.spawn().expect("the package `openssh-server` is installed"));
         let listens = || HOSTS.iter().all(|host| TcpStream::connect((*host, port)).is_ok());
         let look = || (listens(), fs::read_to_string(site.path("ssh/log")).unwrap());
         wait_until("sshd to listen", look, |(listens, _)| *listens);
