@@ -204,7 +204,7 @@ const CLIENT_LOG: &str = concat!(
     // A service that does not answer.
     ",thalweg_connector_core::outage=warn",
     // A bounded generator that runs as a batch, and state that a restore discards.
-    ",thalweg_plan::session::mode=warn,thalweg_plan::planner::recovery=warn",
+    ",thalweg_sql::session::mode=warn,thalweg_sql::planner::recovery=warn",
     // The client reports a failed job itself.
     ",thalweg_scheduler::dispatcher::driver=off",
 );

@@ -44,9 +44,10 @@ pub use thalweg_connectors::ConnectorRegistry;
 #[cfg(feature = "cli")]
 pub use thalweg_console::{output, progress, report, runner, shell, terminal};
 pub use thalweg_graph::{Failure, FailureKind, JobId, JobStatus, Options, SqlError, options};
-pub use thalweg_plan::{Session, Statement, StatementKind, functions::zone::Zone};
+pub use thalweg_plan::functions::zone::Zone;
 pub use thalweg_process::{interrupt, large_buffers, memory, resident};
 pub use thalweg_scheduler::{JobProgress, LogRing, diagnosis::Diagnosis, view::VertexEventTime};
+pub use thalweg_sql::{Session, Statement, StatementKind};
 pub use thalweg_worker::WorkerConfig;
 
 /// Runs a client's jobs on a cluster, and administers the cluster, through its REST API.

@@ -13,7 +13,7 @@ use arrow::array::RecordBatch;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use thalweg::{Client, Execution};
 use thalweg_graph::Options;
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use crate::{
     processes::{Cluster, ClusterConfig},

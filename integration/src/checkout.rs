@@ -2,14 +2,14 @@
 
 use std::{
     env,
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
-/// Returns the root of the checkout in which Cargo started this process. Checkouts share build outputs, so the
-/// directory at compile time may be another; it serves only a binary that was started directly.
+/// Returns the root of the checkout in which Cargo or the user started this process. Checkouts share build
+/// outputs, so the directory at compile time may be another.
 pub fn root() -> PathBuf {
-    let package = env::var_os("CARGO_MANIFEST_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR").into());
-    let root = Path::new(&package).ancestors().find(|folder| folder.join("integration/sql").is_dir());
+    let package = env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| env::current_dir().unwrap(), PathBuf::from);
+    let root = package.ancestors().find(|folder| folder.join("integration/sql").is_dir());
     root.unwrap_or_else(|| panic!("`{}` is not in a checkout", package.display())).to_owned()
 }
 

@@ -17,7 +17,7 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options, checkpoint::Manifest};
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use crate::{
     processes::{Cluster, ClusterConfig},

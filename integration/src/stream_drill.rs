@@ -17,7 +17,7 @@ use arrow::{
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use crate::processes::{Cluster, ClusterConfig};
 

@@ -1,7 +1,7 @@
 //! Checks: conditions on the rows of an `INSERT` that must hold before its output is committed.
 //!
 //! Each check is a query that returns what violates it. This module holds what such a query found, and words
-//! the failure. `planner::checks` places the queries in the job.
+//! the failure. `thalweg_sql::planner::checks` places the queries in the job.
 
 use std::fmt::Write as _;
 
@@ -41,14 +41,14 @@ pub enum Offence {
 
 /// The rows that a check's query returned: how many, and the first of them as text.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Violations {
+pub struct Violations {
     pub count: u64,
     pub first: Vec<Vec<String>>,
 }
 
 impl Violations {
     /// Merges the findings of a query's partitions. The result does not depend on their order.
-    pub(crate) fn merge(mut parts: Vec<Violations>) -> Violations {
+    pub fn merge(mut parts: Vec<Violations>) -> Violations {
         parts.sort_by(|one, other| one.first.cmp(&other.first));
         let count = parts.iter().map(|part| part.count).sum();
         Violations { count, first: parts.into_iter().flat_map(|part| part.first).take(ROWS_SHOWN).collect() }
@@ -56,7 +56,7 @@ impl Violations {
 }
 
 /// Returns a value as a failure shows it: short, on one line, and without a terminal's control codes.
-pub(crate) fn shown(value: &str) -> String {
+pub fn shown(value: &str) -> String {
     let mut text = String::new();
     for (position, character) in value.chars().enumerate() {
         if position == VALUE_CHARS_MAX {
@@ -69,7 +69,7 @@ pub(crate) fn shown(value: &str) -> String {
 }
 
 /// Returns the message with which the job fails, or `None` if all checks hold. Its first line stands alone.
-pub(crate) fn failure(results: &[(&Check, Violations)]) -> Option<String> {
+pub fn failure(results: &[(&Check, Violations)]) -> Option<String> {
     let failed: Vec<_> = results.iter().filter(|(_, violations)| violations.count > 0).collect();
     match failed[..] {
         [] => None,

@@ -1,7 +1,7 @@
 //! The planner's interface to connectors: option validation, schema inference, table providers and block
 //! locations.
 //!
-//! `thalweg-connectors` implements it. A [`crate::Session`] is given an implementation, so this crate does no
+//! `thalweg-connectors` implements it. A session is given an implementation, so this crate does no
 //! I/O itself.
 
 use std::{fmt::Debug, sync::Arc};
@@ -20,7 +20,7 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor, TableDescriptor},
 };
 
-use crate::{changes::Changes, locality::BlockHosts, mutation::Granularity};
+use crate::{changelog_mode::ChangelogMode, locality::BlockHosts, mutation::Granularity};
 
 /// A byte range within one file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -59,6 +59,11 @@ pub trait Connectors: Debug + Send + Sync {
 
     /// Returns whether the table is bounded. Only a streaming job can read an unbounded table.
     fn is_bounded(&self, table: &TableDescriptor) -> bool;
+
+    /// Returns whether the table generates its rows. An option bounds such a table, which is easy to overlook.
+    fn is_generator(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
 
     /// Returns the columns in which every value keeps recurring in every split.
     ///
@@ -103,8 +108,8 @@ pub trait Connectors: Debug + Send + Sync {
 
     /// Returns the table's changelog mode as a source. Unless that is append-only, rows carry weights (see
     /// [`crate::stream::changelog`]).
-    fn source_changes(&self, _table: &TableDescriptor) -> Result<Changes, SqlError> {
-        Ok(Changes::Append)
+    fn source_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode, SqlError> {
+        Ok(ChangelogMode::Append)
     }
 
     /// Returns how a lookup join reads the table, or an error if the connector does not support lookups.
@@ -113,8 +118,8 @@ pub trait Connectors: Debug + Send + Sync {
     }
 
     /// Returns the changelog mode that the sink accepts.
-    fn sink_changes(&self, _sink: &SinkDescriptor) -> Result<Changes, SqlError> {
-        Ok(Changes::Append)
+    fn sink_changes(&self, _sink: &SinkDescriptor) -> Result<ChangelogMode, SqlError> {
+        Ok(ChangelogMode::Append)
     }
 
     /// Returns whether nothing that a batch job writes to the sink is visible before the job's commit.

@@ -15,7 +15,7 @@ use datafusion::{
 const VARIABLE_WIDTH_BYTES: u64 = 24;
 
 /// Estimates the total size of the plan's output. Returns `None` if there are no statistics.
-pub(crate) fn estimated_bytes(plan: &Arc<dyn ExecutionPlan>) -> Option<u64> {
+pub fn estimated_bytes(plan: &Arc<dyn ExecutionPlan>) -> Option<u64> {
     let statistics = StatisticsContext::new().compute(plan.as_ref(), &StatisticsArgs::new()).ok()?;
     let rows = statistics.num_rows.get_value().map(|rows| *rows as u64);
     let by_rows = rows.map(|rows| rows.saturating_mul(row_bytes(&plan.schema())));

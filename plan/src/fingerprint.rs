@@ -28,7 +28,7 @@ use crate::exec::codec;
 /// - It has no join, aggregation or window, so recomputing it is cheaper than storing its output.
 /// - It calls a volatile function, and each use must get its own values.
 /// - It cannot be encoded.
-pub(crate) fn fingerprint(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Bytes>> {
+pub fn fingerprint(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Bytes>> {
     if !plan.exists(|node| Ok(is_costly(node)))? || plan.exists(has_volatile)? {
         return Ok(None);
     }
@@ -36,7 +36,7 @@ pub(crate) fn fingerprint(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Bytes>
 }
 
 /// Returns whether the node itself calls a volatile function such as `RAND` or `UUID`.
-pub(crate) fn has_volatile(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
+pub fn has_volatile(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let mut found = false;
     node.apply_expressions(&mut |expression| {
         found |= is_volatile(expression);

@@ -57,6 +57,6 @@ pub fn not_yet(what: &str, token: &TokenWithSpan) -> ParserError {
     ParserError::ParserError(format!("{what} {NOT_YET}{}", token.span.start))
 }
 
-/// Marks a parser error as unsupported syntax. `ParserError` carries only a string, so [`crate::error`] looks
+/// Marks a parser error as unsupported syntax. `ParserError` carries only a string, so `thalweg_sql::error` looks
 /// for this phrase.
 pub const NOT_YET: &str = "is not supported yet";

@@ -6,11 +6,12 @@ use arrow::ipc::reader::StreamReader;
 use async_trait::async_trait;
 use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{JobGraph, JobId, Options, SqlError, catalog::Change, options, sql_error::SqlErrorCode};
-use thalweg_plan::{
-    Outcome, Session, Statement, StatementKind, Target,
+use thalweg_plan::Target;
+use thalweg_scheduler::{Planner, Script, ScriptStatement, StatementOutcome, catalogs::CatalogAccess};
+use thalweg_sql::{
+    Outcome, Session, Statement, StatementKind,
     session::{ParsedTables, lasting_statements},
 };
-use thalweg_scheduler::{Planner, Script, ScriptStatement, StatementOutcome, catalogs::CatalogAccess};
 
 use crate::{
     catalog::{self, QuorumCatalogs},

@@ -6,7 +6,7 @@ use arrow::{
     datatypes::Int64Type,
 };
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
-use thalweg_plan::{Session, Statement, session::Analysis};
+use thalweg_sql::{Session, Statement, session::Analysis};
 
 use crate::job_id;
 

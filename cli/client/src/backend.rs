@@ -7,8 +7,8 @@ use anyhow::{Result, bail};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use thalweg_graph::{JobId, JobStatus};
-use thalweg_plan::{Session, Statement};
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis, view::VertexEventTime};
+use thalweg_sql::{Session, Statement};
 
 use crate::rows::Rows;
 

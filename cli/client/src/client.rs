@@ -9,10 +9,9 @@ use chrono::DateTime;
 use futures::StreamExt as _;
 use thalweg_adapters::job_id;
 use thalweg_graph::{Failure, JobId, JobStatus, Options};
-use thalweg_plan::{
-    Outcome, Session, Statement, StatementKind, StopMode, session, session_config::session_zone,
-};
+use thalweg_plan::session_config::session_zone;
 use thalweg_scheduler::view::HeldBack;
+use thalweg_sql::{Outcome, Session, Statement, StatementKind, StopMode, session};
 
 use crate::{
     backend::{Backend, Jobs},

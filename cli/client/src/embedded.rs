@@ -17,13 +17,14 @@ use thalweg_graph::{
     checkpoint::AfterBarrier,
     options::{self, MemorySize},
 };
-use thalweg_plan::{Outcome, Session, Statement, Target, session::ParsedTables};
+use thalweg_plan::Target;
 use thalweg_process::{memory, resident};
 use thalweg_rpc::Session as RpcSession;
 use thalweg_scheduler::{
     DispatcherHandle, JobManager, JobManagerConfig, JobSummary, SavepointRequest, SavepointStatus,
     diagnosis::Diagnosis, savepoint_folder, view::VertexEventTime,
 };
+use thalweg_sql::{Outcome, Session, Statement, session::ParsedTables};
 use thalweg_worker::{LeaderLink, Worker, WorkerConfig};
 use tokio_stream::wrappers::WatchStream;
 

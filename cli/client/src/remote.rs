@@ -13,8 +13,9 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use thalweg_adapters::connectors;
 use thalweg_graph::{Failure, FailureKind, JobId, Options, SqlError, options, sql_error::Position};
-use thalweg_plan::{Prepared, Session, Statement, Target, catalog::CatalogStores, session::ParsedTables};
+use thalweg_plan::Target;
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis, view::VertexEventTime};
+use thalweg_sql::{Prepared, Session, Statement, catalog::CatalogStores, session::ParsedTables};
 
 use crate::{
     backend::{Backend, JobLine, Jobs, ProgressStream},

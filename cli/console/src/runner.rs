@@ -19,9 +19,9 @@ use thalweg_client::{
     client::{Client, Execution, ended},
 };
 use thalweg_graph::{JobId, JobStatus, Options, options};
-use thalweg_plan::{Session, Statement};
 use thalweg_process::interrupt::{Shutdown, interruptible};
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis};
+use thalweg_sql::{Session, Statement};
 use tokio::time::sleep;
 
 use crate::{

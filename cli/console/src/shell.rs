@@ -15,7 +15,7 @@ use reedline::{
     ColumnarMenu, EditCommand, Emacs, FileBackedHistory, KeyCode, KeyModifiers, MenuBuilder as _, Reedline,
     ReedlineEvent, ReedlineMenu, Signal, default_emacs_keybindings,
 };
-use thalweg_plan::catalog::Entry;
+use thalweg_sql::catalog::Entry;
 use tokio::{
     runtime::Runtime,
     signal::unix::{SignalKind, signal},

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_plan::{Session, StatementKind};
+use thalweg_sql::{Session, StatementKind};
 
 /// The values of a script's `${name}`, as Hive, Beeline and Spark replace them.
 pub type Parameters = BTreeMap<String, String>;

@@ -12,7 +12,8 @@ use thalweg_adapters::{catalog::Folders, connectors, job_id};
 use thalweg_client::remote::RemoteCatalogs;
 use thalweg_console::{output, report, runner::StatementFailed};
 use thalweg_graph::{explain, options};
-use thalweg_plan::{Outcome, Session, Target, session::ParsedTables};
+use thalweg_plan::Target;
+use thalweg_sql::{Outcome, Session, session::ParsedTables};
 
 use super::cluster::ClusterArgs;
 

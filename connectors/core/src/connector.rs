@@ -17,7 +17,7 @@ use thalweg_graph::{
     task::Written,
 };
 use thalweg_plan::{
-    changes::Changes,
+    changelog_mode::ChangelogMode,
     connect::{LookupKind, Partition},
     mutation::{Granularity, Mutation},
 };
@@ -96,9 +96,14 @@ pub trait Connector: Debug + Send + Sync {
         true
     }
 
+    /// Returns whether the rows are generated, so that only an option makes the table end.
+    fn is_generator(&self) -> bool {
+        false
+    }
+
     /// Returns the table's changelog mode as a source.
-    fn source_changes(&self, _table: &TableDescriptor) -> Result<Changes> {
-        Ok(Changes::Append)
+    fn source_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {
+        Ok(ChangelogMode::Append)
     }
 
     /// Returns the columns in which every value keeps recurring in every split. Filters on these columns may
@@ -170,8 +175,8 @@ pub trait Connector: Debug + Send + Sync {
     }
 
     /// Returns the changelog mode that the sink accepts.
-    fn sink_changes(&self, _table: &TableDescriptor) -> Result<Changes> {
-        Ok(Changes::Append)
+    fn sink_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {
+        Ok(ChangelogMode::Append)
     }
 
     /// Returns whether nothing that a batch job writes is visible before the job's commit.

@@ -26,7 +26,7 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor, TableDescriptor},
 };
 use thalweg_plan::{
-    changes::Changes,
+    changelog_mode::ChangelogMode,
     connect::{Connectors, FileRange, LookupKind, Partition, cannot_look_up},
     exec::{ConnectorScan, OpenSource},
     mutation::Granularity,
@@ -162,6 +162,10 @@ impl Connectors for ConnectorRegistry {
         self.of(table).ok().is_none_or(|connector| connector.is_bounded(table))
     }
 
+    fn is_generator(&self, table: &TableDescriptor) -> bool {
+        self.of(table).is_ok_and(Connector::is_generator)
+    }
+
     fn steady_columns(&self, table: &TableDescriptor) -> &'static [&'static str] {
         self.of(table).map(Connector::steady_columns).unwrap_or_default()
     }
@@ -207,7 +211,7 @@ impl Connectors for ConnectorRegistry {
         Ok(self.of(&sink.table)?.validate_sink(&self.env, sink, schema)?)
     }
 
-    fn source_changes(&self, table: &TableDescriptor) -> Result<Changes, SqlError> {
+    fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode, SqlError> {
         Ok(self.of(table)?.source_changes(table)?)
     }
 
@@ -215,7 +219,7 @@ impl Connectors for ConnectorRegistry {
         self.of(table)?.lookup(table)?.ok_or_else(|| cannot_look_up(table))
     }
 
-    fn sink_changes(&self, sink: &SinkDescriptor) -> Result<Changes, SqlError> {
+    fn sink_changes(&self, sink: &SinkDescriptor) -> Result<ChangelogMode, SqlError> {
         Ok(self.of(&sink.table)?.sink_changes(&sink.table)?)
     }
 

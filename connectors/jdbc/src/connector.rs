@@ -18,7 +18,7 @@ use thalweg_graph::{
     table::{Committable, SinkDescriptor, TableDescriptor},
 };
 use thalweg_plan::{
-    changes::Changes,
+    changelog_mode::ChangelogMode,
     connect::LookupKind,
     mutation::{Granularity, Mutation},
 };
@@ -82,8 +82,8 @@ impl Connector for JdbcConnector {
         sink::validate(sink, schema)
     }
 
-    fn sink_changes(&self, table: &TableDescriptor) -> Result<Changes> {
-        Ok(if table.primary_key.is_empty() { Changes::Append } else { Changes::Upsert })
+    fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
+        Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {

@@ -18,7 +18,7 @@ use thalweg_graph::{
     JobId,
     table::{Committable, SinkDescriptor, TableDescriptor},
 };
-use thalweg_plan::changes::Changes;
+use thalweg_plan::changelog_mode::ChangelogMode;
 use tokio::task::spawn_blocking;
 
 use crate::{
@@ -71,12 +71,12 @@ impl Connector for KafkaConnector {
         KafkaOptions::of(table).ok().is_none_or(|options| options.bounded.is_some())
     }
 
-    fn source_changes(&self, table: &TableDescriptor) -> Result<Changes> {
+    fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         let options = KafkaOptions::of(table)?;
         Ok(match options.value.format.is_changelog() {
-            true => Changes::All,
-            false if options.is_upsert() => Changes::Upsert,
-            false => Changes::Append,
+            true => ChangelogMode::All,
+            false if options.is_upsert() => ChangelogMode::Upsert,
+            false => ChangelogMode::Append,
         })
     }
 
@@ -107,7 +107,7 @@ impl Connector for KafkaConnector {
         sink::validate(sink, schema)
     }
 
-    fn sink_changes(&self, table: &TableDescriptor) -> Result<Changes> {
+    fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         self.source_changes(table)
     }
 

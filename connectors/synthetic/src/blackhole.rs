@@ -15,7 +15,7 @@ use thalweg_graph::{
     CheckpointId,
     table::{Committable, SinkDescriptor, TableDescriptor},
 };
-use thalweg_plan::changes::Changes;
+use thalweg_plan::changelog_mode::ChangelogMode;
 use tokio::time::{Instant, sleep_until};
 
 /// The options that a `blackhole` table accepts.
@@ -42,8 +42,8 @@ impl Connector for BlackholeConnector {
         refuse_overwrite(sink)
     }
 
-    fn sink_changes(&self, _table: &TableDescriptor) -> Result<Changes> {
-        Ok(Changes::All)
+    fn sink_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {
+        Ok(ChangelogMode::All)
     }
 
     fn stages_output(&self, _table: &TableDescriptor) -> bool {

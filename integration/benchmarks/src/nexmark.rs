@@ -25,12 +25,12 @@ use thalweg_graph::{
 };
 use thalweg_integration::nexmark::Events;
 use thalweg_plan::{
-    Outcome, Session,
     exec::{ConnectorSourceExec, OpenSource as _, codec},
     session_config::session_state,
-    stream::{Head, StreamFragment},
+    stream::{ChainInput, StreamFragment},
     target::Target,
 };
+use thalweg_sql::{Outcome, Session};
 
 use crate::{report::Report, usage};
 
@@ -257,9 +257,9 @@ async fn source_cpu_s(graph: &JobGraph, options: &Options) -> Result<f64> {
 fn sources(vertex: &JobVertex, context: &TaskContext) -> Result<Vec<(ConnectorSourceExec, Vec<Split>)>> {
     let plan = match vertex.fragment.mode {
         RuntimeMode::Batch => codec::decode(&vertex.fragment.plan, context)?,
-        RuntimeMode::Streaming => match StreamFragment::decode(&vertex.fragment.plan)?.head {
-            Head::Source { plan, .. } => codec::decode(&plan, context)?,
-            Head::Edges { .. } | Head::Pair { .. } => return Ok(Vec::new()),
+        RuntimeMode::Streaming => match StreamFragment::decode(&vertex.fragment.plan)?.input {
+            ChainInput::Source { plan, .. } => codec::decode(&plan, context)?,
+            ChainInput::Edges { .. } | ChainInput::TwoInput { .. } => return Ok(Vec::new()),
         },
     };
     let mut found = Vec::new();

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
 use thalweg_integration::processes::{Cluster, ClusterConfig};
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use crate::report::Report;
 

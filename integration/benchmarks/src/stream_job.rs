@@ -7,7 +7,7 @@ use serde_json::Value;
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
 use thalweg_integration::processes::{Cluster, ClusterConfig};
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 /// A `rows-per-second` value high enough that `datagen` never throttles.
 pub const UNLIMITED: u64 = 1_000_000_000;

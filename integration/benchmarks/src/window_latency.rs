@@ -19,7 +19,7 @@ use thalweg_integration::{
     processes::{Cluster, ClusterConfig},
     statistics::quantile,
 };
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::report::Report;

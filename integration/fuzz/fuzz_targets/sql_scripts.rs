@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use thalweg_fuzz::{
     deep_stack,
     functions::syntax,
-    sql::{Command, Statement, parse_script},
+    parser::{Command, Statement, parse_script},
 };
 use thalweg_graph::{SqlError, options};
 

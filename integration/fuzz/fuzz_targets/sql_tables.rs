@@ -8,7 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use thalweg_fuzz::{
     catalog::{Catalogs, show_create_table},
     deep_stack,
-    sql::{Command, Source, command::CreateTable, parse},
+    parser::{Command, Source, command::CreateTable, parse},
 };
 
 /// Parses a self-contained `CREATE TABLE`, that is, one without `LIKE` or `AS`.

@@ -3,21 +3,24 @@
 //! The product's decoders of untrusted input are included by `#[path]`, so that the build needs neither
 //! DataFusion nor a server. See `docs/internals/testing/fuzzing.md`.
 
+// The files from `sql` import those from `plan` under that crate's name.
+extern crate self as thalweg_plan;
+
 pub mod allocation;
 pub mod decoding;
 
 // SQL parsing.
 #[path = "../../../plan/src/words.rs"]
 pub mod words;
-#[path = "../../../plan/src/file_name.rs"]
+#[path = "../../../sql/src/file_name.rs"]
 pub mod file_name;
-#[path = "../../../plan/src/deep_stack.rs"]
+#[path = "../../../sql/src/deep_stack.rs"]
 pub mod deep_stack;
 #[path = "../../../plan/src/walk.rs"]
 pub mod walk;
 #[path = "../../../plan/src/sql_type/mod.rs"]
 pub mod sql_type;
-#[path = "../../../plan/src/error/syntax.rs"]
+#[path = "../../../sql/src/error/syntax.rs"]
 pub mod error;
 #[path = "../../../plan/src/functions"]
 pub mod functions {
@@ -27,17 +30,17 @@ pub mod functions {
 #[path = "../../../plan/src/versions"]
 pub mod versions {
     //! Only the lookup hints of temporal joins.
-    mod asking;
-    pub use self::asking::{AskAgain, Asking, AskingHint};
+    mod async_lookup;
+    pub use self::async_lookup::{AsyncLookup, AsyncLookupHint, LookupRetry};
 }
 #[path = "../../../plan/src/mutation.rs"]
 pub mod mutation;
 #[path = "../../../plan/src/check.rs"]
 pub mod check;
-#[path = "../../../plan/src/catalog/mod.rs"]
+#[path = "../../../sql/src/catalog/mod.rs"]
 pub mod catalog;
-#[path = "../../../plan/src/sql/mod.rs"]
-pub mod sql;
+#[path = "../../../sql/src/parser/mod.rs"]
+pub mod parser;
 
 // The data exchange between workers.
 #[path = "../../../worker/src/watermark.rs"]

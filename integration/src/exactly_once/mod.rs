@@ -16,7 +16,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 use tokio::{task::JoinHandle, time::timeout};
 
 pub use self::fault::Fault;

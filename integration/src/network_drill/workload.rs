@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use futures::StreamExt as _;
 use thalweg::{Client, Execution, client::ended};
 use thalweg_graph::{JobId, Options};
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use super::testbed::Testbed;
 use crate::{

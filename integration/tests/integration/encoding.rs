@@ -7,7 +7,7 @@ use thalweg_graph::BUILD_ID;
 use thalweg_integration::checkout;
 
 /// The crates whose types travel between JobManagers and workers.
-const CRATES: [&str; 5] = ["graph", "plan", "rpc", "connectors", "worker"];
+const CRATES: [&str; 6] = ["graph", "plan", "sql", "rpc", "connectors", "worker"];
 
 /// Raise this for a change that neither a type nor a name shows, such as a new argument of a function.
 const REVISION: u32 = 1;
@@ -39,7 +39,7 @@ fn serialized_types(path: &Path, found: &mut BTreeSet<String>) {
 fn the_build_id_names_the_encoding() {
     let mut parts = BTreeSet::from([DATAFUSION_VERSION.to_owned(), REVISION.to_string()]);
     for name in CRATES {
-        serialized_types(&checkout::root().join(format!("{name}/src")), &mut parts);
+        serialized_types(&checkout::root().join(name), &mut parts);
     }
     assert!(parts.iter().any(|part| part.starts_with("pubstructJobGraph{")));
     let mut session = SessionStateBuilder::new().build();

@@ -13,7 +13,7 @@ use thalweg_integration::{
     processes::{Cluster, ClusterConfig},
     stream_drill::counted,
 };
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

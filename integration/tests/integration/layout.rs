@@ -16,6 +16,7 @@ use crate::cargo::{self, Package};
 const CRATES: &[(&str, &[&str])] = &[
     ("graph", &[]),
     ("plan", &["graph"]),
+    ("sql", &["graph", "plan"]),
     ("rpc", &["graph"]),
     ("hadoop", &[]),
     ("connectors/core", &["graph", "plan", "hadoop"]),
@@ -33,13 +34,14 @@ const CRATES: &[(&str, &[&str])] = &[
     ("scheduler", &["graph", "rpc", "deploy"]),
     ("cli/process", &[]),
     ("cli/schedules", &["graph", "scheduler"]),
-    ("cli/import", &["graph", "plan", "scheduler", "schedules"]),
-    ("cli/adapters", &["graph", "plan", "connectors", "worker", "scheduler"]),
+    ("cli/import", &["graph", "sql", "scheduler", "schedules"]),
+    ("cli/adapters", &["graph", "plan", "sql", "connectors", "worker", "scheduler"]),
     (
         "cli/client",
         &[
             "graph",
             "plan",
+            "sql",
             "rpc",
             "connectors",
             "worker",
@@ -66,12 +68,13 @@ const CRATES: &[(&str, &[&str])] = &[
             "client",
         ],
     ),
-    ("cli/console", &["graph", "plan", "connectors", "scheduler", "process", "schedules", "client"]),
+    ("cli/console", &["graph", "plan", "sql", "connectors", "scheduler", "process", "schedules", "client"]),
     (
         "cli",
         &[
             "graph",
             "plan",
+            "sql",
             "rpc",
             "connectors",
             "worker",

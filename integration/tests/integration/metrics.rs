@@ -10,7 +10,7 @@ use thalweg_integration::{
     binary::binary,
     processes::{Cluster, ClusterConfig},
 };
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -13,7 +13,7 @@ use thalweg_integration::{
     processes::{Cluster, ClusterConfig},
     stream_drill::{compare, counted},
 };
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use crate::rest::{DESCRIPTION, validator};
 

@@ -34,7 +34,8 @@ use thalweg_integration::{
     checkout,
     deployment::{Deployment, Exchange},
 };
-use thalweg_plan::{Session, Statement, functions::zone::Zone};
+use thalweg_plan::functions::zone::Zone;
+use thalweg_sql::{Session, Statement};
 use tokio::time::{Duration, sleep};
 
 use self::crashes::{Crashes, RandomCrashes};

@@ -11,7 +11,7 @@ use thalweg_integration::{
     expect::text,
     processes::{Cluster, ClusterConfig},
 };
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 /// At one row per second of event time, the rows span a little more than a day.
 const ROWS: u64 = 100_000;

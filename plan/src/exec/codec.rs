@@ -51,7 +51,7 @@ pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
 /// Returns bytes that are equal for identical plans over the same files. They are only for comparison.
 ///
 /// [`encode`] is unsuitable for this, because its output also records which expressions share an allocation.
-pub(crate) fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
+pub fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
     let stripped = DefaultPhysicalProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec)?;
     let mut identity = FragmentMessage { plan: Some(stripped), scans }.encode_to_vec();

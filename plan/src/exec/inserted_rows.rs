@@ -21,19 +21,19 @@ use super::ExchangeSourceExec;
 
 /// The provider of `inserted`.
 #[derive(Debug)]
-pub(crate) struct InsertedRows(SchemaRef);
+pub struct InsertedRows(SchemaRef);
 
 /// The session config extension that tells [`InsertedRows`] which vertex it reads.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Tap {
+pub struct InsertedRowsVertex {
     pub sink: VertexId,
     pub subtasks: usize,
 }
 
-impl Tap {
+impl InsertedRowsVertex {
     /// Returns the vertex that a scan reads, in a plan that is not split yet. Such a plan has no edges, so
     /// the scan holds the vertex's number in place of one.
-    pub(crate) fn sink_of(scan: &ExchangeSourceExec) -> VertexId {
+    pub fn sink_of(scan: &ExchangeSourceExec) -> VertexId {
         VertexId(scan.edge.0)
     }
 }
@@ -41,7 +41,7 @@ impl Tap {
 impl InsertedRows {
     /// Creates the table for a sink that receives rows of `schema`. All its columns are nullable, because the
     /// optimizer would remove a test for NULL on the strength of a declaration.
-    pub(crate) fn new(schema: &Schema) -> Self {
+    pub fn new(schema: &Schema) -> Self {
         let fields = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
         Self(Arc::new(Schema::new(fields.collect::<Vec<_>>())))
     }
@@ -64,7 +64,7 @@ impl TableProvider for InsertedRows {
         _filters: &[Expr],
         _limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let Some(tap) = state.config().get_extension::<Tap>() else {
+        let Some(tap) = state.config().get_extension::<InsertedRowsVertex>() else {
             return internal_err!("the inserted rows are read outside of a check");
         };
         let columns = EquivalenceProperties::new(self.schema());

@@ -20,7 +20,7 @@ pub mod own_partition;
 
 pub use connector_source::{ConnectorReader, ConnectorScan, ConnectorSourceExec, OpenSource, SKIPPED_ROWS};
 pub use exchange_source::{Channel, ExchangeReader, ExchangeSourceExec, OpenExchange};
-pub(crate) use inserted_rows::{InsertedRows, Tap};
+pub use inserted_rows::{InsertedRows, InsertedRowsVertex};
 pub use own_partition::own_partition;
 pub use runtime_filtered_scan::RuntimeFilteredScanExec;
 pub use shared::SharedExec;

@@ -57,14 +57,14 @@ fn slot<T>(groups: &mut [T], partition: u32) -> Result<&mut T> {
 }
 
 /// A leaf of a fragment that reads splits.
-pub(crate) enum Scan<'a> {
+pub enum Scan<'a> {
     Files(&'a FileScanConfig),
     Connector(&'a ConnectorSourceExec),
 }
 
 impl<'a> Scan<'a> {
     /// Returns the node as a scan, if it is one.
-    pub(crate) fn of(node: &'a Arc<dyn ExecutionPlan>) -> Option<Self> {
+    pub fn of(node: &'a Arc<dyn ExecutionPlan>) -> Option<Self> {
         if let Some(source) = node.downcast_ref::<ConnectorSourceExec>() {
             return Some(Scan::Connector(source));
         }
@@ -74,10 +74,7 @@ impl<'a> Scan<'a> {
 }
 
 /// Calls `f` for each scan of a fragment, in index order.
-pub(crate) fn for_each_scan(
-    plan: &Arc<dyn ExecutionPlan>,
-    f: &mut dyn FnMut(Scan<'_>) -> Result<()>,
-) -> Result<()> {
+pub fn for_each_scan(plan: &Arc<dyn ExecutionPlan>, f: &mut dyn FnMut(Scan<'_>) -> Result<()>) -> Result<()> {
     plan.apply(|node| {
         if let Some(scan) = Scan::of(node) {
             f(scan)?;

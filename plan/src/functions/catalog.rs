@@ -125,7 +125,7 @@ pub fn names() -> Vec<FunctionDoc> {
         all.extend(function.names().map(|name| doc(Family::Aggregate, name, function.usage, function.doc)));
     }
     all.extend(
-        aggregate::known()
+        aggregate::documented()
             .iter()
             .map(|function| doc(Family::Aggregate, function.name, function.usage, function.doc)),
     );

@@ -17,7 +17,7 @@ mod shortest;
 pub mod builtin;
 pub mod reuse;
 pub mod zone;
-pub mod moment;
+pub mod date_time;
 pub mod ticks;
 pub mod conversion;
 pub mod declared;
@@ -31,7 +31,7 @@ pub mod json;
 pub mod window;
 pub mod aggregate;
 pub mod operators;
-pub(crate) mod relational;
+pub mod relational;
 
 mod catalog;
 

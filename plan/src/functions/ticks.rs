@@ -1,7 +1,7 @@
 //! Dates and timestamps as plain integers, for the arithmetic that needs neither a calendar nor a time zone.
 //!
 //! This is the fast way of the temporal functions. What it declines, they compute row by row with
-//! [`Moments`](super::moment::Moments), which also reports all errors.
+//! [`DateTimes`](super::date_time::DateTimes), which also reports all errors.
 
 use arrow::{
     array::{ArrayRef, Int64Array},
@@ -11,7 +11,7 @@ use arrow::{
 
 use super::{
     argument::Numbers,
-    moment::{counts, per_second, with_type},
+    date_time::{counts, per_second, with_type},
     zone::Zone,
 };
 

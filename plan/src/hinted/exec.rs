@@ -1,6 +1,6 @@
 //! The physical node that carries a join hint until the join hint rule removes it.
 //!
-//! The hint (`JoinWish`) names a strategy, such as `BROADCAST`, for the join that reads this node.
+//! The hint (`JoinStrategyHint`) names a strategy, such as `BROADCAST`, for the join that reads this node.
 
 use std::{fmt, sync::Arc};
 
@@ -18,13 +18,13 @@ use datafusion::{
     physical_planner::{ExtensionPlanner, PhysicalPlanner},
 };
 
-use super::{HintedNode, JoinWish, Wish};
+use super::{HintedNode, JoinStrategyHint, RelationHint};
 
 /// Marks its input with a join hint and passes rows through unchanged.
 #[derive(Debug, Clone)]
 pub struct HintedExec {
     pub input: Arc<dyn ExecutionPlan>,
-    pub wish: JoinWish,
+    pub hint: JoinStrategyHint,
 }
 
 /// Converts a [`HintedNode`] with a join hint to a [`HintedExec`], and drops other hints.
@@ -46,16 +46,16 @@ impl ExtensionPlanner for HintPlanner {
             return Ok(None);
         };
         let input = Arc::clone(input);
-        Ok(Some(match hinted.wish {
-            Wish::Join(wish) => Arc::new(HintedExec { input, wish }),
-            Wish::StateTtl { .. } => input,
+        Ok(Some(match hinted.hint {
+            RelationHint::Join(hint) => Arc::new(HintedExec { input, hint }),
+            RelationHint::StateTtl { .. } => input,
         }))
     }
 }
 
 impl DisplayAs for HintedExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HintedExec: {:?}", self.wish.strategy)
+        write!(f, "HintedExec: {:?}", self.hint.strategy)
     }
 }
 
@@ -86,7 +86,7 @@ impl ExecutionPlan for HintedExec {
         let Ok([input]) = <[_; 1]>::try_from(children) else {
             return internal_err!("a hint node must have exactly one input");
         };
-        Ok(Arc::new(Self { input, wish: self.wish }))
+        Ok(Arc::new(Self { input, hint: self.hint }))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

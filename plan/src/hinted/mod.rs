@@ -7,4 +7,4 @@ mod exec;
 mod node;
 
 pub use exec::{HintPlanner, HintedExec};
-pub use node::{HintedNode, JoinStrategy, JoinWish, Wish};
+pub use node::{HintedNode, JoinStrategy, JoinStrategyHint, RelationHint};

@@ -11,21 +11,21 @@ use datafusion::{
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
 pub struct HintedNode {
     pub input: LogicalPlan,
-    pub wish: Wish,
+    pub hint: RelationHint,
 }
 
 /// A query hint as it applies to one relation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd)]
-pub enum Wish {
+pub enum RelationHint {
     /// The TTL of this relation's state in the join or aggregation that reads it. Zero disables expiry.
     StateTtl { ms: u64 },
     /// The strategy for joining this relation.
-    Join(JoinWish),
+    Join(JoinStrategyHint),
 }
 
 /// A join hint for one relation. If a join has several, the first applicable one wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd)]
-pub struct JoinWish {
+pub struct JoinStrategyHint {
     pub strategy: JoinStrategy,
     /// The position among the join hints of the same `SELECT`. Lower takes priority.
     pub place: u32,
@@ -75,9 +75,9 @@ impl UserDefinedLogicalNodeCore for HintedNode {
     }
 
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.wish {
-            Wish::StateTtl { ms } => write!(f, "Hinted: state kept for {ms} ms"),
-            Wish::Join(wish) => write!(f, "Hinted: {:?}", wish.strategy),
+        match self.hint {
+            RelationHint::StateTtl { ms } => write!(f, "Hinted: state kept for {ms} ms"),
+            RelationHint::Join(hint) => write!(f, "Hinted: {:?}", hint.strategy),
         }
     }
 
@@ -85,7 +85,7 @@ impl UserDefinedLogicalNodeCore for HintedNode {
         let Ok([input]) = <[LogicalPlan; 1]>::try_from(inputs) else {
             return internal_err!("a hint node must have exactly one input");
         };
-        Ok(Self { input, wish: self.wish })
+        Ok(Self { input, hint: self.hint })
     }
 
     /// Allows all filters to be pushed below this node.

@@ -27,7 +27,7 @@ use datafusion::{
 };
 
 use super::unmatched_build_rows::emits_unmatched_build_rows;
-use crate::hinted::{HintedExec, JoinStrategy, JoinWish};
+use crate::hinted::{HintedExec, JoinStrategy, JoinStrategyHint};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -65,7 +65,7 @@ fn apply_hints(node: &Plan) -> Result<Option<Plan>> {
     let [left, right] = node.children()[..] else { return Ok(None) };
     let mut hints = Vec::new();
     for (side, input) in [(JoinSide::Left, left), (JoinSide::Right, right)] {
-        hints.extend(hints_of(input).into_iter().map(|wish| (wish.place, side, wish.strategy)));
+        hints.extend(hints_of(input).into_iter().map(|hint| (hint.place, side, hint.strategy)));
     }
     hints.sort_by_key(|(place, ..)| *place);
     for (_, side, strategy) in &hints {
@@ -85,7 +85,7 @@ fn apply_hints(node: &Plan) -> Result<Option<Plan>> {
 }
 
 /// Collects the hints on one side of a join, looking through projections and filters.
-fn hints_of(side: &Plan) -> Vec<JoinWish> {
+fn hints_of(side: &Plan) -> Vec<JoinStrategyHint> {
     let hinted = side.downcast_ref::<HintedExec>();
     let passes =
         side.downcast_ref::<ProjectionExec>().is_some() || side.downcast_ref::<FilterExec>().is_some();
@@ -93,7 +93,7 @@ fn hints_of(side: &Plan) -> Vec<JoinWish> {
         [input] if hinted.is_some() || passes => hints_of(input),
         _ => Vec::new(),
     };
-    hinted.map(|hinted| hinted.wish).into_iter().chain(below).collect()
+    hinted.map(|hinted| hinted.hint).into_iter().chain(below).collect()
 }
 
 fn apply_to_hash_join(join: &HashJoinExec, side: JoinSide, strategy: JoinStrategy) -> Result<Option<Plan>> {

@@ -22,7 +22,7 @@ use guards::{
 };
 
 pub use filter_constants::FilterConstants;
-pub(crate) use guards::remove_false_keys;
+pub use guards::remove_false_keys;
 pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
 pub use partitionwise_union::PartitionwiseUnions;

@@ -30,7 +30,7 @@ impl SqlType {
     }
 
     /// Replaces the type of each child. `replace` also gets the child's position.
-    pub(crate) fn map_children(&self, replace: impl Fn(usize, &SqlType) -> SqlType) -> SqlType {
+    pub fn map_children(&self, replace: impl Fn(usize, &SqlType) -> SqlType) -> SqlType {
         let child = |position, old: &Element| Element { sql_type: replace(position, &old.sql_type), ..*old };
         let field = |(position, old): (usize, &RowField)| RowField {
             name: old.name.clone(),
@@ -45,17 +45,17 @@ impl SqlType {
     }
 
     /// Returns whether the Arrow type has values that this type lacks.
-    pub(crate) fn has_limits(&self) -> bool {
+    pub fn has_limits(&self) -> bool {
         self.limits_digits() || *self != self.without_lengths()
     }
 
     /// Returns whether a time or timestamp at any depth has fewer digits than its Arrow type.
-    pub(crate) fn limits_digits(&self) -> bool {
+    pub fn limits_digits(&self) -> bool {
         *self != self.with_stored_digits()
     }
 
     /// Makes all strings unbounded.
-    pub(crate) fn without_lengths(&self) -> SqlType {
+    pub fn without_lengths(&self) -> SqlType {
         match self {
             SqlType::Char(_) | SqlType::Varchar(_) => SqlType::String,
             SqlType::Binary(_) | SqlType::Varbinary(_) => SqlType::Bytes,
@@ -64,7 +64,7 @@ impl SqlType {
     }
 
     /// Gives all times and timestamps the 3, 6 or 9 digits with which they are stored.
-    pub(crate) fn with_stored_digits(&self) -> SqlType {
+    pub fn with_stored_digits(&self) -> SqlType {
         let stored = |digits: &u8| digits.next_multiple_of(3).max(3);
         match self {
             SqlType::Time(digits) => SqlType::Time(stored(digits)),

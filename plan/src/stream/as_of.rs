@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_graph::table::TableDescriptor;
 
 use super::fragment::TimedRows;
-use crate::versions::Asking;
+use crate::versions::AsyncLookup;
 
 /// The column that a lookup join appends to a changelog, before the weight: how many rows the lookup found.
 pub const MATCHES: &str = "__matches";
@@ -39,7 +39,7 @@ pub struct LookupJoinSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LookupByKey {
     pub key: Vec<KeyColumn>,
-    pub asking: Asking,
+    pub async_lookup: AsyncLookup,
 }
 
 /// One column of a lookup key.

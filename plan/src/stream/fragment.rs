@@ -22,7 +22,7 @@ use crate::panes::{Panes, WindowBound};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StreamFragment {
     /// The input of the chain.
-    pub head: Head,
+    pub input: ChainInput,
     /// The operators, in the order in which rows pass through them.
     pub chain: Vec<OperatorSpec>,
     /// Whether the output is a changelog. It then has a weight column, in which 1 inserts a row and -1
@@ -36,7 +36,7 @@ pub struct StreamFragment {
 
 /// The input of an operator chain: a source, input edges or a two-input operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Head {
+pub enum ChainInput {
     /// A scan. Subtask `i` runs partition `i`, and the job graph stores the splits separately.
     Source {
         /// Identifies the split positions in a checkpoint (see [`OperatorSpec::uid`]).
@@ -52,19 +52,19 @@ pub enum Head {
         columns: Bytes,
     },
     /// A two-input operator, whose output feeds the chain.
-    Pair {
-        left: PairInput,
-        right: PairInput,
+    TwoInput {
+        left: TwoInputSide,
+        right: TwoInputSide,
         /// Identifies the operator's state in a checkpoint.
         uid: String,
         name: String,
-        kind: PairKind,
+        kind: TwoInputKind,
     },
 }
 
 /// One input of a two-input operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PairInput {
+pub struct TwoInputSide {
     pub edges: Vec<EdgeId>,
     /// The input schema, encoded as an `EmptyExec`.
     pub columns: Bytes,
@@ -72,7 +72,7 @@ pub struct PairInput {
 
 /// The kinds of two-input operators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PairKind {
+pub enum TwoInputKind {
     /// Joins the rows of a window when the watermark closes it.
     WindowJoin(Box<WindowJoinSpec>),
     /// Joins rows within a time interval of each other, as they arrive.
@@ -321,12 +321,14 @@ pub enum OutputColumn {
     Aggregate(u32),
 }
 
-impl PairKind {
+impl TwoInputKind {
     /// Returns whether the operator drops late rows.
     pub fn leaves_out_late_rows(&self) -> bool {
         match self {
-            PairKind::WindowJoin(_) | PairKind::IntervalJoin(_) | PairKind::TemporalJoin(_) => true,
-            PairKind::Join(_) => false,
+            TwoInputKind::WindowJoin(_) | TwoInputKind::IntervalJoin(_) | TwoInputKind::TemporalJoin(_) => {
+                true
+            }
+            TwoInputKind::Join(_) => false,
         }
     }
 }
@@ -337,7 +339,7 @@ impl OperatorKind {
     pub fn leaves_out_late_rows(&self) -> bool {
         match self {
             OperatorKind::WindowAggregate(aggregate) => matches!(aggregate.phase, Phase::Single { .. }),
-            OperatorKind::OverPartitions(over) => over.settled.is_some(),
+            OperatorKind::OverPartitions(over) => over.event_time.is_some(),
             OperatorKind::SessionAggregate(_)
             | OperatorKind::AssignSessions(_)
             | OperatorKind::OverAggregate(_)

@@ -82,7 +82,7 @@ pub struct OverPartitionsSpec {
     /// The `PARTITION BY` expressions that all functions share.
     pub keys: Vec<Bytes>,
     /// Set if a row's result is final once the watermark passes it. The output is then append-only.
-    pub settled: Option<Settled>,
+    pub event_time: Option<EventTimeOver>,
     /// The output schema (input columns, then functions), encoded as an `EmptyExec`.
     pub columns: Bytes,
 }
@@ -103,7 +103,7 @@ pub struct OverByArrivalSpec {
 /// Describes `OVER` functions that read no later rows in event time order, so that their results never
 /// change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Settled {
+pub struct EventTimeOver {
     /// Index of the event time column.
     pub time: u32,
     /// The number of preceding rows that the functions read. `None` means all of them.

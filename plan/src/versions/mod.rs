@@ -4,12 +4,12 @@
 //! Both are ordinary joins with an [`AsOf`] node on the right side, so DataFusion's join rules apply. A
 //! temporal join also has a marker condition ([`at`]) that names its time columns.
 
-mod asking;
+mod async_lookup;
 mod condition;
 mod lower;
 mod node;
 
-pub use asking::{AskAgain, Asking, AskingHint};
+pub use async_lookup::{AsyncLookup, AsyncLookupHint, LookupRetry};
 pub use condition::{at, times_of};
 pub use lower::lower;
 pub use node::{AsOf, AsOfTime, Dimension};

@@ -14,7 +14,7 @@ use datafusion::{
 };
 use thalweg_graph::{sql_error::Position, table::TableDescriptor};
 
-use super::AskingHint;
+use super::AsyncLookupHint;
 
 /// Catalog information about the table or view on the right side of a lookup or temporal join.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct Dimension {
     /// For a versioned view, its plan without the deduplication.
     pub versions: Option<LogicalPlan>,
     /// The settings from the `LOOKUP` hint.
-    pub asking: Option<AskingHint>,
+    pub async_lookup: Option<AsyncLookupHint>,
 }
 
 /// The kind of time in `FOR SYSTEM_TIME AS OF`.

@@ -1,7 +1,7 @@
 //! Builds a streaming task from its descriptor: creates the operator chain, restores its state, and opens its
 //! source or input edges.
 //!
-//! The fragment is the planner's description of the chain and its input (`Head`). The manifest is the
+//! The fragment is the planner's description of the chain and its input (`ChainInput`). The manifest is the
 //! metadata of the checkpoint to restore. `TaskError` is the error type: the task failed or was cancelled.
 
 use std::{
@@ -30,7 +30,9 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     exec::{ConnectorSourceExec, codec, own_partition, put_splits},
-    stream::{Head, OperatorKind, OperatorSpec, StreamFragment, WatermarkAlignment, changelog::with_weight},
+    stream::{
+        ChainInput, OperatorKind, OperatorSpec, StreamFragment, WatermarkAlignment, changelog::with_weight,
+    },
 };
 use tokio::sync::{mpsc, watch};
 
@@ -128,8 +130,8 @@ impl StreamingParts<'_> {
         );
         let opener =
             InputOpener { descriptor: self.descriptor, context: self.context, connectors: &connectors };
-        let input = match &fragment.head {
-            Head::Source { uid, plan, .. } => {
+        let input = match &fragment.input {
+            ChainInput::Source { uid, plan, .. } => {
                 let restored = manifest.as_ref().map(|manifest| positions(manifest, uid));
                 let counters = Arc::clone(&self.gates.counters);
                 let source = opener
@@ -139,11 +141,11 @@ impl StreamingParts<'_> {
                     .map(|spec| Alignment::new(spec, self.descriptor.attempt, self.leader, self.allowed));
                 TaskInput::Source(source.aligned(alignment))
             }
-            Head::Edges { edges, columns } => {
+            ChainInput::Edges { edges, columns } => {
                 let producers = opener.producers(&self.gates, Side::Left, edges, columns)?;
                 TaskInput::Edges(EdgeInput::new(producers))
             }
-            Head::Pair { left, right, .. } => {
+            ChainInput::TwoInput { left, right, .. } => {
                 let mut producers = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
                 producers.extend(opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?);
                 TaskInput::Edges(EdgeInput::new(producers))
@@ -212,15 +214,15 @@ impl StreamingParts<'_> {
             lookups,
         };
         let schema = |columns: &[u8]| Ok(codec::decode(columns, &self.context)?.schema());
-        let chain = match &fragment.head {
-            Head::Source { plan, updating, .. } => schema(plan).and_then(|columns| {
+        let chain = match &fragment.input {
+            ChainInput::Source { plan, updating, .. } => schema(plan).and_then(|columns| {
                 let columns = if *updating { with_weight(&columns) } else { columns };
                 building.chain(&fragment.chain, columns)
             }),
-            Head::Edges { columns, .. } => {
+            ChainInput::Edges { columns, .. } => {
                 schema(columns).and_then(|columns| building.chain(&fragment.chain, columns))
             }
-            Head::Pair { left, right, uid, name, kind } => {
+            ChainInput::TwoInput { left, right, uid, name, kind } => {
                 schema(&left.columns).and_then(|left| Ok([left, schema(&right.columns)?])).and_then(
                     |inputs| building.pair_chain(&PairSpec { uid, name, kind, inputs }, &fragment.chain),
                 )

@@ -70,7 +70,7 @@ fn open_by_key(
     let (source, KeyedLookup { cache, max_retries }) =
         connectors.open_keyed_lookup(&spec.table, &projection, &key)?;
     let runner = LookupRunner { source, max_retries, table: spec.table.path.to_string() };
-    Ok((runner.listen(by_key.asking.capacity, response_ready), cache))
+    Ok((runner.listen(by_key.async_lookup.capacity, response_ready), cache))
 }
 
 /// Loads a whole table into memory for a lookup join.

@@ -8,7 +8,7 @@ use thalweg_graph::{
     catalog::{Change, Definition},
     sql_error::SqlErrorCode,
 };
-use thalweg_plan::session::check_edit;
+use thalweg_sql::session::check_edit;
 
 /// Checks the definitions in a change and encrypts their secrets.
 pub fn admit(mut change: Change, keyring: &Keyring) -> Result<Change, SqlError> {

@@ -23,7 +23,7 @@ use thalweg_graph::{
     options::CATALOG_DIR,
     sql_error::SqlErrorCode,
 };
-use thalweg_plan::catalog::{CatalogStore, CatalogStores};
+use thalweg_sql::catalog::{CatalogStore, CatalogStores};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep},

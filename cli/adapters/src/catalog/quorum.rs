@@ -14,8 +14,8 @@ use thalweg_graph::{
     SqlError,
     catalog::{Change, Contents, LASTING},
 };
-use thalweg_plan::catalog::{CatalogStore, CatalogStores};
 use thalweg_scheduler::catalogs::{CatalogAccess, Purpose};
+use thalweg_sql::catalog::{CatalogStore, CatalogStores};
 
 use super::admission::{admit, refuse_options};
 

@@ -10,11 +10,12 @@ use std::{
 
 use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{Options, table::TableDescriptor};
-use thalweg_plan::{Session, Target, session::ParsedTables};
+use thalweg_plan::Target;
 use thalweg_scheduler::{
     catalogs::CatalogAccess,
     schedules::{Probe, Scope},
 };
+use thalweg_sql::{Session, session::ParsedTables};
 use tokio::{task::spawn_blocking, time::Instant};
 
 use super::ProbeError;

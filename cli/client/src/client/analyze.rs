@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result};
 use thalweg_adapters::statistics;
 use thalweg_graph::{JobId, SqlError};
-use thalweg_plan::{Statement, session::Analysis};
+use thalweg_sql::{Statement, session::Analysis};
 use tokio::sync::oneshot;
 
 use super::{Client, Execution};

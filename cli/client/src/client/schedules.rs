@@ -6,20 +6,20 @@ use thalweg_graph::{
     secret::{MASK, is_secret},
     sql_error::{Position, SqlErrorCode},
 };
-use thalweg_plan::{
-    catalog::Name,
-    session::{Preamble, Rows},
-    sql::{
-        command::{Setting, ShowFilter},
-        schedule::{
-            CreateSchedule, IfTaken, ScheduleBody, ScheduleChange, ScheduleCommand, show_create_schedule,
-        },
-    },
-};
 use thalweg_scheduler::schedules::{Condition, Schedule};
 use thalweg_schedules::{
     settings,
     status::{Details, date},
+};
+use thalweg_sql::{
+    catalog::Name,
+    parser::{
+        command::{Setting, ShowFilter},
+        schedule::{
+            CreateSchedule, IfExists, ScheduleBody, ScheduleChange, ScheduleCommand, show_create_schedule,
+        },
+    },
+    session::{Preamble, Rows},
 };
 
 use super::{Client, Execution};
@@ -62,7 +62,7 @@ impl Client {
     }
 
     async fn create_schedule(&self, rest: &Rest, create: &CreateSchedule) -> Result<Execution> {
-        let CreateSchedule { name, if_taken, settings: given, body } = create;
+        let CreateSchedule { name, if_exists, settings: given, body } = create;
         let mut schedule = to_schedule(name.last(), "", Vec::new(), given)?;
         let awaited: Vec<&str> = schedule.when.iter().filter_map(Condition::table).collect();
         let Preamble { script: preamble, copied } = self.session.preamble(body, &awaited);
@@ -70,12 +70,12 @@ impl Client {
         let taken = self.options_for(&schedule);
         schedule.configuration = taken.overridden_by(&schedule.configuration);
 
-        let exists = *if_taken != IfTaken::Fail && rest.find_schedule(name.last()).await?.is_some();
-        let saved = match (if_taken, exists) {
-            (IfTaken::Keep, true) => {
+        let exists = *if_exists != IfExists::Fail && rest.find_schedule(name.last()).await?.is_some();
+        let saved = match (if_exists, exists) {
+            (IfExists::Keep, true) => {
                 return Ok(info(format!("Schedule {name} exists already, and stays as it is.")));
             }
-            (IfTaken::Replace, true) => rest.replace_schedule(&schedule, false).await,
+            (IfExists::Replace, true) => rest.replace_schedule(&schedule, false).await,
             _ => {
                 refuse_masks(given)?;
                 rest.create_schedule(&schedule, false, false).await

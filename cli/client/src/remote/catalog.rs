@@ -12,7 +12,7 @@ use thalweg_graph::{
     catalog::{Change, Contents, LASTING, Object},
     sql_error::SqlErrorCode,
 };
-use thalweg_plan::catalog::{CatalogStore, CatalogStores};
+use thalweg_sql::catalog::{CatalogStore, CatalogStores};
 use tokio::sync::Mutex;
 
 use super::rest::{Refusal, Rest};

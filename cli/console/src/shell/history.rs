@@ -14,7 +14,7 @@ use thalweg_graph::{
     catalog::LASTING,
     secret::{MASK, is_plain_secret},
 };
-use thalweg_plan::catalog::Catalogs;
+use thalweg_sql::catalog::Catalogs;
 
 use super::lexer::{Kind, Token, tokens};
 

@@ -2,7 +2,7 @@
 //! the block of a schedule at `END;`.
 
 use reedline::ValidationResult;
-use thalweg_plan::sql::awaits_end;
+use thalweg_sql::parser::awaits_end;
 
 use super::lexer::{Kind, tokens};
 

@@ -6,8 +6,8 @@ use anyhow::{Result, anyhow};
 use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::Options;
-use thalweg_plan::Session;
 use thalweg_process::interrupt::{Shutdown, interruptible};
+use thalweg_sql::Session;
 
 use super::{
     application::{self, Ending},

@@ -13,8 +13,8 @@ use thalweg_client::{
 use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::Options;
-use thalweg_plan::{Session, StatementKind};
 use thalweg_process::interrupt::{Shutdown, interruptible};
+use thalweg_sql::{Session, StatementKind};
 use thalweg_yarn::{Error, application::Application};
 use tokio::time::timeout;
 

@@ -361,7 +361,9 @@ mod tests {
     async fn a_failed_write_is_reported_by_the_next_call() {
         let mut writer = Local::default().create("/dev/full").await.unwrap();
         writer.write(Bytes::from_static(b"1")).await.unwrap();
-        assert!(matches!(writer.close().await, Err(Error::DiskFull { .. })));
+        let error = writer.close().await.unwrap_err();
+        assert!(matches!(error, Error::DiskFull { .. }), "{error:?}");
+        assert_eq!(error.kind(), thalweg_graph::FailureKind::ResourceExhausted);
     }
 
     #[tokio::test]

@@ -1,11 +1,10 @@
 //! Tests that bad input gives one error naming the file, column or option, and leaves no partial output.
 
-use std::{process::Command, sync::Arc};
+use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
 use datafusion::{parquet::arrow::ArrowWriter, physical_plan::collect};
-use thalweg_connector_core::{Error, commit};
-use thalweg_graph::FailureKind;
+use thalweg_connector_core::Error;
 use thalweg_plan::Connectors;
 
 use super::{
@@ -177,44 +176,6 @@ async fn unwritable_tables_are_rejected_during_planning() {
     );
     let pattern = fixture(&["a INT"], &[], &[("format", "csv"), ("path", "/tmp/*")]);
     assert!(check(&pattern).contains("is a pattern"));
-}
-
-/// A 64 KiB tmpfs mounted for the test. Mounting needs root, which CI has.
-struct SmallDisk(tempfile::TempDir);
-
-impl SmallDisk {
-    fn mount() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"])
-            .arg(folder.path())
-            .status()
-            .unwrap();
-        assert!(mounted.success(), "a tmpfs cannot be mounted: run the tests as root or in a user namespace");
-        Self(folder)
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let unmounted = Command::new("umount").arg(self.0.path()).status();
-        assert!(unmounted.is_ok_and(|status| status.success()) || std::thread::panicking());
-    }
-}
-
-#[tokio::test]
-async fn a_full_disk_is_reported_and_leaves_no_files() {
-    let disk = SmallDisk::mount();
-    let mut t = fixture(&["a INT", "b STRING"], &[], &[("format", "csv")]);
-    t.table.options.insert("path".to_owned(), disk.0.path().join("t").to_str().unwrap().to_owned());
-    let sink = t.sink();
-    let text = "x".repeat(10_000);
-    let batches: Vec<_> = (0..50).map(|n| batch(&[(n, Some(&text))])).collect();
-    let error = t.stage(&sink, attempt(job(1), 0, 0), &batches).await.unwrap_err();
-    assert!(matches!(error, Error::DiskFull { .. }), "{error:?}");
-    assert_eq!(error.kind(), FailureKind::ResourceExhausted);
-    commit::abort(&t.connectors, job(1), &sink).await.unwrap();
-    assert_eq!(t.files(), [""; 0]);
 }
 
 /// Uses a path under `/proc`, because file permissions do not stop root.

@@ -64,6 +64,10 @@ impl Connector for DatagenConnector {
         Datagen::of(table).map(drop)
     }
 
+    fn is_generator(&self) -> bool {
+        true
+    }
+
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         Datagen::of(table).ok().is_none_or(|datagen| datagen.numbering.end.is_some())
     }

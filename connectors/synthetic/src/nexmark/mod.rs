@@ -59,6 +59,10 @@ impl Connector for NexmarkConnector {
         columns::columns(&schema, options.only).map(drop)
     }
 
+    fn is_generator(&self) -> bool {
+        true
+    }
+
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         NexmarkOptions::of(table).ok().is_none_or(|options| options.is_bounded())
     }

@@ -24,7 +24,7 @@ use thalweg_graph::{
     change_kind::{ChangeKind, changes},
     table::{Committable, SinkDescriptor, TableDescriptor},
 };
-use thalweg_plan::{changes::Changes, stream::changelog::is_updating};
+use thalweg_plan::{changelog_mode::ChangelogMode, stream::changelog::is_updating};
 
 use self::value::Formatter;
 
@@ -54,8 +54,8 @@ impl Connector for PrintConnector {
         refuse_overwrite(sink)
     }
 
-    fn sink_changes(&self, _table: &TableDescriptor) -> Result<Changes> {
-        Ok(Changes::All)
+    fn sink_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {
+        Ok(ChangelogMode::All)
     }
 
     async fn open_writer(&self, _env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {

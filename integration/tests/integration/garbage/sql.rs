@@ -9,7 +9,7 @@ use std::{
 
 use proptest::{collection::vec, prelude::*, sample::select};
 use thalweg_integration::checkout;
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use super::{mutate, mutations};
 

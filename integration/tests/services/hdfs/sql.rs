@@ -14,7 +14,7 @@ use thalweg_integration::{
     processes::{Cluster, ClusterConfig},
     web_hdfs::WebHdfs,
 };
-use thalweg_plan::Session;
+use thalweg_sql::Session;
 
 use super::cluster_config;
 

@@ -46,7 +46,7 @@ use super::argument::Kind;
 
 /// The documentation entry of an aggregate or window function that DataFusion implements.
 #[derive(Debug, Clone, Copy)]
-pub struct Known {
+pub struct DocumentedFunction {
     /// The name in lower case.
     pub name: &'static str,
     /// The call syntax shown in `docs/sql/functions.md`.
@@ -56,30 +56,30 @@ pub struct Known {
 }
 
 /// Returns the aggregate functions whose DataFusion types need no adjustment.
-pub fn known() -> [Known; 9] {
-    let known = |name, usage, doc| Known { name, usage, doc };
+pub fn documented() -> [DocumentedFunction; 9] {
+    let documented = |name, usage, doc| DocumentedFunction { name, usage, doc };
     [
-        known(
+        documented(
             "count",
             "COUNT(*), COUNT([DISTINCT] value, ...)",
             "The number of rows in which no argument is NULL.",
         ),
-        known("min", "MIN(value)", "The smallest value."),
-        known("max", "MAX(value)", "The largest value."),
-        known(
+        documented("min", "MIN(value)", "The smallest value."),
+        documented("max", "MAX(value)", "The largest value."),
+        documented(
             "array_agg",
             "ARRAY_AGG([DISTINCT] value [ORDER BY ...] [{RESPECT | IGNORE} NULLS])",
             "An array of all values, including NULLs by default. NULL if there are no rows.",
         ),
-        known("first_value", "FIRST_VALUE(value)", "The first value that is not NULL."),
-        known("last_value", "LAST_VALUE(value)", "The last value that is not NULL."),
-        known(
+        documented("first_value", "FIRST_VALUE(value)", "The first value that is not NULL."),
+        documented("last_value", "LAST_VALUE(value)", "The last value that is not NULL."),
+        documented(
             "grouping",
             "GROUPING(key, ...)",
             "A bit mask with a 1 for each key that is not in the row's grouping set.",
         ),
-        known("grouping_id", "GROUPING_ID(key, ...)", "The same as GROUPING."),
-        known("group_id", "GROUP_ID()", "Numbers the repetitions of a grouping set, from 0."),
+        documented("grouping_id", "GROUPING_ID(key, ...)", "The same as GROUPING."),
+        documented("group_id", "GROUP_ID()", "Numbers the repetitions of a grouping set, from 0."),
     ]
 }
 

@@ -9,7 +9,7 @@ mod lists;
 mod access;
 mod choice;
 mod edit;
-pub(crate) mod elements;
+pub mod elements;
 mod map;
 mod order;
 mod row;
@@ -27,12 +27,12 @@ use typing::{
     first, item, maps, two_arrays,
 };
 
-pub(crate) use choice::by_position;
+pub use choice::by_position;
 pub use keys::Comparable;
 pub(crate) use planner::NestedSyntax;
-pub(crate) use rewrite::{MapEquality, NestedRewrite};
-pub(crate) use row::{field_of, with_names_of};
-pub(crate) use typing::entry_of;
+pub use rewrite::{MapEquality, NestedRewrite};
+pub use row::{field_of, with_names_of};
+pub use typing::entry_of;
 
 /// Returns DataFusion's collection functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
@@ -67,7 +67,7 @@ pub fn functions() -> Vec<Builtin> {
 }
 
 /// Returns `MAP_UNION` with the result type that legacy state holds: that of its first argument.
-pub(crate) fn legacy_map_union() -> Builtin {
+pub fn legacy_map_union() -> Builtin {
     Builtin::internal("map_union", map::union)
         .takes_checked(|given| maps(&vec![first(given)?; given.len()]))
         .returns_by(first)

@@ -14,7 +14,7 @@ use crate::{
     functions::{
         argument::{Bytes, Text, binaries, slices, texts},
         characters::{self, split_after},
-        moment::per_second,
+        date_time::per_second,
     },
     sql_type::SqlType,
 };

@@ -15,7 +15,7 @@ use datafusion::common::{Result, plan_err};
 use super::{Session, decimal::parse_decimal};
 use crate::functions::{
     argument::{Text, booleans, numbers, type_name},
-    moment::{days_of, timestamps},
+    date_time::{days_of, timestamps},
 };
 
 /// Casts a string column to `target`.

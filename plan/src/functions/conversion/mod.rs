@@ -26,7 +26,7 @@ use datafusion::common::{Result, exec_err, plan_err};
 use super::{
     argument::{Call, Kind, slices},
     builtin::Builtin,
-    moment::{Moments, per_second, timestamps},
+    date_time::{DateTimes, per_second, timestamps},
     ticks::Ticks,
     zone::Zone,
 };
@@ -35,10 +35,10 @@ use crate::sql_type::SqlType;
 pub use super::exact::fits;
 pub(crate) use common_decimals::{CommonDecimals, guarded_cast};
 pub use decimal::parse_decimal;
-pub(crate) use fit::fit;
+pub use fit::fit;
 pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;
-pub(crate) use nested::map_children;
+pub use nested::map_children;
 pub use rewrite::{CastRewrite, cast_expr, needs_own};
 pub(crate) use rewrite::{cast_call, cast_parts};
 pub use to_text::{Writer, write_double};
@@ -134,7 +134,7 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
             Ok(arrow::compute::cast(&fit::cut_fraction(column, per_second(*unit))?, target)?)
         }
         (DataType::Timestamp(..) | DataType::Date32 | DataType::Time32(_) | DataType::Time64(_), _) => {
-            from_moment(column, target, session)
+            from_date_time(column, target, session)
         }
         _ => number::cast(column, target),
     }
@@ -161,19 +161,19 @@ fn from_nested(column: &ArrayRef, target: &DataType, session: &Session) -> Resul
     Ok(arrow::compute::concat(&rows.iter().map(AsRef::as_ref).collect::<Vec<_>>())?)
 }
 
-fn from_moment(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
+fn from_date_time(column: &ArrayRef, target: &DataType, session: &Session) -> Result<ArrayRef> {
     if *target == DataType::Date32
         && let Some(dates) = Ticks::of(column, session.zone).and_then(|ticks| ticks.dates())
     {
         return Ok(dates);
     }
-    let moments = Moments::of(column, session.zone)?;
+    let date_times = DateTimes::of(column, session.zone)?;
     if matches!(target, DataType::Timestamp(..)) {
-        return timestamps(target, session.zone, column.len(), |row| moments.get(row));
+        return timestamps(target, session.zone, column.len(), |row| date_times.get(row));
     }
     // Convert to a local timestamp first, then let Arrow extract the date or time.
     let local = DataType::Timestamp(arrow::datatypes::TimeUnit::Microsecond, None);
-    let local = timestamps(&local, session.zone, column.len(), |row| moments.get(row))?;
+    let local = timestamps(&local, session.zone, column.len(), |row| date_times.get(row))?;
     Ok(arrow::compute::cast(&local, target)?)
 }
 

@@ -21,8 +21,8 @@ use crate::{
     functions::{
         argument::{Bytes, Text, texts, type_name},
         characters::push_lossy,
+        date_time::{DateTimes, write_date, write_time, write_timestamp},
         exact::fits,
-        moment::{Moments, write_date, write_time, write_timestamp},
         numerals::{push_decimal, push_integer},
         shortest::push_real,
         zone::Zone,
@@ -50,9 +50,9 @@ enum Shape {
     /// Strings in another layout.
     Text,
     Bytes,
-    Date(Moments),
-    Time(Moments, usize),
-    Timestamp(Moments, usize),
+    Date(DateTimes),
+    Time(DateTimes, usize),
+    Timestamp(DateTimes, usize),
     Months,
     Interval,
     List(Box<Writer>),
@@ -63,7 +63,7 @@ enum Shape {
 impl Writer {
     /// Creates a writer for `column`. TIMESTAMP_LTZ values are shown in `zone`.
     pub fn of(column: &ArrayRef, zone: Zone) -> Result<Writer> {
-        let moments = || Moments::of(column, zone);
+        let date_times = || DateTimes::of(column, zone);
         let shape = match column.data_type() {
             DataType::Boolean => Shape::Boolean(column.as_boolean().clone()),
             DataType::Float32 => Shape::Float(column.as_primitive().clone()),
@@ -72,9 +72,9 @@ impl Writer {
             DataType::UInt64 => {
                 Shape::Decimal(cast(column, &DataType::Decimal128(20, 0))?.as_primitive().clone())
             }
-            DataType::Date32 => Shape::Date(moments()?),
-            DataType::Time32(unit) | DataType::Time64(unit) => Shape::Time(moments()?, digits(*unit)),
-            DataType::Timestamp(unit, _) => Shape::Timestamp(moments()?, digits(*unit)),
+            DataType::Date32 => Shape::Date(date_times()?),
+            DataType::Time32(unit) | DataType::Time64(unit) => Shape::Time(date_times()?, digits(*unit)),
+            DataType::Timestamp(unit, _) => Shape::Timestamp(date_times()?, digits(*unit)),
             DataType::Interval(IntervalUnit::YearMonth) => Shape::Months,
             DataType::Interval(IntervalUnit::MonthDayNano) => Shape::Interval,
             DataType::List(_) => Shape::List(Box::new(Writer::of(column.as_list::<i32>().values(), zone)?)),
@@ -164,16 +164,21 @@ impl Writer {
                 let bytes = Bytes::of(&self.column)?.get(row).unwrap_or_default();
                 push_lossy(bytes, out);
             }
-            Shape::Date(moments) => moments.get(row)?.into_iter().for_each(|moment| write_date(moment, out)),
-            Shape::Time(moments, digits) => {
+            Shape::Date(date_times) => {
+                date_times.get(row)?.into_iter().for_each(|date_time| write_date(date_time, out))
+            }
+            Shape::Time(date_times, digits) => {
                 // Flink 2.2 shows no fraction of a TIME, so show one only if it is not zero.
-                moments.get(row)?.into_iter().for_each(|moment| {
-                    let whole = chrono::Timelike::nanosecond(&moment) == 0;
-                    write_time(moment, if whole { 0 } else { *digits }, out);
+                date_times.get(row)?.into_iter().for_each(|date_time| {
+                    let whole = chrono::Timelike::nanosecond(&date_time) == 0;
+                    write_time(date_time, if whole { 0 } else { *digits }, out);
                 });
             }
-            Shape::Timestamp(moments, digits) => {
-                moments.get(row)?.into_iter().for_each(|moment| write_timestamp(moment, *digits, out));
+            Shape::Timestamp(date_times, digits) => {
+                date_times
+                    .get(row)?
+                    .into_iter()
+                    .for_each(|date_time| write_timestamp(date_time, *digits, out));
             }
             Shape::Months => {
                 write_months(self.column.as_primitive::<IntervalYearMonthType>().value(row), out)

@@ -52,7 +52,7 @@ impl DeclaredTypes {
     }
 
     /// Returns the type of an expression over the columns of `schema`, which have the given `types`.
-    pub(crate) fn expression(&self, expr: &Expr, schema: &DFSchema, types: &[SqlType]) -> SqlType {
+    pub fn expression(&self, expr: &Expr, schema: &DFSchema, types: &[SqlType]) -> SqlType {
         let columns = schema.columns().into_iter().zip(types.iter().cloned()).collect();
         Scope { tables: self, schema: schema.clone(), columns, outer: &[] }.type_of(expr)
     }

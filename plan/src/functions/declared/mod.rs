@@ -8,5 +8,5 @@ mod calls;
 mod infer;
 mod apply;
 
-pub(crate) use calls::TypedCall;
+pub use calls::TypedCall;
 pub use infer::DeclaredTypes;

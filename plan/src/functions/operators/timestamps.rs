@@ -14,7 +14,7 @@ use datafusion::{
 
 use crate::{
     bare_expr::uncast,
-    functions::{declared::TypedCall, moment::per_second},
+    functions::{date_time::per_second, declared::TypedCall},
     sql_type::SqlType,
 };
 

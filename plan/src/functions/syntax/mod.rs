@@ -23,7 +23,7 @@ pub use parse::{parse_infix, parse_prefix};
 pub use rewrite::{
     LEGACY_IF_NULL, keep_legacy_if_null, name_database, rewrite, rewrite_expr, write_like_pattern,
 };
-pub(crate) use rows::{row, row_fields};
+pub use rows::{row, row_fields};
 
 /// Builds a function call with positional arguments.
 fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {

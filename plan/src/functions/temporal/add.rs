@@ -12,7 +12,7 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use super::unit::Unit;
 use crate::functions::{
     argument::{Call, numbers},
-    moment::{Moments, days_of, per_second, timestamps},
+    date_time::{DateTimes, days_of, per_second, timestamps},
     prepared::Prepared,
     ticks::{SECOND_NANOS, Ticks},
     zone::Zone,
@@ -25,12 +25,12 @@ pub fn timestampadd(call: &Call) -> Result<ArrayRef> {
         return Ok(sums);
     }
     let (mut units, counts) = (Prepared::new(call.text(0)?), call.integers(1)?);
-    let moments = Moments::of(&call.column(2)?, zone)?;
+    let date_times = DateTimes::of(&call.column(2)?, zone)?;
     let mut later = |row: usize| {
-        let (Some(count), Some(moment)) = (counts.get(row), moments.get(row)?) else { return Ok(None) };
+        let (Some(count), Some(date_time)) = (counts.get(row), date_times.get(row)?) else { return Ok(None) };
         let Some(&mut unit) = units.try_get(row, Unit::named)? else { return Ok(None) };
-        let out_of_range = || exec_datafusion_err!("cannot add {count} {unit:?} to `{moment}`");
-        add(moment, unit, count).map(Some).ok_or_else(out_of_range)
+        let out_of_range = || exec_datafusion_err!("cannot add {count} {unit:?} to `{date_time}`");
+        add(date_time, unit, count).map(Some).ok_or_else(out_of_range)
     };
     match call.return_type {
         DataType::Date32 => numbers::<Date32Type>(call.rows, |row| Ok(later(row)?.map(days_of))),
@@ -52,16 +52,16 @@ fn add_ticks(call: &Call, zone: Zone) -> Option<ArrayRef> {
     sums?.into_column(call.return_type)
 }
 
-/// Adds `count` units to `moment`, clamping the day to the end of the month. Returns `None` on overflow, or
+/// Adds `count` units to `date_time`, clamping the day to the end of the month. Returns `None` on overflow, or
 /// if the unit is not a duration.
-pub fn add(moment: NaiveDateTime, unit: Unit, count: i64) -> Option<NaiveDateTime> {
+pub fn add(date_time: NaiveDateTime, unit: Unit, count: i64) -> Option<NaiveDateTime> {
     if let Some(months) = unit.months() {
         let months = count.checked_mul(months.into())?;
         let distance = Months::new(u32::try_from(months.unsigned_abs()).ok()?);
         return if months < 0 {
-            moment.checked_sub_months(distance)
+            date_time.checked_sub_months(distance)
         } else {
-            moment.checked_add_months(distance)
+            date_time.checked_add_months(distance)
         };
     }
     // Use seconds if possible, because 64-bit nanoseconds span only 292 years.
@@ -71,7 +71,7 @@ pub fn add(moment: NaiveDateTime, unit: Unit, count: i64) -> Option<NaiveDateTim
         }
         nanos => TimeDelta::nanoseconds(count.checked_mul(nanos)?),
     };
-    moment.checked_add_signed(delta)
+    date_time.checked_add_signed(delta)
 }
 
 /// Computes `time + interval`, wrapping around at midnight.
@@ -85,13 +85,15 @@ pub fn time_minus(call: &Call) -> Result<ArrayRef> {
 }
 
 fn shift_time(call: &Call, sign: i64) -> Result<ArrayRef> {
-    let moments = Moments::of(&call.column(0)?, Zone::UTC)?;
+    let date_times = DateTimes::of(&call.column(0)?, Zone::UTC)?;
     let interval_type = DataType::Interval(arrow::datatypes::IntervalUnit::MonthDayNano);
     let intervals = arrow::compute::cast(&call.column(1)?, &interval_type)?;
     let intervals = intervals.as_primitive::<IntervalMonthDayNanoType>();
     times(call.return_type, call.rows, |row| {
-        let Some(moment) = moments.get(row)?.filter(|_| !intervals.is_null(row)) else { return Ok(None) };
-        Ok(Some(moment + TimeDelta::nanoseconds(sign * intervals.value(row).nanoseconds)))
+        let Some(date_time) = date_times.get(row)?.filter(|_| !intervals.is_null(row)) else {
+            return Ok(None);
+        };
+        Ok(Some(date_time + TimeDelta::nanoseconds(sign * intervals.value(row).nanoseconds)))
     })
 }
 
@@ -107,9 +109,9 @@ pub fn times(
     };
     let per_second = per_second(unit);
     let counts = (0..rows).map(|row| {
-        let count = |moment: NaiveDateTime| {
-            let seconds = i64::from(moment.num_seconds_from_midnight());
-            seconds * per_second + i64::from(moment.nanosecond()) / (1_000_000_000 / per_second)
+        let count = |date_time: NaiveDateTime| {
+            let seconds = i64::from(date_time.num_seconds_from_midnight());
+            seconds * per_second + i64::from(date_time.nanosecond()) / (1_000_000_000 / per_second)
         };
         Ok(value(row)?.map(count))
     });

@@ -19,7 +19,7 @@ use datafusion::{
     },
 };
 
-use crate::functions::{argument::Call, builtin::Builtin, moment::days_of, zone::Zone};
+use crate::functions::{argument::Call, builtin::Builtin, date_time::days_of, zone::Zone};
 
 /// A current-time function that the planner folds to the query's start time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -13,7 +13,7 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use super::{add::add, unit::Unit};
 use crate::functions::{
     argument::{Call, booleans, numbers},
-    moment::Moments,
+    date_time::DateTimes,
     prepared::Prepared,
     ticks::{SECOND_NANOS, Ticks},
     zone::Zone,
@@ -26,7 +26,8 @@ pub fn timestampdiff(call: &Call) -> Result<ArrayRef> {
     if let Some(differences) = Unit::constant(units).and_then(|unit| subtract_ticks(unit, &from, &to, zone)) {
         return Ok(Arc::new(differences));
     }
-    let (mut units, from, to) = (Prepared::new(units), Moments::of(&from, zone)?, Moments::of(&to, zone)?);
+    let (mut units, from, to) =
+        (Prepared::new(units), DateTimes::of(&from, zone)?, DateTimes::of(&to, zone)?);
     numbers::<Int32Type>(call.rows, |row| {
         let (Some(from), Some(to)) = (from.get(row)?, to.get(row)?) else { return Ok(None) };
         let Some(&mut unit) = units.try_get(row, Unit::named)? else { return Ok(None) };
@@ -80,12 +81,12 @@ fn months_between(from: NaiveDateTime, to: NaiveDateTime) -> i64 {
 /// Implements `(start, end) OVERLAPS (start, end)`. The bounds of a period can be in either order.
 pub fn overlaps(call: &Call) -> Result<ArrayRef> {
     let zone = Zone::of_session(call.config);
-    let ends = (0..4).map(|index| Moments::of(&call.column(index)?, zone)).collect::<Result<Vec<_>>>()?;
+    let ends = (0..4).map(|index| DateTimes::of(&call.column(index)?, zone)).collect::<Result<Vec<_>>>()?;
     booleans(call.rows, |row| {
         let mut at = [NaiveDateTime::MIN; 4];
         for (at, end) in at.iter_mut().zip(&ends) {
-            let Some(moment) = end.get(row)? else { return Ok(None) };
-            *at = moment;
+            let Some(date_time) = end.get(row)? else { return Ok(None) };
+            *at = date_time;
         }
         Ok(Some(at[0].min(at[1]) <= at[2].max(at[3]) && at[2].min(at[3]) <= at[0].max(at[1])))
     })

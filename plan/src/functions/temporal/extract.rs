@@ -16,7 +16,7 @@ use datafusion::common::{Result, exec_err};
 use super::unit::Unit;
 use crate::functions::{
     argument::{Call, Text, numbers},
-    moment::Moments,
+    date_time::DateTimes,
     ticks::{Ticks, civil, ordinal},
     zone::Zone,
 };
@@ -67,11 +67,11 @@ fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
         }
         _ => {}
     }
-    let moments = Moments::of(&column, zone)?;
-    let instants = Moments::of(&column, Zone::UTC)?;
+    let date_times = DateTimes::of(&column, zone)?;
+    let instants = DateTimes::of(&column, Zone::UTC)?;
     numbers::<Int64Type>(call.rows, |row| match unit {
-        Unit::Epoch => Ok(instants.get(row)?.map(|moment| moment.and_utc().timestamp())),
-        _ => moments.get(row)?.map(|moment| moment_field(moment, unit)).transpose(),
+        Unit::Epoch => Ok(instants.get(row)?.map(|date_time| date_time.and_utc().timestamp())),
+        _ => date_times.get(row)?.map(|date_time| date_time_field(date_time, unit)).transpose(),
     })
 }
 
@@ -111,28 +111,28 @@ fn arrow_date_part(unit: Unit) -> Option<DatePart> {
     })
 }
 
-fn moment_field(moment: NaiveDateTime, unit: Unit) -> Result<i64> {
-    let year = i64::from(moment.year());
+fn date_time_field(date_time: NaiveDateTime, unit: Unit) -> Result<i64> {
+    let year = i64::from(date_time.year());
     Ok(match unit {
         Unit::Millennium => (year + 999).div_euclid(1000),
         Unit::Century => (year + 99).div_euclid(100),
         Unit::Decade => year.div_euclid(10),
         Unit::Year => year,
-        Unit::IsoYear => moment.iso_week().year().into(),
-        Unit::Quarter => (moment.month0() / 3 + 1).into(),
-        Unit::Month => moment.month().into(),
-        Unit::Week => moment.iso_week().week().into(),
-        Unit::Day => moment.day().into(),
-        Unit::DayOfWeek => moment.weekday().number_from_sunday().into(),
-        Unit::IsoDayOfWeek => moment.weekday().number_from_monday().into(),
-        Unit::DayOfYear => moment.ordinal().into(),
-        Unit::Hour => moment.hour().into(),
-        Unit::Minute => moment.minute().into(),
-        Unit::Second => moment.second().into(),
-        Unit::Millisecond => (moment.nanosecond() / 1_000_000).into(),
-        Unit::Microsecond => (moment.nanosecond() / 1_000).into(),
-        Unit::Nanosecond => moment.nanosecond().into(),
-        Unit::Epoch => moment.and_utc().timestamp(),
+        Unit::IsoYear => date_time.iso_week().year().into(),
+        Unit::Quarter => (date_time.month0() / 3 + 1).into(),
+        Unit::Month => date_time.month().into(),
+        Unit::Week => date_time.iso_week().week().into(),
+        Unit::Day => date_time.day().into(),
+        Unit::DayOfWeek => date_time.weekday().number_from_sunday().into(),
+        Unit::IsoDayOfWeek => date_time.weekday().number_from_monday().into(),
+        Unit::DayOfYear => date_time.ordinal().into(),
+        Unit::Hour => date_time.hour().into(),
+        Unit::Minute => date_time.minute().into(),
+        Unit::Second => date_time.second().into(),
+        Unit::Millisecond => (date_time.nanosecond() / 1_000_000).into(),
+        Unit::Microsecond => (date_time.nanosecond() / 1_000).into(),
+        Unit::Nanosecond => date_time.nanosecond().into(),
+        Unit::Epoch => date_time.and_utc().timestamp(),
     })
 }
 

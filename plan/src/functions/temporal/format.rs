@@ -15,7 +15,7 @@ use super::formatter::Formatter;
 use crate::functions::{
     argument::{Call, Text, texts},
     conversion::parse_timestamp,
-    moment::{Moments, counts, per_second, write_timestamp},
+    date_time::{DateTimes, counts, per_second, write_timestamp},
     prepared::Prepared,
     zone::Zone,
 };
@@ -74,19 +74,19 @@ fn format_each(call: &Call) -> Result<ArrayRef> {
     let zone = Zone::of_session(call.config);
     let is_string = call.arguments[0].data_type().is_string();
     let text = is_string.then(|| call.text(0)).transpose()?;
-    let moments = match is_string {
+    let date_times = match is_string {
         true => None,
-        false => Some(Moments::of(&call.column(0)?, zone)?),
+        false => Some(DateTimes::of(&call.column(0)?, zone)?),
     };
     texts(call.rows, |row, out| {
-        let moment = match (&text, &moments) {
+        let date_time = match (&text, &date_times) {
             (Some(text), _) => text.get(row).filter(|text| text.contains(':')).and_then(parse_timestamp),
-            (None, Some(moments)) => moments.get(row)?,
+            (None, Some(date_times)) => date_times.get(row)?,
             (None, None) => None,
         };
         let formatter = patterns.try_get(row, |pattern| Formatter::new(pattern, None))?;
-        let (Some(moment), Some(formatter)) = (moment, formatter) else { return Ok(None) };
-        formatter.format(moment, out).map(Some)
+        let (Some(date_time), Some(formatter)) = (date_time, formatter) else { return Ok(None) };
+        formatter.format(date_time, out).map(Some)
     })
 }
 
@@ -115,8 +115,8 @@ pub fn convert_tz(call: &Call) -> Result<ArrayRef> {
     texts(call.rows, |row, out| {
         let zones = from.get(row, Zone::named_or_utc).zip(to.get(row, Zone::named_or_utc));
         let (Some(text), Some((from, to))) = (text.get(row), zones) else { return Ok(None) };
-        let moment = parse_timestamp(text).map(|local| to.local(from.instant(local)));
-        Ok(moment.map(|moment| write_timestamp(moment, 0, out)))
+        let date_time = parse_timestamp(text).map(|local| to.local(from.instant(local)));
+        Ok(date_time.map(|date_time| write_timestamp(date_time, 0, out)))
     })
 }
 

@@ -34,19 +34,19 @@ impl Formatter {
         }
     }
 
-    /// Appends `moment` in this format.
+    /// Appends `date_time` in this format.
     #[inline]
-    pub fn format(&mut self, moment: NaiveDateTime, out: &mut String) -> Result<()> {
+    pub fn format(&mut self, date_time: NaiveDateTime, out: &mut String) -> Result<()> {
         let time = match self.resolution {
             Resolution::Day => 0,
-            Resolution::Minute => moment.num_seconds_from_midnight() / 60,
-            Resolution::Second => moment.num_seconds_from_midnight(),
-            Resolution::Fraction => return self.pattern.format(moment, self.zone, out),
+            Resolution::Minute => date_time.num_seconds_from_midnight() / 60,
+            Resolution::Second => date_time.num_seconds_from_midnight(),
+            Resolution::Fraction => return self.pattern.format(date_time, self.zone, out),
         };
-        if self.period != Some((moment.date(), time)) {
+        if self.period != Some((date_time.date(), time)) {
             self.text.clear();
-            self.pattern.format(moment, self.zone, &mut self.text)?;
-            self.period = Some((moment.date(), time));
+            self.pattern.format(date_time, self.zone, &mut self.text)?;
+            self.period = Some((date_time.date(), time));
         }
         out.push_str(&self.text);
         Ok(())
@@ -64,13 +64,13 @@ mod tests {
         let zone = Zone::named("Europe/Paris");
         for letter in "yuYMLdDEecaHkKhmsSAnNzZXxOVQqwWFG".chars().map(String::from) {
             let (mut formatter, pattern) = (Formatter::new(&letter, zone)?, Pattern::parse(&letter)?);
-            let mut moment: NaiveDateTime = "2021-03-28T00:00:00".parse().expect("a timestamp");
+            let mut date_time: NaiveDateTime = "2021-03-28T00:00:00".parse().expect("a timestamp");
             for millis in [0, 100, 1_000, 60_000, 3_600_000, 43_200_000, 86_400_000] {
-                moment += TimeDelta::milliseconds(millis);
+                date_time += TimeDelta::milliseconds(millis);
                 let (mut found, mut expected) = (String::new(), String::new());
-                formatter.format(moment, &mut found)?;
-                pattern.format(moment, zone, &mut expected)?;
-                assert_eq!(found, expected, "{letter} at {moment}");
+                formatter.format(date_time, &mut found)?;
+                pattern.format(date_time, zone, &mut expected)?;
+                assert_eq!(found, expected, "{letter} at {date_time}");
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike}
 use datafusion::common::{Result, exec_err};
 
 use crate::functions::{
-    moment::write_fraction,
+    date_time::write_fraction,
     numerals::push_padded,
     zone::{Zone, parse_offset},
 };
@@ -109,13 +109,13 @@ impl Pattern {
         resolutions.min().unwrap_or(Resolution::Day)
     }
 
-    /// Appends `moment` in this format. Fails if the pattern has a zone field and `zone` is `None`.
-    pub fn format(&self, moment: NaiveDateTime, zone: Option<Zone>, out: &mut String) -> Result<()> {
+    /// Appends `date_time` in this format. Fails if the pattern has a zone field and `zone` is `None`.
+    pub fn format(&self, date_time: NaiveDateTime, zone: Option<Zone>, out: &mut String) -> Result<()> {
         for item in &self.0 {
             match item {
                 Item::Literal(text) if text.len() == 1 => out.push(text.as_bytes()[0].into()),
                 Item::Literal(text) => out.push_str(text),
-                Item::Field(letter, count) => write_field(*letter, *count, moment, zone, out)?,
+                Item::Field(letter, count) => write_field(*letter, *count, date_time, zone, out)?,
             }
         }
         Ok(())
@@ -163,46 +163,56 @@ fn literal(text: String, items: &mut Vec<Item>) {
 fn write_field(
     letter: char,
     count: usize,
-    moment: NaiveDateTime,
+    date_time: NaiveDateTime,
     zone: Option<Zone>,
     out: &mut String,
 ) -> Result<()> {
     let number: i64 = match letter {
         'y' | 'u' | 'Y' => {
-            let year = if letter == 'Y' { week_year(moment) } else { moment.year() };
+            let year = if letter == 'Y' { week_year(date_time) } else { date_time.year() };
             (if count == 2 { year.rem_euclid(100) } else { year }).into()
         }
-        'M' | 'L' if count >= 3 => return write_name(MONTHS[moment.month0() as usize], count, out),
+        'M' | 'L' if count >= 3 => return write_name(MONTHS[date_time.month0() as usize], count, out),
         'E' | 'e' | 'c' if count >= 3 || letter == 'E' => {
-            return write_name(WEEKDAYS[moment.weekday().num_days_from_monday() as usize], count.max(3), out);
+            return write_name(
+                WEEKDAYS[date_time.weekday().num_days_from_monday() as usize],
+                count.max(3),
+                out,
+            );
         }
-        'a' => return push(if moment.hour() < 12 { "AM" } else { "PM" }, out),
+        'a' => return push(if date_time.hour() < 12 { "AM" } else { "PM" }, out),
         'G' => return push("AD", out),
-        'Q' | 'q' if count >= 3 => return push(["Q1", "Q2", "Q3", "Q4"][moment.month0() as usize / 3], out),
+        'Q' | 'q' if count >= 3 => {
+            return push(["Q1", "Q2", "Q3", "Q4"][date_time.month0() as usize / 3], out);
+        }
         'S' => {
-            write_fraction(moment, count, out);
+            write_fraction(date_time, count, out);
             return Ok(());
         }
-        'z' | 'Z' | 'X' | 'x' | 'O' | 'V' => return write_zone(letter, count, moment, zone, out),
-        'M' | 'L' => moment.month().into(),
-        'd' => moment.day().into(),
-        'D' => moment.ordinal().into(),
-        'e' | 'c' => moment.weekday().number_from_sunday().into(),
-        'H' => moment.hour().into(),
-        'k' => (if moment.hour() == 0 { 24 } else { moment.hour() }).into(),
-        'K' => (moment.hour() % 12).into(),
-        'h' => moment.hour12().1.into(),
-        'm' => moment.minute().into(),
-        's' => moment.second().into(),
+        'z' | 'Z' | 'X' | 'x' | 'O' | 'V' => return write_zone(letter, count, date_time, zone, out),
+        'M' | 'L' => date_time.month().into(),
+        'd' => date_time.day().into(),
+        'D' => date_time.ordinal().into(),
+        'e' | 'c' => date_time.weekday().number_from_sunday().into(),
+        'H' => date_time.hour().into(),
+        'k' => (if date_time.hour() == 0 { 24 } else { date_time.hour() }).into(),
+        'K' => (date_time.hour() % 12).into(),
+        'h' => date_time.hour12().1.into(),
+        'm' => date_time.minute().into(),
+        's' => date_time.second().into(),
         'A' => {
-            i64::from(moment.num_seconds_from_midnight()) * 1000 + i64::from(moment.nanosecond()) / 1_000_000
+            i64::from(date_time.num_seconds_from_midnight()) * 1000
+                + i64::from(date_time.nanosecond()) / 1_000_000
         }
-        'n' => moment.nanosecond().into(),
-        'N' => i64::from(moment.num_seconds_from_midnight()) * 1_000_000_000 + i64::from(moment.nanosecond()),
-        'Q' | 'q' => (moment.month0() / 3 + 1).into(),
-        'w' => week_of_year(moment).into(),
-        'W' => week_of_month(moment).into(),
-        'F' => ((moment.day() - 1) % 7 + 1).into(),
+        'n' => date_time.nanosecond().into(),
+        'N' => {
+            i64::from(date_time.num_seconds_from_midnight()) * 1_000_000_000
+                + i64::from(date_time.nanosecond())
+        }
+        'Q' | 'q' => (date_time.month0() / 3 + 1).into(),
+        'w' => week_of_year(date_time).into(),
+        'W' => week_of_month(date_time).into(),
+        'F' => ((date_time.day() - 1) % 7 + 1).into(),
         _ => return exec_err!("the date pattern's letter `{letter}` cannot be written"),
     };
     push_padded(number, count, out);
@@ -253,26 +263,27 @@ fn write_zone(
 }
 
 /// Returns the US week number: weeks start on Sunday, and week 1 contains January 1.
-fn week_of_year(moment: NaiveDateTime) -> u32 {
-    if week_year(moment) != moment.year() {
+fn week_of_year(date_time: NaiveDateTime) -> u32 {
+    if week_year(date_time) != date_time.year() {
         return 1;
     }
-    week_from(moment.ordinal0(), moment)
+    week_from(date_time.ordinal0(), date_time)
 }
 
-fn week_of_month(moment: NaiveDateTime) -> u32 {
-    week_from(moment.day0(), moment)
+fn week_of_month(date_time: NaiveDateTime) -> u32 {
+    week_from(date_time.day0(), date_time)
 }
 
-fn week_from(days: u32, moment: NaiveDateTime) -> u32 {
-    let today = moment.weekday().num_days_from_sunday();
+fn week_from(days: u32, date_time: NaiveDateTime) -> u32 {
+    let today = date_time.weekday().num_days_from_sunday();
     let first = (today + 7 * 60 - days) % 7;
     (days + first) / 7 + 1
 }
 
 /// Returns the week-based year, which is the year of the week's Saturday.
-fn week_year(moment: NaiveDateTime) -> i32 {
-    let saturday = moment.date() + TimeDelta::days(6 - i64::from(moment.weekday().num_days_from_sunday()));
+fn week_year(date_time: NaiveDateTime) -> i32 {
+    let saturday =
+        date_time.date() + TimeDelta::days(6 - i64::from(date_time.weekday().num_days_from_sunday()));
     saturday.year()
 }
 
@@ -404,7 +415,7 @@ mod tests {
 
     use super::*;
 
-    fn moment(text: &str) -> NaiveDateTime {
+    fn date_time(text: &str) -> NaiveDateTime {
         text.parse().expect("a timestamp")
     }
 
@@ -413,7 +424,7 @@ mod tests {
         let mut out = String::new();
         let pattern =
             Pattern::parse("K k h D w W F e Q QQQ G YYYY EEE EEEE MMM 'o''clock' S").expect("a pattern");
-        pattern.format(moment("2020-05-07T00:08:07.123"), None, &mut out).expect("all letters");
+        pattern.format(date_time("2020-05-07T00:08:07.123"), None, &mut out).expect("all letters");
         assert_eq!(out, "0 24 12 128 19 2 7 5 2 Q2 AD 2020 Thu Thursday May o'clock 1");
     }
 
@@ -425,12 +436,12 @@ mod tests {
     proptest! {
         #[test]
         fn reads_what_it_writes(seconds in -60_000_000_000_i64..200_000_000_000, millis in 0_u32..1000) {
-            let moment = chrono::DateTime::from_timestamp(seconds, millis * 1_000_000).expect("in range").naive_utc();
+            let date_time = chrono::DateTime::from_timestamp(seconds, millis * 1_000_000).expect("in range").naive_utc();
             for source in ["yyyy-MM-dd HH:mm:ss.SSS", "yyyyMMddHHmmssSSS", "d MMM yyyy h:m:s.SSS a", "MMMM dd yyyy D KK:mm:ss.SSS a"] {
                 let pattern = Pattern::parse(source).expect("a pattern");
                 let mut text = String::new();
-                pattern.format(moment, None, &mut text).expect("written");
-                prop_assert_eq!(pattern.parse_text(&text), Some(Parsed::local(moment)), "{}: {}", source, text);
+                pattern.format(date_time, None, &mut text).expect("written");
+                prop_assert_eq!(pattern.parse_text(&text), Some(Parsed::local(date_time)), "{}: {}", source, text);
             }
         }
     }

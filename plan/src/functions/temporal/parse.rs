@@ -13,7 +13,7 @@ use super::java_pattern::{Parsed, Pattern};
 use crate::functions::{
     argument::{Call, Kind, Numbers, numbers},
     conversion::{parse_date, parse_timestamp},
-    moment::{days_of, timestamps},
+    date_time::{days_of, timestamps},
     prepared::Prepared,
     zone::Zone,
 };

@@ -13,7 +13,7 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use super::{add::times, unit::Unit};
 use crate::functions::{
     argument::{Call, numbers},
-    moment::{Moments, days_of, timestamps},
+    date_time::{DateTimes, days_of, timestamps},
     prepared::Prepared,
     ticks::{DAY_NANOS, Ticks, first_day, month_and_day},
     zone::Zone,
@@ -21,12 +21,12 @@ use crate::functions::{
 
 /// Implements the SQL function `FLOOR(timepoint TO unit)`.
 pub fn floor(call: &Call) -> Result<ArrayRef> {
-    round_ticks(call, Direction::Down).map_or_else(|| round(call, floor_moment), Ok)
+    round_ticks(call, Direction::Down).map_or_else(|| round(call, floor_date_time), Ok)
 }
 
 /// Implements the SQL function `CEIL(timepoint TO unit)`.
 pub fn ceil(call: &Call) -> Result<ArrayRef> {
-    round_ticks(call, Direction::Up).map_or_else(|| round(call, ceil_moment), Ok)
+    round_ticks(call, Direction::Up).map_or_else(|| round(call, ceil_date_time), Ok)
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -65,12 +65,12 @@ fn round_to_months<const MONTHS: i32>(ticks: &Ticks, direction: Direction) -> In
 fn round(call: &Call, round: impl Fn(NaiveDateTime, Unit) -> Option<NaiveDateTime>) -> Result<ArrayRef> {
     let mut units = Prepared::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
-    let moments = Moments::of(&call.column(0)?, zone)?;
+    let date_times = DateTimes::of(&call.column(0)?, zone)?;
     let mut rounded = |row: usize| {
-        let Some(moment) = moments.get(row)? else { return Ok(None) };
+        let Some(date_time) = date_times.get(row)? else { return Ok(None) };
         let Some(&mut unit) = units.try_get(row, Unit::named)? else { return Ok(None) };
-        let out_of_range = || exec_datafusion_err!("cannot round `{moment}` to {unit:?}");
-        round(moment, unit).map(Some).ok_or_else(out_of_range)
+        let out_of_range = || exec_datafusion_err!("cannot round `{date_time}` to {unit:?}");
+        round(date_time, unit).map(Some).ok_or_else(out_of_range)
     };
     match call.return_type {
         DataType::Date32 => numbers::<Date32Type>(call.rows, |row| Ok(rounded(row)?.map(days_of))),
@@ -80,8 +80,8 @@ fn round(call: &Call, round: impl Fn(NaiveDateTime, Unit) -> Option<NaiveDateTim
     }
 }
 
-fn floor_moment(moment: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
-    let date = moment.date();
+fn floor_date_time(date_time: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
+    let date = date_time.date();
     let start_of_month = |months: i32| {
         let since_0 = date.year() * 12 + date.month0() as i32;
         // Centuries and millennia are counted from year 1, so they start in years such as 2001.
@@ -96,26 +96,26 @@ fn floor_moment(moment: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
         Unit::Week => date.checked_sub_days(Days::new(date.weekday().num_days_from_sunday().into())),
         _ => match unit.months() {
             Some(months) => start_of_month(months),
-            None => return floor_clock(moment, unit),
+            None => return floor_clock(date_time, unit),
         },
     };
     date.map(|date| date.and_time(NaiveTime::MIN))
 }
 
-fn floor_clock(moment: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
+fn floor_clock(date_time: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
     let nanos =
-        i64::from(moment.num_seconds_from_midnight()) * 1_000_000_000 + i64::from(moment.nanosecond());
-    moment.checked_sub_signed(TimeDelta::nanoseconds(nanos % unit.nanos()?))
+        i64::from(date_time.num_seconds_from_midnight()) * 1_000_000_000 + i64::from(date_time.nanosecond());
+    date_time.checked_sub_signed(TimeDelta::nanoseconds(nanos % unit.nanos()?))
 }
 
-fn ceil_moment(moment: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
-    let floor = floor_moment(moment, unit)?;
+fn ceil_date_time(date_time: NaiveDateTime, unit: Unit) -> Option<NaiveDateTime> {
+    let floor = floor_date_time(date_time, unit)?;
     if let Some(months) = unit.months() {
-        return match floor.date() == moment.date() {
+        return match floor.date() == date_time.date() {
             true => Some(floor),
             false => floor.checked_add_months(Months::new(months as u32)),
         };
     }
-    let reached = if unit == Unit::Week { floor.date() == moment.date() } else { floor == moment };
+    let reached = if unit == Unit::Week { floor.date() == date_time.date() } else { floor == date_time };
     if reached { Some(floor) } else { floor.checked_add_signed(TimeDelta::nanoseconds(unit.nanos()?)) }
 }

@@ -10,7 +10,7 @@ use datafusion::{common::config::ConfigOptions, logical_expr::ColumnarValue, sca
 use proptest::{prelude::*, sample::select};
 
 use super::{add, difference, extract, round};
-use crate::functions::{argument::Call, builtin::Kernel, moment::with_type};
+use crate::functions::{argument::Call, builtin::Kernel, date_time::with_type};
 
 const UNITS: [&str; 9] =
     ["YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND", "MILLISECOND"];

@@ -10,8 +10,8 @@ use thalweg_plan::{
     exec::codec,
     sql_type,
     stream::{
-        JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorSpec, PairKind, TemporalJoinSpec,
-        TimedRows,
+        JoinSpec, KeyColumn, LookupByKey, LookupJoinSpec, OperatorSpec, TemporalJoinSpec, TimedRows,
+        TwoInputKind,
         changelog::{is_updating, without_weight},
     },
 };
@@ -35,16 +35,16 @@ use crate::{
 impl BuildContext<'_> {
     pub(super) fn pair(&self, pair: &PairSpec<'_>) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
         match pair.kind {
-            PairKind::Join(join) => self.join(pair, join),
-            PairKind::TemporalJoin(join) => self.temporal_join(pair, join),
-            PairKind::WindowJoin(join) => {
+            TwoInputKind::Join(join) => self.join(pair, join),
+            TwoInputKind::TemporalJoin(join) => self.temporal_join(pair, join),
+            TwoInputKind::WindowJoin(join) => {
                 let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
                 let sides = self.two_sides(&join.left, &join.right, pair)?;
                 let mut operator = WindowJoin::new(plan, sides, self.memory(pair.name));
                 self.disk()?.iter().for_each(|disk| operator.keep_on_disk(disk));
                 Ok((Box::new(operator), schema))
             }
-            PairKind::IntervalJoin(join) => {
+            TwoInputKind::IntervalJoin(join) => {
                 let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;
                 let sides = self.two_sides(&join.left, &join.right, pair)?;
                 let bounds = Bounds { lower_ms: join.lower_ms, upper_ms: join.upper_ms };
@@ -188,7 +188,7 @@ impl BuildContext<'_> {
             (column.equal_to as usize, readable.field(column.column as usize).data_type().clone())
         };
         let key = by_key.key.iter().map(column).collect();
-        let client = LookupClient { key, asking: by_key.asking, cache, channels };
+        let client = LookupClient { key, async_lookup: by_key.async_lookup, cache, channels };
         let (memory, counters) = (self.memory(&spec.name), Arc::clone(self.counters));
         let mut operator =
             LookupJoinByKey::new(plan, found, client, input, self.own_key_group, memory, counters)?;

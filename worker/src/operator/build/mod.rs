@@ -28,7 +28,7 @@ use thalweg_plan::{
     exec::codec,
     functions::zone::Zone,
     stream::{
-        GroupPhase, OperatorKind, OperatorSpec, PairKind, SortKey, TimedRows,
+        GroupPhase, OperatorKind, OperatorSpec, SortKey, TimedRows, TwoInputKind,
         changelog::{is_updating, with_weight, without_weight},
     },
 };
@@ -100,7 +100,7 @@ pub struct PairSpec<'a> {
     pub uid: &'a str,
     /// The display name, as `EXPLAIN` shows it.
     pub name: &'a str,
-    pub kind: &'a PairKind,
+    pub kind: &'a TwoInputKind,
     /// The schemas of the left and right inputs.
     pub inputs: [SchemaRef; 2],
 }
@@ -118,7 +118,7 @@ impl BuildContext<'_> {
         if let Some(output) = &chain.late
             && pair.kind.leaves_out_late_rows()
         {
-            let ahead_ms = i64::from(matches!(pair.kind, PairKind::WindowJoin(_)));
+            let ahead_ms = i64::from(matches!(pair.kind, TwoInputKind::WindowJoin(_)));
             operator.set_late_output(self.late_rows(pair.name, ahead_ms, output));
         }
         chain.pair = Some((pair.uid.to_owned(), operator));

@@ -8,9 +8,8 @@ use thalweg_plan::{
     exec::codec,
     panes::Panes,
     stream::{
-        AssignSessionsSpec, OperatorKind, OperatorSpec, OverAggregateSpec, OverByArrivalSpec,
-        OverPartitionsSpec, Phase, SessionAggregateSpec, Settled, WindowAggregateSpec,
-        changelog::without_weight,
+        AssignSessionsSpec, EventTimeOver, OperatorKind, OperatorSpec, OverAggregateSpec, OverByArrivalSpec,
+        OverPartitionsSpec, Phase, SessionAggregateSpec, WindowAggregateSpec, changelog::without_weight,
     },
 };
 
@@ -149,8 +148,8 @@ impl BuildContext<'_> {
         let functions = SubPlan::new(plan, self.context, without_weight(&output))?;
         let (keys, input) = (self.expressions(&spec.keys, input)?, Arc::clone(input));
         let (groups, memory) = (self.key_groups, self.memory(name));
-        let operator: Box<dyn Operator> = match &spec.settled {
-            Some(Settled { time, history }) => {
+        let operator: Box<dyn Operator> = match &spec.event_time {
+            Some(EventTimeOver { time, history }) => {
                 let (time, history) = (*time as usize, history.map(to_usize));
                 let shape = SettledShape { functions, keys, time, history, input };
                 let mut operator = SettledOver::new(shape, groups, memory)?;

@@ -22,7 +22,7 @@ use datafusion::{
     physical_expr::PhysicalExpr,
 };
 use thalweg_connector_core::lookup::PartialCache;
-use thalweg_plan::versions::Asking;
+use thalweg_plan::versions::AsyncLookup;
 use tokio::{sync::mpsc::error::TryRecvError, time::Instant};
 
 use super::{
@@ -65,7 +65,7 @@ pub struct LookupClient {
     /// table.
     pub key: Vec<(usize, DataType)>,
     /// The capacity, timeout, output order and retry settings.
-    pub asking: Asking,
+    pub async_lookup: AsyncLookup,
     /// The cache limits; `None` disables caching.
     pub cache: Option<PartialCache>,
     /// The channels to the background task that runs the lookups.
@@ -149,7 +149,7 @@ impl LookupJoinByKey {
 
     fn enqueue(&mut self, rows: RecordBatch) -> Result<()> {
         let keys = evaluated(&self.plan.keys, &rows)?;
-        let deadline = Instant::now() + self.client.asking.timeout;
+        let deadline = Instant::now() + self.client.async_lookup.timeout;
         let waiting = PendingBatch::new(rows, &keys, &self.key_encoder, deadline)?;
         self.batches += 1;
         self.bytes += waiting.bytes;
@@ -165,7 +165,7 @@ impl LookupJoinByKey {
             if waiting.stage != Stage::New {
                 continue;
             }
-            if self.in_flight == self.client.asking.capacity {
+            if self.in_flight == self.client.async_lookup.capacity {
                 break;
             }
             if let Some(cache) = &mut self.cache {
@@ -186,7 +186,7 @@ impl LookupJoinByKey {
                 // A value that does not fit the column's type becomes NULL and matches no row.
                 Ok(cast(&take(&waiting.keys[*key], &unknown, None)?, data_type)?)
             };
-            let repeats = self.client.asking.retry.filter(|_| waiting.retries > 0);
+            let repeats = self.client.async_lookup.retry.filter(|_| waiting.retries > 0);
             // The `LookupResponse` to this request carries the same `number`.
             let request = LookupRequest {
                 number: self.last_request_id,
@@ -209,7 +209,7 @@ impl LookupJoinByKey {
             return Err(DataFusionError::Internal("a lookup response matches no pending request".to_owned()));
         };
         waiting.stage = Stage::Complete;
-        let (now, retry) = (Instant::now(), self.client.asking.retry);
+        let (now, retry) = (Instant::now(), self.client.async_lookup.retry);
         for lookup in waiting.lookups.iter_mut().filter(|lookup| lookup.found.is_none()) {
             let found: Found = rows_by_key.remove(&lookup.key[..]).unwrap_or_default().into();
             if let Some(cache) = &mut self.cache
@@ -223,7 +223,7 @@ impl LookupJoinByKey {
         let again =
             retry.filter(|retry| waiting.retries < retry.attempts && now + retry.delay < waiting.deadline);
         if again.is_some()
-            && let Some((ready, again)) = waiting.split_for_retry(self.client.asking.in_order)?
+            && let Some((ready, again)) = waiting.split_for_retry(self.client.async_lookup.in_order)?
         {
             self.bytes = self.bytes + ready.bytes + again.bytes - waiting.bytes;
             **waiting = again;
@@ -263,7 +263,7 @@ impl LookupJoinByKey {
                         next.rows(joined)?;
                     }
                 }
-                Entry::Rows(_) if self.client.asking.in_order => break,
+                Entry::Rows(_) if self.client.async_lookup.in_order => break,
                 Entry::Rows(_) => at += 1,
                 _ if at > 0 => break,
                 Entry::Watermark(watermark) => {
@@ -332,7 +332,7 @@ impl Operator for LookupJoinByKey {
     }
 
     fn is_full(&self) -> bool {
-        self.batches >= self.client.asking.capacity || self.bytes >= WAITING_BYTES_MAX
+        self.batches >= self.client.async_lookup.capacity || self.bytes >= WAITING_BYTES_MAX
     }
 
     fn is_waiting(&self) -> bool {

@@ -10,7 +10,7 @@ use arrow::{
 use datafusion::physical_plan::{ExecutionPlan, empty::EmptyExec};
 use proptest::prelude::*;
 use thalweg_connector_core::lookup::PartialCache;
-use thalweg_plan::versions::{AskAgain, Asking};
+use thalweg_plan::versions::{AsyncLookup, LookupRetry};
 use tokio::sync::{Notify, mpsc};
 
 use super::{
@@ -41,7 +41,7 @@ struct Harness {
 }
 
 impl Harness {
-    fn new(asking: &Asking, cache: Option<PartialCache>) -> Self {
+    fn new(async_lookup: &AsyncLookup, cache: Option<PartialCache>) -> Self {
         let key = || vec![Arc::new(datafusion::physical_expr::expressions::Column::new("k", 0)) as _];
         let plan = LookupPlan {
             keeps_all: true,
@@ -52,14 +52,15 @@ impl Harness {
         let columns = schema(&["k", "w"], false);
         let rows: Arc<dyn ExecutionPlan> = Arc::new(EmptyExec::new(Arc::clone(&columns)));
         let found = FoundRows { calc: Calc::of(&rows).unwrap(), keys: key(), schema: columns };
-        let (request_sender, requests) = mpsc::channel(asking.capacity as usize);
-        let (responses, response_receiver) = mpsc::channel(asking.capacity as usize);
+        let (request_sender, requests) = mpsc::channel(async_lookup.capacity as usize);
+        let (responses, response_receiver) = mpsc::channel(async_lookup.capacity as usize);
         let channels = LookupChannels {
             requests: request_sender,
             responses: response_receiver,
             woken: Arc::new(Notify::new()),
         };
-        let client = LookupClient { key: vec![(0, DataType::Int32)], asking: *asking, cache, channels };
+        let client =
+            LookupClient { key: vec![(0, DataType::Int32)], async_lookup: *async_lookup, cache, channels };
         let input = schema(&["k", "v"], false);
         let counters = Arc::new(TaskCounters::default());
         let operator = LookupJoinByKey::new(plan, found, client, &input, 0, memory(), counters).unwrap();
@@ -89,9 +90,9 @@ impl Harness {
     }
 
     /// Snapshots the operator and restores a new one from the snapshot.
-    fn restarted(mut self, asking: &Asking, cache: Option<PartialCache>) -> Self {
+    fn restarted(mut self, async_lookup: &AsyncLookup, cache: Option<PartialCache>) -> Self {
         let chunks = self.operator.snapshot().unwrap().chunks;
-        let mut new = Self::new(asking, cache);
+        let mut new = Self::new(async_lookup, cache);
         new.operator.restore(Restored { chunks, ..Restored::default() }).unwrap();
         new.out = self.out;
         new.call(|operator, next| operator.poll_lookups(next).unwrap());
@@ -116,9 +117,9 @@ fn values(rows: &RecordBatch) -> Vec<Row> {
     (0..rows.num_rows()).map(|row| rows.columns().iter().map(|column| value(column, row)).collect()).collect()
 }
 
-fn nested_loop(asking: &[Row], table: &[Row]) -> Vec<Row> {
+fn nested_loop(async_lookup: &[Row], table: &[Row]) -> Vec<Row> {
     let mut joined = Vec::new();
-    for row in asking {
+    for row in async_lookup {
         let found: Vec<&Row> = table.iter().filter(|other| row[0].is_some() && row[0] == other[0]).collect();
         joined.extend(found.iter().map(|other| [&row[..], &other[..]].concat()));
         if found.is_empty() {
@@ -152,9 +153,9 @@ proptest! {
         steps in steps(), table in prop::collection::vec(0..5i64, 0..8), in_order in any::<bool>(), capacity in 1..4u32, cached in any::<bool>()
     ) {
         let table: Vec<Row> = table.iter().enumerate().map(|(w, k)| vec![Some(*k), Some(w as i64)]).collect();
-        let asking = Asking { in_order, capacity, ..Asking::default() };
+        let async_lookup = AsyncLookup { in_order, capacity, ..AsyncLookup::default() };
         let cache = cached.then_some(CACHE);
-        let mut harness = Harness::new(&asking, cache);
+        let mut harness = Harness::new(&async_lookup, cache);
         let mut all = Vec::new();
         for (time, step) in steps.into_iter().enumerate() {
             match step {
@@ -166,7 +167,7 @@ proptest! {
                 }
                 Step::Respond(which) if !harness.pending.is_empty() => harness.respond(which % harness.pending.len(), &table),
                 Step::Respond(_) => {}
-                Step::Restart => harness = harness.restarted(&asking, cache),
+                Step::Restart => harness = harness.restarted(&async_lookup, cache),
             }
             prop_assert!(harness.pending.len() <= capacity as usize);
         }
@@ -193,12 +194,12 @@ proptest! {
 
 #[test]
 fn misses_are_retried_and_delay_later_rows_only_in_ordered_mode() {
-    let retry = Some(AskAgain { delay: Duration::from_secs(1), attempts: 2 });
+    let retry = Some(LookupRetry { delay: Duration::from_secs(1), attempts: 2 });
     let rows: Vec<Row> = [1, 2, 3].iter().map(|key| vec![Some(*key), Some(0)]).collect();
     let table = |keys: &[i64]| keys.iter().map(|key| vec![Some(*key), Some(key * 10)]).collect::<Vec<Row>>();
     for (in_order, first) in [(true, vec![Some(1)]), (false, vec![Some(1), Some(3)])] {
-        let asking = Asking { in_order, retry, ..Asking::default() };
-        let mut harness = Harness::new(&asking, Some(PartialCache { max_rows: 100, ..CACHE }));
+        let async_lookup = AsyncLookup { in_order, retry, ..AsyncLookup::default() };
+        let mut harness = Harness::new(&async_lookup, Some(PartialCache { max_rows: 100, ..CACHE }));
         let emitted_keys = |harness: &Harness| harness.joined().iter().map(|row| row[0]).collect::<Vec<_>>();
         harness.rows(&rows);
         harness.respond(0, &table(&[1, 3]));

@@ -15,7 +15,7 @@ use crate::{evaluate::predicate::mask, operator::changelog};
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Pairs {
     /// Indices of the input rows.
-    pub asking: Vec<u32>,
+    pub async_lookup: Vec<u32>,
     /// Indices of the table rows.
     pub found: Vec<u32>,
 }
@@ -42,9 +42,9 @@ impl LookupPlan {
         if let Some(weights) = weights {
             return self.join_changes(rows, weights.values(), &pairs, table).map(Some);
         }
-        let Pairs { asking, found } = pairs;
+        let Pairs { async_lookup, found } = pairs;
         let mut found: Vec<Option<u32>> = found.into_iter().map(Some).collect();
-        let mut all = asking;
+        let mut all = async_lookup;
         if self.keeps_all {
             (all, found) = padded(rows.num_rows() as u32, &all, &found);
         }
@@ -63,43 +63,44 @@ impl LookupPlan {
         pairs: &Pairs,
         table: &RecordBatch,
     ) -> Result<RecordBatch> {
-        let (mut asking, mut found, mut counts, mut first) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        let (mut async_lookup, mut found, mut counts, mut first) = (Vec::new(), Vec::new(), Vec::new(), 0);
         for (row, weight) in (0..).zip(weights) {
-            let end = first + pairs.asking[first..].iter().take_while(|asking| **asking == row).count();
+            let end = first
+                + pairs.async_lookup[first..].iter().take_while(|async_lookup| **async_lookup == row).count();
             let matches = if *weight > 0 { &pairs.found[first..end] } else { &[] };
             for _ in 0..weight.abs() {
                 found.extend((0..matches.len().max(1)).map(|at| matches.get(at).copied()));
             }
-            asking.resize(found.len(), row);
+            async_lookup.resize(found.len(), row);
             counts.resize(found.len(), matches.len() as u64);
             first = end;
         }
-        let mut columns = self.joined(rows, &asking, found, table)?.columns().to_vec();
+        let mut columns = self.joined(rows, &async_lookup, found, table)?.columns().to_vec();
         columns.push(Arc::new(UInt64Array::from(counts)));
-        let signs = asking.iter().map(|row| weights[*row as usize].signum());
+        let signs = async_lookup.iter().map(|row| weights[*row as usize].signum());
         changelog::batch(&self.schema, columns, signs.collect())
     }
 
     fn joined(
         &self,
         rows: &RecordBatch,
-        asking: &[u32],
+        async_lookup: &[u32],
         found: Vec<Option<u32>>,
         table: &RecordBatch,
     ) -> Result<RecordBatch> {
-        let is_all =
-            asking.len() == rows.num_rows() && asking.iter().enumerate().all(|(at, row)| at as u32 == *row);
-        let asking = UInt32Array::from(asking.to_vec());
+        let is_all = async_lookup.len() == rows.num_rows()
+            && async_lookup.iter().enumerate().all(|(at, row)| at as u32 == *row);
+        let async_lookup = UInt32Array::from(async_lookup.to_vec());
         let own = rows.columns().iter().map(|column| match is_all {
             true => Ok(Arc::clone(column)),
-            false => Ok(take(column, &asking, None)?),
+            false => Ok(take(column, &async_lookup, None)?),
         });
         let mut columns = own.collect::<Result<Vec<ArrayRef>>>()?;
         let found = UInt32Array::from(found);
         for column in table.columns() {
             columns.push(take(column, &found, None)?);
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(asking.len()));
+        let options = RecordBatchOptions::new().with_row_count(Some(async_lookup.len()));
         let schema = Arc::new(Schema::new(&self.schema.fields()[..columns.len()]));
         Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
     }
@@ -108,21 +109,21 @@ impl LookupPlan {
     fn filter_pairs(&self, rows: &RecordBatch, pairs: Pairs, table: &RecordBatch) -> Result<Pairs> {
         let Some(filter) = &self.filter else { return Ok(pairs) };
         let found = pairs.found.iter().copied().map(Some).collect();
-        let mask = mask(filter, &self.joined(rows, &pairs.asking, found, table)?)?;
+        let mask = mask(filter, &self.joined(rows, &pairs.async_lookup, found, table)?)?;
         let held = |of: &[u32]| {
             of.iter().zip(mask.values()).filter(|(_, holds)| *holds).map(|(row, _)| *row).collect()
         };
-        Ok(Pairs { asking: held(&pairs.asking), found: held(&pairs.found) })
+        Ok(Pairs { async_lookup: held(&pairs.async_lookup), found: held(&pairs.found) })
     }
 }
 
 /// Adds a pair with `None` for each unmatched input row, preserving the input order.
-fn padded(rows: u32, asking: &[u32], found: &[Option<u32>]) -> (Vec<u32>, Vec<Option<u32>>) {
+fn padded(rows: u32, async_lookup: &[u32], found: &[Option<u32>]) -> (Vec<u32>, Vec<Option<u32>>) {
     let (mut all, mut match_counts) = (Vec::with_capacity(rows as usize), Vec::with_capacity(rows as usize));
     let mut at = 0;
     for row in 0..rows {
         let first = at;
-        while asking.get(at) == Some(&row) {
+        while async_lookup.get(at) == Some(&row) {
             all.push(row);
             match_counts.push(found[at]);
             at += 1;

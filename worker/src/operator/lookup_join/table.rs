@@ -60,7 +60,8 @@ impl LookupTable {
         let mut pairs = Pairs::default();
         let valid = validity(keys);
         let compare = keys.iter().zip(&self.keys);
-        let compare = compare.map(|(asking, own)| Ok(make_comparator(asking, own, SortOptions::default())?));
+        let compare = compare
+            .map(|(async_lookup, own)| Ok(make_comparator(async_lookup, own, SortOptions::default())?));
         let compare = compare.collect::<Result<Vec<_>>>()?;
         for (row, hash) in hashes(keys, rows)?.into_iter().enumerate() {
             if valid.as_ref().is_some_and(|valid| valid.is_null(row)) {
@@ -70,7 +71,7 @@ impl LookupTable {
             while at != NONE {
                 let own = at as usize;
                 if self.hashes[own] == hash && compare.iter().all(|c| c(row, own) == Ordering::Equal) {
-                    pairs.asking.push(row as u32);
+                    pairs.async_lookup.push(row as u32);
                     pairs.found.push(at);
                 }
                 at = self.next[own];

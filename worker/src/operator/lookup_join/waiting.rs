@@ -104,7 +104,7 @@ impl PendingBatch {
         let mut pairs = Pairs::default();
         for (row, key) in self.key_indices.iter().enumerate() {
             for found in key.map_or(0..0, |key| ranges[key as usize].clone()) {
-                pairs.asking.push(row as u32);
+                pairs.async_lookup.push(row as u32);
                 pairs.found.push(found);
             }
         }

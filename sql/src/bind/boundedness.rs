@@ -1,0 +1,82 @@
+//! Searches the tables that a query reads, before it is bound. Whether one is unbounded decides the runtime
+//! mode, which binding needs.
+
+use std::collections::BTreeMap;
+
+use thalweg_graph::{
+    SqlError,
+    table::{TableDescriptor, TablePath},
+};
+
+use super::{
+    Binder, paths,
+    relations::{self, HintedTable},
+    tables::VIEW_DEPTH_MAX,
+};
+use crate::{
+    catalog::{Catalogs, Entry, Name, View},
+    parser::{self, Command, Source, command::Query},
+};
+
+type Wanted<'a> = &'a dyn Fn(&TableDescriptor) -> bool;
+
+impl Binder<'_> {
+    /// Returns the first unbounded table that the query reads, directly or through views. Unknown names are
+    /// ignored here and reported by binding.
+    pub fn unbounded(&self, query: &Query) -> Result<Option<TablePath>, SqlError> {
+        self.find_table(query, &|table| !self.connectors.is_bounded(table))
+    }
+
+    /// Returns the first wanted table that the query reads, directly or through views.
+    pub(crate) fn find_table(
+        &self,
+        query: &Query,
+        wanted: Wanted<'_>,
+    ) -> Result<Option<TablePath>, SqlError> {
+        let mut ast = query.ast.clone();
+        paths::normalize(&mut ast, self.catalogs);
+        let hinted = relations::extract_hinted(&mut ast, &query.hints);
+        for HintedTable { name, options, .. } in &hinted {
+            if let Some(found) = self.find_in_relation(name, options, wanted)? {
+                return Ok(Some(found));
+            }
+        }
+        let with = relations::cte_names(&ast);
+        for name in relations::references(&ast) {
+            let is_cte = name.parts.len() == 1 && with.contains(&name.parts[0]);
+            if !is_cte && let Some(found) = self.find_in_relation(&name, &BTreeMap::new(), wanted)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    fn find_in_relation(
+        &self,
+        name: &Name,
+        hint: &BTreeMap<String, String>,
+        wanted: Wanted<'_>,
+    ) -> Result<Option<TablePath>, SqlError> {
+        if let Some(files) = self.undiscovered(name, hint) {
+            return Ok(wanted(&files).then_some(files.path));
+        }
+        let Ok((path, entry)) = self.catalogs.get(name) else { return Ok(None) };
+        match entry {
+            Entry::Table(table) => Ok(wanted(&table.descriptor(&path, hint)).then_some(path)),
+            Entry::View(view) => self.find_in_view(view, wanted),
+        }
+    }
+
+    fn find_in_view(&self, view: &View, wanted: Wanted<'_>) -> Result<Option<TablePath>, SqlError> {
+        if self.view_depth == VIEW_DEPTH_MAX {
+            return Ok(None);
+        }
+        let Command::Query(query) = parser::parse(Source::new(&view.query))? else { return Ok(None) };
+        let catalogs = Catalogs {
+            current_catalog: view.catalog.clone(),
+            current_database: view.database.clone(),
+            ..self.catalogs.clone()
+        };
+        Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self }.find_table(&query, wanted)
+    }
+}

@@ -1,0 +1,178 @@
+//! The `ContextProvider` for DataFusion's SQL planner. It serves tables that were resolved in advance, and
+//! only those session functions that also exist in Flink.
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use arrow::datatypes::{DataType, SchemaRef};
+use datafusion::{
+    common::{Result, TableReference, config::ConfigOptions},
+    datasource::{cte_worktable::CteWorkTable, provider_as_source},
+    execution::SessionState,
+    functions_nested::planner::NestedFunctionPlanner,
+    logical_expr::{
+        AggregateUDF, HigherOrderUDF, ScalarUDF, TableSource, WindowUDF,
+        planner::{
+            ContextProvider, ExprPlanner, PlannedRelation, RelationPlanner, RelationPlannerContext,
+            RelationPlanning, TypePlanner,
+        },
+    },
+    sql::planner::{NullOrdering, ParserOptions},
+};
+use sqlparser::ast::TableFactor;
+use thalweg_graph::{Options, options::LEGACY_STATE, sql_error::SqlErrorCode};
+use thalweg_plan::{
+    functions::{
+        collection::{by_position, legacy_map_union},
+        is_callable,
+    },
+    rules::remove_false_keys,
+};
+
+use super::{types::FlinkTypes, unnest::UnnestPlanner, window_functions::WindowFunctions};
+use crate::error::PlanError;
+
+/// The result of resolving a table name. An error is reported only if the planner requests the name, which it
+/// does not do for names defined by a `WITH` clause.
+pub type ResolvedTable = std::result::Result<Arc<dyn TableSource>, PlanError>;
+
+/// The tables and functions that are visible while one query is planned.
+pub struct Context<'a> {
+    state: &'a SessionState,
+    tables: HashMap<TableReference, ResolvedTable>,
+    has_legacy_state: bool,
+    expr_planners: Vec<Arc<dyn ExprPlanner>>,
+    relation_planners: Vec<Arc<dyn RelationPlanner>>,
+}
+
+impl<'a> Context<'a> {
+    /// Creates a context from tables that are already resolved.
+    pub fn new(state: &'a SessionState, tables: HashMap<TableReference, ResolvedTable>) -> Self {
+        let options = state.config().get_extension::<Options>().unwrap_or_default();
+        let has_legacy_state = options.get(&LEGACY_STATE).unwrap_or_default();
+        let mut expr_planners = state.expr_planners().to_vec();
+        let mut relation_planners: Vec<Arc<dyn RelationPlanner>> =
+            vec![Arc::new(WindowFunctions), Arc::new(UnnestPlanner)];
+        if has_legacy_state {
+            // That state holds the element types that DataFusion gives `ARRAY[...]` and `MAP[...]`.
+            expr_planners.insert(0, Arc::new(NestedFunctionPlanner));
+        } else {
+            relation_planners.push(Arc::new(KeyCorrector::default()));
+        }
+        Self { state, tables, has_legacy_state, expr_planners, relation_planners }
+    }
+}
+
+/// Removes false keys from each relation in `FROM`. The planner adds all that a key determines to `GROUP BY`,
+/// so the optimizer would be too late.
+#[derive(Debug, Default)]
+struct KeyCorrector {
+    /// Whether the next call is for the relation that was just handed back to the planner.
+    is_delegating: AtomicBool,
+}
+
+impl RelationPlanner for KeyCorrector {
+    fn plan_relation(
+        &self,
+        relation: TableFactor,
+        context: &mut dyn RelationPlannerContext,
+    ) -> Result<RelationPlanning> {
+        if self.is_delegating.fetch_not(Ordering::Relaxed) {
+            return Ok(RelationPlanning::Original(Box::new(relation)));
+        }
+        let plan = remove_false_keys(context.plan(relation)?)?.data;
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+    }
+}
+
+/// Returns planner options that match Flink: identifiers keep their case, `1.5` is a decimal, and NULL sorts
+/// as the smallest value.
+pub fn parser_options() -> ParserOptions {
+    ParserOptions::new()
+        .with_enable_ident_normalization(false)
+        .with_parse_float_as_decimal(true)
+        .with_collect_spans(true)
+        .with_default_null_ordering(NullOrdering::NullsMin)
+}
+
+/// Looks up a function, hiding DataFusion functions that Flink lacks.
+fn callable<T>(functions: &HashMap<String, Arc<T>>, name: &str) -> Option<Arc<T>> {
+    is_callable(name).then(|| functions.get(&name.to_lowercase()).cloned()).flatten()
+}
+
+impl ContextProvider for Context<'_> {
+    fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
+        match self.tables.get(&name) {
+            Some(Ok(source)) => Ok(Arc::clone(source)),
+            Some(Err(error)) => Err(error.clone().into_datafusion()),
+            None => {
+                let message = format!("table or view `{name}` does not exist");
+                Err(PlanError::new(SqlErrorCode::Invalid, message).about(name.to_string()).into_datafusion())
+            }
+        }
+    }
+
+    fn create_cte_work_table(&self, name: &str, schema: SchemaRef) -> Result<Arc<dyn TableSource>> {
+        Ok(provider_as_source(Arc::new(CteWorkTable::new(name, schema))))
+    }
+
+    fn get_expr_planners(&self) -> &[Arc<dyn ExprPlanner>] {
+        &self.expr_planners
+    }
+
+    fn get_relation_planners(&self) -> &[Arc<dyn RelationPlanner>] {
+        &self.relation_planners
+    }
+
+    fn get_type_planner(&self) -> Option<Arc<dyn TypePlanner>> {
+        Some(Arc::new(FlinkTypes))
+    }
+
+    fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
+        if self.has_legacy_state && name.eq_ignore_ascii_case("map_union") {
+            return Some(legacy_map_union().into_udf());
+        }
+        callable(self.state.scalar_functions(), name).map(by_position)
+    }
+
+    fn get_higher_order_meta(&self, name: &str) -> Option<Arc<HigherOrderUDF>> {
+        callable(self.state.higher_order_functions(), name)
+    }
+
+    fn get_aggregate_meta(&self, name: &str) -> Option<Arc<AggregateUDF>> {
+        callable(self.state.aggregate_functions(), name)
+    }
+
+    fn get_window_meta(&self, name: &str) -> Option<Arc<WindowUDF>> {
+        callable(self.state.window_functions(), name)
+    }
+
+    fn get_variable_type(&self, _variable_names: &[String]) -> Option<DataType> {
+        None
+    }
+
+    fn options(&self) -> &ConfigOptions {
+        self.state.config_options()
+    }
+
+    fn udf_names(&self) -> Vec<String> {
+        self.state.scalar_functions().keys().cloned().collect()
+    }
+
+    fn higher_order_function_names(&self) -> Vec<String> {
+        self.state.higher_order_functions().keys().cloned().collect()
+    }
+
+    fn udaf_names(&self) -> Vec<String> {
+        self.state.aggregate_functions().keys().cloned().collect()
+    }
+
+    fn udwf_names(&self) -> Vec<String> {
+        self.state.window_functions().keys().cloned().collect()
+    }
+}

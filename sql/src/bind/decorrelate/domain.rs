@@ -1,0 +1,256 @@
+//! Evaluates a correlated subquery for all outer rows at once.
+//!
+//! The domain is the distinct outer values that the subquery reads. It is joined with the uncorrelated parts
+//! at the bottom of the subquery, and each node above carries its columns along as extra keys.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::{
+        Column, JoinType, NullEquality, Result,
+        alias::AliasGenerator,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    logical_expr::{
+        Aggregate, Distinct, Expr, Join, Limit, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Union,
+        binary_expr, lit, when,
+    },
+};
+use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_plan::words::NOT_YET;
+
+use super::{outer_references, pull_up::empty_results};
+use crate::{
+    bind::{columns_of, lateral},
+    error::PlanError,
+};
+
+const KEY_PREFIX: &str = "__outer";
+
+/// Returns the rows of `subquery` for each value of the `outer` columns in `rows`, and the added columns that
+/// hold those values.
+pub fn evaluate(
+    subquery: &LogicalPlan,
+    rows: LogicalPlan,
+    outer: &[Column],
+    names: &AliasGenerator,
+) -> Result<(LogicalPlan, Vec<Expr>)> {
+    let keys: Vec<Column> = outer.iter().map(|_| Column::new_unqualified(names.next(KEY_PREFIX))).collect();
+    let values = outer.iter().zip(&keys).map(|(column, key)| Expr::Column(column.clone()).alias(&key.name));
+    let values = LogicalPlanBuilder::from(rows).project(values)?.distinct()?.build()?;
+    let subquery = outer_references::rename(subquery.clone(), &mut |column| {
+        outer.iter().position(|known| known == column).map(|at| keys[at].clone())
+    })?;
+    let domain = Domain { values, keys, names };
+    Ok((domain.push(&subquery)?.build()?, domain.keys().collect()))
+}
+
+/// Compares two values of a domain, in which NULL is a value like any other.
+pub fn same((one, other): (Expr, Expr)) -> Expr {
+    binary_expr(one, Operator::IsNotDistinctFrom, other)
+}
+
+/// Fails because a correlated subquery cannot be planned `with` some feature.
+pub fn unsupported<T>(with: &str) -> Result<T> {
+    let message = format!("a correlated subquery {with} {NOT_YET}: write it as a join");
+    Err(PlanError::new(SqlErrorCode::Unsupported, message).into_datafusion())
+}
+
+struct Domain<'a> {
+    values: LogicalPlan,
+    /// The columns of `values`. The subquery's outer references have these names.
+    keys: Vec<Column>,
+    names: &'a AliasGenerator,
+}
+
+impl Domain<'_> {
+    /// Returns the plan's rows for every value of the domain: its own columns, followed by the keys.
+    fn push(&self, plan: &LogicalPlan) -> Result<LogicalPlanBuilder> {
+        if !self.is_read_by(plan)? {
+            return match plan {
+                LogicalPlan::EmptyRelation(empty) if empty.produce_one_row => Ok(self.values.clone().into()),
+                _ => LogicalPlanBuilder::from(plan.clone()).cross_join(self.values.clone()),
+            };
+        }
+        let rows = match self.localize(plan)? {
+            LogicalPlan::Projection(node) => return self.project(self.push(&node.input)?, node.expr),
+            LogicalPlan::Filter(node) => return self.push(&node.input)?.filter(node.predicate),
+            LogicalPlan::SubqueryAlias(node) => return self.rename(self.push(&node.input)?, plan),
+            LogicalPlan::Subquery(node) => return self.push(&node.subquery),
+            LogicalPlan::Distinct(Distinct::All(input)) => return self.push(&input)?.distinct(),
+            // The order only matters to a limit, which reads it from here.
+            LogicalPlan::Sort(node) => return self.push(&node.input),
+            LogicalPlan::Limit(node) => return self.limit(&node.input, &node),
+            LogicalPlan::Union(node) => return self.rename(self.union(&node)?, plan),
+            LogicalPlan::Aggregate(node) => self.aggregate(&node)?,
+            LogicalPlan::Join(node) => self.join(node)?,
+            LogicalPlan::Window(node) => {
+                let keys: Vec<Expr> = self.keys().collect();
+                let calls = node.window_expr.iter().map(|call| lateral::add_partition_keys(call, &keys));
+                self.push(&node.input)?.window(calls)?
+            }
+            LogicalPlan::Unnest(node) => {
+                self.push(&node.input)?.unnest_columns_with_options(node.exec_columns, node.options)?
+            }
+            _ => {
+                return unsupported(
+                    "that reads the outer row in `VALUES`, a window function or a hinted table",
+                );
+            }
+        };
+        self.project(rows, columns_of(plan.schema()))
+    }
+
+    fn aggregate(&self, aggregate: &Aggregate) -> Result<LogicalPlanBuilder> {
+        if matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) {
+            return unsupported("with grouping sets");
+        }
+        let keys = aggregate.group_expr.iter().cloned().chain(self.keys());
+        let groups = self.push(&aggregate.input)?.aggregate(keys, aggregate.aggr_expr.clone())?;
+        if !aggregate.group_expr.is_empty() {
+            return Ok(groups);
+        }
+        // A value of the domain that has no group gets the results of an empty input.
+        let (groups, their_keys) = self.with_fresh_keys(groups)?;
+        let all = LogicalPlanBuilder::from(self.values.clone());
+        let all = all.join_on(groups, JoinType::Left, self.keys().zip(their_keys).map(same))?;
+        let mut results = Vec::new();
+        for (column, empty) in aggregate.schema.columns().into_iter().zip(empty_results(aggregate)?) {
+            let result = Expr::Column(column.clone());
+            results.push(if empty.is_null() {
+                result
+            } else {
+                or_else(result, lit(empty))?.alias(column.name)
+            });
+        }
+        self.project(all, results)
+    }
+
+    fn join(&self, join: Join) -> Result<LogicalPlanBuilder> {
+        let Join { left, right, on, filter, join_type, null_equality, .. } = join;
+        let equal = |(left, right): (Expr, Expr)| match null_equality {
+            NullEquality::NullEqualsNull => same((left, right)),
+            NullEquality::NullEqualsNothing => left.eq(right),
+        };
+        let conditions = on.into_iter().map(equal).chain(filter);
+        let keeps_right = matches!(join_type, JoinType::Right | JoinType::Full);
+        if matches!(join_type, JoinType::RightSemi | JoinType::RightAnti) {
+            return unsupported("with a right semi or anti join");
+        }
+        // A lateral subquery finds the keys on its left, and is decorrelated later.
+        if outer_references::is_lateral(&right) || !keeps_right && !self.is_read_by(&right)? {
+            return self.push(&left)?.join_on(Arc::unwrap_or_clone(right), join_type, conditions);
+        }
+        let (keyed_right, right_keys) = self.with_fresh_keys(self.push(&right)?)?;
+        let conditions = conditions.chain(self.keys().zip(right_keys.clone()).map(same));
+        let joined = self.push(&left)?.join_on(keyed_right, join_type, conditions)?;
+        if !keeps_right {
+            return Ok(joined);
+        }
+        let mut output: Vec<Expr> = columns_of(left.schema()).chain(columns_of(right.schema())).collect();
+        for (key, right_key) in self.keys.iter().zip(right_keys) {
+            output.push(or_else(Expr::Column(key.clone()), right_key)?.alias(&key.name));
+        }
+        joined.project(output)
+    }
+
+    fn union(&self, union: &Union) -> Result<LogicalPlanBuilder> {
+        let inputs = union.inputs.iter().map(|input| Ok(Arc::new(self.push(input)?.build()?)));
+        Ok(LogicalPlan::Union(Union::try_new_with_loose_types(inputs.collect::<Result<_>>()?)?).into())
+    }
+
+    /// Applies the limit for each value of the domain, in the order of the sort that `rows` ends with.
+    fn limit(&self, rows: &LogicalPlan, limit: &Limit) -> Result<LogicalPlanBuilder> {
+        let order: Vec<SortExpr> = match self.localize(rows)? {
+            LogicalPlan::Projection(node) => return self.project(self.limit(&node.input, limit)?, node.expr),
+            LogicalPlan::Sort(sort) => sort.expr,
+            _ => Vec::new(),
+        };
+        let rows = if let LogicalPlan::Sort(sort) = rows { &sort.input } else { rows };
+        match lateral::limit_per_key(self.push(rows)?.build()?, self.keys().collect(), &order, limit)? {
+            Some(limited) => Ok(limited.into()),
+            None => unsupported("whose `LIMIT` or `OFFSET` is not a number"),
+        }
+    }
+
+    /// Makes the node's own expressions read the keys from its input.
+    fn localize(&self, node: &LogicalPlan) -> Result<LogicalPlan> {
+        let localized = outer_references::map_expressions(node.clone(), |expr| match expr {
+            Expr::OuterReferenceColumn(_, key) if self.keys.contains(&key) => {
+                Ok(Transformed::yes(Expr::Column(key)))
+            }
+            other => Ok(Transformed::no(other)),
+        });
+        localized.data()
+    }
+
+    /// Renames the keys, so that the rows can be joined with others that have them.
+    fn with_fresh_keys(&self, rows: LogicalPlanBuilder) -> Result<(LogicalPlan, Vec<Expr>)> {
+        let fresh: Vec<String> = self.keys.iter().map(|_| self.names.next(KEY_PREFIX)).collect();
+        let own = rows.schema().columns().into_iter().filter(|column| !self.keys.contains(column));
+        let renamed = self.keys().zip(&fresh).map(|(key, name)| key.alias(name));
+        let rows = rows.project(own.map(Expr::Column).chain(renamed))?.build()?;
+        Ok((rows, fresh.into_iter().map(|name| Expr::Column(Column::new_unqualified(name))).collect()))
+    }
+
+    /// Gives the columns before the keys the names that they have in `original`.
+    fn rename(&self, rows: LogicalPlanBuilder, original: &LogicalPlan) -> Result<LogicalPlanBuilder> {
+        let pairs = columns_of(rows.schema()).zip(original.schema().columns());
+        self.project(rows, pairs.map(|(value, column)| value.alias_qualified(column.relation, column.name)))
+    }
+
+    fn project(
+        &self,
+        rows: LogicalPlanBuilder,
+        own: impl IntoIterator<Item = Expr>,
+    ) -> Result<LogicalPlanBuilder> {
+        rows.project(own.into_iter().chain(self.keys()))
+    }
+
+    fn keys(&self) -> impl Iterator<Item = Expr> {
+        self.keys.iter().cloned().map(Expr::Column)
+    }
+
+    fn is_read_by(&self, plan: &LogicalPlan) -> Result<bool> {
+        Ok(outer_references::of(plan)?.iter().any(|column| self.keys.contains(column)))
+    }
+}
+
+fn or_else(value: Expr, fallback: Expr) -> Result<Expr> {
+    when(value.clone().is_not_null(), value).otherwise(fallback)
+}
+
+/// Returns a plan that has at least the given rows whenever it runs. The outer rows are computed a second
+/// time for the domain, and a limit may pick other rows then.
+pub fn repeatable(rows: LogicalPlan) -> Result<LogicalPlan> {
+    match rows {
+        LogicalPlan::Limit(limit) => repeatable(Arc::unwrap_or_clone(limit.input)),
+        LogicalPlan::Sort(sort) => repeatable(Arc::unwrap_or_clone(sort.input)),
+        LogicalPlan::Filter(filter) if filter.predicate.is_volatile() => {
+            repeatable(Arc::unwrap_or_clone(filter.input))
+        }
+        LogicalPlan::Projection(_)
+        | LogicalPlan::Filter(_)
+        | LogicalPlan::SubqueryAlias(_)
+        | LogicalPlan::Union(_)
+        | LogicalPlan::Distinct(_) => {
+            rows.map_children(|input| repeatable(input).map(Transformed::yes)).data()
+        }
+        other => Ok(other),
+    }
+}
+
+/// Returns whether a column is computed by a function such as `RAND`, and differs when it is computed again.
+pub fn is_volatile(plan: &LogicalPlan, column: &Column) -> bool {
+    let Some(at) = plan.schema().maybe_index_of_column(column) else { return false };
+    match plan {
+        LogicalPlan::Projection(node) => {
+            let expr = &node.expr[at];
+            expr.is_volatile() || expr.column_refs().iter().any(|column| is_volatile(&node.input, column))
+        }
+        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+            plan.inputs().iter().any(|input| is_volatile(input, &input.schema().qualified_field(at).into()))
+        }
+        _ => plan.inputs().iter().any(|input| is_volatile(input, column)),
+    }
+}

@@ -1,0 +1,285 @@
+//! Finds the subqueries whose predicates cannot be pulled up, and connects their domain to the outer rows.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use datafusion::{
+    common::{
+        Column, ExprSchema as _, JoinType, Result,
+        alias::AliasGenerator,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+    },
+    execution::SessionState,
+    functions_aggregate::expr_fn::{count, max},
+    logical_expr::{
+        Expr, Join, LogicalPlan, LogicalPlanBuilder, Sort, Subquery, check_subquery_expr,
+        expr_rewriter::strip_outer_reference,
+        lit,
+        utils::{conjunction, split_conjunction},
+    },
+};
+use thalweg_graph::RuntimeMode;
+use thalweg_plan::functions::relational::single_value;
+
+use super::{
+    domain::{self, same, unsupported},
+    outer_references,
+    prepare::may_have_many_rows,
+    pull_up::{self, Usage, has_subquery},
+};
+use crate::bind::{column, columns_of, mark_joins::lift_subqueries};
+
+/// Leaves only subqueries whose predicates can be pulled up. If the plan changes, it must be analyzed again
+/// to update its schemas.
+pub fn rewrite(
+    plan: LogicalPlan,
+    state: &SessionState,
+    mode: RuntimeMode,
+) -> Result<Transformed<LogicalPlan>> {
+    let rewriter = Rewriter {
+        names: &state.execution_props().alias_generator,
+        mode,
+        is_one_process: state.config_options().optimizer.enable_physical_uncorrelated_scalar_subquery,
+    };
+    // Top-down, so that by its turn a nested subquery reads only the rows directly around it.
+    plan.transform_down_with_subqueries(|node| {
+        let node = match node {
+            LogicalPlan::Join(join) => {
+                rewriter.lateral(join)?.transform_data(|node| lift_subqueries(node, has_subquery))?
+            }
+            LogicalPlan::Sort(sort) => expose_sort_inputs(sort)?,
+            other => Transformed::no(other),
+        };
+        node.transform_data(|node| rewriter.expressions(node))
+    })
+}
+
+struct Rewriter<'a> {
+    names: &'a AliasGenerator,
+    mode: RuntimeMode,
+    is_one_process: bool,
+}
+
+impl Rewriter<'_> {
+    fn lateral(&self, join: Join) -> Result<Transformed<LogicalPlan>> {
+        let node = LogicalPlan::Join(join.clone());
+        if !outer_references::is_lateral(&join.right) {
+            return Ok(Transformed::no(node));
+        }
+        if let Some(projection) = as_projection(&join)? {
+            return Ok(Transformed::yes(projection));
+        }
+        let rewrite = |input| match input {
+            LogicalPlan::Subquery(subquery) => {
+                Ok(self.simplify(subquery, Usage::Lateral, &node)?.update_data(LogicalPlan::Subquery))
+            }
+            other => Ok(Transformed::no(other)),
+        };
+        let right = match join.right.as_ref().clone() {
+            alias @ LogicalPlan::SubqueryAlias(_) => alias.map_children(rewrite)?,
+            subquery => rewrite(subquery)?,
+        };
+        Ok(right.update_data(|right| LogicalPlan::Join(Join { right: Arc::new(right), ..join })))
+    }
+
+    fn expressions(&self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+        if node.inputs().is_empty() || !node.expressions().iter().any(has_subquery) {
+            return Ok(Transformed::no(node));
+        }
+        let mut inputs: Vec<LogicalPlan> = node.inputs().into_iter().cloned().collect();
+        let rewritten = outer_references::map_expressions(node.clone(), |expr| {
+            self.expression(expr, &node, &mut inputs)
+        })?;
+        if !rewritten.transformed {
+            return Ok(rewritten);
+        }
+        let mut inputs = inputs.into_iter();
+        let joined =
+            rewritten.data.map_children(|input| Ok(Transformed::yes(inputs.next().unwrap_or(input))));
+        let joined = joined.data()?.recompute_schema()?;
+        if joined.schema().fields().len() == node.schema().fields().len() {
+            return Ok(Transformed::yes(joined));
+        }
+        LogicalPlanBuilder::from(joined).project(columns_of(node.schema()))?.build().map(Transformed::yes)
+    }
+
+    fn expression(
+        &self,
+        mut expr: Expr,
+        node: &LogicalPlan,
+        inputs: &mut [LogicalPlan],
+    ) -> Result<Transformed<Expr>> {
+        if let Expr::ScalarSubquery(subquery) = &expr
+            && self.must_join(&expr, &subquery.subquery, node)?
+        {
+            return self.join_scalar(&subquery.subquery, node, inputs).map(Transformed::yes);
+        }
+        let is_filter = matches!(&expr, Expr::InSubquery(test) if !test.negated)
+            && matches!(node, LogicalPlan::Filter(filter) if filters_by(&filter.predicate, &expr));
+        let (subquery, usage) = match &mut expr {
+            Expr::Exists(test) => (&mut test.subquery, Usage::Exists),
+            Expr::InSubquery(test) => (&mut test.subquery, Usage::In { is_filter }),
+            _ => return Ok(Transformed::no(expr)),
+        };
+        let simple = self.simplify(subquery.clone(), usage, node)?;
+        *subquery = simple.data;
+        Ok(Transformed::new_transformed(expr, simple.transformed))
+    }
+
+    /// Rewrites a subquery of `node`, if necessary, to one that is correlated only by a filter at its top.
+    fn simplify(
+        &self,
+        subquery: Subquery,
+        usage: Usage,
+        node: &LogicalPlan,
+    ) -> Result<Transformed<Subquery>> {
+        let plan = &subquery.subquery;
+        let outer = outer_references::of(plan)?;
+        if outer.is_empty() || pull_up::is_sound(plan, usage)? {
+            return Ok(Transformed::no(subquery));
+        }
+        let rows = outer_rows(node, &outer)?;
+        let mut references = Vec::new();
+        for column in &outer {
+            let field = Arc::clone(rows.schema().field_from_column(column)?);
+            references.push(Expr::OuterReferenceColumn(field, column.clone()));
+        }
+        let (keyed, keys) = domain::evaluate(plan, rows, &outer, self.names)?;
+        let simple = LogicalPlanBuilder::from(keyed)
+            .filter(all(keys.into_iter().zip(references.clone()).map(same)))?
+            .project(columns_of(plan.schema()))?
+            .build()?;
+        Ok(Transformed::yes(Subquery {
+            subquery: Arc::new(simple),
+            outer_ref_columns: references,
+            ..subquery
+        }))
+    }
+
+    /// Returns whether DataFusion cannot be left to plan this scalar subquery.
+    fn must_join(&self, expr: &Expr, subquery: &LogicalPlan, node: &LogicalPlan) -> Result<bool> {
+        let is_joined = matches!(node, LogicalPlan::Projection(_) | LogicalPlan::Filter(_));
+        if !outer_references::of(subquery)?.is_empty() {
+            let is_accepted = is_joined
+                && !is_searched_for(expr, node)
+                && check_subquery_expr(node, subquery, expr).is_ok();
+            return Ok(!is_accepted || !pull_up::is_sound(subquery, Usage::Scalar)?);
+        }
+        Ok(match self.mode {
+            RuntimeMode::Batch if self.is_one_process => false,
+            RuntimeMode::Batch => !is_joined || may_have_many_rows(subquery),
+            RuntimeMode::Streaming => !is_joined,
+        })
+    }
+
+    /// Joins a scalar subquery with the input that it reads, and returns the expression for its value.
+    fn join_scalar(
+        &self,
+        subquery: &LogicalPlan,
+        node: &LogicalPlan,
+        inputs: &mut [LogicalPlan],
+    ) -> Result<Expr> {
+        let outer = outer_references::of(subquery)?;
+        let (rows, keys) = match outer.is_empty() {
+            true => (subquery.clone(), Vec::new()),
+            false => domain::evaluate(subquery, outer_rows(node, &outer)?, &outer, self.names)?,
+        };
+        let (name, size) = (self.names.next("__scalar"), self.names.next("__scalar_rows"));
+        let (value, rows) =
+            (Expr::Column(rows.schema().qualified_field(0).into()), LogicalPlanBuilder::from(rows));
+        let (rows, result) = if may_have_many_rows(subquery) {
+            let calls = [max(value).alias(&name), count(lit(1_i64)).alias(&size)];
+            (rows.aggregate(keys.clone(), calls)?, single_value(column(&name), column(&size)))
+        } else {
+            (rows.project(keys.iter().cloned().chain([value.alias(&name)]))?, column(&name))
+        };
+        let input = &mut inputs[input_with(node, &outer)?];
+        let condition = all(outer.into_iter().map(Expr::Column).zip(keys).map(same));
+        *input = LogicalPlanBuilder::from(input.clone())
+            .join_on(rows.build()?, JoinType::Left, [condition])?
+            .build()?;
+        Ok(result)
+    }
+}
+
+/// Returns whether `value` is in the left operand of an `IN` subquery, and so ends up in a join condition.
+fn is_searched_for(value: &Expr, node: &LogicalPlan) -> bool {
+    let searches = |part: &Expr| match part {
+        Expr::InSubquery(test) => test.expr.exists(|operand| Ok(operand == value)),
+        _ => Ok(false),
+    };
+    node.expressions().iter().any(|expr| expr.exists(searches).unwrap_or(true))
+}
+
+/// Plans `t, LATERAL (SELECT t.a + 1 AS b)` without a join, and so without state.
+fn as_projection(join: &Join) -> Result<Option<LogicalPlan>> {
+    let LogicalPlan::SubqueryAlias(alias) = &*join.right else { return Ok(None) };
+    let LogicalPlan::Subquery(lateral) = &*alias.input else { return Ok(None) };
+    let LogicalPlan::Projection(row) = &*lateral.subquery else { return Ok(None) };
+    let is_plain = matches!(&*row.input, LogicalPlan::EmptyRelation(empty) if empty.produce_one_row)
+        && matches!(join.join_type, JoinType::Inner | JoinType::Left)
+        && join.filter.iter().all(|condition| *condition == lit(true))
+        && outer_references::of(&lateral.subquery)?.iter().all(|outer| join.left.schema().has_column(outer));
+    if !is_plain {
+        return Ok(None);
+    }
+    let added = row.expr.iter().zip(alias.schema.columns()).map(|(value, column)| {
+        strip_outer_reference(value.clone().unalias()).alias_qualified(column.relation, column.name)
+    });
+    let output = columns_of(join.left.schema()).chain(added);
+    LogicalPlanBuilder::new_from_arc(Arc::clone(&join.left)).project(output)?.build().map(Some)
+}
+
+/// Passes the columns that subqueries in `ORDER BY` read through the select list, if it lacks them.
+fn expose_sort_inputs(sort: Sort) -> Result<Transformed<LogicalPlan>> {
+    let node = LogicalPlan::Sort(sort.clone());
+    let LogicalPlan::Projection(select) = &*sort.input else { return Ok(Transformed::no(node)) };
+    let mut missing = BTreeSet::new();
+    node.apply_subqueries(|subquery| {
+        missing.extend(outer_references::of(subquery)?);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    missing.retain(|column| !select.schema.has_column(column) && select.input.schema().has_column(column));
+    if missing.is_empty() {
+        return Ok(Transformed::no(node));
+    }
+    let exposed = select.expr.iter().cloned().chain(missing.into_iter().map(Expr::Column));
+    let sorted =
+        LogicalPlanBuilder::new_from_arc(Arc::clone(&select.input)).project(exposed)?.sort(sort.expr)?;
+    sorted.project(columns_of(node.schema()))?.build().map(Transformed::yes)
+}
+
+/// Returns the rows from which the domain of a subquery of `node` is taken.
+fn outer_rows(node: &LogicalPlan, outer: &[Column]) -> Result<LogicalPlan> {
+    let rows = node.inputs()[input_with(node, outer)?];
+    if let Some(column) = outer.iter().find(|column| domain::is_volatile(rows, column)) {
+        return unsupported(&format!(
+            "of this form that reads the non-deterministic column `{}`",
+            column.name
+        ));
+    }
+    let rows = domain::repeatable(rows.clone())?;
+    let LogicalPlan::Filter(filter) = node else { return Ok(rows) };
+    // These include the join conditions of `FROM a, b`.
+    let is_plain = |part: &&Expr| !has_subquery(part) && !part.contains_outer() && !part.is_volatile();
+    let plain = split_conjunction(&filter.predicate).into_iter().filter(is_plain).cloned();
+    LogicalPlanBuilder::from(rows).filter(all(plain))?.build()
+}
+
+fn input_with(node: &LogicalPlan, columns: &[Column]) -> Result<usize> {
+    let has_all = |input: &&LogicalPlan| columns.iter().all(|column| input.schema().has_column(column));
+    node.inputs()
+        .iter()
+        .position(has_all)
+        .map_or_else(|| unsupported("that reads more than one side of a join"), Ok)
+}
+
+/// Returns whether `predicate` uses `test` only as one of its conjuncts.
+fn filters_by(predicate: &Expr, test: &Expr) -> bool {
+    let mut conjuncts = split_conjunction(predicate);
+    conjuncts.retain(|conjunct| conjunct.exists(|part| Ok(part == test)).unwrap_or(true));
+    conjuncts == [test]
+}
+
+fn all(conditions: impl IntoIterator<Item = Expr>) -> Expr {
+    conjunction(conditions).unwrap_or(lit(true))
+}

@@ -1,0 +1,196 @@
+//! Binding: resolves a parsed query against the catalogs and produces a logical plan.
+//!
+//! Table providers are created asynchronously, so all tables are resolved before DataFusion's planner runs:
+//! `relations` collects the names, `tables` resolves them, and `context` serves them to the planner. Views
+//! and computed columns are inlined. Most other modules rewrite Flink constructs that DataFusion lacks.
+
+mod boundedness;
+mod columns;
+mod context;
+mod depth;
+mod diagnose;
+mod legacy_rows;
+mod row_subqueries;
+mod row_unions;
+mod subqueries;
+mod values;
+mod call_names;
+mod group_by;
+mod grouping_sets;
+mod group_windows;
+mod query_hints;
+mod insert;
+mod lateral;
+mod decorrelate;
+mod late_rows;
+mod mark_joins;
+mod mutate;
+mod check;
+mod names;
+mod sort_aliases;
+mod partitions;
+mod public;
+mod relations;
+mod paths;
+mod scopes;
+mod set_operations;
+mod statistics;
+mod summary;
+mod tables;
+mod types;
+mod unnest;
+mod comma_joins;
+mod nested;
+mod versioned_view;
+mod view_inputs;
+mod as_of;
+mod window_functions;
+mod analyze;
+
+use datafusion::{
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast},
+    sql::planner::SqlToRel,
+};
+use sqlparser::ast;
+use thalweg_graph::{RuntimeMode, SqlError, table::Column};
+use thalweg_plan::{
+    connect::Connectors,
+    sql_type::{self, SqlType},
+};
+
+use crate::{catalog::Catalogs, error::PlanError, parser::command::Query};
+
+pub(crate) use columns::validate_plain_table;
+pub(crate) use diagnose::{suggest_function, with_position};
+pub use insert::InsertInto;
+pub use public::{locate, name_function};
+pub(crate) use view_inputs::ViewInputs;
+
+/// Turns parsed queries and inserts into logical plans.
+#[derive(Debug, Clone, Copy)]
+pub struct Binder<'a> {
+    catalogs: &'a Catalogs,
+    connectors: &'a dyn Connectors,
+    state: &'a SessionState,
+    /// Only streaming plans get watermarks and changelog normalization.
+    mode: RuntimeMode,
+    /// Number of enclosing views that are being expanded.
+    view_depth: usize,
+    /// The session's current database. Inside a view, `catalogs` has the view's.
+    database: Option<&'a str>,
+    name_scope: tables::NameScope<'a>,
+}
+
+impl<'a> Binder<'a> {
+    /// Creates a binder for a top-level statement. `state` supplies DataFusion's functions and settings.
+    pub fn new(
+        catalogs: &'a Catalogs,
+        connectors: &'a dyn Connectors,
+        state: &'a SessionState,
+        mode: RuntimeMode,
+    ) -> Self {
+        Self {
+            catalogs,
+            connectors,
+            state,
+            mode,
+            view_depth: 0,
+            database: catalogs.current_database.as_deref(),
+            name_scope: Default::default(),
+        }
+    }
+
+    /// Binds a query. The output columns have Flink's names and types.
+    pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
+        depth::check(&query.ast)?;
+        let mut ast = query.ast.clone();
+        paths::normalize(&mut ast, self.catalogs);
+        values::rewrite(&mut ast)?;
+        unnest::normalize(&mut ast);
+        comma_joins::expose_earlier_tables(&mut ast);
+        subqueries::name_anonymous(&mut ast);
+        names::name_columns(&mut ast);
+        group_by::expand(&mut ast)?;
+        call_names::separate(&mut ast, self.state);
+        let written_names = names::output_names(&ast);
+        let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
+        group_windows::rewrite(&mut ast)?;
+        let with_options = relations::extract_hinted(&mut ast, &query.hints);
+        relations::check_lookup_hints(&query.hints.lookups, &with_options)?;
+        self.rewrite_query_syntax(&mut ast);
+        let references = relations::references(&ast);
+        let tables = self.table_sources(references, with_options).await?;
+        let context = context::Context::new(self.state, tables);
+        let planner = SqlToRel::new_with_options(&context, context::parser_options());
+        self.resolve_names(&mut ast, &planner).map_err(suggest_function)?;
+        let names = if written_names.is_empty() { names::output_names(&ast) } else { written_names };
+        sort_aliases::hide(&mut ast)?;
+        if !self.has_legacy_state() {
+            comma_joins::pad_earlier_tables(&mut ast);
+        }
+        let statement = ast::Statement::Query(ast);
+        let plan =
+            planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
+        let plan = crate::window::add_group_windows(plan)?;
+        let plan = self.float_rules().apply(self.rewrite_sets(self.rewrite_nested(plan)?)?)?;
+        let plan =
+            self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
+        if self.mode == RuntimeMode::Streaming {
+            for hint in &query.hints.joins {
+                tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");
+            }
+        }
+        let plan = self.rewrite_subqueries(plan)?;
+        let plan = self.declared().apply(plan)?;
+        names::rename_output(cast_to_sql_types(plan)?, &names)
+    }
+}
+
+/// Returns the plan's output columns with their SQL types.
+pub fn output_columns(plan: &LogicalPlan) -> Result<Vec<Column>, SqlError> {
+    sql_type::columns(plan.schema().as_arrow())
+}
+
+/// Casts unsigned output columns to signed types. Row numbers, for example, are unsigned in DataFusion and
+/// `BIGINT` in Flink.
+fn cast_to_sql_types(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+    use arrow::datatypes::DataType::{self, UInt8, UInt16, UInt32, UInt64};
+    let signed = |data_type: &DataType| match data_type {
+        UInt8 => Some(DataType::Int16),
+        UInt16 => Some(DataType::Int32),
+        UInt32 | UInt64 => Some(DataType::Int64),
+        _ => None,
+    };
+    if plan.schema().fields().iter().all(|field| signed(field.data_type()).is_none()) {
+        return Ok(plan);
+    }
+    let exprs: Vec<Expr> = plan
+        .schema()
+        .iter()
+        .map(|(qualifier, field)| {
+            let column = Expr::Column((qualifier, field).into());
+            match signed(field.data_type()) {
+                Some(signed) => cast(column, signed).alias_qualified(qualifier.cloned(), field.name()),
+                None => column,
+            }
+        })
+        .collect();
+    let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
+    projected.map_err(PlanError::from)
+}
+
+/// Refers to a column without parsing its name, which may contain dots or upper case.
+fn column(name: &str) -> Expr {
+    Expr::Column(datafusion::common::Column::new_unqualified(name))
+}
+
+/// Refers to each column of a schema.
+fn columns_of(schema: &datafusion::common::DFSchema) -> impl Iterator<Item = Expr> + use<> {
+    schema.columns().into_iter().map(Expr::Column)
+}
+
+/// Returns the SQL name of an Arrow type, for error messages.
+fn type_name(data_type: &arrow::datatypes::DataType) -> String {
+    SqlType::from_arrow(data_type).map_or_else(|_| data_type.to_string(), |sql_type| sql_type.to_string())
+}

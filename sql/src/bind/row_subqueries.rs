@@ -1,0 +1,194 @@
+//! Binds `(a, b) [NOT] IN (SELECT x, y ...)`.
+//!
+//! DataFusion allows `IN` a single column, so [`pack`] makes the subquery return one row value. After planning,
+//! [`unpack`] turns the test into `EXISTS` with one comparison per field.
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use datafusion::{
+    common::{
+        Column, DFSchema, ExprSchema as _, Result, ScalarValue,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    logical_expr::{
+        BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, binary_expr, exists,
+        expr::InSubquery,
+        expr_rewriter::NamePreserver,
+        lit, not, not_exists,
+        utils::{conjunction, disjunction, merge_schema},
+        when,
+    },
+};
+use sqlparser::{
+    ast::{self, Query, SelectItem, SetExpr, TableFactor},
+    parser::Parser,
+};
+use thalweg_plan::{functions::syntax::row_fields, walk};
+
+use crate::{error::PlanError, parser::dialect::FlinkDialect};
+
+/// The name of the only column of a packed subquery.
+const PACKED: &str = "__packed";
+/// The alias of the original subquery within a packed one.
+const MEMBERS: &str = "__members";
+
+/// Wraps each subquery with several columns that `IN` searches for a row constructor.
+pub fn pack(query: &mut Query) {
+    let _: ControlFlow<()> = walk::expressions_mut(query, |expr| {
+        if let ast::Expr::InSubquery { expr, subquery, .. } = expr
+            && let Some(fields) = row_fields(expr)
+            && !has_one_column(&subquery.body)
+            && let Some(packed) = packed(subquery, fields.len())
+        {
+            *subquery = packed;
+        }
+        ControlFlow::Continue(())
+    });
+}
+
+fn has_one_column(body: &SetExpr) -> bool {
+    match body {
+        SetExpr::Select(select) => {
+            matches!(select.projection[..], [SelectItem::UnnamedExpr(_) | SelectItem::ExprWithAlias { .. }])
+        }
+        SetExpr::Query(query) => has_one_column(&query.body),
+        SetExpr::SetOperation { left, .. } => has_one_column(left),
+        SetExpr::Values(values) => values.rows.iter().all(|row| row.content.len() == 1),
+        _ => false,
+    }
+}
+
+fn packed(members: &Query, width: usize) -> Option<Box<Query>> {
+    let names = (0..width).map(|index| format!("__member_{index}")).collect::<Vec<_>>().join(", ");
+    let template = format!("SELECT ROW({names}) AS {PACKED} FROM (SELECT 1) AS {MEMBERS} ({names})");
+    let mut query = Parser::new(&FlinkDialect).try_with_sql(&template).ok()?.parse_query().ok()?;
+    let SetExpr::Select(select) = &mut *query.body else { return None };
+    let TableFactor::Derived { subquery, .. } = &mut select.from.first_mut()?.relation else { return None };
+    **subquery = members.clone();
+    Some(query)
+}
+
+/// Replaces each `IN` that [`pack`] prepared.
+pub fn unpack(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+    let unpacked = plan.transform_up_with_subqueries(|node| {
+        let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
+        let is_condition = matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_));
+        node.map_expressions(|expr| {
+            let name = names.save(&expr);
+            Ok(replace(expr, &schema, is_condition)?.update_data(|expr| name.restore(expr)))
+        })
+    });
+    Ok(unpacked.data()?)
+}
+
+/// `null_is_false` means that the context treats an unknown result as false, as `WHERE` does.
+fn replace(expr: Expr, schema: &DFSchema, null_is_false: bool) -> Result<Transformed<Expr>> {
+    if let Expr::InSubquery(test) = &expr
+        && let Some(search) = Search::of(test, schema)?
+    {
+        return search.result(test.negated, null_is_false).map(Transformed::yes);
+    }
+    let is_connective = matches!(expr, Expr::BinaryExpr(BinaryExpr { op: Operator::And | Operator::Or, .. }));
+    expr.map_children(|child| replace(child, schema, null_is_false && is_connective))
+}
+
+/// The search for one row among the rows of a subquery.
+struct Search {
+    /// The fields of the wanted row, as the subquery sees them.
+    wanted: Vec<Expr>,
+    members: Arc<LogicalPlan>,
+}
+
+impl Search {
+    fn of(test: &InSubquery, schema: &DFSchema) -> Result<Option<Self>> {
+        let (Expr::ScalarFunction(row), LogicalPlan::Projection(packed)) =
+            (&*test.expr, &*test.subquery.subquery)
+        else {
+            return Ok(None);
+        };
+        if !packed.schema.has_column_with_unqualified_name(PACKED) {
+            return Ok(None);
+        }
+        let wanted = row.args.iter().skip(1).step_by(2).map(|field| as_outer(field.clone(), schema));
+        Ok(Some(Self { wanted: wanted.collect::<Result<_>>()?, members: Arc::clone(&packed.input) }))
+    }
+
+    fn result(&self, negated: bool, null_is_false: bool) -> Result<Expr> {
+        let equal = self.matching(self.rows(), None, Expr::eq)?;
+        let undecided = self.undecided()?.into_iter();
+        if null_is_false {
+            return Ok(match negated {
+                true => undecided.map(not_exists).fold(not_exists(equal), Expr::and),
+                false => exists(equal),
+            });
+        }
+        let is_in = match disjunction(undecided.map(exists)) {
+            Some(unknown) => when(exists(equal), lit(true))
+                .when(unknown, lit(ScalarValue::Boolean(None)))
+                .otherwise(lit(false))?,
+            None => exists(equal),
+        };
+        Ok(if negated { not(is_in) } else { is_in })
+    }
+
+    /// Returns subqueries of the members that differ from the wanted row only in NULL fields. They cannot join
+    /// on the fields, so each is restricted to the rows with a NULL on one side.
+    fn undecided(&self) -> Result<Vec<Arc<LogicalPlan>>> {
+        let mut candidates = Vec::new();
+        if let Some(has_null) = self.has_null(self.columns()) {
+            candidates.push((self.rows(), has_null));
+        }
+        if let Some(has_null) = self.has_null(self.wanted.iter().cloned()) {
+            // As an equality with a column, the test becomes a join key.
+            let key = Column::new(Some(MEMBERS), "__has_null");
+            let keyed = self.rows().project(self.columns().chain([lit(true).alias(&key.name)]))?;
+            candidates.push((keyed.alias(MEMBERS)?, Expr::Column(key).eq(has_null)));
+        }
+        let may_equal =
+            |member: Expr, wanted| binary_expr(member.eq(wanted), Operator::IsDistinctFrom, lit(false));
+        candidates.into_iter().map(|(rows, only)| self.matching(rows, Some(only), may_equal)).collect()
+    }
+
+    /// Builds the test that one of `fields` is NULL, unless none can be.
+    fn has_null(&self, fields: impl Iterator<Item = Expr>) -> Option<Expr> {
+        disjunction(
+            fields.filter(|field| field.nullable(self.members.schema()).unwrap_or(true)).map(Expr::is_null),
+        )
+    }
+
+    /// Keeps the rows that meet `only` and in which each field passes `test` against the wanted one. It is one
+    /// filter, because DataFusion cannot decorrelate two in a row.
+    fn matching(
+        &self,
+        rows: LogicalPlanBuilder,
+        only: Option<Expr>,
+        test: fn(Expr, Expr) -> Expr,
+    ) -> Result<Arc<LogicalPlan>> {
+        let tests = self.columns().zip(&self.wanted).map(|(member, wanted)| test(member, wanted.clone()));
+        Ok(Arc::new(
+            rows.filter(conjunction(tests.chain(only)).unwrap_or(lit(true)))?
+                .project([lit(true)])?
+                .build()?,
+        ))
+    }
+
+    fn rows(&self) -> LogicalPlanBuilder {
+        LogicalPlanBuilder::new_from_arc(Arc::clone(&self.members))
+    }
+
+    fn columns(&self) -> impl Iterator<Item = Expr> {
+        self.members.schema().columns().into_iter().map(Expr::Column)
+    }
+}
+
+/// Turns the columns of `expr` into references from within a subquery.
+fn as_outer(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    let outer = expr.transform_up(|expr| match expr {
+        Expr::Column(column) => {
+            let field = Arc::clone(schema.field_from_column(&column)?);
+            Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))
+        }
+        other => Ok(Transformed::no(other)),
+    });
+    outer.data()
+}

@@ -1,0 +1,193 @@
+//! Walks a query and tracks the names that are visible at each point.
+
+use std::{ops::ControlFlow, sync::Arc};
+
+use datafusion::{
+    common::DFSchema,
+    logical_expr::LogicalPlan,
+    sql::planner::{PlannerContext, SqlToRel},
+};
+use sqlparser::ast::{
+    Expr, JoinConstraint, JoinOperator, OrderBy, Query, Select, SelectItem, SetExpr, Statement, TableFactor,
+    TableWithJoins, VisitMut, VisitorMut,
+};
+use thalweg_plan::walk;
+
+use super::{
+    fields, may_repeat_names,
+    namespace::{NamedColumn, Namespace, implicit_constraint},
+    needs_columns,
+};
+use crate::{
+    bind::{context::Context, names, sort_aliases, subqueries::select_all},
+    error::PlanError,
+};
+
+/// The names that are visible at one point of a query.
+#[derive(Clone)]
+pub struct Scope<'a> {
+    planner: &'a SqlToRel<'a, Context<'a>>,
+    /// Holds the tables of `WITH` clauses and the columns of the enclosing `FROM` clauses.
+    context: PlannerContext,
+    /// The keys of `USING` and `NATURAL` that an unqualified name can refer to.
+    merged: Vec<NamedColumn>,
+}
+
+impl<'a> Scope<'a> {
+    /// Creates the scope of a top-level query.
+    pub fn new(planner: &'a SqlToRel<'a, Context<'a>>) -> Self {
+        Self { planner, context: PlannerContext::new(), merged: Vec::new() }
+    }
+
+    /// Rewrites a query and its subqueries.
+    pub fn query(&self, query: &mut Query) -> Result<(), PlanError> {
+        if self.merged.is_empty() && !needs_columns(query) {
+            return Ok(());
+        }
+        let mut scope = self.clone();
+        for cte in query.with.iter_mut().flat_map(|with| &mut with.cte_tables) {
+            scope.query(&mut cte.query)?;
+            let (subquery, alias) = (cte.query.clone(), Some(cte.alias.clone()));
+            let plan = scope.plan(TableFactor::Derived { lateral: false, subquery, alias, sample: None })?;
+            scope.context.insert_cte(cte.alias.name.value.clone(), plan);
+        }
+        scope.body(&mut query.body, &mut query.order_by)
+    }
+
+    fn body(&self, body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
+        match body {
+            SetExpr::Select(select) => self.select(select, order_by),
+            SetExpr::SetOperation { left, right, .. } => {
+                self.body(left, &mut None)?;
+                self.body(right, &mut None)
+            }
+            other => self.expressions(other),
+        }
+    }
+
+    fn select(&self, select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
+        let may_repeat_names = may_repeat_names(select);
+        let mut from = std::mem::take(&mut select.from);
+        let mut namespace = Namespace::of(DFSchema::empty());
+        for tables in &mut from {
+            namespace.append(self.with(&namespace).joins(tables)?);
+        }
+        let mut scope = self.with(&namespace);
+        for item in &mut select.projection {
+            if let SelectItem::UnnamedExpr(expr) = item
+                && let Some(key) = scope.merged_key(expr)
+            {
+                *item = key.clone().into_item();
+            }
+        }
+        if fields::expand(&mut select.projection, &namespace.schema) || may_repeat_names {
+            select.projection = select.projection.drain(..).flat_map(|item| namespace.expand(item)).collect();
+            names::name_items(&mut select.projection, true);
+        }
+        scope.expressions(select)?;
+        select.from = from;
+        // In `ORDER BY`, an output column hides an input column.
+        let outputs: Vec<&str> = select.projection.iter().filter_map(names::given_name).collect();
+        scope.merged.retain(|key| !outputs.contains(&key.field.name().as_str()));
+        scope.expressions(order_by)
+    }
+
+    fn joins(&self, tables: &mut TableWithJoins) -> Result<Namespace, PlanError> {
+        let mut left = self.table(&mut tables.relation)?;
+        for join in &mut tables.joins {
+            let scope = self.with(&left);
+            let right = scope.table(&mut join.relation)?;
+            if let Some((kind, constraint)) = implicit_constraint(&mut join.join_operator) {
+                *constraint = JoinConstraint::On(left.merge(right, kind, constraint)?);
+                continue;
+            }
+            scope.with(&right).expressions(&mut join.join_operator)?;
+            match join.join_operator {
+                JoinOperator::LeftSemi(_) | JoinOperator::LeftAnti(_) => {}
+                JoinOperator::RightSemi(_) | JoinOperator::RightAnti(_) => left = right,
+                _ => left.append(right),
+            }
+        }
+        Ok(left)
+    }
+
+    fn table(&self, table: &mut TableFactor) -> Result<Namespace, PlanError> {
+        match table {
+            TableFactor::NestedJoin { table_with_joins, alias: None } => return self.joins(table_with_joins),
+            TableFactor::NestedJoin { alias, .. } => {
+                let alias = alias.take();
+                let subquery = select_all(table.clone())?;
+                *table = TableFactor::Derived { lateral: false, subquery, alias, sample: None };
+                self.expressions(table)?;
+            }
+            TableFactor::Derived { .. } | TableFactor::UNNEST { .. } => self.expressions(table)?,
+            // The names in a window function's arguments refer to its own table.
+            _ => Self { merged: Vec::new(), ..self.clone() }.expressions(table)?,
+        }
+        Ok(Namespace::of(self.plan(table.clone())?.schema().as_ref().clone()))
+    }
+
+    fn plan(&self, table: TableFactor) -> Result<LogicalPlan, PlanError> {
+        let mut query = select_all(table)?;
+        sort_aliases::hide(&mut query)?;
+        let statement = Statement::Query(query);
+        Ok(self.planner.sql_statement_to_plan_with_context(statement, &mut self.context.clone())?)
+    }
+
+    /// Returns the scope in which these columns are visible too. They hide outer ones of the same name.
+    fn with(&self, namespace: &Namespace) -> Self {
+        let names = namespace.names();
+        let uses = |key: &NamedColumn| names.iter().filter(|name| *name == key.field.name()).count();
+        let mut scope = self.clone();
+        scope.context.append_outer_query_schema(Arc::new(namespace.schema.clone()));
+        scope.merged.retain(|key| uses(key) == 0);
+        scope.merged.extend(namespace.columns.iter().filter(|key| key.is_merged && uses(key) == 1).cloned());
+        scope
+    }
+
+    fn merged_key(&self, expr: &Expr) -> Option<&NamedColumn> {
+        let Expr::Identifier(name) = expr else { return None };
+        self.merged.iter().find(|key| *key.field.name() == name.value)
+    }
+
+    /// Rewrites the expressions and subqueries of a part of the AST that lies in this scope.
+    fn expressions(&self, tree: &mut impl VisitMut) -> Result<(), PlanError> {
+        walk::nodes_mut(tree, &mut Resolver { scope: self, depth: 0 }).break_value().map_or(Ok(()), Err)
+    }
+}
+
+struct Resolver<'a> {
+    scope: &'a Scope<'a>,
+    /// How many subqueries the visitor is in. They have their own scopes, and a visitor cannot skip them.
+    depth: usize,
+}
+
+impl VisitorMut for Resolver<'_> {
+    type Break = PlanError;
+
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<PlanError> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {
+        self.depth -= 1;
+        match self.depth {
+            0 => self.scope.query(query).map_or_else(ControlFlow::Break, ControlFlow::Continue),
+            _ => ControlFlow::Continue(()),
+        }
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<PlanError> {
+        if self.depth == 0
+            && let Some(key) = self.scope.merged_key(expr)
+        {
+            *expr = key.value.clone();
+        } else if self.depth == 0
+            && let Some(field) = fields::resolve(expr, &self.scope.context)
+        {
+            *expr = field;
+        }
+        ControlFlow::Continue(())
+    }
+}

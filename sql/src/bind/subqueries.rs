@@ -1,0 +1,109 @@
+//! Builds, names and skips subqueries in the AST.
+
+use std::ops::ControlFlow;
+
+use sqlparser::ast::{
+    Expr, Ident, Query, Select, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut,
+    VisitorMut, helpers::attached_token::AttachedToken,
+};
+use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_plan::walk;
+
+use crate::{
+    error::PlanError,
+    parser::{self, Command, Source},
+};
+
+/// Builds `SELECT * FROM relation`.
+pub fn select_all(relation: TableFactor) -> Result<Box<Query>, PlanError> {
+    query_with(|select| select.from = vec![TableWithJoins { relation, joins: Vec::new() }])
+}
+
+/// Builds `LATERAL (SELECT items) AS name`.
+pub fn lateral_row(items: Vec<SelectItem>, name: &str) -> Result<TableWithJoins, PlanError> {
+    let subquery = query_with(|select| select.projection = items)?;
+    let alias = Some(TableAlias { explicit: true, name: Ident::new(name), columns: Vec::new(), at: None });
+    let relation = TableFactor::Derived { lateral: true, subquery, alias, sample: None };
+    Ok(TableWithJoins { relation, joins: Vec::new() })
+}
+
+/// Builds `SELECT *` without `FROM`, and lets `fill` change it.
+pub fn query_with(fill: impl FnOnce(&mut Select)) -> Result<Box<Query>, PlanError> {
+    if let Command::Query(mut template) = parser::parse(Source::new("SELECT *"))?
+        && let SetExpr::Select(select) = template.ast.body.as_mut()
+    {
+        fill(select);
+        // Hints are matched by the location of `SELECT`, and none belongs to this one.
+        select.select_token = AttachedToken::empty();
+        return Ok(template.ast);
+    }
+    Err(PlanError::new(SqlErrorCode::Internal, "the subquery template did not parse as a query"))
+}
+
+/// Gives a unique alias to each subquery in `FROM` that has none.
+///
+/// DataFusion 55 drops one of two adjacent projections with equal expressions, which is wrong for
+/// `a + 1 AS a` (apache/datafusion#24686). An alias node keeps the two projections apart.
+pub fn name_anonymous(query: &mut Query) {
+    let _: ControlFlow<()> = walk::nodes_mut(query, &mut Namer { named: 0 });
+}
+
+struct Namer {
+    named: usize,
+}
+
+impl VisitorMut for Namer {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Derived { alias: alias @ None, .. } = factor {
+            let name = Ident::with_quote('`', format!("__subquery_{}", self.named));
+            *alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+            self.named += 1;
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Calls `rewrite` on each expression, before its operands, but not within subqueries, where the same text
+/// means something else.
+pub fn own_expressions(tree: &mut impl VisitMut, rewrite: impl FnMut(&mut Expr)) {
+    let _: ControlFlow<()> = walk::nodes_mut(tree, &mut OwnExpressions { rewrite, depth: 0 });
+}
+
+struct OwnExpressions<F> {
+    rewrite: F,
+    /// How many subqueries the visitor is in.
+    depth: usize,
+}
+
+impl<F: FnMut(&mut Expr)> VisitorMut for OwnExpressions<F> {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if self.depth == 0 {
+            (self.rewrite)(expr);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Returns the subquery that is an operand of `expr`.
+pub fn subquery_of(expr: &mut Expr) -> Option<&mut Query> {
+    match expr {
+        Expr::Subquery(subquery) | Expr::Exists { subquery, .. } | Expr::InSubquery { subquery, .. } => {
+            Some(subquery)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,273 @@
+//! Resolves table names to DataFusion table sources.
+//!
+//! A plain table becomes its connector's provider. A view becomes an inlined plan, and so does a table that
+//! needs computed columns, a watermark or changelog normalization.
+
+use std::{
+    collections::{BTreeMap, HashMap, hash_map},
+    future::Future,
+    pin::Pin,
+    sync::Arc,
+};
+
+use arrow::datatypes::Schema;
+use datafusion::{
+    catalog::{TableProvider, view::ViewTable},
+    common::TableReference,
+    datasource::provider_as_source,
+    logical_expr::{Expr, Extension, LogicalPlan, LogicalPlanBuilder},
+};
+use thalweg_graph::{
+    RuntimeMode,
+    sql_error::SqlErrorCode,
+    table::{Column, TableDescriptor, TablePath},
+};
+use thalweg_plan::{
+    changelog_mode::ChangelogMode,
+    sql_type,
+    stream::{ChangelogNormalizeNode, WatermarkNode, WatermarkOptions},
+};
+
+use super::{
+    Binder, column,
+    context::ResolvedTable,
+    paths::selects_all,
+    relations::HintedTable,
+    statistics::with_statistics,
+    view_inputs::{InputColumns, ViewInputs},
+};
+use crate::{
+    catalog::{Catalogs, ColumnKind, Entry, Name, Table, TableColumn, TableStatistics, View, Watermark},
+    error::PlanError,
+    parser::{self, Command, Source, command::MUTATION_TARGET},
+};
+
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Maximum nesting of views. A view cannot refer to itself when it is created, but later changes to the names
+/// that it reads can form a cycle.
+pub(super) const VIEW_DEPTH_MAX: usize = 64;
+
+/// What a table name can depend on besides the catalogs.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct NameScope<'a> {
+    pub view_inputs: Option<&'a ViewInputs>,
+    /// The input columns of the view that is being expanded.
+    pub known_columns: Option<&'a InputColumns>,
+    /// The table that the query of a mutation reads as `MUTATION_TARGET`.
+    pub target: Option<&'a Arc<dyn TableProvider>>,
+}
+
+impl Binder<'_> {
+    /// Resolves all table names. Errors for `references` are stored and only reported if the planner requests
+    /// the name.
+    pub(super) async fn table_sources(
+        &self,
+        references: Vec<Name>,
+        hinted: Vec<HintedTable>,
+    ) -> Result<HashMap<TableReference, ResolvedTable>, PlanError> {
+        let mut tables = HashMap::new();
+        for HintedTable { placeholder, name, options, as_of } in hinted {
+            let mut found = self.provider(&name, &options).await?;
+            if let Some(as_of) = as_of {
+                found = self.as_of(&name, &options, &as_of, found)?;
+            }
+            tables.insert(TableReference::bare(placeholder), Ok(provider_as_source(found)));
+        }
+        for name in references {
+            let reference = reference(&name);
+            if let hash_map::Entry::Vacant(entry) = tables.entry(reference) {
+                entry.insert(self.provider(&name, &BTreeMap::new()).await.map(provider_as_source));
+            }
+        }
+        Ok(tables)
+    }
+
+    async fn provider(
+        &self,
+        name: &Name,
+        hint: &BTreeMap<String, String>,
+    ) -> Result<Arc<dyn TableProvider>, PlanError> {
+        if let Some(target) = self.name_scope.target.filter(|_| name.parts == [MUTATION_TARGET]) {
+            return Ok(Arc::clone(target));
+        }
+        if let Some((path, table)) = self.files(name, hint).await? {
+            return self
+                .table(&path, &table, &BTreeMap::new())
+                .await
+                .map_err(|error| error.at(name.position));
+        }
+        let (path, entry) = self.catalogs.get(name)?;
+        let provider = match entry {
+            Entry::Table(table) => {
+                self.table(&path, table, hint).await.map_err(|error| error.at(name.position))
+            }
+            Entry::View(_) if !hint.is_empty() => {
+                let message = format!("`{path}` is a view: a hint with options must follow a table's name");
+                Err(name.error(SqlErrorCode::Invalid, message).into())
+            }
+            Entry::View(view) => self.view(&path, view).await,
+        };
+        self.as_view_knows(&path, entry, provider?)
+    }
+
+    pub(super) async fn table(
+        &self,
+        path: &TablePath,
+        table: &Table,
+        hint: &BTreeMap<String, String>,
+    ) -> Result<Arc<dyn TableProvider>, PlanError> {
+        let mut descriptor = table.descriptor(path, hint);
+        self.connectors.validate(&descriptor)?;
+        let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
+        if watermark.is_some() {
+            self.connectors.adapt_to_watermark(&mut descriptor);
+        }
+        let columns: Vec<Column> = descriptor.readable_columns().cloned().collect();
+        let mut schema = sql_type::schema(&columns)?;
+        let upserts = self.mode == RuntimeMode::Streaming
+            && self.connectors.source_changes(&descriptor)? == ChangelogMode::Upsert;
+        if upserts {
+            schema = with_nullable_non_keys(&schema, &descriptor.primary_key);
+        }
+        let schema = Arc::new(schema);
+        let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
+        let provider = with_statistics(provider, TableStatistics::of(table)?);
+        self.declared().add_table(&provider, columns);
+        let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });
+        if watermark.is_none() && !upserts && table.columns.iter().all(is_physical) {
+            return Ok(provider);
+        }
+        let plan = self.with_computed(path, table, provider)?;
+        let plan = match watermark {
+            Some(watermark) => self.with_watermark(plan, watermark, &descriptor)?,
+            None => plan,
+        };
+        let plan = if upserts { normalized(plan, &descriptor.primary_key)? } else { plan };
+        Ok(Arc::new(ViewTable::new(plan, None)))
+    }
+
+    fn with_watermark(
+        &self,
+        input: LogicalPlan,
+        watermark: &Watermark,
+        table: &TableDescriptor,
+    ) -> Result<LogicalPlan, PlanError> {
+        let expression = self.expression(&watermark.column, &watermark.expression, input.schema())?;
+        let time = input.schema().qualified_field_with_unqualified_name(&watermark.column);
+        let time = time?.into();
+        // Filters on these columns cannot stall the watermark, so they may run before it is generated.
+        let steady =
+            self.connectors.steady_columns(table).iter().map(|column| (*column).to_owned()).collect();
+        let options = WatermarkOptions::of(&table.options).map_err(|why| {
+            PlanError::new(SqlErrorCode::InvalidOption, format!("table `{}`: {why}", table.path))
+        })?;
+        let node = WatermarkNode { time, expression, steady, options, input };
+        Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
+    }
+
+    /// Scans the table and projects all columns in declared order, evaluating the computed ones.
+    fn with_computed(
+        &self,
+        path: &TablePath,
+        table: &Table,
+        provider: Arc<dyn TableProvider>,
+    ) -> Result<LogicalPlan, PlanError> {
+        let scan = LogicalPlanBuilder::scan(full_name(path), provider_as_source(provider), None)?;
+        let exprs = table.columns.iter().map(|declared| match &declared.kind {
+            ColumnKind::Computed { expression } => {
+                let expr = self.expression(&declared.name, expression, scan.schema())?;
+                Ok(expr.alias(&declared.name))
+            }
+            _ => Ok(column(&declared.name)),
+        });
+        let exprs: Vec<Expr> = exprs.collect::<Result<_, PlanError>>()?;
+        scan.project(exprs).and_then(LogicalPlanBuilder::build).map_err(PlanError::from)
+    }
+
+    /// Expands a view. Its names resolve in the catalog and database that were current when it was created.
+    fn view<'b>(
+        &'b self,
+        path: &'b TablePath,
+        view: &'b View,
+    ) -> BoxFuture<'b, Result<Arc<dyn TableProvider>, PlanError>> {
+        Box::pin(async move {
+            if self.view_depth == VIEW_DEPTH_MAX {
+                let message = format!(
+                    "view `{path}` is nested more than {VIEW_DEPTH_MAX} views deep, or refers to itself"
+                );
+                return Err(PlanError::new(SqlErrorCode::Invalid, message).about(path.to_string()));
+            }
+            let planned = self.view_plan(view).await;
+            // Discard the position: it refers to the view's text, not to the script.
+            planned.map_err(|error| {
+                let message = format!("in view `{path}`: {}", error.sql.message);
+                PlanError::new(error.sql.code, message).about(path.to_string())
+            })
+        })
+    }
+
+    async fn view_plan(&self, view: &View) -> Result<Arc<dyn TableProvider>, PlanError> {
+        let Command::Query(query) = parser::parse(Source::new(&view.query))? else {
+            return Err(PlanError::new(SqlErrorCode::Internal, "the text of a view is not a query"));
+        };
+        let catalogs = Catalogs {
+            current_catalog: view.catalog.clone(),
+            current_database: view.database.clone(),
+            ..self.catalogs.clone()
+        };
+        let mut inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
+        inner.name_scope.known_columns = self.name_scope.view_inputs.and_then(|inputs| inputs.of(view));
+        let plan = inner.bind_query(&query).await?;
+        let names = view.columns.iter().map(|column| column.name.as_str());
+        // Files may have gained columns or changed their order since `*` was expanded for the view.
+        let is_present = |name| plan.schema().has_column_with_unqualified_name(name);
+        if selects_all(&query.ast) && names.clone().all(is_present) && inner.reads_paths(&query)? {
+            let plan = LogicalPlanBuilder::from(plan).project(names.map(column))?.build()?;
+            return Ok(Arc::new(ViewTable::new(plan, Some(view.query.clone()))));
+        }
+        let exprs: Vec<Expr> = plan
+            .schema()
+            .iter()
+            .zip(names)
+            .map(|((qualifier, field), name)| Expr::Column((qualifier, field).into()).alias(name))
+            .collect();
+        if exprs.len() != view.columns.len() || exprs.len() != plan.schema().fields().len() {
+            let message = "the columns of its tables have changed since it was created: recreate the view";
+            return Err(PlanError::new(SqlErrorCode::Invalid, message));
+        }
+        let plan = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
+        Ok(Arc::new(ViewTable::new(plan?, Some(view.query.clone()))))
+    }
+}
+
+/// Makes all non-key columns nullable, because an upsert source's deletes carry only the key.
+fn with_nullable_non_keys(schema: &Schema, keys: &[String]) -> Schema {
+    let fields = schema.fields().iter().map(|field| {
+        field.as_ref().clone().with_nullable(field.is_nullable() || !keys.contains(field.name()))
+    });
+    Schema::new(fields.collect::<Vec<_>>())
+}
+
+/// Adds the node that turns upserts and deletes into inserts and retractions.
+fn normalized(input: LogicalPlan, keys: &[String]) -> Result<LogicalPlan, PlanError> {
+    let key = |name: &String| {
+        let found = input.schema().qualified_field_with_unqualified_name(name);
+        found.map(Into::into).map_err(PlanError::from)
+    };
+    let keys = keys.iter().map(key).collect::<Result<_, PlanError>>()?;
+    let node = ChangelogNormalizeNode { keys, input, each: false };
+    Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
+}
+
+pub(super) fn full_name(path: &TablePath) -> TableReference {
+    TableReference::full(&*path.catalog, &*path.database, &*path.table)
+}
+
+fn reference(name: &Name) -> TableReference {
+    match &name.parts[..] {
+        [catalog, database, table] => TableReference::full(&**catalog, &**database, &**table),
+        [database, table] => TableReference::partial(&**database, &**table),
+        _ => TableReference::bare(name.to_string()),
+    }
+}

@@ -1,0 +1,155 @@
+//! The definitions of tables and views that a catalog stores.
+
+use std::collections::BTreeMap;
+
+use thalweg_graph::table::{Column, MetadataColumn, TableDescriptor, TablePath};
+use thalweg_plan::sql_type::SqlType;
+
+use super::statistics::is_statistic;
+
+/// A table definition, as declared by `CREATE TABLE`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Table {
+    /// Physical, computed and metadata columns, in declaration order.
+    pub columns: Vec<TableColumn>,
+    pub watermark: Option<Watermark>,
+    pub primary_key: Option<PrimaryKey>,
+    pub distribution: Option<Distribution>,
+    pub partition_keys: Vec<String>,
+    /// The options of the `WITH` clause.
+    pub options: BTreeMap<String, String>,
+    pub comment: Option<String>,
+}
+
+/// One column of a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableColumn {
+    pub name: String,
+    pub kind: ColumnKind,
+    pub comment: Option<String>,
+}
+
+/// Where a column's values come from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ColumnKind {
+    /// A column stored in the table's data.
+    Physical { sql_type: SqlType, nullable: bool },
+    /// A column computed by a SQL expression over the other columns.
+    Computed { expression: String },
+    /// A value that the connector supplies for each row, such as a Kafka offset.
+    Metadata {
+        sql_type: SqlType,
+        nullable: bool,
+        /// The key in `METADATA FROM 'key'`. Defaults to the column name.
+        key: Option<String>,
+        /// `VIRTUAL`: the column is read but never written.
+        is_virtual: bool,
+    },
+}
+
+/// The clause `WATERMARK FOR column AS expression`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Watermark {
+    /// The event time column.
+    pub column: String,
+    /// The SQL text of the watermark expression.
+    pub expression: String,
+}
+
+/// The clause `[CONSTRAINT name] PRIMARY KEY (columns) NOT ENFORCED`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrimaryKey {
+    pub name: Option<String>,
+    pub columns: Vec<String>,
+}
+
+/// The clause `DISTRIBUTED [BY [HASH | RANGE] (columns)] [INTO n BUCKETS]`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Distribution {
+    /// `HASH` or `RANGE`, if specified.
+    pub algorithm: Option<String>,
+    /// The bucket keys. Empty if the choice is left to the connector.
+    pub columns: Vec<String>,
+    pub buckets: Option<u64>,
+}
+
+/// A view definition, as declared by `CREATE VIEW`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct View {
+    /// The SQL text of the query.
+    pub query: String,
+    pub columns: Vec<Column>,
+    /// The current catalog when the view was created. Names in `query` resolve against it.
+    pub catalog: String,
+    /// The current database when the view was created.
+    pub database: Option<String>,
+    pub comment: Option<String>,
+}
+
+impl Table {
+    /// Returns the physical columns in declaration order. Primary key columns are never nullable.
+    pub fn physical_columns(&self) -> Vec<Column> {
+        let physical = |column: &TableColumn| match &column.kind {
+            ColumnKind::Physical { sql_type, nullable } => Some(Column {
+                name: column.name.clone(),
+                data_type: sql_type.to_string(),
+                nullable: *nullable && !self.in_primary_key(&column.name),
+            }),
+            _ => None,
+        };
+        self.columns.iter().filter_map(physical).collect()
+    }
+
+    fn metadata_columns(&self) -> Vec<MetadataColumn> {
+        let metadata = |column: &TableColumn| match &column.kind {
+            ColumnKind::Metadata { sql_type, nullable, key, .. } => Some(MetadataColumn {
+                column: Column {
+                    name: column.name.clone(),
+                    data_type: sql_type.to_string(),
+                    nullable: *nullable,
+                },
+                key: key.as_ref().unwrap_or(&column.name).clone(),
+            }),
+            _ => None,
+        };
+        self.columns.iter().filter_map(metadata).collect()
+    }
+
+    /// Returns whether a column is part of the primary key.
+    pub fn in_primary_key(&self, column: &str) -> bool {
+        self.primary_key.as_ref().is_some_and(|key| key.columns.iter().any(|name| name == column))
+    }
+
+    /// Looks up a column by its case-sensitive name.
+    pub fn column(&self, name: &str) -> Option<&TableColumn> {
+        self.columns.iter().find(|column| column.name == name)
+    }
+
+    /// Returns the description of the table that is passed to its connector. Options in `hint` override the
+    /// declared ones.
+    pub fn descriptor(&self, path: &TablePath, hint: &BTreeMap<String, String>) -> TableDescriptor {
+        let mut options = self.options.clone();
+        options.retain(|key, _| !is_statistic(key));
+        options.extend(hint.iter().map(|(key, value)| (key.clone(), value.clone())));
+        // Translate the legacy option names of Flink 1.10 and earlier.
+        if let Some(connector) = options.remove("connector.type") {
+            options.entry("connector".to_owned()).or_insert(connector);
+        }
+        for key in ["path", "property-version"] {
+            if let Some(value) = options.remove(&format!("connector.{key}")).filter(|_| key == "path") {
+                options.entry(key.to_owned()).or_insert(value);
+            }
+        }
+        if let Some(format) = options.remove("format.type") {
+            options.entry("format".to_owned()).or_insert(format);
+        }
+        TableDescriptor {
+            path: path.clone(),
+            columns: self.physical_columns(),
+            metadata: self.metadata_columns(),
+            partition_keys: self.partition_keys.clone(),
+            primary_key: self.primary_key.as_ref().map_or_else(Vec::new, |key| key.columns.clone()),
+            options,
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Parses queries with `sqlparser`, attaches their hints, and rejects syntax from other SQL dialects.
+
+use std::{collections::BTreeSet, ops::ControlFlow};
+
+use sqlparser::{
+    ast::{self, LimitClause, VisitorMut},
+    parser::ParserError,
+    tokenizer::Location,
+};
+use thalweg_plan::walk;
+
+use super::{Parsed, StatementParser};
+use crate::parser::{
+    command::{Command, Query},
+    hint::{self, Hints},
+    refuse,
+};
+
+impl StatementParser<'_> {
+    pub(super) fn query_command(&mut self) -> Parsed<Command> {
+        Ok(Command::Query(self.query()?))
+    }
+
+    /// Parses a query and claims the hints that lie within its source range.
+    pub(super) fn query(&mut self) -> Parsed<Query> {
+        let start = self.here();
+        let mut ast = self.parser.parse_query()?;
+        let end = self.parser.get_current_token().span.end;
+        let _: ControlFlow<()> = walk::nodes_mut(&mut ast, &mut FetchAsLimit);
+        let table_locations = refuse::unsupported_parts(&ast)?;
+        let mut hints = Hints::default();
+        self.hints.options.retain(|place, hint| {
+            let inside = (start..end).contains(place);
+            if inside {
+                hints.options.insert(*place, hint.clone());
+            }
+            !inside
+        });
+        // Leave the other hints for the later queries of a statement set.
+        let is_inside = |select: &Location| (start..end).contains(select);
+        hints.joins = self.hints.joins.extract_if(.., |hint| is_inside(&hint.select)).collect();
+        hints.state_ttls = self.hints.state_ttls.extract_if(.., |hint| is_inside(&hint.select)).collect();
+        hints.lookups = self.hints.lookups.extract_if(.., |hint| is_inside(&hint.place)).collect();
+        check_hint_locations(&hints, &table_locations)?;
+        Ok(Query { ast, hints })
+    }
+}
+
+fn check_hint_locations(hints: &Hints, table_locations: &BTreeSet<Location>) -> Parsed<()> {
+    match hints.options.iter().find(|(place, _)| !table_locations.contains(place)) {
+        None => Ok(()),
+        Some((_, hint)) => {
+            let error = hint::misplaced(hint.position);
+            let at = format!(" at Line: {}, Column: {}", hint.position.line, hint.position.column);
+            Err(ParserError::ParserError(error.message + &at))
+        }
+    }
+}
+
+/// Rewrites `FETCH FIRST n ROWS ONLY` to `LIMIT n`, which DataFusion supports.
+struct FetchAsLimit;
+
+impl VisitorMut for FetchAsLimit {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
+        fetch_as_limit(query);
+        ControlFlow::Continue(())
+    }
+}
+
+fn fetch_as_limit(query: &mut ast::Query) {
+    let plain = |fetch: &mut ast::Fetch| !fetch.with_ties && !fetch.percent;
+    let Some(fetch) = query.fetch.take_if(plain) else { return };
+    let limit = fetch.quantity.or_else(|| Some(ast::Expr::value(ast::Value::Number("1".to_owned(), false))));
+    query.limit_clause = Some(match query.limit_clause.take() {
+        Some(LimitClause::LimitOffset { offset, limit_by, .. }) => {
+            LimitClause::LimitOffset { limit, offset, limit_by }
+        }
+        _ => LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() },
+    });
+}

@@ -1,0 +1,82 @@
+//! Tokenises one statement in the Flink dialect and extracts the hints from its comments.
+
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
+use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_plan::sql_type::split_shift_right;
+
+use super::{
+    dialect::FlinkDialect,
+    hint::{self, Hints},
+    literals, short_queries,
+    source::{Source, position},
+};
+use crate::{error, file_name};
+
+/// The tokens and hints of one statement.
+#[derive(Debug, Default)]
+pub struct Tokens {
+    /// The tokens, without whitespace and comments.
+    pub list: Vec<TokenWithSpan>,
+    pub hints: Hints,
+}
+
+/// The limit on the parts of a dotted name (catalog, database, table, column and nested fields). `sqlparser`
+/// parses the rest of a name again after each dot, so very long names are slow.
+const NAME_PARTS_MAX: usize = 64;
+
+/// Tokenises a statement. The token locations are relative to the whole script.
+pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
+    let mut raw = raw_tokens(source)?;
+    for token in &mut raw {
+        token.span = source.shift(token.span);
+    }
+    let mut tokens = Tokens { list: Vec::with_capacity(raw.len() / 2), hints: Hints::default() };
+    for token in raw {
+        match &token.token {
+            Token::Whitespace(Whitespace::MultiLineComment(comment)) if comment.starts_with('+') => {
+                let has_options = comment.to_ascii_uppercase().contains("OPTIONS");
+                if let Some(before) = tokens.list.last_mut().filter(|_| has_options) {
+                    name_path(before);
+                }
+                hint::read(&comment[1..], &token, tokens.list.last(), &mut tokens.hints)?;
+            }
+            Token::Whitespace(_) => {}
+            _ => tokens.list.push(token),
+        }
+    }
+    tokens.list = split_shift_right(short_queries::expand(&literals::merge(&tokens.list)?));
+    check_names(&tokens.list)?;
+    Ok(tokens)
+}
+
+/// Turns a string that has a hint into a quoted name. It can only be a path, and `sqlparser` would drop the
+/// location by which the hint finds it.
+fn name_path(token: &mut TokenWithSpan) {
+    if let Token::SingleQuotedString(path) = &token.token {
+        token.token = Token::make_word(&file_name::as_path(path), Some('`'));
+    }
+}
+
+fn check_names(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+    let mut parts = 0;
+    for pair in tokens.windows(2) {
+        match (&pair[0].token, &pair[1].token) {
+            (Token::Period, _) => {}
+            (_, Token::Period) => parts += 1,
+            _ => parts = 0,
+        }
+        if parts > NAME_PARTS_MAX {
+            let message = format!("a name has more than {NAME_PARTS_MAX} parts");
+            return Err(SqlError::new(SqlErrorCode::Invalid, message).at(position(&pair[1])));
+        }
+    }
+    Ok(())
+}
+
+fn raw_tokens(source: Source<'_>) -> Result<Vec<TokenWithSpan>, SqlError> {
+    let mut tokens = Vec::new();
+    Tokenizer::new(&FlinkDialect, source.text)
+        .tokenize_with_location_into_buf(&mut tokens)
+        .map_err(|cause| error::from_tokenizer(cause, source.start))?;
+    Ok(tokens)
+}

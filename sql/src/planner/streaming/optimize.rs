@@ -1,0 +1,126 @@
+//! Optimizes the logical plans of a streaming job. It uses the batch rules, except those that need bounded
+//! input.
+
+use datafusion::{
+    common::{
+        Result,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
+    optimizer::Optimizer,
+};
+use thalweg_graph::{Options, options};
+use thalweg_plan::{functions::temporal::for_each_batch, rules};
+
+use super::source_reuse::SharedSources;
+use crate::planner::read_fields;
+
+/// The optimizer rules that streaming skips. The first splits an aggregation in two, and the inner one would
+/// never finish. The second relies on ordered or bounded input.
+const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_down_limit"];
+
+/// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
+/// joins, window joins and Top-N are recognized.
+const STREAMING_REQUIRED: &[&str] =
+    &["release_null_safe_keys", "eliminate_cross_join", "push_down_filter", "restore_null_safe_keys"];
+
+/// The rules that change the keys of a join or an aggregation from those that legacy state has.
+const NEWER_THAN_LEGACY_STATE: &[&str] =
+    &["remove_false_keys", "release_null_safe_keys", "restore_null_safe_keys"];
+
+/// The rule that removes unused columns.
+const PRUNING: &str = "optimize_projections";
+
+/// The settings for optimizing one job's plans.
+pub(super) struct Optimization<'a> {
+    pub state: &'a SessionState,
+    /// Disables column pruning, so that late rows can be reported with all their columns.
+    pub whole_rows: bool,
+    /// Whether consumers of a table share one scan even if their projections and filters differ.
+    pub reuse_sources: bool,
+}
+
+/// The optimized plans of one job.
+pub(super) struct Optimized {
+    pub plans: Vec<LogicalPlan>,
+    /// The shared scans whose consumers have different filters.
+    pub widened_scans: Vec<LogicalPlan>,
+}
+
+impl Optimization<'_> {
+    /// Optimizes all plans of the job together, so that they can share scans.
+    pub async fn optimize(&self, plans: Vec<LogicalPlan>) -> Result<Optimized> {
+        if !self.reuse_sources {
+            let plans =
+                plans.into_iter().map(|plan| self.apply_rules(plan).and_then(read_fields::push_into_scans));
+            return Ok(Optimized { plans: plans.collect::<Result<_>>()?, widened_scans: Vec::new() });
+        }
+        let (plans, mut tables) = SharedSources::mark(plans, self.state).await?;
+        let plans = plans.into_iter().map(|plan| self.apply_rules(plan)).collect::<Result<_>>()?;
+        let plans = tables.merge_scans(plans, |table| self.apply_rules(table))?;
+        let plans = plans.into_iter().map(read_fields::push_into_scans).collect::<Result<_>>()?;
+        let (plans, widened_scans) = tables.finish(plans)?;
+        Ok(Optimized { plans, widened_scans })
+    }
+
+    fn applies(&self, rule: &str) -> bool {
+        let given = self.state.config().get_extension::<Options>().unwrap_or_default();
+        if NEWER_THAN_LEGACY_STATE.contains(&rule) && given.get(&options::LEGACY_STATE).unwrap_or_default() {
+            return false;
+        }
+        let is_enabled = self.state.optimizers().iter().any(|enabled| enabled.name() == rule);
+        let is_excluded = BATCH_ONLY.contains(&rule) || self.whole_rows && rule == PRUNING;
+        STREAMING_REQUIRED.contains(&rule) || is_enabled && !is_excluded
+    }
+
+    fn apply_rules(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        // Plan scalar subqueries as joins, because their value can change.
+        let mut state = self.state.clone();
+        state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
+        let analyzed = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
+        let analyzed = analyzed.and_then(read_clock_for_each_batch)?;
+        let rules = rules::logical_rules().into_iter().filter(|rule| self.applies(rule.name())).collect();
+        let optimized = Optimizer::with_rules(rules).optimize(analyzed, &state, |_, _| {})?;
+        if !self.whole_rows {
+            return Ok(optimized);
+        }
+        // A scalar subquery that became a join column is nullable. The pruning rule would normally refresh
+        // the schemas above it.
+        optimized.transform_up(|node| node.recompute_schema().map(Transformed::yes)).data()
+    }
+}
+
+/// Makes `CURRENT_TIMESTAMP` and similar functions read the clock for each batch, instead of once at the
+/// start of the query.
+fn read_clock_for_each_batch(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let replace = |expr: Expr| {
+        Ok(match for_each_batch(&expr) {
+            Some(call) => Transformed::yes(call),
+            None => Transformed::no(expr),
+        })
+    };
+    let made = plan.transform_up_with_subqueries(|node| {
+        let names = NamePreserver::new(&node);
+        node.map_expressions(|expr| {
+            let name = names.save(&expr);
+            Ok(expr.transform_up(replace)?.update_data(|expr| name.restore(expr)))
+        })
+    });
+    made.data()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_named_rules_exist() {
+        let rules = rules::logical_rules();
+        for name in
+            BATCH_ONLY.iter().chain(STREAMING_REQUIRED).chain(NEWER_THAN_LEGACY_STATE).chain([&PRUNING])
+        {
+            assert!(rules.iter().any(|rule| rule.name() == *name), "there is no rule {name}");
+        }
+    }
+}

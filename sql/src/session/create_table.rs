@@ -1,0 +1,210 @@
+//! Executes `CREATE TABLE`. The columns are declared, copied with `LIKE`, inferred from files or taken from a
+//! query (`CREATE TABLE AS`).
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use datafusion::{
+    execution::SessionState,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder},
+};
+use thalweg_graph::{
+    JobId, RuntimeMode,
+    sql_error::SqlErrorCode,
+    table::{Column, TablePath, nearest},
+};
+use thalweg_plan::sql_type::SqlType;
+
+use super::{DONE, Outcome, Prepared, Session};
+use crate::{
+    bind::validate_plain_table,
+    catalog::{ColumnKind, Entry, Name, Table, TableColumn, merge_like},
+    error::PlanError,
+    parser::command::CreateTable,
+    planner::Root,
+};
+
+impl Session {
+    pub(super) async fn create_table(
+        &mut self,
+        create: CreateTable,
+        text: &str,
+        job: JobId,
+    ) -> Result<Outcome, PlanError> {
+        let Some(path) = self.path_to_create(&create)? else { return Ok(DONE) };
+        if create.query.is_some() {
+            let state = self.state();
+            let (table, roots, mode) = self.table_as(&path, &create, &state).await?;
+            let graph = self.plan(roots, text, job, &state, mode).await?;
+            self.put_table(path, table, &create)?;
+            return Ok(Outcome::Job(Box::new(graph)));
+        }
+        let table = self.declared(&path, &create).await?;
+        self.check(&table)?;
+        self.put_table(path, table, &create)?;
+        Ok(DONE)
+    }
+
+    /// Declares the table of a `CREATE TABLE AS` without planning the job that fills it.
+    pub(super) async fn prepare_table_as(&mut self, create: CreateTable) -> Result<Prepared, PlanError> {
+        let Some(path) = self.path_to_create(&create)? else { return Ok(Prepared::Nothing) };
+        let (table, ..) = self.table_as(&path, &create, &self.state()).await?;
+        self.put_table(path.clone(), table, &create)?;
+        Ok(Prepared::Job { declared: Some(path) })
+    }
+
+    /// Returns the new table's path, or `None` if it exists and the statement has `IF NOT EXISTS`.
+    fn path_to_create(&self, create: &CreateTable) -> Result<Option<TablePath>, PlanError> {
+        let path = self.catalogs.resolve(&create.name)?;
+        if !create.temporary {
+            let database = self.catalogs.get_database(&path.catalog, &path.database);
+            database.map_err(|error| error.at(create.name.position))?;
+        }
+        Ok((!self.is_taken(&path, create)?).then_some(path))
+    }
+
+    fn put_table(&mut self, path: TablePath, table: Table, create: &CreateTable) -> Result<(), PlanError> {
+        let put = self.catalogs.put(path, Entry::Table(Arc::new(table)), create.temporary, create.replace);
+        put.map_err(|error| error.at(create.name.position).into())
+    }
+
+    /// Returns whether `IF NOT EXISTS` makes the statement a no-op. Otherwise an existing table is an error,
+    /// unless the statement replaces it.
+    fn is_taken(&self, path: &TablePath, create: &CreateTable) -> Result<bool, PlanError> {
+        match self.catalogs.stored(path, create.temporary) {
+            Some(_) if create.if_not_exists => Ok(true),
+            Some(entry) if !create.replace => {
+                let message = format!("{} `{path}` exists already", entry.kind());
+                Err(create.name.error(SqlErrorCode::AlreadyExists, message).into())
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Builds the table definition, applying `LIKE` and inferring the columns if none are declared.
+    async fn declared(&self, path: &TablePath, create: &CreateTable) -> Result<Table, PlanError> {
+        if let Some(column) = create.column_names.first() {
+            let message = format!("column `{column}` needs a type");
+            return Err(column.error(SqlErrorCode::Invalid, message).into());
+        }
+        let mut table = create.table.clone();
+        if let Some((source, options)) = &create.like {
+            let (_, source_table) = self.catalogs.get_table(source)?;
+            table = merge_like(table, &source_table, options).map_err(|error| error.at(source.position))?;
+        }
+        let descriptor = table.descriptor(path, &BTreeMap::new());
+        if descriptor.columns.is_empty() && self.connectors.can_infer_columns(&descriptor) {
+            let inferred = self.connectors.infer_columns(&descriptor).await;
+            let inferred = inferred.map_err(|error| error.at(create.name.position))?;
+            let mut columns = physical(&inferred)?;
+            columns.append(&mut table.columns);
+            table.columns = columns;
+        }
+        Ok(table)
+    }
+
+    /// Validates the declaration. The options are checked when the table is used, because a script may
+    /// declare a table only as a base for `LIKE`, or for a connector that it never needs.
+    pub(super) fn check(&self, table: &Table) -> Result<(), PlanError> {
+        // A state registers all functions, and a JobManager replays a shell's tables for each of its queries.
+        let is_computed = |column: &TableColumn| matches!(column.kind, ColumnKind::Computed { .. });
+        if table.watermark.is_none() && !table.columns.iter().any(is_computed) {
+            return validate_plain_table(table);
+        }
+        self.binder(&self.state(), RuntimeMode::Batch).validate_table(table)
+    }
+
+    /// Binds `CREATE TABLE AS`. Returns the table, the roots of the job that fills it and the runtime mode.
+    async fn table_as(
+        &self,
+        path: &TablePath,
+        create: &CreateTable,
+        state: &SessionState,
+    ) -> Result<(Table, Vec<Root>, RuntimeMode), PlanError> {
+        let Some(query) = &create.query else {
+            return Err(create.name.error(SqlErrorCode::Internal, "this table has no query").into());
+        };
+        let mode = self.mode(&[query], state)?;
+        let plan = self.binder(state, mode).bind_query(query).await?;
+        let plan = reordered(plan, &create.column_names)?;
+        let columns = self.binder(state, mode).declared_columns(&plan)?;
+        let table = Table { columns: merged(&create.table, &columns)?, ..create.table.clone() };
+        self.check(&table)?;
+        let plan = in_table_order(plan, &table)?;
+        let insert = self.binder(state, mode).bind_fill(path, &table, plan, create.replace)?;
+        let roots = self.checked_roots(insert, &create.checks, state).await?;
+        self.refuse_early_output(&roots, mode)?;
+        Ok((table, roots, mode))
+    }
+}
+
+fn physical(columns: &[Column]) -> Result<Vec<TableColumn>, PlanError> {
+    let declared = |column: &Column| {
+        let sql_type: SqlType = column.data_type.parse().map_err(|error| {
+            PlanError::new(SqlErrorCode::Invalid, format!("column `{}`: {error}", column.name))
+                .about(&column.name)
+        })?;
+        let kind = ColumnKind::Physical { sql_type, nullable: column.nullable };
+        Ok(TableColumn { name: column.name.clone(), kind, comment: None })
+    };
+    columns.iter().map(declared).collect()
+}
+
+/// Reorders the query's columns by the statement's column list, which must name all of them.
+fn reordered(plan: LogicalPlan, names: &[Name]) -> Result<LogicalPlan, PlanError> {
+    let Some(first) = names.first() else { return Ok(plan) };
+    let fields: Vec<&String> = plan.schema().fields().iter().map(|field| field.name()).collect();
+    if let Some(unknown) = names.iter().find(|name| !fields.iter().any(|field| *field == name.last())) {
+        let suggestion = nearest(unknown.last(), fields.iter().map(|field| field.as_str()));
+        let suggestion =
+            suggestion.map(|suggestion| format!(": did you mean `{suggestion}`?")).unwrap_or_default();
+        let message = format!("the query has no column `{unknown}`{suggestion}");
+        return Err(unknown.error(SqlErrorCode::UnknownColumn, message).into());
+    }
+    if names.len() != fields.len() {
+        let message = format!("{} columns are named, but the query returns {}", names.len(), fields.len());
+        return Err(first.error(SqlErrorCode::Invalid, message).into());
+    }
+    select(plan, names.iter().map(Name::last))
+}
+
+fn select<'a>(plan: LogicalPlan, names: impl Iterator<Item = &'a str>) -> Result<LogicalPlan, PlanError> {
+    let exprs: Vec<Expr> = names
+        .filter_map(|name| {
+            let found = plan.schema().iter().find(|(_, field)| field.name() == name)?;
+            Some(Expr::Column(found.into()))
+        })
+        .collect();
+    let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
+    projected.map_err(PlanError::from)
+}
+
+/// Returns the declared columns followed by the query's other columns, as in Flink.
+fn merged(declared: &Table, query: &[Column]) -> Result<Vec<TableColumn>, PlanError> {
+    let mut columns = declared.columns.clone();
+    for column in physical(query)? {
+        if !columns.iter().any(|known| known.name == column.name) {
+            columns.push(column);
+        }
+    }
+    Ok(columns)
+}
+
+/// Projects the query to the table's column order. Declared columns that the query lacks become NULL.
+fn in_table_order(plan: LogicalPlan, table: &Table) -> Result<LogicalPlan, PlanError> {
+    let exprs = table.physical_columns().into_iter().map(|column| {
+        match plan.schema().iter().find(|(_, field)| *field.name() == column.name) {
+            Some(found) => Ok(Expr::Column(found.into())),
+            None if column.nullable => {
+                Ok(datafusion::logical_expr::lit(datafusion::common::ScalarValue::Null).alias(column.name))
+            }
+            None => {
+                let message =
+                    format!("column `{}` is NOT NULL and the query does not return it", column.name);
+                Err(PlanError::new(SqlErrorCode::Invalid, message).about(column.name))
+            }
+        }
+    });
+    let exprs: Vec<Expr> = exprs.collect::<Result<_, _>>()?;
+    let projected = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
+    projected.map_err(PlanError::from)
+}

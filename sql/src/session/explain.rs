@@ -1,0 +1,157 @@
+//! Executes `EXPLAIN`: shows the bound plan, the optimized plan, the job graph and any requested details.
+
+use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
+use thalweg_graph::{JobGraph, JobId, RuntimeMode, explain, sql_error::SqlErrorCode};
+use thalweg_plan::mutation::Mutation;
+
+use super::{Outcome, Rows, Session};
+use crate::{
+    error::PlanError,
+    parser::command::{Command, Explain, Insert, Query},
+    planner::{Root, RootOutput, changelog_modes, growing, restore_outcomes},
+};
+
+impl Session {
+    pub(super) async fn explain(
+        &self,
+        wanted: &Explain,
+        text: &str,
+        job: JobId,
+    ) -> Result<Outcome, PlanError> {
+        let state = self.state();
+        let (roots, mode) = match wanted.command.as_ref() {
+            Command::Query(query) => self.explained_query(query, &state).await?,
+            Command::Summarize(query) => (vec![self.summary_root(query, &state).await?], RuntimeMode::Batch),
+            Command::Insert(insert) => self.explained_inserts(std::slice::from_ref(insert), &state).await?,
+            Command::StatementSet(inserts) => self.explained_inserts(inserts, &state).await?,
+            Command::Mutate(mutate) => (vec![self.mutation_root(mutate, &state).await?], RuntimeMode::Batch),
+            Command::CreateTable(create) => match &create.query {
+                Some(query) => self.explained_query(query, &state).await?,
+                None => (Vec::new(), RuntimeMode::Batch),
+            },
+            _ => return Err(PlanError::new(SqlErrorCode::Invalid, "this statement has no plan")),
+        };
+        if let Some(checkpoint) = &wanted.upgrade {
+            return self.explain_upgrade(checkpoint, roots, text, job, &state, mode).await;
+        }
+        let mut sections = vec![section("Abstract Syntax Tree", &plans(&roots, |plan| Ok(plan.clone()))?)];
+        sections.push(section("Optimized Logical Plan", &plans(&roots, |plan| optimized(plan, &state))?));
+        let graph = self.plan(roots, text, job, &state, mode).await?;
+        sections.push(section("Job Graph", &explain::text(&graph)));
+        if wanted.details.contains(&"CHANGELOG_MODE") {
+            sections.push(section("Changelog Mode", &changelog_mode(&graph)?));
+        }
+        if wanted.details.contains(&"ESTIMATED_COST") {
+            sections.push(section("Estimated Cost", &estimates(&graph)));
+        }
+        if wanted.details.contains(&"PLAN_ADVICE") {
+            sections.push(section("Advice", &advice(&graph)?));
+        }
+        if wanted.details.contains(&"JSON_EXECUTION_PLAN") {
+            let json = serde_json::to_string_pretty(&explain::json(&graph));
+            let json = json.map_err(|error| PlanError::new(SqlErrorCode::Internal, error.to_string()))?;
+            sections.push(section("Physical Execution Plan", &json));
+        }
+        Rows::of("result", [sections.join("\n\n")]).outcome().map_err(PlanError::from)
+    }
+
+    /// Executes `EXPLAIN UPGRADE`: one row per operator that says whether its state would be restored.
+    async fn explain_upgrade(
+        &self,
+        checkpoint: &str,
+        roots: Vec<Root>,
+        text: &str,
+        job: JobId,
+        state: &SessionState,
+        mode: RuntimeMode,
+    ) -> Result<Outcome, PlanError> {
+        if mode != RuntimeMode::Streaming {
+            let message = "a batch job keeps no state: `EXPLAIN UPGRADE` is for streams";
+            return Err(PlanError::new(SqlErrorCode::Invalid, message));
+        }
+        let graph = self.plan_anew(roots, text, job, state, mode).await?;
+        let manifest = Box::pin(self.manifest(checkpoint, state)).await?;
+        let outcomes = restore_outcomes(&graph, &manifest)?;
+        Rows::of("result", outcomes.iter().map(ToString::to_string)).outcome().map_err(PlanError::from)
+    }
+
+    async fn explained_query(
+        &self,
+        query: &Query,
+        state: &SessionState,
+    ) -> Result<(Vec<Root>, RuntimeMode), PlanError> {
+        let mode = self.mode(&[query], state)?;
+        Ok((vec![self.query_root(query, state, mode).await?], mode))
+    }
+
+    async fn explained_inserts(
+        &self,
+        inserts: &[Insert],
+        state: &SessionState,
+    ) -> Result<(Vec<Root>, RuntimeMode), PlanError> {
+        let mode = self.insert_mode(inserts, state)?;
+        Ok((self.insert_roots(inserts, state, mode).await?, mode))
+    }
+}
+
+fn section(title: &str, text: &str) -> String {
+    format!("== {title} ==\n{}", text.trim_end())
+}
+
+/// Formats each root's plan below its sink, after applying `change`.
+fn plans(
+    roots: &[Root],
+    change: impl Fn(&LogicalPlan) -> Result<LogicalPlan, PlanError>,
+) -> Result<String, PlanError> {
+    let mut text = String::new();
+    for root in roots {
+        let indent = match &root.output {
+            RootOutput::Sink(sink) => {
+                let mutation = Mutation::of(sink).map(|(mutation, _)| format!(" ({})", mutation.word()));
+                text.push_str(&format!("Sink: {}{}\n", sink.table.path, mutation.unwrap_or_default()));
+                "  "
+            }
+            RootOutput::Check(check, _) => {
+                text.push_str(&format!("Check: {}\n", check.name));
+                "  "
+            }
+            RootOutput::Result { .. } => "",
+        };
+        for line in change(&root.plan)?.display_indent().to_string().lines() {
+            text.push_str(&format!("{indent}{line}\n"));
+        }
+    }
+    Ok(text)
+}
+
+fn optimized(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan, PlanError> {
+    state.optimize(plan).map_err(PlanError::from)
+}
+
+/// Formats the `CHANGELOG_MODE` section.
+fn changelog_mode(graph: &JobGraph) -> Result<String, PlanError> {
+    match graph.mode {
+        RuntimeMode::Batch => Ok("every vertex: [I] (the job only inserts)".to_owned()),
+        RuntimeMode::Streaming => Ok(changelog_modes(graph)?.join("\n")),
+    }
+}
+
+fn advice(graph: &JobGraph) -> Result<String, PlanError> {
+    let growing = match graph.mode {
+        RuntimeMode::Batch => Vec::new(),
+        RuntimeMode::Streaming => growing(graph)?,
+    };
+    if growing.is_empty() {
+        return Ok("No available advice.".to_owned());
+    }
+    let growing = growing.join("\n");
+    Ok(format!("State grows as long as the input goes on; windows would bound it:\n{growing}"))
+}
+
+fn estimates(graph: &thalweg_graph::JobGraph) -> String {
+    let line = |vertex: &thalweg_graph::JobVertex| match vertex.estimated_bytes {
+        Some(bytes) => format!("Vertex {}: about {bytes} bytes out", vertex.id.0),
+        None => format!("Vertex {}: unknown", vertex.id.0),
+    };
+    graph.vertices.iter().map(line).collect::<Vec<_>>().join("\n")
+}

@@ -1,0 +1,147 @@
+//! Converts between a session's tables and views and their stored definitions.
+//!
+//! A table is stored as SQL, which every later release must go on reading anyway.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use thalweg_graph::{
+    SqlError,
+    catalog::{Contents, Definition, Edit, Key, Object, StoredView},
+    sql_error::SqlErrorCode,
+    table::TablePath,
+};
+
+use super::ddl_target::plain_secret;
+use crate::{
+    bind::ViewInputs,
+    catalog::{DEFAULT_DATABASE, Database, Entry, FIRST_DATABASE, Table, View, show_create_table},
+    deep_stack,
+    parser::{self, Command, Source},
+};
+
+type Tables = BTreeMap<Key, (Arc<Object>, Arc<Table>)>;
+
+/// The tables of each catalog as last parsed. Sessions that share this parse only what has changed.
+#[derive(Debug, Clone, Default)]
+pub struct ParsedTables(Arc<Mutex<BTreeMap<String, Arc<Tables>>>>);
+
+impl ParsedTables {
+    /// Returns the databases of a catalog, and records the inputs of their views.
+    pub(super) fn databases(
+        &self,
+        catalog: &str,
+        contents: &Contents,
+        inputs: &mut ViewInputs,
+    ) -> BTreeMap<String, Database> {
+        let all = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (known, mut parsed) = (all().get(catalog).cloned().unwrap_or_default(), Tables::new());
+        let mut databases = BTreeMap::from([(FIRST_DATABASE.to_owned(), Database::default())]);
+        for object in &contents.objects {
+            let key = &object.key;
+            let database = databases.entry(key.database.clone()).or_default();
+            let entry = match &object.definition {
+                Definition::Database { comment, options } => {
+                    (database.comment, database.options) = (comment.clone(), options.clone());
+                    continue;
+                }
+                Definition::View(stored) => Entry::View(read_view(stored, catalog, inputs)),
+                Definition::Table { statement, options } => {
+                    let table = match known.get(key).filter(|(before, _)| before == object) {
+                        Some((_, table)) => Ok(Arc::clone(table)),
+                        None => read_table(statement, options).map(Arc::new),
+                    };
+                    // One table that a newer release wrote must not hide all others.
+                    let warn =
+                        |error: &SqlError| tracing::warn!(catalog, %key, %error, "cannot read a table");
+                    let Ok(table) = table.inspect_err(warn) else { continue };
+                    parsed.insert(key.clone(), (Arc::clone(object), Arc::clone(&table)));
+                    Entry::Table(table)
+                }
+            };
+            database.entries.extend(key.name.clone().map(|name| (name, entry)));
+        }
+        all().insert(catalog.to_owned(), Arc::new(parsed));
+        databases
+    }
+}
+
+/// Checks that a session could read what an edit stores. A table's secrets are left to the store.
+pub fn check_edit(edit: &Edit) -> Result<(), SqlError> {
+    let Edit { key, definition: Some(definition) } = edit else { return Ok(()) };
+    let checked = deep_stack::call(|| match (&key.name, definition) {
+        _ if key.database == DEFAULT_DATABASE => {
+            Err(invalid(format!("its database is called `{FIRST_DATABASE}`")))
+        }
+        (None, Definition::Database { options, .. }) => refuse_secret(plain_secret(options)),
+        (Some(_), Definition::Table { statement, options }) => read_table(statement, options).map(drop),
+        (Some(_), Definition::View(view)) => match parser::parse(Source::new(&view.query))? {
+            Command::Query(query) => {
+                refuse_secret(query.hints.options.values().find_map(|hint| plain_secret(&hint.options)))
+            }
+            _ => Err(invalid("its text is not a query")),
+        },
+        _ => Err(invalid("a table or view needs a name, and a database has none")),
+    });
+    checked.map_err(|error| SqlError::new(error.code, format!("cannot store `{key}`: {}", error.message)))
+}
+
+fn refuse_secret(option: Option<&str>) -> Result<(), SqlError> {
+    option.map_or(Ok(()), |name| {
+        Err(invalid(format!("option `{name}` is a secret, and only a table's own options are encrypted")))
+    })
+}
+
+pub(super) fn write_table(path: &TablePath, table: &Table) -> Definition {
+    let bare = Table { options: BTreeMap::new(), ..table.clone() };
+    Definition::Table { statement: show_create_table(path, &bare, false), options: table.options.clone() }
+}
+
+fn read_table(statement: &str, options: &BTreeMap<String, String>) -> Result<Table, SqlError> {
+    match parser::parse(Source::new(statement))? {
+        Command::CreateTable(create)
+            if create.query.is_none() && create.like.is_none() && create.table.options.is_empty() =>
+        {
+            Ok(Table { options: options.clone(), ..create.table })
+        }
+        _ => Err(invalid("its statement is not a CREATE TABLE without WITH, LIKE and AS")),
+    }
+}
+
+/// Leaves out the name of `holder`, the view's catalog, because a folder may be opened under another name.
+pub(super) fn write_view(view: &View, holder: &str, inputs: &ViewInputs) -> StoredView {
+    let relative = |catalog: &String| if catalog == holder { String::new() } else { catalog.clone() };
+    let input = |(path, columns): (&TablePath, &Vec<String>)| {
+        (TablePath { catalog: relative(&path.catalog), ..path.clone() }, columns.clone())
+    };
+    StoredView {
+        query: view.query.clone(),
+        columns: view.columns.clone(),
+        catalog: relative(&view.catalog),
+        database: view.database.clone(),
+        comment: view.comment.clone(),
+        inputs: inputs.of(view).into_iter().flatten().map(input).collect(),
+    }
+}
+
+pub(super) fn read_view(stored: &StoredView, holder: &str, inputs: &mut ViewInputs) -> Arc<View> {
+    let absolute = |catalog: &str| if catalog.is_empty() { holder } else { catalog }.to_owned();
+    let input = |(path, columns): &(TablePath, Vec<String>)| {
+        (TablePath { catalog: absolute(&path.catalog), ..path.clone() }, columns.clone())
+    };
+    let view = Arc::new(View {
+        query: stored.query.clone(),
+        columns: stored.columns.clone(),
+        catalog: absolute(&stored.catalog),
+        database: stored.database.clone(),
+        comment: stored.comment.clone(),
+    });
+    inputs.insert(&view, stored.inputs.iter().map(input).collect());
+    view
+}
+
+pub(super) fn invalid(message: impl Into<String>) -> SqlError {
+    SqlError::new(SqlErrorCode::Invalid, message)
+}

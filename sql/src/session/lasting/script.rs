@@ -1,0 +1,104 @@
+//! Finds the statements of a script that change a lasting catalog, before any of them runs.
+
+use std::collections::BTreeSet;
+
+use thalweg_graph::catalog::LASTING;
+
+use super::{
+    ddl_target::{DdlTarget, given_secret},
+    restate::Restatement,
+};
+use crate::{
+    catalog::{DEFAULT_CATALOG, Name},
+    deep_stack,
+    parser::{
+        Command, Statement, StatementKind,
+        command::{AlterTable, AlterTableAction, AlterView, AlterViewAction},
+    },
+};
+
+/// A statement that changes a lasting catalog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastingStatement {
+    /// Its index in the script.
+    pub index: usize,
+    /// An option in which it gives a table a secret.
+    pub secret: Option<String>,
+}
+
+/// Returns the statements that would change a lasting catalog in a new session on a cluster.
+pub fn lasting_statements(script: &[Statement]) -> Vec<LastingStatement> {
+    // Most scripts name neither that catalog nor its type, and need not be parsed again.
+    if !script.iter().any(|statement| statement.text().contains(LASTING) || statement.text().contains('$')) {
+        return Vec::new();
+    }
+    let mut names = Names {
+        lasting: BTreeSet::from([LASTING.to_owned()]),
+        current: DEFAULT_CATALOG.to_owned(),
+        temporary: BTreeSet::new(),
+    };
+    let is_ddl = |kind| matches!(kind, StatementKind::Other | StatementKind::CreateTableAs);
+    let ddl = script.iter().enumerate().filter(|(_, statement)| is_ddl(statement.kind()));
+    let lasting = ddl.filter_map(|(index, statement)| {
+        let command = statement.command().ok()?;
+        let lasts = names.lasts(&command);
+        names.follow(&command);
+        lasts.then(|| LastingStatement { index, secret: given_secret(&command).map(str::to_owned) })
+    });
+    deep_stack::call(|| lasting.collect())
+}
+
+/// The part of a session that decides whether DDL lasts.
+struct Names {
+    lasting: BTreeSet<String>,
+    current: String,
+    /// The catalog and the last part of the name of each temporary table and view.
+    temporary: BTreeSet<(String, String)>,
+}
+
+impl Names {
+    fn lasts(&self, command: &Command) -> bool {
+        DdlTarget::of(command).is_some_and(|DdlTarget { catalog, altered }| {
+            self.lasting.contains(catalog.unwrap_or(&self.current))
+                && !altered.is_some_and(|name| self.temporary.contains(&self.key(name)))
+        })
+    }
+
+    fn follow(&mut self, command: &Command) {
+        match command {
+            Command::UseCatalog(name) => self.current = name.last().to_owned(),
+            Command::UseDatabase(name) if name.parts.len() == 2 => self.current = name.parts[0].clone(),
+            Command::CreateCatalog(create) => match create.options.get("type") {
+                Some(kind) if kind == LASTING => _ = self.lasting.insert(create.name.last().to_owned()),
+                _ => _ = self.lasting.remove(create.name.last()),
+            },
+            Command::CreateTable(create) if create.temporary => {
+                _ = self.temporary.insert(self.key(&create.name))
+            }
+            Command::CreateView(create) if create.temporary => {
+                _ = self.temporary.insert(self.key(&create.name))
+            }
+            Command::Drop(drop) if drop.temporary => {
+                self.temporary.remove(&self.key(&drop.name));
+            }
+            Command::AlterTable(AlterTable { name, action: AlterTableAction::Rename(to), .. })
+            | Command::AlterView(AlterView { name, action: AlterViewAction::Rename(to) }) => {
+                let renamed = self.temporary.take(&self.key(name));
+                self.temporary.extend(renamed.map(|(catalog, _)| (catalog, to.last().to_owned())));
+            }
+            Command::Set(Some(setting)) => match Restatement::parse(setting) {
+                Some(Restatement::Use { catalog, .. }) => self.current = catalog,
+                Some(Restatement::View { path, temporary: true, .. }) => {
+                    self.temporary.insert((path.catalog, path.table));
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    fn key(&self, name: &Name) -> (String, String) {
+        let catalog = name.parts.first().filter(|_| name.parts.len() == 3).unwrap_or(&self.current);
+        (catalog.clone(), name.last().to_owned())
+    }
+}

@@ -1,0 +1,272 @@
+//! A SQL session, which holds catalogs and options and executes statements one at a time.
+//!
+//! Each kind of statement has its own file. Queries and inserts are planned by [`crate::planner::plan_job`]
+//! and returned as job graphs for the caller to run.
+
+mod alter;
+mod analyze;
+mod check;
+mod create;
+mod create_table;
+mod declared;
+mod describe;
+mod drop;
+mod explain;
+mod explore;
+mod help;
+mod job;
+mod lasting;
+mod legacy_state;
+mod mode;
+mod mutate;
+mod replay;
+mod restore;
+mod rows;
+mod schedule;
+mod set;
+mod show;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use datafusion::execution::SessionState;
+use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, table::TablePath};
+use thalweg_plan::{connect::Connectors, session_config::planning_state, target::Target};
+
+use self::lasting::Lasting;
+use crate::{
+    bind::{Binder, ViewInputs, with_position},
+    catalog::Catalogs,
+    deep_stack,
+    error::PlanError,
+    parser::{self, Command, Statement, command::StopMode, schedule::ScheduleCommand},
+};
+
+pub use analyze::Analysis;
+pub use lasting::{LastingStatement, ParsedTables, check_edit, lasting_statements};
+pub use rows::Rows;
+pub use schedule::Preamble;
+
+/// The result of a statement, or the action that the client must take for it.
+#[derive(Debug)]
+pub enum Outcome {
+    /// The statement succeeded, possibly with a warning for the user.
+    Ok { message: Option<String> },
+    /// Rows that need no job, as for `SHOW`, `DESCRIBE` and `EXPLAIN`.
+    Rows { schema: arrow::datatypes::SchemaRef, batches: Vec<arrow::array::RecordBatch> },
+    /// The client should submit this job.
+    Job(Box<JobGraph>),
+    /// `SHOW JOBS`: the client should list the jobs on its execution target.
+    ShowJobs,
+    /// `STOP JOB`: the client should stop this job.
+    StopJob(JobId, StopMode),
+    /// `EXPLAIN WATERMARK`: the client should report what holds back this job's watermark.
+    ExplainWatermark(JobId),
+    /// The client should carry out this statement about schedules on its cluster.
+    Schedule(ScheduleCommand),
+    /// `QUIT`: the client should exit.
+    Quit,
+    /// `CLEAR`: the client should clear the screen.
+    Clear,
+    /// `HELP`: the client should print this text.
+    Help(String),
+}
+
+/// The work that remains after [`Session::prepare`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Prepared {
+    /// The statement needs no job.
+    Nothing,
+    /// The statement's job must still be planned and run.
+    Job {
+        /// The table that `CREATE TABLE AS` added to the catalog.
+        declared: Option<TablePath>,
+    },
+}
+
+/// Success without a message.
+const DONE: Outcome = Outcome::Ok { message: None };
+
+/// The catalogs and options in which a client's statements run.
+#[derive(Debug, Clone)]
+pub struct Session {
+    connectors: Arc<dyn Connectors>,
+    catalogs: Catalogs,
+    view_inputs: ViewInputs,
+    lasting: Lasting,
+    /// The options at the start of the session, which `RESET` restores.
+    initial: Options,
+    options: Options,
+    /// The options that `SET` has given a value.
+    set_keys: BTreeSet<String>,
+    target: Target,
+}
+
+impl Session {
+    /// Opens a session with Flink's default catalog and database.
+    pub fn new(connectors: Arc<dyn Connectors>, options: Options, target: Target) -> Self {
+        Self {
+            connectors,
+            catalogs: Catalogs::default(),
+            view_inputs: ViewInputs::default(),
+            lasting: Lasting::default(),
+            initial: options.clone(),
+            options,
+            set_keys: BTreeSet::new(),
+            target,
+        }
+    }
+
+    /// Overrides `parallelism.default` for the following statements.
+    pub fn set_parallelism(&mut self, parallelism: u32) {
+        self.options.0.insert(options::PARALLELISM_DEFAULT.name.to_owned(), parallelism.to_string());
+    }
+
+    /// Splits a script into statements and checks the syntax of all of them, so that a script with a syntax
+    /// error has no effect.
+    pub fn parse(script: &str) -> Result<Vec<Statement>, SqlError> {
+        parser::parse_script(script)
+    }
+
+    /// Executes one statement. If it produces a job, the job gets the id `job`.
+    pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
+        let outcome = deep_stack::run(async {
+            let command = statement.command()?;
+            let addressed = self.addressed_catalog(&command);
+            self.lasting.took_last = addressed.is_some();
+            if let Some(catalog) = addressed {
+                return Box::pin(self.change_lasting(&catalog, statement, job)).await;
+            }
+            if lasting::looks_up(&command) {
+                self.refresh_catalogs().await?;
+            }
+            self.run_for_state(statement, command, job).await
+        });
+        outcome.await.map_err(|error| with_position(error, statement.source()))
+    }
+
+    /// Checks a statement's names and types without planning its job, and declares the table of a
+    /// `CREATE TABLE AS`. Used by clients whose jobs are planned remotely.
+    pub async fn prepare(&mut self, statement: &Statement) -> Result<Prepared, SqlError> {
+        let prepared = deep_stack::run(async {
+            self.check_options()?;
+            self.refresh_catalogs().await?;
+            let command = statement.command()?;
+            let addressed = self.addressed_catalog(&command);
+            self.lasting.took_last = addressed.is_some();
+            let inserts = match command {
+                command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job { declared: None }),
+                Command::Query(query) => {
+                    let state = self.state();
+                    let mode = self.mode(&[&query], &state)?;
+                    self.query_root(&query, &state, mode).await?;
+                    self.late_root(&state, mode)?;
+                    return Ok(Prepared::Job { declared: None });
+                }
+                Command::Insert(insert) => vec![insert],
+                Command::StatementSet(inserts) => inserts,
+                Command::CreateTable(create) if let Some(catalog) = &addressed => {
+                    return Box::pin(self.prepare_lasting(catalog, *create)).await;
+                }
+                Command::CreateTable(create) => return self.prepare_table_as(*create).await,
+                Command::Mutate(mutate) => return self.prepare_mutation(&mutate),
+                _ => return Ok(Prepared::Nothing),
+            };
+            let state = self.state();
+            let mode = self.insert_mode(&inserts, &state)?;
+            self.insert_roots(&inserts, &state, mode).await?;
+            self.late_root(&state, mode)?;
+            Ok(Prepared::Job { declared: None })
+        });
+        prepared.await.map_err(|error| with_position(error, statement.source()))
+    }
+
+    /// Returns the initial options with all `SET` statements applied.
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// Returns the session's catalogs, for example for tab completion.
+    pub fn catalogs(&self) -> &Catalogs {
+        &self.catalogs
+    }
+
+    /// Runs a statement so that its job fits the state that it restores.
+    async fn run_for_state(
+        &mut self,
+        statement: &Statement,
+        command: Command,
+        job: JobId,
+    ) -> Result<Outcome, PlanError> {
+        let Some(mut legacy) = self.with_legacy_state(statement, &command).await else {
+            return self.run(command, statement.text(), job).await;
+        };
+        let outcome = legacy.run(command, statement.text(), job).await;
+        // `CREATE TABLE AS` has declared its table in the copy.
+        self.catalogs = legacy.catalogs;
+        outcome
+    }
+
+    async fn run(&mut self, command: Command, text: &str, job: JobId) -> Result<Outcome, PlanError> {
+        match command {
+            Command::Query(query) => self.query_job(&query, text, job).await,
+            Command::Insert(insert) => self.insert_job(&[insert], text, job).await,
+            Command::StatementSet(inserts) => self.insert_job(&inserts, text, job).await,
+            Command::Mutate(mutate) => self.mutation_job(&mutate, text, job).await,
+            Command::Analyze(analyze) => self.check_analyze(&analyze),
+            Command::CreateTable(create) => self.create_table(*create, text, job).await,
+            Command::CreateView(create) => self.create_view(*create).await,
+            Command::CreateDatabase(create) => self.create_database(create),
+            Command::CreateCatalog(create) => self.create_catalog(create).await,
+            Command::Drop(drop) => Ok(self.drop_object(&drop)?),
+            Command::AlterTable(alter) => self.alter_table(alter),
+            Command::AlterView(alter) => self.alter_view(alter).await,
+            Command::AlterDatabase(name, options) => self.alter_database(&name, options),
+            Command::AlterCatalog(name, action) => self.alter_catalog(&name, action),
+            Command::UseCatalog(name) => Ok(self.use_catalog(&name)?),
+            Command::UseDatabase(name) => Ok(self.use_database(&name)?),
+            Command::Set(setting) => Ok(self.set(setting)?),
+            Command::Reset(key) => Ok(self.reset(key)?),
+            Command::Show(show) => Ok(self.show(&show)?),
+            Command::ShowPartitions(name, clause) => self.show_partitions(&name, &clause).await,
+            Command::Describe(name) => Ok(self.describe(&name)?),
+            Command::DescribePath(path) => self.describe_path(&path).await,
+            Command::Summarize(query) => self.summary_job(&query, text, job).await,
+            Command::DescribeContainer { kind, name, extended } => {
+                Ok(self.describe_container(kind, &name, extended)?)
+            }
+            Command::DescribeFunction { name, extended } => Ok(self.describe_function(&name, extended)?),
+            Command::Explain(explain) => self.explain(&explain, text, job).await,
+            Command::StopJob(job, mode) => Ok(Outcome::StopJob(job, mode)),
+            Command::ExplainWatermark(job) => Ok(Outcome::ExplainWatermark(job)),
+            Command::Schedule(command) => Ok(Outcome::Schedule(command)),
+            Command::Help => Ok(Outcome::Help(help::text())),
+            Command::Clear => Ok(Outcome::Clear),
+            Command::Quit => Ok(Outcome::Quit),
+        }
+    }
+
+    /// Creates the DataFusion session state for one statement.
+    fn state(&self) -> SessionState {
+        planning_state(&self.options, self.connectors.runtime_env(), self.target())
+    }
+
+    /// Creates a binder. Statements that run no job pass batch mode.
+    fn binder<'a>(&'a self, state: &'a SessionState, mode: RuntimeMode) -> Binder<'a> {
+        Binder::new(&self.catalogs, self.connectors.as_ref(), state, mode).with_view_inputs(&self.view_inputs)
+    }
+
+    /// Returns the planning target with the current `parallelism.default` applied.
+    fn target(&self) -> Target {
+        let set = self.options.get(&options::PARALLELISM_DEFAULT).ok().filter(|parallelism| *parallelism > 0);
+        match (self.target, set) {
+            (Target::Embedded { .. }, Some(threads)) => Target::Embedded { threads },
+            (Target::Cluster { max_slots, .. }, Some(parallelism)) => {
+                Target::Cluster { parallelism, max_slots }
+            }
+            (target, None) => target,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

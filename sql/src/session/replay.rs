@@ -1,0 +1,47 @@
+//! Writes the statements by which another session repeats a change of this one without reading any data.
+
+use thalweg_graph::SqlError;
+
+use super::Session;
+use crate::{
+    catalog::{Entry, quote_path, show_create_table},
+    deep_stack,
+    parser::{Command, Statement, command::CreateTable},
+};
+
+impl Session {
+    /// Returns the statements that have the same effect on a session as `statement`, which this one has just
+    /// run. A table whose columns came from files or a query is declared with them, because the files may
+    /// change and the query must not run again. DDL for a lasting catalog is not repeated at all.
+    pub fn replay_of(&self, statement: &Statement) -> Result<Vec<Statement>, SqlError> {
+        if self.lasting.took_last {
+            return Ok(Vec::new());
+        }
+        let copies_lasting = |create: &CreateTable| create.like.is_some() && self.has_lasting_objects();
+        let script = deep_stack::call(|| match statement.command()? {
+            Command::CreateTable(create)
+                if create.query.is_some()
+                    || create.table.physical_columns().is_empty()
+                    || copies_lasting(&create) =>
+            {
+                self.declaration(&create).map(Some)
+            }
+            command => self.restatement_of(&command).map(|restatement| restatement.sql()).transpose(),
+        })?;
+        script.map_or_else(|| Ok(vec![statement.clone()]), |script| Session::parse(&script))
+    }
+
+    fn declaration(&self, create: &CreateTable) -> Result<String, SqlError> {
+        let path = self.catalogs.resolve(&create.name)?;
+        // Otherwise `IF NOT EXISTS` has found a view.
+        let Some(Entry::Table(table)) = self.catalogs.stored(&path, create.temporary) else {
+            return Ok(String::new());
+        };
+        let declaration = show_create_table(&path, table, create.temporary);
+        if !create.replace {
+            return Ok(declaration.replacen("TABLE", "TABLE IF NOT EXISTS", 1));
+        }
+        let (drop, name) = (if create.temporary { "DROP TEMPORARY" } else { "DROP" }, quote_path(&path));
+        Ok(format!("{drop} TABLE IF EXISTS {name}; {drop} VIEW IF EXISTS {name}; {declaration}"))
+    }
+}

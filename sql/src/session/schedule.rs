@@ -1,0 +1,213 @@
+//! Finds what a schedule takes along from the session that creates it.
+//!
+//! Each run has a new session on the cluster. So the tables and views that the body names, and that only this
+//! session knows, are declared again at the head of the schedule's script. They are declared as temporary, so
+//! that a run never changes a lasting catalog.
+
+use std::collections::BTreeSet;
+
+use sqlparser::tokenizer::Token;
+use thalweg_graph::{Options, table::TablePath};
+
+use super::Session;
+use crate::{
+    catalog::{
+        Catalogs, DEFAULT_CATALOG, DEFAULT_DATABASE, Entry, Name, quote, show_create_catalog,
+        show_create_table, show_create_view,
+    },
+    deep_stack,
+    parser::{
+        self, Command, Source,
+        schedule::{ScheduleBody, statements},
+    },
+};
+
+/// The statements that prepare a new session for a schedule's body.
+#[derive(Debug, Default)]
+pub struct Preamble {
+    /// Whole lines, or nothing.
+    pub script: String,
+    /// The tables and views that `script` declares.
+    pub copied: Vec<TablePath>,
+}
+
+impl Session {
+    /// Returns the options that `SET` has given a value.
+    pub fn options_set(&self) -> Options {
+        let set = self.options.0.iter().filter(|(key, _)| self.set_keys.contains(*key));
+        set.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// Returns what must precede `body` for its names to mean what they mean here. `awaited` names further
+    /// tables that the schedule needs.
+    pub fn preamble(&self, body: &ScheduleBody, awaited: &[&str]) -> Preamble {
+        deep_stack::call(|| {
+            let mut copier = Copier::new(&self.catalogs);
+            let home = Place::current(&self.catalogs);
+            copier.declare_containers(&home);
+            let mut scope = self.clone();
+            for statement in statements(Source::new(&body.without_variables())) {
+                match parser::parse(statement) {
+                    Ok(Command::CreateTable(create)) => copier.leave_out(&scope.catalogs, &create.name),
+                    Ok(Command::CreateView(create)) => copier.leave_out(&scope.catalogs, &create.name),
+                    Ok(Command::CreateCatalog(create)) => {
+                        copier.containers.insert((create.name.last().to_owned(), None));
+                    }
+                    Ok(Command::CreateDatabase(create)) => {
+                        let created = scope.catalogs.resolve_database(&create.name).ok();
+                        copier
+                            .containers
+                            .extend(created.map(|(catalog, database)| (catalog, Some(database))));
+                    }
+                    // A name that this session does not know is the body's own.
+                    Ok(Command::UseCatalog(name)) => drop(scope.use_catalog(&name)),
+                    Ok(Command::UseDatabase(name)) => drop(scope.use_database(&name)),
+                    _ => {}
+                }
+                let place = Place::current(&scope.catalogs);
+                copier.declare_containers(&place);
+                copier.copy_names(statement.text, &place);
+            }
+            awaited.iter().for_each(|table| copier.copy_names(table, &home));
+            copier.enter(&home);
+            copier.preamble
+        })
+    }
+}
+
+/// The catalog and database against which names resolve.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Place {
+    catalog: String,
+    database: Option<String>,
+}
+
+impl Place {
+    fn current(catalogs: &Catalogs) -> Self {
+        Self { catalog: catalogs.current_catalog.clone(), database: catalogs.current_database.clone() }
+    }
+
+    /// Returns the name in three parts, or `None` if it cannot be a table's.
+    fn qualify(&self, mut name: Name) -> Option<Name> {
+        match name.parts.len() {
+            1 => name.parts.splice(..0, [self.catalog.clone(), self.database.clone()?]).for_each(drop),
+            2 => name.parts.insert(0, self.catalog.clone()),
+            3 => {}
+            _ => return None,
+        }
+        Some(name)
+    }
+}
+
+/// Writes a [`Preamble`], each object after those that it needs.
+struct Copier<'a> {
+    catalogs: &'a Catalogs,
+    preamble: Preamble,
+    /// The tables and views that were looked at, or that the body declares itself.
+    seen: BTreeSet<TablePath>,
+    /// The catalogs (without a database) and databases that a run will have.
+    containers: BTreeSet<(String, Option<String>)>,
+    /// Where a run is after the statements so far.
+    place: Place,
+}
+
+impl<'a> Copier<'a> {
+    fn new(catalogs: &'a Catalogs) -> Self {
+        let (catalog, database) = (DEFAULT_CATALOG.to_owned(), Some(DEFAULT_DATABASE.to_owned()));
+        let containers = BTreeSet::from([(catalog.clone(), None), (catalog.clone(), database.clone())]);
+        let (preamble, seen) = Default::default();
+        Self { catalogs, preamble, seen, containers, place: Place { catalog, database } }
+    }
+
+    fn leave_out(&mut self, scope: &Catalogs, name: &Name) {
+        self.seen.extend(scope.resolve(name));
+    }
+
+    /// Copies every table and view whose name occurs in `text`. A column that is named like a table costs a
+    /// needless declaration, but in return this works for any statement, and for one that does not parse yet.
+    fn copy_names(&mut self, text: &str, place: &Place) {
+        for name in names(text).into_iter().filter_map(|name| place.qualify(name)) {
+            if let Ok(path) = self.catalogs.resolve(&name)
+                && self.seen.insert(path.clone())
+            {
+                self.copy(path);
+            }
+        }
+    }
+
+    fn copy(&mut self, path: TablePath) {
+        // A run finds a lasting table by itself, and must see later changes to it.
+        if self.catalogs.is_lasting(&path.catalog) && !self.catalogs.temporary.contains_key(&path) {
+            return self.declare_containers(&Place { catalog: path.catalog, database: None });
+        }
+        let declaration = match self.catalogs.find(&path) {
+            None => return,
+            Some(Entry::Table(table)) => show_create_table(&path, table, true),
+            Some(Entry::View(view)) => {
+                let place = Place { catalog: view.catalog.clone(), database: view.database.clone() };
+                self.copy_names(&view.query, &place);
+                self.enter(&place);
+                show_create_view(&path, view, true)
+            }
+        };
+        self.declare_containers(&Place {
+            catalog: path.catalog.clone(),
+            database: Some(path.database.clone()),
+        });
+        self.push(&declaration);
+        self.preamble.copied.push(path);
+    }
+
+    fn enter(&mut self, place: &Place) {
+        if self.place == *place {
+            return;
+        }
+        self.declare_containers(place);
+        self.push(&match &place.database {
+            Some(database) => format!("USE {}.{}", quote(&place.catalog), quote(database)),
+            None => format!("USE CATALOG {}", quote(&place.catalog)),
+        });
+        self.place = place.clone();
+    }
+
+    fn declare_containers(&mut self, Place { catalog, database }: &Place) {
+        // A temporary table can be in a catalog or database that does not exist.
+        let Ok(found) = self.catalogs.get_catalog(catalog) else { return };
+        if self.containers.insert((catalog.clone(), None)) {
+            self.push(&show_create_catalog(catalog, found).replacen("CATALOG", "CATALOG IF NOT EXISTS", 1));
+        }
+        if let Some(name) = database
+            && (catalog == DEFAULT_CATALOG || name != found.first_database())
+            && !found.is_lasting
+            && found.databases.contains_key(name)
+            && self.containers.insert((catalog.clone(), database.clone()))
+        {
+            self.push(&format!("CREATE DATABASE IF NOT EXISTS {}.{}", quote(catalog), quote(name)));
+        }
+    }
+
+    fn push(&mut self, statement: &str) {
+        self.preamble.script.push_str(statement);
+        self.preamble.script.push_str(";\n");
+    }
+}
+
+/// Returns the dotted names in a statement, keywords included.
+fn names(text: &str) -> Vec<Name> {
+    let source = Source::new(text);
+    // The cluster reports a statement that cannot be tokenised.
+    let tokens = parser::tokenise(source).unwrap_or_default().list;
+    let mut names: Vec<Name> = Vec::new();
+    let mut after_period = false;
+    for token in tokens {
+        let is_period = token.token == Token::Period;
+        if let Token::Word(word) = token.token {
+            match names.last_mut().filter(|_| after_period) {
+                Some(name) => name.parts.push(word.value),
+                None => names.push(Name { parts: vec![word.value], position: source.start }),
+            }
+        }
+        after_period = is_period;
+    }
+    names
+}

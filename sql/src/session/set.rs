@@ -1,0 +1,104 @@
+//! Executes `SET`, `RESET` and `USE`.
+
+use thalweg_graph::{
+    SqlError,
+    options::{self, check, nearest},
+    secret::is_secret,
+    sql_error::{Position, SqlErrorCode},
+};
+use thalweg_plan::functions::zone::Zone;
+
+use super::{DONE, Outcome, Rows, Session, lasting::Restatement};
+use crate::{
+    catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, Name},
+    error::PlanError,
+    parser::command::Setting,
+};
+
+impl Session {
+    pub(super) fn set(&mut self, setting: Option<Setting>) -> Result<Outcome, SqlError> {
+        if let Some(restatement) = setting.as_ref().and_then(Restatement::parse) {
+            return self.restate(restatement).map(|()| DONE);
+        }
+        let Some(Setting { key, value, position }) = setting else { return self.list_options() };
+        if options::is_operators(&key) {
+            let text = format!("`{key}` can only be set in the process configuration, not by a session");
+            return Err(SqlError::new(SqlErrorCode::InvalidOption, text).at(position));
+        }
+        let known = check(&key, &value)
+            .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()).at(position))?;
+        let message = (!known).then(|| unknown_option(&key));
+        if key == options::LOCAL_TIME_ZONE.name {
+            check_zone(&value).map_err(|error| error.sql.at(position))?;
+        }
+        self.set_keys.insert(key.clone());
+        self.options.0.insert(key, value);
+        Ok(Outcome::Ok { message })
+    }
+
+    fn list_options(&self) -> Result<Outcome, SqlError> {
+        let mut rows = Rows::new(&["key", "value"]);
+        for (key, value) in &self.options.of_jobs().0 {
+            let shown = if is_secret(key) { "******" } else { value };
+            rows.push([Some(key.clone()), Some(shown.to_owned())]);
+        }
+        rows.outcome()
+    }
+
+    pub(super) fn reset(&mut self, key: Option<(String, Position)>) -> Result<Outcome, SqlError> {
+        let Some((key, _)) = key else {
+            self.options = self.initial.clone();
+            self.set_keys.clear();
+            return Ok(DONE);
+        };
+        self.set_keys.remove(&key);
+        match self.initial.0.get(&key) {
+            Some(value) => self.options.0.insert(key, value.clone()),
+            None => self.options.0.remove(&key),
+        };
+        Ok(DONE)
+    }
+
+    pub(super) fn use_catalog(&mut self, name: &Name) -> Result<Outcome, SqlError> {
+        let catalog = self.catalogs.get_catalog(name.last()).map_err(|error| error.at(name.position))?;
+        if name.last() == self.catalogs.current_catalog && self.catalogs.current_database.is_some() {
+            return Ok(DONE);
+        }
+        let first = if name.last() == DEFAULT_CATALOG { DEFAULT_DATABASE } else { catalog.first_database() };
+        self.catalogs.current_database = catalog.databases.contains_key(first).then(|| first.to_owned());
+        self.catalogs.current_catalog = name.last().to_owned();
+        Ok(DONE)
+    }
+
+    pub(super) fn use_database(&mut self, name: &Name) -> Result<Outcome, SqlError> {
+        let (catalog, database) = self.catalogs.resolve_database(name)?;
+        if self.catalogs.database_below(&catalog, &database).is_none() {
+            self.catalogs.get_database(&catalog, &database).map_err(|error| error.at(name.position))?;
+        }
+        self.enter_database(catalog, database);
+        Ok(DONE)
+    }
+}
+
+/// Rejects an unknown time zone.
+pub(super) fn check_zone(value: &str) -> Result<(), PlanError> {
+    let key = options::LOCAL_TIME_ZONE.name;
+    if value == options::LOCAL_TIME_ZONE.default || Zone::named(value).is_some() {
+        return Ok(());
+    }
+    let message = format!(
+        "option `{key}` cannot be `{value}`: expected a region such as `America/Los_Angeles`, an offset \
+         such as `GMT-08:00`, or `default`"
+    );
+    Err(PlanError::new(SqlErrorCode::InvalidOption, message).about(key))
+}
+
+/// An unknown option is only a warning, because Flink scripts set many options that do not apply here.
+fn unknown_option(key: &str) -> String {
+    match nearest(key) {
+        Some(suggestion) => {
+            format!("option `{key}` is not known and has no effect: did you mean `{suggestion}`?")
+        }
+        None => format!("option `{key}` is not known and has no effect"),
+    }
+}

@@ -1,0 +1,245 @@
+//! Tests which edits of a query keep its state.
+
+use thalweg_graph::{
+    CheckpointId, SubtaskId, VertexId,
+    checkpoint::{OperatorState, SubtaskSnapshot},
+};
+
+use super::*;
+use crate::planner::{restore, restore_outcomes};
+
+const TABLES: &str = "
+    CREATE TABLE sales (item INT, shop INT, num INT, tags ARRAY<STRING>, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+    WITH ('connector' = 'stub', 'path' = '/endless');
+    CREATE TABLE items (id INT, name STRING, price INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
+    WITH ('connector' = 'stub', 'path' = '/endless');
+    CREATE TABLE totals (total BIGINT) WITH ('connector' = 'stub');";
+
+const BY_ITEM: &str = "SELECT item, SUM(num) FROM sales GROUP BY item";
+const TUMBLE: &str = "SELECT SUM(num) FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '1' HOUR)) \
+                      GROUP BY window_start, window_end";
+const SESSION: &str = "SELECT window_end, num * 2 FROM \
+                       TABLE(SESSION(TABLE sales PARTITION BY item, DESCRIPTOR(ts), INTERVAL '1' HOUR))";
+const JOIN: &str = "SELECT s.num, i.name FROM sales s JOIN items i ON s.item = i.id";
+const SELF_JOIN: &str = "SELECT SUM(a.num), MAX(a.num + b.num) FROM sales a JOIN sales b ON a.item = b.shop";
+const INTERVAL_JOIN: &str = "SELECT s.num FROM sales s JOIN items i \
+                             ON s.item = i.id AND s.ts BETWEEN i.ts AND i.ts + INTERVAL '1' HOUR";
+const TOP_N: &str = "SELECT item, num, shop FROM \
+                     (SELECT *, ROW_NUMBER() OVER (PARTITION BY item ORDER BY num DESC) AS r FROM sales) WHERE r <= 3";
+const LIMIT: &str = "SELECT item, num FROM sales ORDER BY num LIMIT 5";
+const OVER: &str = "SELECT item, SUM(num) OVER (PARTITION BY item ORDER BY ts ROWS 2 PRECEDING) FROM sales";
+const BY_DAY: &str = "SET 'table.local-time-zone' = 'UTC'; \
+                      SELECT COUNT(*) FROM sales GROUP BY DATE_FORMAT(TO_TIMESTAMP_LTZ(num, 0), 'yyyy-MM-dd')";
+const NESTED: &str = "SELECT MAX(n) FROM (SELECT SUM(num) AS n FROM sales GROUP BY item)";
+
+async fn plan(script: &str) -> JobGraph {
+    job(&mut session_after(TABLES).await, script).await
+}
+
+/// Returns a checkpoint in which every source and stateful operator of the job has state.
+fn checkpoint(graph: &JobGraph) -> Manifest {
+    let meanings = graph.state_meanings();
+    let uids = meanings.iter().map(|state| state.uid.clone());
+    let operators = uids.map(|uid| OperatorState { uid, value: Default::default(), chunks: Vec::new() });
+    let snapshot = SubtaskSnapshot { operators: operators.collect(), ..Default::default() };
+    Manifest {
+        version: Manifest::VERSION,
+        job: graph.job,
+        checkpoint: CheckpointId(1),
+        triggered_ms: 0,
+        key_groups: graph.options.get(&options::MAX_PARALLELISM).unwrap() as u16,
+        statement: graph.statement.clone(),
+        savepoint: true,
+        subtasks: vec![(SubtaskId { vertex: VertexId(0), index: 0 }, snapshot)],
+        sinks: Vec::new(),
+        meanings,
+    }
+}
+
+/// Returns the rows of `EXPLAIN UPGRADE` that report anything but unchanged state, without their last clause.
+async fn changes(before: &str, after: &str) -> Vec<String> {
+    let outcomes = restore_outcomes(&plan(after).await, &checkpoint(&plan(before).await)).unwrap();
+    assert!(outcomes.len() > 1, "`{before}` has no state");
+    let changed = outcomes.iter().filter(|outcome| outcome.what != "kept" || outcome.change.is_some());
+    let line = |outcome: &crate::planner::RestoreOutcome| match &outcome.change {
+        Some(change) => format!("{} {}: {change}", outcome.what, outcome.uid),
+        None => format!("{} {}", outcome.what, outcome.uid),
+    };
+    changed.map(line).collect()
+}
+
+fn edited(query: &str, from: &str, to: &str) -> String {
+    assert!(query.contains(from), "`{from}` is not in `{query}`");
+    query.replacen(from, to, 1)
+}
+
+fn statement_set(queries: &[&str]) -> String {
+    let inserts: String = queries.iter().map(|query| format!("INSERT INTO totals {query};")).collect();
+    format!("EXECUTE STATEMENT SET BEGIN {inserts} END")
+}
+
+/// Stored checkpoints contain these texts. If this test fails for a text that was released, restores of
+/// unchanged queries would be refused: see docs/internals/decisions/0027.
+#[tokio::test]
+async fn meanings_are_stable() {
+    let filtered = edited(BY_ITEM, "GROUP", "WHERE shop IN (1, 2, 3, 4) AND num - (shop - 1) > 0 GROUP");
+    let unnested =
+        "SELECT tag, COUNT(DISTINCT item) FROM sales, UNNEST(tags) AS t (tag) GROUP BY ROLLUP (tag)";
+    let mut text = String::new();
+    for query in
+        [&filtered, TUMBLE, SESSION, JOIN, SELF_JOIN, INTERVAL_JOIN, TOP_N, LIMIT, OVER, NESTED, unnested]
+    {
+        text += &format!("{query}\n");
+        for state in plan(query).await.state_meanings() {
+            for (aspect, items) in &state.aspects {
+                text += &format!("  {}, {aspect:?}: {}\n", state.uid, items.join("; "));
+            }
+        }
+    }
+    insta::assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn edits_that_change_what_state_means_are_refused() {
+    let mut text = String::new();
+    for (query, from, to) in [
+        (TUMBLE, "SUM", "MAX"),
+        (TUMBLE, "num", "num * 100"),
+        (TUMBLE, "SUM(num)", "SUM(num) + COUNT(*)"),
+        (TUMBLE, "'1'", "'2'"),
+        (TUMBLE, "window_end", "window_end, item"),
+        (BY_ITEM, "num", "DISTINCT num"),
+        (BY_ITEM, "(num)", "(num) FILTER (WHERE shop = 1)"),
+        (BY_ITEM, "sales", "(SELECT shop AS item, num FROM sales)"),
+        (BY_ITEM, "sales", "(SELECT item, shop AS num FROM sales)"),
+        (BY_ITEM, "sales", "sales WHERE shop = 1"),
+        (BY_ITEM, "sales", "sales, UNNEST(tags) AS t (tag)"),
+        (BY_ITEM, "sales", "(SELECT DISTINCT item, num FROM sales)"),
+        (BY_ITEM, "sales", "(SELECT * FROM sales UNION ALL SELECT * FROM sales)"),
+        (BY_ITEM, "SELECT", "ALTER TABLE sales MODIFY item BIGINT; SELECT"),
+        ("SELECT MIN(num), MAX(num) FROM sales", "MIN(num), MAX(num)", "MAX(num), MIN(num)"),
+        ("SELECT SUM(num - (shop - item)) FROM sales", "(shop - item)", "shop - item"),
+        (SESSION, "'1'", "'2'"),
+        (SESSION, "num * 2", "shop * 2"),
+        (JOIN, "s.item", "s.shop"),
+        (JOIN, "JOIN", "LEFT JOIN"),
+        (JOIN, "i.name", "i.name, i.price"),
+        (SELF_JOIN, "SUM(a.num)", "SUM(b.num)"),
+        (INTERVAL_JOIN, "'1'", "'2'"),
+        (TOP_N, "DESC", "ASC"),
+        (TOP_N, "BY item", "BY shop"),
+        (TOP_N, "3", "4"),
+        (LIMIT, "BY num", "BY item"),
+        (LIMIT, "5", "6"),
+        (OVER, "2", "3"),
+        (NESTED, "item", "shop"),
+        (BY_DAY, "UTC", "Europe/Berlin"),
+        ("SELECT COUNT(DISTINCT CAST(CAST(num AS DECIMAL(5, 1)) AS STRING)) FROM sales", "5, 1", "5, 2"),
+    ] {
+        let after = edited(query, from, to);
+        let changes = changes(query, &after).await;
+        assert!(changes.iter().any(|change| change.starts_with("refused")), "{after}: {changes:?}");
+        text += &format!("{after}\n  {}\n", changes.join("\n  "));
+    }
+    insta::assert_snapshot!(text);
+}
+
+#[tokio::test]
+async fn edits_that_leave_the_meaning_alone_keep_state() {
+    for (query, from, to) in [
+        (BY_ITEM, "item, SUM(num)", "SUM(num) * 2 AS twice, item + 1"),
+        (BY_ITEM, "sales", "(SELECT x.num, x.shop, x.item FROM sales AS x) AS y"),
+        (BY_ITEM, "BY item", "BY item HAVING SUM(num) > 5"),
+        (BY_ITEM, "SELECT", "ALTER TABLE sales ADD note STRING FIRST; SELECT"),
+        (BY_ITEM, "SELECT", "ALTER TABLE sales MODIFY WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE; SELECT"),
+        (BY_ITEM, "SELECT", "SET 'table.exec.mini-batch.enabled' = 'true'; SELECT"),
+        (TUMBLE, "SUM(num)", "window_end, SUM(num)"),
+        (SESSION, "* 2", "* 2 AS twice"),
+        (BY_ITEM, "SELECT", "SET 'table.local-time-zone' = 'Asia/Tokyo'; SELECT"),
+        (BY_DAY, "UTC", "+00:00"),
+        (JOIN, "s.num, i.name", "UPPER(i.name), s.num"),
+        (TOP_N, "item, num, shop", "shop, r, item, num"),
+    ] {
+        let after = edited(query, from, to);
+        assert_eq!(changes(query, &after).await, [""; 0], "{after}");
+    }
+    for query in [BY_ITEM, TUMBLE, SESSION, JOIN, SELF_JOIN, INTERVAL_JOIN, TOP_N, LIMIT, OVER, NESTED] {
+        assert_eq!(
+            changes(query, &format!("SET 'parallelism.default' = '4'; {query}")).await,
+            [""; 0],
+            "{query}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_names_the_first_operator_that_changed() {
+    let query = "SELECT MAX(s.num) FROM sales s JOIN items i ON s.item = i.id";
+    let stored = checkpoint(&plan(query).await);
+    let error = restore(&mut plan(&edited(query, "s.item", "s.shop")).await, &stored).unwrap_err();
+    assert!(error.message.starts_with("the stored state of `Join 1` does not fit"), "{error}");
+}
+
+#[tokio::test]
+async fn an_operator_that_had_no_state_may_change() {
+    let mut stored = checkpoint(&plan(BY_ITEM).await);
+    stored.subtasks[0].1.operators.retain(|operator| operator.uid != "GroupAggregate 1");
+    let mut graph = plan(&edited(BY_ITEM, "SUM", "MAX")).await;
+    let row = restore_outcomes(&graph, &stored).unwrap()[0].to_string();
+    assert!(
+        row.starts_with("rebuilt GroupAggregate 1: aggregate") && row.ends_with("it had no state"),
+        "{row}"
+    );
+    restore(&mut graph, &stored).unwrap();
+}
+
+#[tokio::test]
+async fn a_changed_view_changes_the_meaning() {
+    let script = |value| format!("CREATE VIEW v AS SELECT {value} AS x FROM sales; SELECT MAX(x) FROM v");
+    assert_eq!(
+        changes(&script("num"), &script("shop")).await,
+        ["refused GroupAggregate 1: aggregate `max(sales.num)` became `max(sales.shop)`"]
+    );
+}
+
+#[tokio::test]
+async fn state_follows_its_operator_when_inserts_are_added_or_reordered() {
+    let (sum, count) =
+        ("SELECT SUM(num) FROM sales WHERE shop = 1", "SELECT COUNT(*) FROM sales WHERE item > 5");
+    let first = checkpoint(&plan(&statement_set(&[sum])).await);
+    let mut second = plan(&statement_set(&[count, sum])).await;
+    restore(&mut second, &first).unwrap();
+    let uids = |graph: &JobGraph| Vec::from_iter(graph.state_meanings().into_iter().map(|state| state.uid));
+    assert_eq!(uids(&second), ["Source: sales 1", "GroupAggregate 2", "GroupAggregate 1"]);
+
+    let mut third = plan(&statement_set(&[sum, count])).await;
+    restore(&mut third, &checkpoint(&second)).unwrap();
+    assert_eq!(uids(&third), ["Source: sales 1", "GroupAggregate 1", "GroupAggregate 2"]);
+}
+
+#[tokio::test]
+async fn options_rebuild_changed_state_or_accept_changed_filters() {
+    let rebuilds = format!("SET '{}' = 'true';", options::RECOVERY_IGNORE_UNCLAIMED.name);
+    assert_eq!(
+        changes(NESTED, &format!("{rebuilds}{}", edited(NESTED, "item", "shop"))).await,
+        [
+            "rebuilt GroupAggregate 1: key `sales.item` became `sales.shop`",
+            "rebuilt GroupAggregate 2: the operators before it changed"
+        ]
+    );
+    let accepts = format!("SET '{}' = 'true';", options::RECOVERY_ALLOW_CHANGED_FILTERS.name);
+    assert_eq!(
+        changes(BY_ITEM, &format!("{accepts}{}", edited(BY_ITEM, "sales", "sales WHERE shop = 1"))).await,
+        ["kept GroupAggregate 1: filter `sales.shop = 1` was added"]
+    );
+    let other = changes(BY_ITEM, &format!("{accepts}{}", edited(BY_ITEM, "SUM", "MAX"))).await;
+    assert!(other[0].starts_with("refused"), "{other:?}");
+}
+
+#[tokio::test]
+async fn columns_that_double_at_each_level_do_not_blow_up_the_meaning() {
+    let nest = |query: String, _| format!("SELECT x * x + RAND_INTEGER(2) AS x FROM ({query})");
+    let nested = (0..8).fold("SELECT num AS x FROM sales".to_owned(), nest);
+    let graph = plan(&format!("SELECT MAX(x) FROM ({nested})")).await;
+    assert!(serde_json::to_string(&graph.state_meanings()).unwrap().len() < 1000);
+}

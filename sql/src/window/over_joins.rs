@@ -1,0 +1,110 @@
+//! Group windows straight over a join: `FROM a JOIN b ON .. GROUP BY TUMBLE(a.ts, ..)`.
+//!
+//! A table function around the join would hide the names `a` and `b`. The query is therefore bound with calls
+//! of [`GROUP_WINDOW`] in place of the window columns, and the table function is added afterwards.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::{
+        Column, Result, plan_err,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
+    logical_expr::{Aggregate, Expr, LogicalPlan, Projection, ident, utils::grouping_set_to_exprlist},
+};
+use thalweg_plan::{
+    functions::window::time_attributes::GROUP_WINDOW,
+    panes::{Panes, WindowShape},
+};
+
+use super::{WindowKind, interval_ms, with_windows};
+
+/// Adds a window table function below each aggregation that groups by [`GROUP_WINDOW`].
+pub fn add_group_windows(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let added = plan.transform_up_with_subqueries(|node| {
+        let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
+        let Some(input) = windowed_input(aggregate)? else { return Ok(Transformed::no(node)) };
+        let to_column = |expr: Expr| {
+            Ok(match Marker::of(&expr) {
+                Some(marker) => Transformed::yes(ident(marker.name)),
+                None => Transformed::no(expr),
+            })
+        };
+        let replace = |exprs: &[Expr]| {
+            exprs.iter().map(|expr| expr.clone().transform_down(to_column).data()).collect::<Result<_>>()
+        };
+        let (keys, calls) = (replace(&aggregate.group_expr)?, replace(&aggregate.aggr_expr)?);
+        Ok(Transformed::yes(LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input), keys, calls)?)))
+    });
+    added.data()
+}
+
+/// Returns the aggregation's input with a column for each marker, or `None` if it groups by none.
+fn windowed_input(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
+    let mut keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
+    let markers: Vec<Marker<'_>> = keys.iter().filter_map(|key| Marker::of(key)).collect();
+    let Some(window) = markers.first() else { return Ok(None) };
+    keys.retain(|key| Marker::of(key).is_none());
+
+    // The table function drops qualifiers, so they become part of the names while rows pass through it.
+    let columns = aggregate.input.schema().columns();
+    let flat = columns.iter().map(|column| Expr::Column(column.clone()).alias(column.flat_name()));
+    let mut flat: Vec<Expr> = flat.collect();
+    let mut flatten = |expr: &Expr| match expr {
+        Expr::Column(column) => Column::from_name(column.flat_name()),
+        computed => {
+            let name = format!("__key_{}", flat.len());
+            flat.push(computed.clone().alias(&name));
+            Column::from_name(name)
+        }
+    };
+    let time = flatten(window.time);
+    let kind = window.kind(keys.into_iter().map(flatten))?;
+    let flat = Projection::try_new(flat, Arc::clone(&aggregate.input))?;
+    let windowed = with_windows(LogicalPlan::Projection(flat), time, kind)?;
+
+    let own = columns
+        .into_iter()
+        .map(|column| ident(column.flat_name()).alias_qualified(column.relation, column.name));
+    let bounds = markers.iter().map(|marker| ident(marker.column).alias(&marker.name));
+    Ok(Some(LogicalPlan::Projection(Projection::try_new(own.chain(bounds).collect(), Arc::new(windowed))?)))
+}
+
+/// A call of [`GROUP_WINDOW`].
+struct Marker<'a> {
+    /// The name by which the nodes above the aggregation read it.
+    name: String,
+    column: &'a str,
+    function: &'a str,
+    time: &'a Expr,
+    intervals: &'a [Expr],
+}
+
+impl<'a> Marker<'a> {
+    fn of(expr: &'a Expr) -> Option<Self> {
+        let Expr::ScalarFunction(call) = expr else { return None };
+        let (GROUP_WINDOW, [column, function, time, intervals @ ..]) = (call.name(), &call.args[..]) else {
+            return None;
+        };
+        let text = |expr: &'a Expr| expr.as_literal()?.try_as_str()?;
+        let name = expr.schema_name().to_string();
+        Some(Self { name, column: text(column)?, function: text(function)?, time, intervals })
+    }
+
+    fn kind(&self, keys: impl Iterator<Item = Column>) -> Result<WindowKind> {
+        let lengths = self.intervals.iter().map(interval_ms).collect::<Result<Vec<_>>>()?;
+        let shape = match (self.function, &lengths[..]) {
+            ("TUMBLE", &[Some(size_ms @ 1..)]) => WindowShape::Tumble { size_ms },
+            ("HOP", &[Some(slide_ms @ 1..), Some(size_ms @ 1..)]) => WindowShape::Hop { slide_ms, size_ms },
+            ("SESSION", &[Some(gap_ms @ 1..)]) => {
+                return Ok(WindowKind::Session { gap_ms, partition_by: keys.collect() });
+            }
+            (function, _) => {
+                return plan_err!(
+                    "`{function}` takes positive intervals of days or less, such as `INTERVAL '10' MINUTE`"
+                );
+            }
+        };
+        Ok(WindowKind::Fixed(Panes { shape, offset_ms: 0 }))
+    }
+}
