@@ -77,9 +77,10 @@ fn files_without_an_extension_are_known_by_their_content() {
     let site = shop();
     let samples = in_package("../integration/sql/columnar/data/flink");
     for name in ["times.orc", "times.avro", "int64.parquet"] {
-        fs::copy(samples.join(name), site.path("part-0")).unwrap();
-        let count =
-            format!("SELECT COUNT(*) AS n FROM 'part-0' AS a JOIN '{samples}/{name}' AS b ON a.s = b.s");
+        let sample = samples.join(name);
+        fs::copy(&sample, site.path("part-0")).unwrap();
+        let sample = sample.display();
+        let count = format!("SELECT COUNT(*) AS n FROM 'part-0' AS a JOIN '{sample}' AS b ON a.s = b.s");
         assert_eq!(csv(&site, &count), "n\n8\n", "{name}");
     }
     site.write("part-0", CUSTOMERS);

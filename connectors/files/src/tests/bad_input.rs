@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
 use datafusion::{parquet::arrow::ArrowWriter, physical_plan::collect};
-use thalweg_connector_core::Error;
 use thalweg_plan::Connectors;
 
 use super::{
@@ -162,7 +161,7 @@ async fn malformed_rows_name_file_and_line_or_are_skipped() {
 
 #[tokio::test]
 async fn unwritable_tables_are_rejected_during_planning() {
-    let check = |t: &crate::harness::Fixture| {
+    let check = |t: &super::harness::Fixture| {
         let schema = thalweg_plan::sql_type::schema(&t.table.columns).unwrap();
         t.connectors.validate_sink(&t.sink(), &schema).unwrap_err().to_string()
     };

@@ -44,7 +44,7 @@ fn events(options: &[(&str, &str)]) -> TableDescriptor {
 }
 
 fn schema_of(table: &TableDescriptor) -> SchemaRef {
-    Arc::new(schema(table).unwrap())
+    Arc::new(sql_type::schema(&table.columns).unwrap())
 }
 
 fn rows_of(table: &TableDescriptor, kinds: [bool; 3], start: u64, end: u64) -> RecordBatch {

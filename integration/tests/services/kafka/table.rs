@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use arrow::{array::RecordBatch, datatypes::SchemaRef, util::display::array_value_to_string};
 use thalweg_connectors::{
     ConnectorRegistry, ConnectorsConfig, Error, commit,
-    kafka::open_reader,
     sink::{self, SinkWriter},
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
@@ -105,7 +104,7 @@ impl Table {
             splits: &[],
             restored,
         };
-        open_reader(request).await
+        Ok(self.connectors.open_reader(request).await?.expect("Kafka has a reader of its own"))
     }
 
     /// Reads a bounded table to its end and returns the sorted rows.

@@ -3,7 +3,7 @@
 //! Options of tables are checked by the fixtures of the connectors' pages.
 
 use anyhow::{Result, ensure};
-use thalweg_graph::options::{self, KNOWN, Known};
+use thalweg_graph::options::{self, KNOWN, KnownOption};
 
 use super::page::{Row, code_in};
 
@@ -15,7 +15,7 @@ pub fn check(text: &str) -> Result<()> {
     if !looks_like_an_option(name) {
         return Ok(());
     }
-    let is_named = |known: &Known| match name.strip_suffix('*') {
+    let is_named = |known: &KnownOption| match name.strip_suffix('*') {
         Some(start) => known.name.starts_with(start),
         None => known.name == name,
     };
@@ -48,7 +48,7 @@ pub fn check_row(row: &Row) -> Vec<(String, anyhow::Error)> {
 }
 
 /// A default that is not a value of the option, such as "none" for a path, is a description and passes.
-fn check_default(known: &Known, shown: &str) -> Result<()> {
+fn check_default(known: &KnownOption, shown: &str) -> Result<()> {
     let plain = |text: &str| text.replace(' ', "").to_lowercase();
     let is_value =
         !shown.is_empty() && !known.default.is_empty() && options::check(known.name, shown).is_ok();
@@ -64,7 +64,7 @@ fn looks_like_an_option(name: &str) -> bool {
         && KNOWN.iter().any(|known| known.name.split('.').next() == Some(family))
 }
 
-fn is_choice(known: &Known) -> bool {
+fn is_choice(known: &KnownOption) -> bool {
     is_word(known.default) && !["true", "false"].contains(&known.default)
 }
 
