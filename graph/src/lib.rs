@@ -34,7 +34,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-05ae38c5");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-6a569fe1");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -46,6 +46,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-9d168407",
     "0.1.0+encoding-106f8966",
     "0.1.0+encoding-eb0efa4b",
+    "0.1.0+encoding-05ae38c5",
 ];
 
 /// The id of the releases before checkpoint format 4.
