@@ -141,3 +141,67 @@ impl ExecutionPlan for PushdownGuardExec {
         Ok(FilterDescription::new().with_child(child))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{
+        arrow::datatypes::{DataType, Field},
+        common::NullEquality,
+        datasource::{
+            physical_plan::{FileScanConfigBuilder, ParquetSource},
+            source::DataSourceExec,
+        },
+        execution::object_store::ObjectStoreUrl,
+        physical_optimizer::filter_pushdown::FilterPushdown,
+        physical_plan::{coalesce_partitions::CoalescePartitionsExec, displayable, joins::PartitionMode},
+    };
+
+    use super::*;
+
+    fn scan(names: &[&str]) -> Plan {
+        let fields: Vec<Field> = names.iter().map(|name| Field::new(*name, DataType::Int64, true)).collect();
+        let source = Arc::new(ParquetSource::new(Arc::new(Schema::new(fields))));
+        let config = FileScanConfigBuilder::new(ObjectStoreUrl::local_filesystem(), source);
+        DataSourceExec::from_data_source(config.build())
+    }
+
+    /// Joins two inputs on the columns with these indices.
+    fn join(kind: JoinType, build: (Plan, usize), probe: (Plan, usize)) -> Plan {
+        let key = |(input, index): &(Plan, usize)| -> PhysicalExprRef {
+            Arc::new(Column::new(input.schema().field(*index).name(), *index))
+        };
+        let on = vec![(key(&build), key(&probe))];
+        let (mode, nulls) = (PartitionMode::CollectLeft, NullEquality::NullEqualsNothing);
+        Arc::new(HashJoinExec::try_new(build.0, probe.0, on, None, &kind, None, mode, nulls, false).unwrap())
+    }
+
+    /// Counts the runtime filters that reach the scan with the column `customer`: without the guard, and with it.
+    fn filters_on_orders(plan: impl Fn() -> Plan) -> [usize; 2] {
+        let unguarded = Arc::new(FilterPushdown::new_post_optimization());
+        let guarded = GuardedFilterPushdown(unguarded.clone());
+        [&*unguarded as &dyn PhysicalOptimizerRule, &guarded].map(|rule| {
+            let pushed = rule.optimize(plan(), &ConfigOptions::default()).unwrap();
+            let shown = displayable(pushed.as_ref()).indent(false).to_string();
+            let orders = shown.lines().find(|line| line.contains("projection=[id, customer]")).unwrap();
+            orders.matches("DynamicFilter").count()
+        })
+    }
+
+    #[test]
+    fn keys_for_one_id_do_not_reach_the_other_id() {
+        let plan = || {
+            let joined = join(JoinType::Inner, (scan(&["id", "customer"]), 1), (scan(&["id"]), 0));
+            join(JoinType::Inner, (scan(&["k"]), 0), (Arc::new(CoalescePartitionsExec::new(joined)), 2))
+        };
+        assert_eq!(filters_on_orders(plan), [1, 0]);
+    }
+
+    #[test]
+    fn a_semi_join_does_not_copy_keys_to_a_column_that_only_has_their_name() {
+        let plan = || {
+            let joined = join(JoinType::RightSemi, (scan(&["id", "customer"]), 1), (scan(&["id"]), 0));
+            join(JoinType::Inner, (scan(&["k"]), 0), (joined, 0))
+        };
+        assert_eq!(filters_on_orders(plan), [1, 0]);
+    }
+}
