@@ -36,11 +36,11 @@ save() {
   printf '%s\n' "$example" >"$2"
 }
 
-# shown TEXT: the example is the last output.
+# shown TEXT: the example is the last output, without its status lines.
 shown() {
   local printed=$output
   take "$1"
-  diff -u - <(grep -v '^\[INFO\]' "$printed") <<<"$example" || fail "the output differs from the page"
+  diff -u - <(grep -vE '^(\[INFO\]|Job ID: )' "$printed") <<<"$example" || fail "the output differs from the page"
 }
 
 # skip TEXT REASON: leaves out the example, and those right after it that contain TEXT too.
