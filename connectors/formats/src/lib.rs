@@ -21,7 +21,7 @@ mod signature;
 pub mod text;
 mod sample;
 mod varint;
-mod moment;
+mod epoch_time;
 mod spelling;
 mod rebase;
 mod encode_file;

@@ -12,7 +12,7 @@ use arrow::{
 use chrono::{Datelike as _, NaiveDate, NaiveDateTime, TimeDelta};
 use thalweg_plan::functions::zone::Zone;
 
-use crate::moment::{Moment, SECONDS_PER_DAY};
+use crate::epoch_time::{EpochTime, SECONDS_PER_DAY};
 
 /// 15 October 1582, in days since 1970.
 pub const FIRST_GREGORIAN_DAY: i32 = -141_427;
@@ -31,12 +31,12 @@ pub fn is_before(version: &str, limit: [u32; 2]) -> bool {
 }
 
 /// Returns whether rebasing may change the time. Most times skip it.
-pub fn affects(moment: Moment) -> bool {
-    !AGREED_SECONDS.contains(&moment.seconds)
+pub fn affects(epoch_time: EpochTime) -> bool {
+    !AGREED_SECONDS.contains(&epoch_time.seconds)
 }
 
 /// Shifts an instant to the local time that Java shows for it.
-pub fn local(zone: Zone, instant: Moment) -> Moment {
+pub fn local(zone: Zone, instant: EpochTime) -> EpochTime {
     instant.shifted(|instant| {
         let offset = java_offset(zone, instant).unwrap_or_else(|| zone.offset_at(instant));
         instant + TimeDelta::seconds(offset.into())
@@ -57,9 +57,9 @@ fn java_offset(zone: Zone, instant: NaiveDateTime) -> Option<i32> {
 }
 
 /// Moves a time of the Julian calendar to the Gregorian date of the same name.
-pub fn timestamp(moment: Moment) -> Moment {
-    let days = calendar_gap(moment.seconds.div_euclid(SECONDS_PER_DAY));
-    Moment { seconds: moment.seconds.saturating_add(days * SECONDS_PER_DAY), ..moment }
+pub fn timestamp(epoch_time: EpochTime) -> EpochTime {
+    let days = calendar_gap(epoch_time.seconds.div_euclid(SECONDS_PER_DAY));
+    EpochTime { seconds: epoch_time.seconds.saturating_add(days * SECONDS_PER_DAY), ..epoch_time }
 }
 
 /// Like [`timestamp`], for an array of `Date32`.

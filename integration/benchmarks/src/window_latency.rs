@@ -2,7 +2,7 @@
 //!
 //! A producer writes records stamped with the current time. The job reads them from Kafka, counts them in
 //! tumbling windows and writes the counts to another topic. A window is one sample: its results share their
-//! fate, so a p99 needs hundreds of windows however many keys there are.
+//! latency, so a p99 needs hundreds of windows however many keys there are.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! The node that drops rows before an exchange if a join in a later vertex has no partner for them
+//! The node that drops rows before an exchange if a join in a later vertex has no match for them
 //! (docs/internals/decisions/0043), and the rule that says how far down a plan such a filter may move.
 
 use std::{fmt, sync::Arc};

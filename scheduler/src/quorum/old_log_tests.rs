@@ -200,7 +200,7 @@ fn schedule_commands() -> Vec<Command> {
         Change::Expire { run: run(2), at: time(63_000) },
         Change::Pause { schedule: etl() },
         Change::Resume { schedule: etl(), at },
-        Change::Miss {
+        Change::RecordMissed {
             schedule: etl(),
             settled: time(60_000),
             upto: at,

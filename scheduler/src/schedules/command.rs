@@ -46,7 +46,8 @@ pub enum Command {
         at: Timestamp,
     },
     /// Settles the times that passed without a leader or during a pause.
-    Miss {
+    #[serde(rename = "Miss")]
+    RecordMissed {
         schedule: String,
         /// Compared with the record, as in [`Command::Fire`].
         settled: Timestamp,
@@ -143,7 +144,7 @@ impl Command {
         matches!(
             self,
             Command::Fire { .. }
-                | Command::Miss { .. }
+                | Command::RecordMissed { .. }
                 | Command::Reclaim { .. }
                 | Command::Clear { .. }
                 | Command::Defer { .. }
@@ -165,7 +166,7 @@ impl Command {
             | Command::Pause { .. }
             | Command::Resume { .. }
             | Command::Fire { .. }
-            | Command::Miss { .. }
+            | Command::RecordMissed { .. }
             | Command::Trigger { .. }
             | Command::Backfill { .. }
             | Command::Cancel { .. }

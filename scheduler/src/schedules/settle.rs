@@ -79,7 +79,7 @@ impl ScheduleRecord {
         Timestamp(now.0.saturating_sub(LATE_MAX.as_millis() as u64)).max(self.missed_until)
     }
 
-    /// Returns the command for the first unsettled `time`: `Fire` if it is recent, or else one `Miss` that
+    /// Returns the command for the first unsettled `time`: `Fire` if it is recent, or else one `RecordMissed` that
     /// covers all missed times.
     fn fire_or_miss(&self, timing: &Timing, time: Timestamp, now: Timestamp) -> Command {
         let (schedule, settled, upto) =
@@ -95,6 +95,14 @@ impl ScheduleRecord {
         }
         let (times, left_out) = timing.newest(Timestamp(time.0 - 1), upto, self.schedule.caught_up_max());
         let utc_offset_s = timing.utc_offset_s(upto);
-        Command::Miss { schedule, settled, upto, times: times.into(), left_out, utc_offset_s, at: now }
+        Command::RecordMissed {
+            schedule,
+            settled,
+            upto,
+            times: times.into(),
+            left_out,
+            utc_offset_s,
+            at: now,
+        }
     }
 }

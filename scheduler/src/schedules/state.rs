@@ -107,14 +107,13 @@ impl Schedules {
                     record.settle(settled, time, utc_offset_s).map(|()| record.fire(time, step))
                 })
             }
-            Command::Miss { schedule, settled, upto, times, left_out, utc_offset_s, at } => {
-                self.try_change(&schedule, at, |record, step| {
+            Command::RecordMissed { schedule, settled, upto, times, left_out, utc_offset_s, at } => self
+                .try_change(&schedule, at, |record, step| {
                     record.settle(settled, upto, utc_offset_s)?;
                     record.miss(settled, times, left_out);
                     record.advance(step);
                     Ok(())
-                })
-            }
+                }),
             Command::Reclaim { schedule, time, was_missed, at } => {
                 self.try_change(&schedule, at, |record, step| record.reclaim(time, was_missed, step))
             }

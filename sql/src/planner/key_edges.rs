@@ -105,7 +105,7 @@ pub(super) fn settle_kinds(keys: &[KeyEdge], edges: &mut [JobEdge]) {
     }
 }
 
-/// Returns the joins that drop probe rows without a partner. Each comes before those below it, whose build
+/// Returns the joins that drop probe rows without a match. Each comes before those below it, whose build
 /// sides it may filter.
 fn joins(job: &Fragmenter) -> Result<Vec<Plan>> {
     use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, RightSemi};

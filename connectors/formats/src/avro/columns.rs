@@ -10,7 +10,7 @@ use arrow::{
 use thalweg_connector_core::error::Result;
 
 use super::header::Header;
-use crate::{moment, rebase, schema};
+use crate::{epoch_time, rebase, schema};
 
 /// The fields to decode from one file.
 pub struct Selection {
@@ -72,12 +72,13 @@ impl Selection {
         use DataType::{Date32, Timestamp};
         match (array.data_type(), to) {
             (Date32, _) if self.header.is_julian => schema::cast(&rebase::dates(array), to),
-            (Timestamp(unit, Some(_)), Timestamp(..)) if self.header.is_julian => {
-                moment::timestamps(moment::all(array, *unit).map(|time| time.map(rebase::timestamp)), to)
-            }
+            (Timestamp(unit, Some(_)), Timestamp(..)) if self.header.is_julian => epoch_time::timestamps(
+                epoch_time::all(array, *unit).map(|time| time.map(rebase::timestamp)),
+                to,
+            ),
             // Arrow's cast would round towards 1970 instead of cutting digits off.
             (Timestamp(unit, _), Timestamp(coarser, _)) if coarser < unit => {
-                moment::timestamps(moment::all(array, *unit), to)
+                epoch_time::timestamps(epoch_time::all(array, *unit), to)
             }
             _ => schema::cast(array, to),
         }

@@ -20,7 +20,7 @@ use super::{
     integers::Encoding,
     message::{self, Field},
 };
-use crate::moment::NANOS_PER_SECOND;
+use crate::epoch_time::NANOS_PER_SECOND;
 
 // Field numbers from the specification.
 const STRIPE_STREAMS: u64 = 1;

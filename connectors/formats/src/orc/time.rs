@@ -8,7 +8,7 @@ use arrow::{
 use thalweg_plan::functions::zone::Zone;
 
 use crate::{
-    moment::{self, Moment, NANOS_PER_SECOND},
+    epoch_time::{self, EpochTime, NANOS_PER_SECOND},
     rebase, schema,
 };
 
@@ -31,13 +31,13 @@ impl Rebased {
             (DataType::Decimal128(..), DataType::Timestamp(_, instant)) => {
                 let zone = if instant.is_none() && self.zone_offsets { zone } else { Zone::UTC };
                 let nanos = array.as_primitive::<Decimal128Type>().iter();
-                moment::timestamps(nanos.map(|nanos| Some(self.timestamp(zone, split(nanos?)))), to)
+                epoch_time::timestamps(nanos.map(|nanos| Some(self.timestamp(zone, split(nanos?)))), to)
             }
             _ => schema::cast(array, to),
         }
     }
 
-    fn timestamp(self, zone: Zone, decoded: Moment) -> Moment {
+    fn timestamp(self, zone: Zone, decoded: EpochTime) -> EpochTime {
         if !rebase::affects(decoded) {
             return decoded;
         }
@@ -47,12 +47,12 @@ impl Rebased {
     }
 }
 
-fn split(nanos: i128) -> Moment {
+fn split(nanos: i128) -> EpochTime {
     let per_second = i128::from(NANOS_PER_SECOND);
     match i64::try_from(nanos) {
         // Most values need no 128-bit division.
-        Ok(nanos) => Moment::of(nanos, TimeUnit::Nanosecond),
-        Err(_) => Moment {
+        Ok(nanos) => EpochTime::of(nanos, TimeUnit::Nanosecond),
+        Err(_) => EpochTime {
             seconds: nanos.div_euclid(per_second) as i64,
             nanos: nanos.rem_euclid(per_second) as i64,
         },

@@ -14,7 +14,7 @@ use parquet::{
 };
 
 use super::amend;
-use crate::moment::{Moment, NANOS_PER_SECOND, SECONDS_PER_DAY};
+use crate::epoch_time::{EpochTime, NANOS_PER_SECOND, SECONDS_PER_DAY};
 
 pub const WIDTH: i32 = 12;
 /// The Arrow type of undecoded values. No SQL type maps to it.
@@ -23,17 +23,17 @@ pub const BYTES: DataType = DataType::FixedSizeBinary(WIDTH);
 const JULIAN_DAY_OF_EPOCH: i64 = 2_440_588;
 
 /// Decodes a value. Returns `None` if it is too short.
-pub fn decode(bytes: &[u8]) -> Option<Moment> {
+pub fn decode(bytes: &[u8]) -> Option<EpochTime> {
     let (nanos, day) = bytes.split_first_chunk()?;
     let days = i64::from(i32::from_le_bytes(*day.first_chunk()?)) - JULIAN_DAY_OF_EPOCH;
-    let of_day = Moment::of(i64::from_le_bytes(*nanos), TimeUnit::Nanosecond);
-    Some(Moment { seconds: days * SECONDS_PER_DAY + of_day.seconds, ..of_day })
+    let of_day = EpochTime::of(i64::from_le_bytes(*nanos), TimeUnit::Nanosecond);
+    Some(EpochTime { seconds: days * SECONDS_PER_DAY + of_day.seconds, ..of_day })
 }
 
 /// Encodes a value.
-pub fn encode(moment: Moment) -> [u8; WIDTH as usize] {
-    let nanos = moment.seconds.rem_euclid(SECONDS_PER_DAY) * NANOS_PER_SECOND + moment.nanos;
-    let day = moment.seconds.div_euclid(SECONDS_PER_DAY) + JULIAN_DAY_OF_EPOCH;
+pub fn encode(epoch_time: EpochTime) -> [u8; WIDTH as usize] {
+    let nanos = epoch_time.seconds.rem_euclid(SECONDS_PER_DAY) * NANOS_PER_SECOND + epoch_time.nanos;
+    let day = epoch_time.seconds.div_euclid(SECONDS_PER_DAY) + JULIAN_DAY_OF_EPOCH;
     let mut bytes = [0; WIDTH as usize];
     bytes[..8].copy_from_slice(&nanos.to_le_bytes());
     bytes[8..].copy_from_slice(&(day as i32).to_le_bytes());

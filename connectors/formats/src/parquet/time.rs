@@ -21,7 +21,7 @@ use super::{
     int96, origin,
 };
 use crate::{
-    moment::{self, Moment},
+    epoch_time::{self, EpochTime},
     options::{SESSION_ZONE, session_zone},
     rebase, schema,
 };
@@ -135,11 +135,11 @@ impl FileTime {
         }
     }
 
-    fn conversion(self, zone: Zone, from: &DataType, to: &DataType) -> impl Fn(Moment) -> Moment {
+    fn conversion(self, zone: Zone, from: &DataType, to: &DataType) -> impl Fn(EpochTime) -> EpochTime {
         let (is_shifted, is_rebased) = (self.shift.applies(from, to), self.rebased.includes(from));
         let is_rounded_up = self.rounds_int96_up && *from == int96::BYTES;
         let rebased = move |instant| rebase::timestamp(rebase::local(zone, instant));
-        move |mut stored: Moment| {
+        move |mut stored: EpochTime| {
             stored.seconds -=
                 i64::from(is_rounded_up && stored.seconds < 0 && stored.nanos >= NANOS_PER_MILLI);
             match (is_rebased && rebase::affects(stored), is_shifted) {
@@ -194,9 +194,9 @@ impl WriteTime {
         match (array.data_type(), self.zone) {
             (from, _) if from == to => Ok(Arc::clone(array)),
             (DataType::Timestamp(_, None), Some(zone)) => {
-                convert(array, to, |moment| moment.shifted(|local| zone.instant(local)))
+                convert(array, to, |epoch_time| epoch_time.shifted(|local| zone.instant(local)))
             }
-            _ => convert(array, to, |moment| moment),
+            _ => convert(array, to, |epoch_time| epoch_time),
         }
     }
 }
@@ -205,10 +205,12 @@ impl WriteTime {
 fn convert(
     array: &ArrayRef,
     to: &DataType,
-    change: impl Fn(Moment) -> Moment,
+    change: impl Fn(EpochTime) -> EpochTime,
 ) -> Result<ArrayRef, ArrowError> {
     match array.data_type() {
-        DataType::Timestamp(unit, _) => collect(moment::all(array, *unit).map(|time| time.map(&change)), to),
+        DataType::Timestamp(unit, _) => {
+            collect(epoch_time::all(array, *unit).map(|time| time.map(&change)), to)
+        }
         DataType::FixedSizeBinary(int96::WIDTH) => {
             collect(array.as_fixed_size_binary().iter().map(|bytes| int96::decode(bytes?).map(&change)), to)
         }
@@ -216,10 +218,10 @@ fn convert(
     }
 }
 
-fn collect(moments: impl Iterator<Item = Option<Moment>>, to: &DataType) -> Result<ArrayRef, ArrowError> {
+fn collect(times: impl Iterator<Item = Option<EpochTime>>, to: &DataType) -> Result<ArrayRef, ArrowError> {
     if *to != int96::BYTES {
-        return moment::timestamps(moments, to);
+        return epoch_time::timestamps(times, to);
     }
-    let values = moments.map(|moment| moment.map(int96::encode));
+    let values = times.map(|epoch_time| epoch_time.map(int96::encode));
     Ok(Arc::new(FixedSizeBinaryArray::try_from_sparse_iter_with_size(values, int96::WIDTH)?))
 }

@@ -13,7 +13,7 @@ use super::{
     digits::{self, Decimal},
     times,
 };
-use crate::moment::Moment;
+use crate::epoch_time::EpochTime;
 
 /// The values of a column, with what is needed to spell them.
 pub enum Numbers<'a> {
@@ -77,10 +77,10 @@ impl<'a> Numbers<'a> {
             Self::Int64(values) => values[row],
             Self::Decimal(values, ref decimal) => return decimal.write(values[row], out),
             Self::Date(days) => return times::date(days[row].into(), out),
-            Self::Time32(ticks, unit) => return times::time(Moment::of(ticks[row].into(), unit), out),
-            Self::Time64(ticks, unit) => return times::time(Moment::of(ticks[row], unit), out),
+            Self::Time32(ticks, unit) => return times::time(EpochTime::of(ticks[row].into(), unit), out),
+            Self::Time64(ticks, unit) => return times::time(EpochTime::of(ticks[row], unit), out),
             Self::Timestamp { ticks, unit, separator, is_utc } => {
-                let is_written = times::timestamp(Moment::of(ticks[row], unit), separator, out);
+                let is_written = times::timestamp(EpochTime::of(ticks[row], unit), separator, out);
                 if is_written && is_utc {
                     out.push(b'Z');
                 }

@@ -1,7 +1,7 @@
 //! Appends dates and times of day to a buffer.
 
 use super::digits::{eight, padded};
-use crate::moment::{Moment, SECONDS_PER_DAY};
+use crate::epoch_time::{EpochTime, SECONDS_PER_DAY};
 
 /// The days from 1970 to the years 0 and 10000. Other years are spelled with a sign.
 const FOUR_DIGIT_YEARS: std::ops::Range<i64> = -719_528..2_932_897;
@@ -36,7 +36,7 @@ fn civil(days: u32) -> (u32, u32, u32) {
 /// Appends `23:59:59`, and the fewest of 0, 3, 6 or 9 digits that hold the fraction. Returns `false` if the
 /// time is not within a day.
 #[inline]
-pub fn time(Moment { seconds, nanos }: Moment, out: &mut Vec<u8>) -> bool {
+pub fn time(EpochTime { seconds, nanos }: EpochTime, out: &mut Vec<u8>) -> bool {
     if !(0..SECONDS_PER_DAY).contains(&seconds) {
         return false;
     }
@@ -57,10 +57,10 @@ pub fn time(Moment { seconds, nanos }: Moment, out: &mut Vec<u8>) -> bool {
 
 /// Appends the date, the separator and the time. Returns `false` where [`date`] does.
 #[inline]
-pub fn timestamp(moment: Moment, separator: u8, out: &mut Vec<u8>) -> bool {
-    if !date(moment.seconds.div_euclid(SECONDS_PER_DAY), out) {
+pub fn timestamp(epoch_time: EpochTime, separator: u8, out: &mut Vec<u8>) -> bool {
+    if !date(epoch_time.seconds.div_euclid(SECONDS_PER_DAY), out) {
         return false;
     }
     out.push(separator);
-    time(Moment { seconds: moment.seconds.rem_euclid(SECONDS_PER_DAY), ..moment }, out)
+    time(EpochTime { seconds: epoch_time.seconds.rem_euclid(SECONDS_PER_DAY), ..epoch_time }, out)
 }

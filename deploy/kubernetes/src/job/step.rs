@@ -29,7 +29,7 @@ pub(super) struct Job {
     pub restore_point: Option<String>,
 }
 
-/// The fate of a request to stop with a savepoint.
+/// The outcome of a request to stop with a savepoint.
 #[derive(Debug, Clone, Default)]
 pub(super) enum Savepoint {
     #[default]

@@ -90,11 +90,11 @@ impl World {
                 return Ok(self.keys[key].clone());
             }
             Action::Stop { job, trigger, .. } => {
-                let fate = match self.savepoints_fail {
+                let outcome = match self.savepoints_fail {
                     true => Savepoint::Failed("the disk is full".to_owned()),
                     false => Savepoint::Requested,
                 };
-                assert!(self.savepoints.insert(trigger.clone(), fate).is_none(), "a trigger is used once");
+                assert!(self.savepoints.insert(trigger.clone(), outcome).is_none(), "a trigger is used once");
                 if !self.savepoints_fail {
                     assert!(self.jobs.range(*job..).skip(1).all(|(_, later)| later.status.is_terminal()));
                     self.put(job.0, JobStatus::Finished, Some(&format!("savepoint-{}", job.0)));

@@ -106,9 +106,10 @@ impl Poller {
         self.set_time(now);
         let Some(took) = self.watches.end(id, &seen, self.steady) else { return };
         match seen {
-            ProbeResult::Holds => {
-                self.waiters_of(id).into_iter().for_each(|waiter_id| self.go_on(schedules, waiter_id))
-            }
+            ProbeResult::Holds => self
+                .waiters_of(id)
+                .into_iter()
+                .for_each(|waiter_id| self.advance_waiter(schedules, waiter_id)),
             ProbeResult::NotYet(why) => self.tell_all(schedules, id, &why, false),
             ProbeResult::Failed(why) => self.tell_all(schedules, id, &why, true),
             ProbeResult::Found(matches) => {
@@ -165,7 +166,7 @@ impl Poller {
     }
 
     /// Moves a run past the condition that has held.
-    fn go_on(&mut self, schedules: &Schedules, waiter_id: WaiterId) {
+    fn advance_waiter(&mut self, schedules: &Schedules, waiter_id: WaiterId) {
         let Some(waiter) = self.waiters.get_mut(&waiter_id).filter(|_| waiter_id.run.is_some()) else {
             return;
         };

@@ -17,13 +17,13 @@ pub const SECONDS_PER_DAY: i64 = 86_400;
 
 /// A time since the epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct EpochTime {
     pub seconds: i64,
     /// Always from 0 to 999,999,999.
     pub nanos: i64,
 }
 
-impl Moment {
+impl EpochTime {
     /// Splits a value of an Arrow timestamp.
     pub fn of(ticks: i64, unit: TimeUnit) -> Self {
         let (per_second, nanos_each) = scale(unit);
@@ -50,22 +50,23 @@ impl Moment {
 }
 
 /// Yields the values of an array of timestamps in `unit`.
-pub fn all(array: &ArrayRef, unit: TimeUnit) -> impl Iterator<Item = Option<Moment>> {
+pub fn all(array: &ArrayRef, unit: TimeUnit) -> impl Iterator<Item = Option<EpochTime>> {
     let (data, nulls) = (array.to_data(), array.nulls());
     let ticks = ScalarBuffer::<i64>::new(data.buffers()[0].clone(), data.offset(), data.len());
-    (0..ticks.len())
-        .map(move |row| nulls.is_none_or(|nulls| nulls.is_valid(row)).then(|| Moment::of(ticks[row], unit)))
+    (0..ticks.len()).map(move |row| {
+        nulls.is_none_or(|nulls| nulls.is_valid(row)).then(|| EpochTime::of(ticks[row], unit))
+    })
 }
 
 /// Builds an array of the timestamp type `to`. Digits beyond its unit are cut off.
 pub fn timestamps(
-    moments: impl Iterator<Item = Option<Moment>>,
+    times: impl Iterator<Item = Option<EpochTime>>,
     to: &DataType,
 ) -> Result<ArrayRef, ArrowError> {
     let DataType::Timestamp(unit, _) = to else {
         return Err(ArrowError::CastError(format!("timestamps cannot be read as {to}")));
     };
-    let ticks = moments.map(|moment| moment.map(|moment| moment.ticks(*unit)).transpose());
+    let ticks = times.map(|epoch_time| epoch_time.map(|epoch_time| epoch_time.ticks(*unit)).transpose());
     schema::cast(&(Arc::new(ticks.collect::<Result<Int64Array, _>>()?) as ArrayRef), to)
 }
 
