@@ -1,5 +1,5 @@
 # Options for the processes that the scripts in bin/ start. Keys may be nested or flat.
-# docs/operations/configuration.md lists all options. `-D key=value` overrides this file.
+# docs/configuration.md lists all options. `-D key=value` overrides this file.
 
 rest:
   # Where clients and workers find the JobManager.

@@ -1,4 +1,4 @@
-//! Checks that the table in `docs/operations/configuration.md` matches the options defined in the code.
+//! Checks that the table in `docs/configuration.md` matches the options defined in the code.
 
 use std::{env, fs};
 
@@ -11,7 +11,7 @@ const START: &str = "| Option | Default | What it does |\n| --- | --- | --- |\n"
 /// To regenerate the table, run `THALWEG_UPDATE_DOCS=1 cargo test --workspace configuration`.
 #[test]
 fn the_configuration_page_lists_every_option() {
-    let path = in_package("../docs/operations/configuration.md");
+    let path = in_package("../docs/configuration.md");
     let page = fs::read_to_string(&path).unwrap();
     let (head, _) = page.split_once(START).expect("the page has the table's head");
     let current = head.to_owned()
@@ -23,7 +23,7 @@ fn the_configuration_page_lists_every_option() {
     let page = fs::read_to_string(&path).unwrap();
     assert!(
         page == current,
-        "docs/operations/configuration.md is out of date: set THALWEG_UPDATE_DOCS=1 and run this test"
+        "docs/configuration.md is out of date: set THALWEG_UPDATE_DOCS=1 and run this test"
     );
 }
 

@@ -4,7 +4,7 @@ imagePullPolicy: IfNotPresent
 # As in a pod: [{name: my-registry}].
 imagePullSecrets: []
 
-# Options of the cluster and defaults of its jobs (docs/operations/configuration.md). They also size the
+# Options of the cluster and defaults of its jobs (docs/configuration.md). They also size the
 # workers.
 # Everybody who may read ConfigMaps sees them.
 config:

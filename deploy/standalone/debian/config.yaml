@@ -1,6 +1,6 @@
 # Options of the services thalweg-jobmanager and thalweg-worker. As it is, this is a cluster on one host.
 # /usr/share/doc/thalweg/docs has the manual: deployment/standalone.md for more hosts,
-# operations/configuration.md for all options.
+# configuration.md for all options.
 
 rest.address: 127.0.0.1
 rest.port: 8081

@@ -37,7 +37,7 @@ pub struct Key<T> {
     pub name: &'static str,
     /// Empty if the option has no default.
     pub default: &'static str,
-    /// The description in `docs/operations/configuration.md`.
+    /// The description in `docs/configuration.md`.
     pub doc: &'static str,
     parse: fn(&str) -> Option<T>,
 }

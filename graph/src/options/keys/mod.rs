@@ -1,5 +1,5 @@
 //! Every option with its type and default. The doc comments become the table in
-//! `docs/operations/configuration.md`.
+//! `docs/configuration.md`.
 
 use super::{KnownOption, Value};
 
