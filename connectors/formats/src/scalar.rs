@@ -71,7 +71,11 @@ pub enum Cell {
 pub trait ScalarBuilder {
     /// Appends the value that `text` spells. Returns `false` and appends nothing if it spells none.
     fn push(&mut self, text: &str) -> bool;
+
+    /// Appends a NULL in place of a missing value.
     fn push_null(&mut self);
+
+    /// Returns the column of all appended values.
     fn finish(self: Box<Self>) -> Result<ArrayRef, ArrowError>;
 
     /// Appends cells as long as they are NULL or have a usual spelling, and returns their number. White space

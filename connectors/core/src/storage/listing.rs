@@ -59,6 +59,7 @@ impl Root {
         Ok(Self { status: status.ok_or_else(|| Error::NotFound { path: location.url() })?, glob })
     }
 
+    /// Returns whether the path has wildcards that select files below the root.
     pub fn is_pattern(&self) -> bool {
         self.glob.is_some()
     }

@@ -40,7 +40,7 @@ pub fn encode(epoch_time: EpochTime) -> [u8; WIDTH as usize] {
     bytes
 }
 
-/// Returns an [amended](amend::footer) footer by which INT96 columns are read as [`BYTES`].
+/// Returns an amended footer by which INT96 columns are read as [`BYTES`].
 pub fn as_bytes(footer: Arc<ParquetMetaData>, keys: Vec<KeyValue>) -> Arc<ParquetMetaData> {
     let file = footer.file_metadata();
     let has_int96 =
