@@ -4,7 +4,7 @@ use std::{env, ffi::OsString, path::PathBuf, process::ExitCode};
 
 use anyhow::Result;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use thalweg_console::{output, runner::StatementFailed};
+use thalweg_console::{output, report, runner::StatementFailed};
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
 use thalweg_process::interrupt::Interrupted;
@@ -24,6 +24,7 @@ mod address;
 mod last_session;
 mod cluster;
 mod application_flags;
+mod parameters;
 
 mod cancel;
 mod hosted;
@@ -222,7 +223,7 @@ fn report(error: &anyhow::Error) -> ExitCode {
         return ExitCode::from(SIGINT_CODE);
     }
     if !error.is::<StatementFailed>() {
-        eprintln!("error: {error:#}");
+        eprintln!("error: {}", report::chain(error));
     }
     ExitCode::FAILURE
 }

@@ -304,7 +304,8 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
 
 /// Returns whether an option belongs to a family in which the user chooses part of the name.
 fn is_open_ended(name: &str) -> bool {
-    const FAMILIES: [(&str, &str); 6] = [
+    const FAMILIES: [(&str, &str); 7] = [
+        (thalweg_graph::parameters::PREFIX, ""),
         ("flink.hadoop.", ""),
         ("flink.yarn.", ""),
         ("containerized.master.env.", ""),

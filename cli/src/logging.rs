@@ -3,6 +3,7 @@
 //! `repeats` holds back events that a server logs again and again, and `log_file` bounds the file that stderr
 //! goes to.
 
+mod fields;
 mod log_file;
 mod repeats;
 
@@ -18,6 +19,7 @@ use tracing_subscriber::{
 };
 
 use self::{
+    fields::EscapedFields,
     log_file::LogFile,
     repeats::{Counted, HoldBackRepeats},
 };
@@ -88,11 +90,12 @@ fn install(
     let ansi = std::io::IsTerminal::is_terminal(&std::io::stderr());
     let lines = fmt::layer().with_writer(std::io::stderr).with_ansi(ansi);
     let lines = match args.log_format {
-        LogFormat::Text => lines.map_event_format(Counted::text).boxed(),
+        LogFormat::Text => lines.fmt_fields(EscapedFields).map_event_format(Counted::text).boxed(),
         LogFormat::Json => lines.json().map_event_format(Counted::json).boxed(),
     };
     let kept = ring.map(|ring| {
-        fmt::layer().with_writer(move || ring.clone()).with_ansi(false).map_event_format(Counted::text)
+        let lines = fmt::layer().with_writer(move || ring.clone()).with_ansi(false);
+        lines.fmt_fields(EscapedFields).map_event_format(Counted::text)
     });
     let finest = filter.max_level_hint().unwrap_or(LevelFilter::TRACE);
     // Below `info`, the HDFS client logs token passwords and encryption keys. The Kubernetes client logs the

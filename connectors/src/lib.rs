@@ -13,6 +13,6 @@ pub mod vocabulary;
 
 pub use builtin::{CONNECTORS, registry};
 pub use thalweg_connector_core::*;
-pub use thalweg_files::awaited;
+pub use thalweg_files::{awaited, count_files, undo_and_abort};
 #[cfg(feature = "kafka")]
 pub use thalweg_kafka as kafka;

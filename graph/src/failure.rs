@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Attempt, EdgeId, WorkerId};
+use crate::{Attempt, EdgeId, WorkerId, escape, secret::masked_urls};
 
 /// The class of a failure. The job master picks its recovery from this.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,9 +84,11 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Creates a failure that is not tied to a task.
+    /// Creates a failure that is not tied to a task. The message may quote data and URLs, so its control
+    /// characters are escaped and its passwords masked.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), attempt: None, worker: None }
+        let message = escape::message(&masked_urls(&message.into())).into_owned();
+        Self { kind, message, attempt: None, worker: None }
     }
 
     /// Attributes the failure to an attempt on a worker.

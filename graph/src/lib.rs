@@ -7,11 +7,13 @@
 
 pub mod change_kind;
 pub mod id;
-pub mod failure;
+pub mod escape;
 pub mod secret;
+pub mod failure;
 pub mod table;
 pub mod job_queues;
 pub mod options;
+pub mod parameters;
 pub mod checkpoint;
 pub mod source;
 pub mod exchange;
@@ -34,7 +36,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-6a569fe1");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-abcb7414");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -47,6 +49,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-106f8966",
     "0.1.0+encoding-eb0efa4b",
     "0.1.0+encoding-05ae38c5",
+    "0.1.0+encoding-6a569fe1",
 ];
 
 /// The id of the releases before checkpoint format 4.

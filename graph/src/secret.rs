@@ -1,13 +1,19 @@
-//! Recognizes options that hold passwords and other secrets, and finds their values in SQL text.
+//! Recognizes options that hold passwords and other secrets, and masks their values in SQL text and in URLs.
 
-use std::ops::Range;
+use std::{borrow::Cow, ops::Range};
+
+/// An option is secret if its name contains one of these.
+#[rustfmt::skip]
+const WORDS: [&str; 16] = [
+    "password", "passwd", "passphrase", "secret", "token", "credential", "jaas", "apikey", "api-key", "api.key",
+    "api_key", "access-key", "access.key", "account.key", "user-info", "user.info",
+];
 
 /// Returns whether an option's value must not be shown, or stored where others can read it.
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    let words = ["password", "secret", "token", "apikey", "api-key", "credential", "jaas"];
     // The masters' address may include a ZooKeeper login.
-    name == "mesos.master" || words.iter().any(|word| name.contains(word))
+    name == "mesos.master" || WORDS.iter().any(|word| name.contains(word))
 }
 
 /// What is shown in place of a secret.
@@ -28,44 +34,168 @@ pub fn is_table_secret(name: &str) -> bool {
 
 /// Returns whether a table option holds a secret that is not encrypted.
 pub fn is_plain_secret(name: &str, value: &str) -> bool {
-    if is_table_secret(name) { !is_sealed(value) } else { has_password(name, value) }
+    if is_table_secret(name) { !is_sealed(value) } else { has_password(value) }
 }
 
-/// Returns whether a table option is a URL with a `password` parameter.
-pub fn has_password(name: &str, value: &str) -> bool {
-    let parameters = value.split_once('?').filter(|_| name == "url").map_or("", |(_, query)| query);
-    parameters.split('&').any(|parameter| parameter.starts_with("password="))
+/// Returns whether a URL has a password, before its host or in a parameter.
+pub fn has_password(url: &str) -> bool {
+    (url.contains("://") || url.starts_with("jdbc:")) && !url_secrets(url, str::len).is_empty()
 }
 
-/// Returns the byte ranges of the secrets in SQL text: the values of secret options, and the `password`
-/// parameters of URLs.
-///
-/// It is for error messages, so the text may be malformed. It does not rely on quotes being balanced, and in
-/// doubt a range is too long.
-pub fn secrets_in(sql: &str) -> impl Iterator<Item = Range<usize>> {
-    let quotes = || sql.match_indices('\'').map(|(at, _)| at);
-    let values = quotes().zip(quotes().skip(1)).filter_map(|(open, close)| {
-        let name = &sql[open + 1..close];
-        let is_name = !name.contains(char::is_whitespace) && !sql[..open].trim_end().ends_with('=');
-        (is_name && is_table_secret(name)).then(|| value_after(sql, close + 1))?
-    });
-    let parameters = ["?password=", "&password="].into_iter().flat_map(|name| sql.match_indices(name));
-    values.chain(parameters.map(|(at, name)| {
-        let start = at + name.len();
-        start..start + quoted_length(&sql[start..], '\'')
-    }))
+/// Returns an option's value as others may see it.
+pub fn masked_value<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+    if is_secret(name) { MASK.into() } else { masked(value, url_secrets(value, str::len)) }
 }
 
-/// Returns the range of the value that follows an option's name, without its quotes. The `=` may be missing.
-fn value_after(sql: &str, name_end: usize) -> Option<Range<usize>> {
-    let rest = skip_blank(&sql[name_end..]);
-    let after_sign = rest.strip_prefix(['=', ':']).map(skip_blank);
-    let value = after_sign.unwrap_or(rest);
-    let start = sql.len() - value.len();
-    match value.chars().next()? {
-        quote @ ('\'' | '"' | '`') => Some(start + 1..start + 1 + quoted_length(&value[1..], quote)),
-        _ => after_sign.map(|_| start..start + value.find(ends_value).unwrap_or(value.len())),
+/// Masks the passwords of the URLs that a message or a line of a log quotes.
+pub fn masked_urls(text: &str) -> Cow<'_, str> {
+    let ends_url = |character: char| character.is_whitespace() || "`'\"\\".contains(character);
+    masked(text, url_secrets(text, |rest| rest.find(ends_url).unwrap_or(rest.len())))
+}
+
+/// Masks the secrets that [`secrets_in`] finds.
+pub fn masked_sql(sql: &str) -> Cow<'_, str> {
+    masked(sql, secrets_in(sql).collect())
+}
+
+fn masked(text: &str, mut secrets: Vec<Range<usize>>) -> Cow<'_, str> {
+    if secrets.is_empty() {
+        return text.into();
     }
+    secrets.sort_by_key(|secret| secret.start);
+    let (mut shown, mut end) = (String::new(), 0);
+    for secret in secrets {
+        if let Some(before) = text.get(end..secret.start) {
+            shown.extend([before, MASK]);
+        }
+        end = end.max(secret.end);
+    }
+    (shown + &text[end..]).into()
+}
+
+/// Returns the byte ranges of the secrets in SQL text: the values of secret options, and the passwords of URLs.
+///
+/// The text may be malformed. This does not rely on quotes being balanced, and in doubt a range is too long.
+pub fn secrets_in(sql: &str) -> impl Iterator<Item = Range<usize>> {
+    option_secrets(sql).into_iter().chain(url_secrets(sql, |rest| quoted_length(rest, '\'')))
+}
+
+/// `url_length` is given the text from a place within a URL on, and returns how much of it is that URL.
+fn url_secrets(text: &str, url_length: impl Fn(&str) -> usize) -> Vec<Range<usize>> {
+    let (mut secrets, mut at, mut url_end) = (Vec::new(), 0, 0);
+    // Before this offset there is no further login. Without it, a text of many URLs would take quadratic time.
+    let mut logins_end = 0;
+    while let Some(found) = text[at..].find([':', '?', '&', ';']) {
+        at += found + 1;
+        let mut rest_of_url = |start: usize| {
+            if start > url_end {
+                url_end = start + url_length(&text[start..]);
+            }
+            start..url_end
+        };
+        if !text[..at].ends_with(':') {
+            let name = leading_name(&text[at..]);
+            if text[at + name.len()..].starts_with('=')
+                && (is_secret(name) || name.eq_ignore_ascii_case("pwd"))
+            {
+                // A password may contain an `&` that should have been escaped.
+                let secret = rest_of_url(at + name.len() + 1);
+                at = secret.end;
+                secrets.push(secret);
+            }
+        } else if at >= logins_end
+            && let Some(user) = user_length(&text[at..])
+        {
+            let rest = rest_of_url(at + user);
+            logins_end = rest.end;
+            secrets.extend(text[rest.clone()].rfind('@').map(|end| rest.start..rest.start + end));
+        }
+    }
+    secrets
+}
+
+/// Returns the length of `//user:`, or of Oracle's `thin:user/`, if a password may follow.
+fn user_length(text: &str) -> Option<usize> {
+    let (prefix, separator) = if text.starts_with("//") { ("//", ':') } else { ("thin:", '/') };
+    let rest = text.strip_prefix(prefix)?;
+    let end = rest.find(|character: char| character.is_whitespace() || ":/[?'`".contains(character))?;
+    let after = rest[end..].strip_prefix(separator)?;
+    let after_digits = after.trim_start_matches(|character: char| character.is_ascii_digit());
+    let is_port =
+        after_digits.len() < after.len() && after_digits.starts_with(['/', ',', '?', ';', '\'', '`', ' ']);
+    (!is_port).then_some(text.len() - after.len())
+}
+
+fn option_secrets(sql: &str) -> Vec<Range<usize>> {
+    let (mut secrets, mut at) = (Vec::new(), 0);
+    while let Some(found) = sql[at..].find(is_name_part) {
+        let (before, name) = (&sql[..at + found], leading_name(&sql[at + found..]));
+        at += found + name.len();
+        if !is_table_secret(name) {
+            continue;
+        }
+        let quote = before.chars().next_back().filter(|quote| QUOTES.contains(quote));
+        let lead = before.trim_end_matches(QUOTES).trim_end();
+        let follows_set =
+            lead.get(lead.len().saturating_sub(3)..).is_some_and(|word| word.eq_ignore_ascii_case("SET"));
+        let is_name = match quote {
+            Some(quote) => sql[at..].starts_with(quote) && !lead.ends_with('='),
+            None => follows_set || lead.ends_with(['(', ',']),
+        };
+        if !is_name {
+            continue;
+        }
+        let rest = skip_blank(&sql[at + usize::from(quote.is_some())..]);
+        let after_sign = rest.strip_prefix(['=', ':']).map(skip_blank);
+        let value = after_sign.unwrap_or(rest);
+        at = sql.len() - value.len();
+        // After a string, a forgotten `=` is assumed.
+        let range = match (after_sign, quote) {
+            (None, Some('\'')) => literal(value),
+            (None, _) => None,
+            (Some(_), _) => literal(value).or_else(|| bare_value(value, follows_set)),
+        };
+        if let Some(range) = range {
+            secrets.push(at + range.start..at + range.end);
+            at += range.end;
+        }
+    }
+    secrets
+}
+
+const QUOTES: [char; 3] = ['\'', '"', '`'];
+
+fn is_name_part(character: char) -> bool {
+    character.is_alphanumeric() || "._-".contains(character)
+}
+
+fn leading_name(text: &str) -> &str {
+    &text[..text.len() - text.trim_start_matches(is_name_part).len()]
+}
+
+/// Returns the range between the quotes of a literal. It may have a prefix such as `U&`, and may be continued on
+/// later lines.
+fn literal(text: &str) -> Option<Range<usize>> {
+    let is_prefix =
+        |prefix: &&str| text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
+    let prefix = ["E'", "N'", "U&'", "_UTF8'", "_UTF16'", "_LATIN1'"].into_iter().find(is_prefix);
+    let start = prefix.map_or(1, str::len);
+    let quote = text[start - 1..].chars().next().filter(|quote| QUOTES.contains(quote))?;
+    let mut end = start + quoted_length(&text[start..], quote);
+    while let Some(after) = text.get(end + 1..)
+        && let Some(next) = skip_blank(after).strip_prefix('\'')
+        && after[..after.len() - next.len()].contains('\n')
+    {
+        end = text.len() - next.len() + quoted_length(next, '\'');
+    }
+    Some(start..end)
+}
+
+/// Returns the range of a value without quotes, unless it is a parameter. In `SET` it may contain spaces.
+fn bare_value(text: &str, is_in_set: bool) -> Option<Range<usize>> {
+    let end = if is_in_set { text.find([';', '\n']) } else { text.find(ends_value) }.unwrap_or(text.len());
+    let is_parameter = text.strip_prefix('@').is_some_and(|name| is_secret(leading_name(name)));
+    (end > 0 && !is_parameter).then_some(0..end)
 }
 
 /// Returns the length of a string up to its closing quote. A quote within a word was meant to be escaped.
@@ -118,8 +248,38 @@ mod tests {
             ),
             ("('password' = 'hunter2", "hunter2"),
             ("('url' = 'jdbc:postgresql://db/shop?user=u&password=hunter2')", "hunter2"),
+            ("('url' = 'jdbc:sqlserver://db:1433;user=u;PWD=hunter 2')", "hunter 2"),
+            ("('url' = 'jdbc:postgresql://u:hun/t@r2@db:5432/shop', 'a' = 'b@c')", "hun/t@r2"),
+            ("('url' = 'jdbc:oracle:thin:u/hunter2@db:1521/shop')", "hunter2"),
+            ("t /*+ OPTIONS(`password`='hunter2') */", "hunter2"),
+            ("t /*+ OPTIONS('a' = 'b', db_password = U&'hunter2') */", "hunter2"),
+            ("('password' = 'hun'\n  'ter2', 'a' = 'b')", "hun'\n  'ter2"),
+            ("set s3.secret-key = hunter 2; SELECT 1", "hunter 2"),
         ] {
             assert_eq!(secrets_in(sql).map(|range| &sql[range]).collect::<Vec<_>>(), [secret], "{sql}");
+        }
+    }
+
+    #[test]
+    fn statements_messages_and_values_are_masked() {
+        assert_eq!(
+            masked_sql("('url' = 'x://u:a@h?token=b', 'secret' = 'x://u:c@h', 'password' = '', 'a' = 'b')"),
+            "('url' = 'x://u:******@h?token=******', 'secret' = '******', 'password' = '******', 'a' = 'b')"
+        );
+        assert_eq!(
+            masked_urls("cannot open `s3://key:a/b@bucket`, or x://h?Password=c for a@b"),
+            "cannot open `s3://key:******@bucket`, or x://h?Password=****** for a@b"
+        );
+        assert_eq!(masked_value("a.url", "https://u:a b@h/"), "https://u:******@h/");
+        assert!(
+            has_password("https://u:a@h") && !has_password("https://u@h:1/") && !has_password("a;token=b")
+        );
+    }
+
+    #[test]
+    fn the_time_is_linear() {
+        for part in ["'token'=", "'token'/*", "x://a:b", "?token=", ",token='a'\n", "(token=a"] {
+            assert!(masked_sql(&part.repeat(200_000)).len() < 4 << 20);
         }
     }
 
@@ -128,6 +288,9 @@ mod tests {
         for sql in [
             "('path' = '/tokens' 'format' = 'csv')",
             "('fields.token.length' = '3')",
+            "('password' = @db_password)",
+            "SELECT a, token, `secret` 'b' FROM t",
+            "('path' = 'hdfs://nn:8020/user/a@b/token=x', 'url' = 'jdbc:postgresql://[::1]:1/db?user=a@b')",
             "WHERE kind IN ('token', 'word') AND password = 'x' OR 'secret' LIKE b",
         ] {
             assert_eq!(secrets_in(sql).count(), 0, "{sql}");

@@ -5,7 +5,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::secret::secrets_in;
+use crate::{
+    escape,
+    secret::{masked_urls, secrets_in},
+};
 
 /// The class of a SQL error, returned as the stable `code` in REST responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,9 +69,11 @@ pub struct Position {
 }
 
 impl SqlError {
-    /// Creates an error without a position.
+    /// Creates an error without a position. The message may quote data and URLs, so its control characters
+    /// are escaped and its passwords masked.
     pub fn new(code: SqlErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), position: None }
+        let message = escape::lines(&masked_urls(&message.into())).into_owned();
+        Self { code, message, position: None }
     }
 
     /// Sets the position unless the error already has one.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::secret::is_secret;
+use crate::secret::{has_password, is_secret};
 
 /// A fully qualified table name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ pub struct SinkOutput {
 impl SinkOutput {
     /// Removes secret options, so that the result can be written to a file that others may read.
     pub fn without_secrets(mut self) -> Self {
-        self.sink.table.options.retain(|key, _| !is_secret(key));
+        self.sink.table.options.retain(|key, value| !is_secret(key) && !has_password(value));
         self
     }
 }

@@ -128,7 +128,19 @@ dist() {
 }
 
 # fuzz SECONDS [TARGET...]
+# FORMATS=1 adds the targets for file formats, and SANITIZER=address builds with AddressSanitizer.
 fuzz() {
-  cargo_in fuzz build
+  local options=()
+  if [ -n "${FORMATS:-}" ]; then
+    # These targets spend their time in our decoders, and optimising DataFusion would take most of an hour.
+    options+=(--features formats --config 'profile.dev.package."*".opt-level=0')
+    options+=(--config 'profile.dev.package.thalweg-formats.opt-level=1')
+  fi
+  if [ -n "${SANITIZER:-}" ]; then
+    # Lets the stable compiler accept the flag. Cargo appends it to those of .cargo/config.toml.
+    local -x RUSTC_BOOTSTRAP=1
+    options+=(--config "build.rustflags=['-Zsanitizer=$SANITIZER']")
+  fi
+  cargo_in fuzz build ${options[@]+"${options[@]}"}
   integration/fuzz/run.sh "$CARGO_TARGET_DIR-fuzz/$(rustc --print host-tuple)/debug" "$@"
 }

@@ -1,5 +1,6 @@
 """Answers generated queries with DuckDB."""
 
+import math
 import re
 from collections.abc import Sequence
 
@@ -11,12 +12,12 @@ from generator import Node
 class Database:
     """The tables of one seed, with Flink's rules for division and for the order of NULLs."""
 
-    def __init__(self, tables: Sequence[Node]) -> None:
+    def __init__(self, statements: Sequence[str]) -> None:
         self.connection = duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False})
         self.connection.execute("SET integer_division = true")
         self.connection.execute("SET default_null_order = 'nulls_first_on_asc_last_on_desc'")
-        for statement in tables:
-            self.connection.execute(str(statement.duckdb_sql()))
+        for statement in statements:
+            self.connection.execute(statement)
 
     def answer(self, query: Node) -> Answer:
         """Returns the rows as Thalweg prints them, apart from trailing zeros."""
@@ -31,7 +32,8 @@ class Database:
 
 def comparable(answer: Answer) -> list[str]:
     """Returns the lines without trailing zeros in fractions, because DuckDB derives other scales."""
-    return sorted(re.sub(r"(\.\d*[1-9])0+\b|\.0+\b", r"\1", line) for line in answer.lines())
+    text = re.sub(r"\d\.\d+E-?\d+", lambda number: str(float(number[0])), "\n".join(answer.lines()))
+    return sorted(re.sub(r"(\.\d*[1-9])0+\b|\.0+\b", r"\1", text).splitlines())
 
 
 def _text(value: object) -> str:
@@ -40,6 +42,8 @@ def _text(value: object) -> str:
             return "NULL"
         case bool():
             return str(value).upper()
+        case float() if not math.isfinite(value):
+            return str(value).replace("inf", "Infinity").replace("nan", "NaN")
         case bytes():
             return value.hex()
         case list():

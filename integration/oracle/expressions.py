@@ -62,6 +62,20 @@ LITERALS: Grammar = {
     ],
 }
 
+SPECIAL_FLOATS: Grammar = {
+    name: [
+        *(f"CAST('{text}' AS {name.upper()})" for text in ("NaN", "Infinity", "-Infinity", "-0.0")),
+        f"(-CAST('NaN' AS {name.upper()}))",
+    ]
+    for name in ("float", "double")
+}
+# The first two have no result in DuckDB for NaN. The last tells -0.0 from 0.0, of which a group keeps either.
+NOT_FOR_SPECIAL_FLOATS: list[Rule] = [
+    ("CAST({double} AS INT)", "trunc({0})::INT"),
+    "CAST({double} AS DECIMAL(12, 1))",
+    ("CAST({T} AS STRING)", None),
+]
+
 # Rules for every type. `{same}` is that type.
 CONDITIONALS: list[Rule] = [
     "CASE WHEN {bool} THEN {same} ELSE {same} END",

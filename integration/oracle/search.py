@@ -10,28 +10,42 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import duck
 import generator
+import large_tables
 import thalweg
-from answer import Answer
-from generator import Node
+from answer import TEST_DIR, Answer
+from generator import SMALL, Node
+from large_queries import LARGE
 from slt import Record
 from verdicts import NEW_FAULT, Difference, Report, shown
+
+Ways = Mapping[str, Mapping[str, str]]
 
 BATCH = {"execution.runtime-mode": "BATCH", "parallelism.default": "1"}
 STREAM = BATCH | {"execution.runtime-mode": "STREAMING"}
 PARALLEL = {"parallelism.default": "4"}
+UNOPTIMISED = BATCH | {"table.optimizer.enabled": "false"}
 # The first way is compared with DuckDB, and the others with the first.
-WAYS = {
+SMALL_WAYS = {
     "batch": BATCH,
     "parallel batch": BATCH | PARALLEL | {"table.optimizer.join.broadcast-threshold": "0"},
-    "unoptimised batch": BATCH | {"table.optimizer.enabled": "false"},
+    "unoptimised batch": UNOPTIMISED,
     "stream": STREAM,
     "parallel stream": STREAM | PARALLEL,
     "stream on lsm": STREAM | {"state.backend.type": "lsm"},
+}
+LARGE_WAYS = {
+    "batch": BATCH,
+    "unoptimised batch": UNOPTIMISED,
+    "batch at parallelism 2": BATCH | {"parallelism.default": "2"},
+    # Less memory makes batches smaller.
+    "batch at parallelism 7": BATCH
+    | {"parallelism.default": "7", "taskmanager.memory.process.size": "256mb"},
 }
 SET_MODE = "SET 'execution.runtime-mode' = '{}'"
 SEEDS_PER_ROUND = 2
@@ -43,17 +57,13 @@ REDUCTIONS_PER_SESSION = 6
 class Trial:
     """Runs queries on the tables of one seed."""
 
-    def __init__(self, binary: Path, seed: int) -> None:
-        tables = generator.tables(seed)
-        self.binary, self.seed = binary, seed
-        self.setup = [statement.sql() for statement in tables]
-        self.duckdb = duck.Database(tables)
+    def __init__(self, binary: Path, ways: Ways, setup: Sequence[str], reference: duck.Database) -> None:
+        self.binary, self.ways, self.setup, self.duckdb = binary, ways, setup, reference
 
-    def run(self, report: Report) -> list[Record]:
-        """Reports the first difference of each query. Returns the other queries as a test."""
-        queries = generator.queries(self.seed)
+    def run(self, name: str, queries: Sequence[Node], report: Report) -> dict[str, Answer]:
+        """Reports the first difference of each query. Returns the other queries with their answers."""
         agreed = dict(enumerate(self._answers("batch", queries)))
-        for way in WAYS:
+        for way in self.ways:
             answers = (
                 list(agreed.values())
                 if way == "batch"
@@ -63,22 +73,22 @@ class Trial:
                 if found := self._difference(way, queries[index], agreed[index], answer):
                     if found.verdict()[0] == NEW_FAULT:
                         found = self._reduce(way, queries[index], found)
-                    report.add(f"seed {self.seed}, query {index}", found)
+                    report.add(f"{name}, query {index}", found)
                     del agreed[index]
-        # An interrupted INSERT would write several files, and reading those could make rows late.
-        setup = [SET_MODE.format("BATCH"), *self.setup, SET_MODE.format("STREAMING")]
-        records = [Record("statement ok", sql) for sql in setup]
-        for index, answer in agreed.items():
+        for index in agreed:
             report.counts["same, without DuckDB" if self.duckdb.answer(queries[index]).error else "same"] += 1
-            records.append(Record("query T rowsort", queries[index].sql(), tuple(answer.lines())))
-        return records
+        return {queries[index].sql(): answer for index, answer in agreed.items()}
+
+    def execute(self, way: str, statements: Sequence[str]) -> list[Answer]:
+        """Answers the statements in a session that has the tables."""
+        answers = thalweg.run(self.binary, self.ways[way], [*self.setup, *statements])
+        for sql, answer in zip([*self.setup, *statements], answers, strict=True):
+            if answer.error and not thalweg.is_query(sql):
+                raise SystemExit(f"cannot make the tables ({way}): {answer.error}\n{sql}")
+        return answers[len(self.setup) :]
 
     def _answers(self, way: str, queries: Sequence[Node]) -> list[Answer]:
-        answers = thalweg.run(self.binary, WAYS[way], self.setup + [query.sql() for query in queries])
-        for answer in answers[: len(self.setup)]:
-            if answer.error:
-                raise SystemExit(f"cannot create the tables of seed {self.seed} ({way}): {answer.error}")
-        return answers[len(self.setup) :]
+        return list(map(_normalized, queries, self.execute(way, [query.sql() for query in queries])))
 
     def _difference(self, way: str, query: Node, batch: Answer, answer: Answer) -> Difference | None:
         if way != "batch":
@@ -86,7 +96,7 @@ class Trial:
             return Difference(f"batch / {way}", query.sql(), shown(batch), shown(answer)) if differs else None
         if answer.error:
             return Difference(way, query.sql(), [], shown(answer))
-        reference = self.duckdb.answer(query)
+        reference = _normalized(query, self.duckdb.answer(query))
         expected, actual = duck.comparable(reference), duck.comparable(answer)
         differs = not reference.error and expected != actual
         return Difference("DuckDB / batch", query.sql(), expected, actual) if differs else None
@@ -110,14 +120,71 @@ class Trial:
         return found
 
 
-def run_round(binary: Path, first_seed: int, restore: Sequence[str], report: Report) -> None:
-    """Tries a few seeds, then hands the queries on which all ways agree to the restore test."""
-    with tempfile.TemporaryDirectory() as folder:
+def _normalized(query: Node, answer: Answer) -> Answer:
+    """Numbers the rows of a sorted result. Drops the sign of zero, because a group keeps either zero."""
+    rows = (tuple("0.0" if cell == "-0.0" else cell for cell in row) for row in answer.rows)
+    if "ORDER BY" in query.rule:
+        rows = ((f"#{number:05}", *row) for number, row in enumerate(rows))
+    return replace(answer, rows=tuple(rows))
+
+
+def small_trial(binary: Path, seed: int, special_floats: bool, report: Report) -> list[Record]:
+    """Tries batches and streams on a few rows. Returns the queries on which all ways agree, as a test."""
+    language = SMALL.with_special_floats() if special_floats else SMALL
+    tables = generator.tables(seed, language)
+    setup = [statement.sql() for statement in tables]
+    reference = duck.Database([str(statement.duckdb_sql()) for statement in tables])
+    agreed = Trial(binary, SMALL_WAYS, setup, reference).run(
+        f"seed {seed}", generator.queries(seed, language), report
+    )
+    # An interrupted INSERT would write several files, and reading those could make rows late.
+    setup = [SET_MODE.format("BATCH"), *setup, SET_MODE.format("STREAMING")]
+    records = [Record("statement ok", sql) for sql in setup]
+    for sql, answer in agreed.items():
+        # The restore test would tell -0.0 from 0.0.
+        if not any("0.0" in row for row in answer.rows):
+            records.append(Record("query T rowsort", sql, tuple(answer.lines())))
+    return records
+
+
+def large_trial(binary: Path, seed: int, special_floats: bool, folder: Path) -> Trial:
+    """Writes the large tables of a seed into `folder`."""
+    tables = large_tables.tables(seed, folder, special_floats)
+    trial = Trial(binary, LARGE_WAYS, tables.declarations, duck.Database(tables.duckdb))
+    trial.execute("batch", tables.inserts)
+    return trial
+
+
+def run_round(arguments: argparse.Namespace, first_seed: int, report: Report) -> None:
+    """Tries a few seeds, then hands the queries on the small tables to the restore test."""
+    with tempfile.TemporaryDirectory() as tests:
         for seed in range(first_seed, first_seed + SEEDS_PER_ROUND):
-            text = "\n".join(["control substitution on\n", *map(str, Trial(binary, seed).run(report))])
-            Path(folder, f"seed_{seed}.slt").write_text(text, encoding="utf-8")
-        if restore:
-            run_restore_test(restore, folder, report)
+            special_floats = _has_special_floats(arguments, seed)
+            if arguments.only != "large":
+                records = small_trial(arguments.binary, seed, special_floats, report)
+                text = "\n".join(["control substitution on\n", *map(str, records)])
+                Path(tests, f"seed_{seed}.slt").write_text(text, encoding="utf-8")
+            if arguments.only != "small":
+                queries = generator.queries(seed, LARGE.with_special_floats() if special_floats else LARGE)
+                with tempfile.TemporaryDirectory() as folder:
+                    trial = large_trial(arguments.binary, seed, special_floats, Path(folder))
+                    trial.run(f"seed {seed}, large tables", queries, report)
+        if arguments.restore:
+            run_restore_test(arguments.restore, tests, report)
+
+
+def print_tables(arguments: argparse.Namespace, folder: Path) -> None:
+    """Prints the script that gives a session the tables of a seed."""
+    special_floats = _has_special_floats(arguments, arguments.seed)
+    folder.mkdir()
+    small = generator.tables(arguments.seed, SMALL.with_special_floats() if special_floats else SMALL)
+    large = large_trial(arguments.binary, arguments.seed, special_floats, folder)
+    for sql in [*(statement.sql() for statement in small), *large.setup]:
+        print(sql.replace(TEST_DIR, str(folder)) + ";")
+
+
+def _has_special_floats(arguments: argparse.Namespace, seed: int) -> bool:
+    return seed % 2 == 1 and not arguments.plain_floats
 
 
 def run_restore_test(command: Sequence[str], folder: str, report: Report) -> None:
@@ -133,14 +200,24 @@ def run_restore_test(command: Sequence[str], folder: str, report: Report) -> Non
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary", type=Path)
+    parser.add_argument("binary", type=lambda path: Path(path).resolve())
     parser.add_argument("--seed", type=int, default=0, help="the first seed")
     parser.add_argument("--time", type=int, default=0, help="seconds after which no further round starts")
+    parser.add_argument("--only", choices=["small", "large"], help="use only these tables")
+    parser.add_argument("--plain-floats", action="store_true", help="leave out NaN, the infinities and -0.0")
+    parser.add_argument(
+        "--tables", type=Path, help="only print the first seed's tables, kept in this new directory"
+    )
     parser.add_argument("--restore", nargs=argparse.REMAINDER, help="the command that runs the restore test")
     arguments = parser.parse_args()
+    if arguments.tables:
+        print_tables(arguments, arguments.tables.resolve())
+        return 0
+    if arguments.only == "large":
+        arguments.restore = None
     report, start = Report(), time.monotonic()
     for seed in itertools.count(arguments.seed, SEEDS_PER_ROUND):
-        run_round(arguments.binary.resolve(), seed, arguments.restore, report)
+        run_round(arguments, seed, report)
         seconds = time.monotonic() - start
         print(f"seeds {arguments.seed} to {seed + SEEDS_PER_ROUND - 1} in {seconds:.0f} s: ", end="")
         status = report.summarize()

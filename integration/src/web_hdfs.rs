@@ -110,6 +110,16 @@ impl WebHdfs {
         self.call(Method::PUT, path, &operation).await.map(drop)
     }
 
+    /// Changes an attribute of a path, such as with `SETOWNER&owner=hive`.
+    pub async fn set(&self, path: &str, operation: &str) -> Result<()> {
+        self.call(Method::PUT, path, operation).await.map(drop)
+    }
+
+    /// Returns the answer to an operation that only reads, such as `GETACLSTATUS`.
+    pub async fn ask(&self, path: &str, operation: &str) -> Result<Value> {
+        Ok(self.call(Method::GET, path, operation).await?.json().await?)
+    }
+
     /// Deletes a file, or a directory recursively.
     pub async fn remove(&self, path: &str) -> Result<()> {
         self.call(Method::DELETE, path, "DELETE&recursive=true").await.map(drop)

@@ -22,6 +22,9 @@ use thalweg_graph::{
 
 use crate::{changelog_mode::ChangelogMode, locality::BlockHosts, mutation::Granularity};
 
+/// The option of a CSV or JSON table whose columns were inferred from a sample of its rows.
+pub const INFERRED_COLUMNS: &str = "scan.inferred-columns";
+
 /// A byte range within one file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct FileRange {

@@ -49,6 +49,7 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     let mut analyzer_rules = Analyzer::new().rules;
     analyzer_rules.insert(0, Arc::new(functions::window::RangeFrames));
     analyzer_rules.push(Arc::new(functions::conversion::CommonDecimals));
+    analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
     let builder = SessionStateBuilder::new()
         .with_config(session_config(options, target, memory_bytes))
         .with_runtime_env(runtime)

@@ -16,12 +16,14 @@ use thalweg_graph::{
     checkpoint::Manifest,
     exchange::{ExchangeKind, Partitioning},
     sql_error::SqlErrorCode,
-    table::{Committable, SinkDescriptor},
+    table::{Committable, SinkDescriptor, SinkOutput},
 };
 use thalweg_rpc::{Registration, Session, TaskUpdate, ToLeader, ToWorker};
 use tokio::sync::mpsc;
 
-use crate::{CheckpointStorage, Committer, JobManager, JobManagerConfig, Planner, Script};
+use crate::{
+    CheckpointStorage, Committer, JobManager, JobManagerConfig, Planner, Script, catalogs::CatalogAccess,
+};
 
 const VERTICES: u32 = 4;
 const WORKERS: u32 = 8;
@@ -187,7 +189,7 @@ struct NoCommitter;
 
 #[async_trait]
 impl Committer for NoCommitter {
-    async fn commit(&self, _: JobId, _: &SinkDescriptor, _: &[Committable]) -> Result<(), Failure> {
+    async fn commit(&self, _: JobId, _: &[SinkOutput], _: Arc<dyn CatalogAccess>) -> Result<(), Failure> {
         Ok(())
     }
 

@@ -1,11 +1,15 @@
 //! The control plane's interface to sinks: the second phase of the two-phase commit. Tasks stage output, and
 //! the leading JobManager commits or aborts it.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use thalweg_graph::{
     Failure, JobId,
-    table::{Committable, SinkDescriptor},
+    table::{Committable, SinkDescriptor, SinkOutput},
 };
+
+use crate::catalogs::CatalogAccess;
 
 /// Commits and aborts staged sink output.
 ///
@@ -13,13 +17,19 @@ use thalweg_graph::{
 /// leader change.
 #[async_trait]
 pub trait Committer: Send + Sync {
-    /// Commits the output that a sink's finished attempts staged. Called at the end of the job.
+    /// Commits the output that the finished attempts of all sinks staged. Called at the end of the job. The
+    /// commit of a `CREATE TABLE AS` also stores the table's definition, in `catalogs` if the quorum keeps it.
     async fn commit(
         &self,
         job: JobId,
-        sink: &SinkDescriptor,
-        committables: &[Committable],
+        outputs: &[SinkOutput],
+        catalogs: Arc<dyn CatalogAccess>,
     ) -> Result<(), Failure>;
+
+    /// Restores a sink's table after `commit` has failed for good, if the external system can do that.
+    async fn undo(&self, _job: JobId, _sink: &SinkDescriptor) -> Result<(), Failure> {
+        Ok(())
+    }
 
     /// Commits the output that a sink prepared for a checkpoint. The job keeps running, so other staged
     /// output must stay.

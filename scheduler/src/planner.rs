@@ -21,6 +21,11 @@ pub trait Planner: Send + Sync {
     fn admit(&self, change: Change) -> Result<Change, SqlError> {
         Ok(change)
     }
+
+    /// Counts the files of `job` that the tables at these paths still have.
+    async fn count_files(&self, _job: JobId, _paths: &[String]) -> Result<u64, SqlError> {
+        Ok(0)
+    }
 }
 
 /// A parsed script with its SQL session.

@@ -18,7 +18,7 @@ use thalweg_graph::{
 use self::syntax::lower_first;
 pub use self::syntax::{from_parser, from_tokenizer};
 pub(crate) use self::{plan_error::PlanError, syntax::split_place};
-use thalweg_plan::words::NOT_YET;
+use thalweg_plan::{error_text::reworded, words::NOT_YET};
 
 /// Converts a DataFusion error, taking the position from its diagnostic span if it has one.
 pub fn from_datafusion(error: DataFusionError) -> SqlError {
@@ -54,8 +54,8 @@ fn from_root(root: &DataFusionError) -> Option<PlanError> {
             Some(from_parser(source.as_ref().clone(), Position { line: 1, column: 1 }).into())
         }
         DataFusionError::SchemaError(schema, _) => Some(from_schema(schema)),
-        DataFusionError::NotImplemented(text) => Some(not_implemented(text).into()),
-        DataFusionError::Plan(text) => from_plan(strip(text)),
+        DataFusionError::NotImplemented(text) => Some(not_implemented(&reworded(text)).into()),
+        DataFusionError::Plan(text) => from_plan(strip(&reworded(text))),
         _ => None,
     }
 }
@@ -69,7 +69,7 @@ fn general(error: &DataFusionError) -> SqlError {
         DataFusionError::Configuration(_) => SqlErrorCode::InvalidOption,
         _ => SqlErrorCode::Invalid,
     };
-    SqlError::new(code, lower_first(strip(&error.find_root().message())))
+    SqlError::new(code, lower_first(strip(&reworded(&error.find_root().message()))))
 }
 
 fn strip(text: &str) -> &str {

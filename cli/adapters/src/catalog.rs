@@ -4,7 +4,9 @@
 mod admission;
 mod folder;
 mod quorum;
+mod table_as;
 
 pub use admission::{admit, refuse_options};
 pub use folder::Folders;
 pub use quorum::QuorumCatalogs;
+pub use table_as::store_definition;

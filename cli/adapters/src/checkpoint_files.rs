@@ -34,7 +34,10 @@ impl CheckpointStorage for CheckpointFiles {
 
     async fn read(&self, url: &str) -> Result<Manifest, Failure> {
         let read = checkpoint_storage::read(self.connectors.file_systems(), url).await;
-        read.map_err(|error| failure("cannot read the checkpoint", &error))
+        read.map_err(|error| Failure {
+            kind: checkpoint_storage::failure_kind(&error),
+            ..failure("cannot read the checkpoint", &error)
+        })
     }
 
     async fn mark_committed(&self, url: &str) -> Result<(), Failure> {

@@ -8,9 +8,9 @@
 pub mod job_id;
 pub mod statistics;
 pub mod connectors;
-pub mod table_committer;
 pub mod checkpoint_files;
 pub mod shared_files;
 pub mod catalog;
+pub mod table_committer;
 pub mod script_planner;
 pub mod data_sensor;

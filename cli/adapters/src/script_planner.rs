@@ -31,13 +31,14 @@ impl ScriptPlanner {
     }
 }
 
+#[async_trait]
 impl Planner for ScriptPlanner {
     fn open(&self, script: &str, options: &Options, slots: u32) -> Result<Box<dyn Script>, SqlError> {
         let parallelism = options
             .get(&options::PARALLELISM_DEFAULT)
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()))?;
         let target = Target::Cluster { parallelism, max_slots: slots.max(1) };
-        let parsed = Session::parse(script)?;
+        let parsed = Session::parse_with(script, options)?;
         // Refused before anything runs, because the statements after a script's last job are never reached.
         if let Some(statement) = parsed.iter().find(|statement| statement.is_about_schedules()) {
             let text = "a submitted script cannot manage schedules: run this script with `thalweg sql`";
@@ -53,6 +54,11 @@ impl Planner for ScriptPlanner {
 
     fn admit(&self, change: Change) -> Result<Change, SqlError> {
         catalog::admit(change, self.connectors.keyring())
+    }
+
+    async fn count_files(&self, job: JobId, paths: &[String]) -> Result<u64, SqlError> {
+        let counted = thalweg_connectors::count_files(self.connectors.file_systems(), job, paths).await;
+        counted.map_err(|error| SqlError::new(SqlErrorCode::Io, error.chain()))
     }
 }
 

@@ -6,9 +6,11 @@ use async_trait::async_trait;
 use thalweg_connectors::{ConnectorRegistry, commit};
 use thalweg_graph::{
     Failure, FailureKind, JobId,
-    table::{Committable, SinkDescriptor},
+    table::{Committable, SinkDescriptor, SinkOutput},
 };
-use thalweg_scheduler::Committer;
+use thalweg_scheduler::{Committer, catalogs::CatalogAccess};
+
+use crate::catalog::store_definition;
 
 /// Commits, rolls back and aborts the output of sinks.
 pub struct TableCommitter {
@@ -27,15 +29,31 @@ impl Committer for TableCommitter {
     async fn commit(
         &self,
         job: JobId,
-        sink: &SinkDescriptor,
-        committables: &[Committable],
+        outputs: &[SinkOutput],
+        catalogs: Arc<dyn CatalogAccess>,
     ) -> Result<(), Failure> {
-        let outcome = commit::commit(&self.connectors, job, sink, committables)
+        let committed = commit::commit_all(&self.connectors, job, outputs)
             .await
-            .map_err(|error| failure("cannot commit the output", sink, &error))?;
-        let (files, rows, bytes) = (outcome.files, outcome.rows, outcome.bytes);
-        tracing::info!(%job, table = %sink.table.path, files, rows, bytes, "committed");
+            .map_err(|failed| failure("cannot commit the output", failed.sink, &failed.error))?;
+        // Last, because the rows can still be undone and the definition cannot.
+        for SinkOutput { sink, .. } in outputs {
+            let stored = store_definition(sink, catalogs.clone(), self.connectors.keyring().clone()).await;
+            stored.map_err(|error| {
+                let message = format!("cannot store the definition of `{}`: {error}", sink.table.path);
+                Failure::new(FailureKind::CommitFailed, message)
+            })?;
+        }
+        for (sink, outcome) in &committed.outcomes {
+            let (files, rows, bytes) = (outcome.files, outcome.rows, outcome.bytes);
+            tracing::info!(%job, table = %sink.table.path, files, rows, bytes, "committed");
+        }
+        committed.clean_up().await;
         Ok(())
+    }
+
+    async fn undo(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure> {
+        let undone = commit::undo(&self.connectors, job, sink).await;
+        undone.map_err(|error| failure("cannot undo the commit", sink, &error))
     }
 
     async fn commit_checkpoint(

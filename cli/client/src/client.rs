@@ -22,6 +22,7 @@ use crate::{
 
 mod analyze;
 mod schedules;
+mod table_as;
 
 /// A SQL session together with the backend that runs its jobs.
 pub struct Client {
@@ -31,6 +32,7 @@ pub struct Client {
     cluster: Option<Rest>,
     /// The options from the command line, which schedules keep.
     defined: Options,
+    pending_table: Option<table_as::PendingTable>,
 }
 
 /// The outcome of one statement.
@@ -67,7 +69,13 @@ impl Client {
     pub async fn embedded(options: Options) -> Result<Client> {
         let embedded = Embedded::start(&options).await?;
         let session = embedded.session(options);
-        Ok(Client { session, backend: Box::new(embedded), cluster: None, defined: Options::default() })
+        Ok(Client {
+            session,
+            backend: Box::new(embedded),
+            cluster: None,
+            defined: Options::default(),
+            pending_table: None,
+        })
     }
 
     /// Connects to the JobManager at `address` (`host:port`), using the token in `options` if there is one.
@@ -79,11 +87,22 @@ impl Client {
     pub async fn connect(rest: Rest, options: Options) -> Result<Client> {
         let remote = Remote::over(rest.clone()).await?;
         let session = remote.session(options)?;
-        Ok(Client { session, backend: Box::new(remote), cluster: Some(rest), defined: Options::default() })
+        Ok(Client {
+            session,
+            backend: Box::new(remote),
+            cluster: Some(rest),
+            defined: Options::default(),
+            pending_table: None,
+        })
     }
 
-    /// Runs one statement. If it starts a job, this returns without waiting for the job.
+    /// Runs one statement. If it starts a job, this returns without waiting for the job. After a
+    /// `CREATE TABLE AS` of a bounded query, the next statement waits for that job.
     pub async fn execute(&mut self, statement: &Statement) -> Result<Execution> {
+        self.settle_pending_table().await;
+        if statement.kind() == StatementKind::CreateTableAs {
+            return self.create_table_as(statement).await;
+        }
         if statement.kind().makes_job() {
             let is_query = statement.kind() == StatementKind::Query;
             let started = self.backend.start(&mut self.session, statement).await?;
@@ -186,7 +205,7 @@ impl Client {
     /// Runs a script, waiting for each job in turn. Returns the rows of the last statement that has a result.
     pub async fn sql(&mut self, script: &str) -> Result<Vec<RecordBatch>> {
         let mut rows = Vec::new();
-        for statement in Session::parse(script)? {
+        for statement in Session::parse_with(script, self.session.options())? {
             match self.execute(&statement).await? {
                 Execution::Listing { batches, .. } => rows = batches,
                 Execution::Job { job, is_query: true } => rows = self.all_rows(job).await?,

@@ -76,7 +76,9 @@ impl Remote {
 impl Backend for Remote {
     async fn start(&mut self, session: &mut Session, statement: &Statement) -> Result<Option<JobId>> {
         // Validate locally first, so that errors point into the user's script. The cluster does the planning.
-        let Prepared::Job { declared } = session.prepare(statement).await? else { return Ok(None) };
+        if session.prepare(statement).await? == Prepared::Nothing {
+            return Ok(None);
+        }
         let script = format!("{}{}\n;", self.prelude, statement.text());
         let prelude_lines = self.prelude.lines().count() as u64;
         let source_map = SourceMap { statement: statement.position(), prelude_lines };
@@ -84,11 +86,6 @@ impl Backend for Remote {
         let jobs = accepted.map_err(|error| source_map.map_error(error))?;
         let job = jobs.last().context("the JobManager started no job for the statement")?.jobid;
         self.source_maps.lock().unwrap_or_else(PoisonError::into_inner).insert(job, source_map);
-        if declared.is_some() {
-            for replayed in session.replay_of(statement)? {
-                self.remember(&replayed);
-            }
-        }
         Ok(Some(job))
     }
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream, stream::BoxStream};
 use thalweg_client::backend::Jobs;
-use thalweg_graph::JobId;
+use thalweg_graph::{JobId, escape};
 use thalweg_scheduler::diagnosis::{Diagnosis, Finding, Level};
 use tokio::time::sleep;
 
@@ -51,8 +51,8 @@ pub async fn during<T>(
 /// Prints findings on stderr.
 pub(crate) fn print(diagnosis: &Diagnosis) {
     for Finding { cause, advice, .. } in &diagnosis.findings {
-        eprintln!("[INFO] Job {}: {cause}", diagnosis.job);
-        advice.iter().for_each(|advice| eprintln!("       {advice}"));
+        eprintln!("[INFO] Job {}: {}", diagnosis.job, escape::message(cause));
+        advice.iter().for_each(|advice| eprintln!("       {}", escape::message(advice)));
     }
 }
 

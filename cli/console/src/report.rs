@@ -1,12 +1,17 @@
 //! Formats a failed statement for the user: Flink's header line, the reason, and a caret for SQL errors.
 
 use thalweg_client::client::JobError;
-use thalweg_graph::{FailureKind, SqlError};
+use thalweg_graph::{FailureKind, SqlError, escape, secret::masked_urls};
 use thalweg_scheduler::job_master::split_resume_advice;
 
 /// Formats the error of a statement. `script` supplies the source line for the caret.
 pub fn statement_error(error: &anyhow::Error, script: &str) -> String {
-    format!("[ERROR] Could not execute SQL statement. Reason:\n{}", reason(error, script))
+    format!("[ERROR] Could not execute SQL statement. Reason:\n{}", escape::lines(&reason(error, script)))
+}
+
+/// Formats an error with its causes. Control characters are escaped, and the passwords of URLs masked.
+pub fn chain(error: &anyhow::Error) -> String {
+    escape::lines(&masked_urls(&format!("{error:#}"))).into_owned()
 }
 
 fn reason(error: &anyhow::Error, script: &str) -> String {
@@ -31,7 +36,7 @@ fn reason(error: &anyhow::Error, script: &str) -> String {
             _ => format!("{message} [{}]{place}{advice}", failure.kind.code()),
         };
     }
-    format!("{error:#}")
+    chain(error)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use thalweg_client::{
     backend::{Jobs, ProgressStream},
     client::{Client, Execution, ended},
 };
-use thalweg_graph::{JobId, JobStatus, Options, options};
+use thalweg_graph::{JobId, JobStatus, Options, escape, options};
 use thalweg_process::interrupt::{Shutdown, interruptible};
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis};
 use thalweg_sql::{Session, Statement};
@@ -79,7 +79,7 @@ impl Runner {
 
     /// Runs a script until it ends or a statement fails. A failure is printed to stderr.
     pub async fn run_script(&mut self, script: &str) -> Result<Next> {
-        let statements = match Session::parse(script) {
+        let statements = match Session::parse_with(script, self.client.session().options()) {
             Ok(statements) => statements,
             Err(error) => {
                 eprintln!("{}", report::statement_error(&error.into(), script));
@@ -118,7 +118,7 @@ impl Runner {
         let execution = interruptible(&mut self.monitor.shutdown, self.client.execute(statement)).await?;
         match execution {
             Execution::Done(None) => eprintln!("[INFO] Execute statement succeeded."),
-            Execution::Done(Some(message)) => eprintln!("{message}"),
+            Execution::Done(Some(message)) => eprintln!("{}", escape::lines(&message)),
             Execution::Listing { schema, batches } => self.print_listing(schema, &batches, started)?,
             Execution::Job { job, is_query: true } => {
                 let started = self.interactive.then_some(started);
@@ -196,7 +196,7 @@ fn is_text(schema: &Schema) -> bool {
 fn print_text(batches: &[RecordBatch], fence: &str, out: &mut impl Write) -> io::Result<()> {
     write!(out, "{fence}")?;
     for text in batches.iter().flat_map(rows_of_first_column) {
-        writeln!(out, "{}", text.trim_end())?;
+        writeln!(out, "{}", escape::lines(text.trim_end()))?;
     }
     write!(out, "{fence}")?;
     out.flush()

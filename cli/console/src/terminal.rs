@@ -1,6 +1,26 @@
-//! Reads the terminal's size and controls its echo.
+//! Reads the terminal's size, controls its echo, and keeps users' data from sending commands to it.
 
 use std::{io, mem::MaybeUninit, os::fd::AsRawFd as _};
+
+use thalweg_graph::escape;
+
+/// Escapes the control characters, other than tabs and line breaks, in the text that is written to it.
+pub struct Escaped<W>(pub W);
+
+impl<W: io::Write> io::Write for Escaped<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        for chunk in bytes.utf8_chunks() {
+            self.0.write_all(escape::lines(chunk.valid()).as_bytes())?;
+            // The next write may complete this character.
+            self.0.write_all(chunk.invalid())?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
 
 /// Returns the width in columns, or `None` if stdout is not a terminal.
 pub fn width() -> Option<usize> {

@@ -7,15 +7,17 @@ mod command;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use thalweg_scheduler::clock::Timestamp;
 
 use self::{command::Step, words::Environment};
 use super::{
+    client::Script,
     draft::{Draft, Imported},
     source::Source,
+    sql::Parameters,
 };
 
 /// What a crontab does not say about itself.
@@ -27,11 +29,14 @@ pub struct Host {
     pub has_users: bool,
 }
 
+/// The lines that take each lock.
+type Locks = BTreeMap<String, BTreeSet<usize>>;
+
 /// Imports every line. Fails if one is neither a comment, a variable nor a job.
 pub fn import(crontab: &Source, host: &Host, now: Timestamp) -> Result<Vec<Imported>> {
     let mut environment = Environment::new();
     let mut names = BTreeSet::new();
-    let mut imported = Vec::new();
+    let (mut drafts, mut locks) = (Vec::new(), Locks::new());
     for (line, text) in (1..).zip(crontab.text.lines().map(str::trim)) {
         if text.is_empty() || text.starts_with('#') {
             continue;
@@ -41,23 +46,35 @@ pub fn import(crontab: &Source, host: &Host, now: Timestamp) -> Result<Vec<Impor
             continue;
         }
         let (times, command) = job(text, host.has_users).with_context(|| crontab.place(line))?;
-        let steps = command::steps(command, &environment);
+        let steps = command::steps(command, &environment, host.time_zone.as_ref());
         let name = steps.iter().flatten().find_map(Step::name).unwrap_or("cron");
         let mut draft = Draft::new(name, crontab.place(line));
-        let mut numbered = (2..).map(|number| format!("{}_{number}", draft.name));
-        if names.contains(&draft.name) {
-            draft.name = numbered.find(|name| !names.contains(name)).unwrap_or_default();
-        }
-        names.insert(draft.name.clone());
+        draft.take_name(&mut names);
         set_timing(&mut draft, &times, &environment, host, &crontab.place(line));
-        match steps {
-            Ok(steps) => steps.into_iter().for_each(|step| add_step(&mut draft, step, crontab, line)),
-            Err(reason) => draft.add_gap(&crontab.place(line), format!("the command was left out: {reason}")),
+        for step in steps.iter().flatten() {
+            match step {
+                Step::Lock(path) => _ = locks.entry(path.clone()).or_default().insert(line),
+                Step::Date => check_date_zone(&mut draft, &environment, host, &crontab.place(line)),
+                _ => add_step(&mut draft, step, crontab, line),
+            }
         }
-        imported.push(draft.finish(now));
+        if let Err(reason) = steps {
+            draft.add_gap(&crontab.place(line), format!("the command was left out: {reason}"));
+        }
+        drafts.push((line, draft));
     }
-    ensure!(!imported.is_empty(), "`{}` has no jobs", crontab.path.display());
-    Ok(imported)
+    ensure!(!drafts.is_empty(), "`{}` has no jobs", crontab.path.display());
+    for (line, draft) in &mut drafts {
+        for (path, lines) in locks.iter().filter(|(_, lines)| lines.contains(line)) {
+            let Some(other) = lines.iter().find(|other| *other != line) else { continue };
+            let text = format!(
+                "line {other} takes the lock `{path}` too, and schedules share no lock: order them with `after`, \
+                 or make one schedule of both"
+            );
+            draft.todo(&crontab.place(*line), text);
+        }
+    }
+    Ok(drafts.into_iter().map(|(_, draft)| draft.finish(now)).collect())
 }
 
 /// Parses `NAME = value`.
@@ -94,6 +111,12 @@ fn set_timing(draft: &mut Draft, times: &str, environment: &Environment, host: &
     draft.set("cron", times);
     match environment.get("CRON_TZ").or(host.time_zone.as_ref()) {
         Some(zone) => draft.set("time-zone", zone),
+        None if environment.contains_key("TZ") => {
+            draft.todo(
+                place,
+                "`TZ` does not set the zone of the times: give the host's zone with `--time-zone`",
+            );
+        }
         None => draft.note(place, "the times are taken as UTC; `--time-zone` gives the host's zone"),
     }
     // Cron neither makes up for a time nor looks at the run before.
@@ -104,21 +127,52 @@ fn set_timing(draft: &mut Draft, times: &str, environment: &Environment, host: &
     }
 }
 
-fn add_step(draft: &mut Draft, step: Step, crontab: &Source, line: usize) {
+/// `date` answers in the zone of `TZ` or of the host, but a schedule's variables are in the zone of its times.
+fn check_date_zone(draft: &mut Draft, environment: &Environment, host: &Host, place: &str) {
+    let [of_times, of_date] = ["CRON_TZ", "TZ"].map(|name| environment.get(name).or(host.time_zone.as_ref()));
+    match (of_times, of_date) {
+        (Some(of_times), Some(of_date)) if of_times != of_date => {
+            let text = format!(
+                "`date` gave the time in {of_date}, but the variables are in {of_times}: check their offsets"
+            );
+            draft.todo(place, text);
+        }
+        (Some(zone), None) => draft.note(place, format!("the host's `date` is taken to be in {zone} too")),
+        _ => {}
+    }
+}
+
+fn add_step(draft: &mut Draft, step: &Step, crontab: &Source, line: usize) {
     let place = crontab.place(line);
     match step {
-        Step::Setting(key, value) => draft.set(&key, value),
-        Step::Dropped(flag) => draft.note(&place, format!("the flag `{flag}` was left out")),
-        Step::Text { script, parameters } => draft.add_sql(crontab, line, &script, parameters.as_ref()),
-        Step::File { path, parameters, .. } => match crontab.find(&path).map(|found| Source::read(&found)) {
-            Some(Ok(script)) => draft.add_sql(&script, 1, &script.text, parameters.as_ref()),
-            Some(Err(error)) => draft.add_gap(&place, format!("{error:#}")),
-            None => {
-                draft.add_gap(&place, format!("there is no script `{path}`: copy it next to the crontab"))
+        Step::Setting(key, value) => draft.set(key, value),
+        Step::Call(call) => {
+            draft.begin_session(call, &place);
+            for script in &call.scripts {
+                add_script(draft, script, call.parameters.as_ref(), crontab, line);
             }
-        },
+        }
         Step::Other { program } => {
             draft.add_gap(&place, format!("a schedule runs SQL, so it cannot run `{program}`"));
         }
+        Step::Lock(_) | Step::Date => {}
+    }
+}
+
+fn add_script(
+    draft: &mut Draft,
+    script: &Script,
+    parameters: Option<&Parameters>,
+    crontab: &Source,
+    line: usize,
+) {
+    let (place, path) = match script {
+        Script::Text(text) => return draft.add_sql(crontab, line, text, parameters),
+        Script::File(path) | Script::Init(path) => (crontab.place(line), path),
+    };
+    match crontab.find(path).map(|found| Source::read(&found)) {
+        Some(Ok(script)) => draft.add_sql(&script, 1, &script.text, parameters),
+        Some(Err(error)) => draft.add_gap(&place, format!("{error:#}")),
+        None => draft.add_gap(&place, format!("there is no script `{path}`: copy it next to the crontab")),
     }
 }

@@ -1,14 +1,20 @@
 //! A schedule while it is being imported: its settings, its script, and notes on what was not carried over.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
-use thalweg_scheduler::{clock::Timestamp, schedules::Timing};
+use chrono_tz::Tz;
+use thalweg_graph::options::LOCAL_TIME_ZONE;
+use thalweg_scheduler::{
+    clock::Timestamp,
+    schedules::{Schedule, Timing},
+};
 use thalweg_schedules::{
     file,
     settings::{self, Setting},
 };
 
 use super::{
+    client::Call,
     source::Source,
     sql::{self, Parameters},
 };
@@ -58,6 +64,9 @@ pub struct Draft {
     settings: Vec<Setting>,
     script: String,
     starts_job: bool,
+    /// Whether the current session has run a `USE`, and whether a `SET`.
+    has_use: bool,
+    has_set: bool,
     notes: Vec<Note>,
 }
 
@@ -70,17 +79,35 @@ impl Draft {
         let name =
             Some(name.trim_start_matches(['-', '_'])).filter(|name| !name.is_empty()).unwrap_or("imported");
         let (settings, script, notes) = Default::default();
-        Self { name: name.to_owned(), origin, settings, script, starts_job: false, notes }
+        Self {
+            name: name.to_owned(),
+            origin,
+            settings,
+            script,
+            starts_job: false,
+            has_use: false,
+            has_set: false,
+            notes,
+        }
+    }
+
+    /// Numbers the name if it is among `taken`, and adds it to them.
+    pub fn take_name(&mut self, taken: &mut BTreeSet<String>) {
+        let numbered = (2..).map(|number| format!("{}_{number}", self.name));
+        let free = std::iter::once(self.name.clone()).chain(numbered).find(|name| !taken.contains(name));
+        self.name = free.unwrap_or_default();
+        taken.insert(self.name.clone());
     }
 
     /// Gives a setting its value, or adds the value if the setting is a list.
     pub fn set(&mut self, key: &str, value: impl Into<String>) {
-        let setting = (key.to_owned(), value.into());
-        if let Err(error) = settings::to_schedule(&self.name, "", std::slice::from_ref(&setting)) {
-            return self.todo(&self.origin.clone(), error.message);
+        let (setting, mut all) = ((key.to_owned(), value.into()), self.settings.clone());
+        all.retain(|other| if settings::repeats(key) { *other != setting } else { other.0 != key });
+        all.push(setting);
+        match settings::to_schedule(&self.name, "", &all) {
+            Ok(_) => self.settings = all,
+            Err(error) => self.todo(&self.origin.clone(), error.message),
         }
-        self.settings.retain(|other| if settings::repeats(key) { *other != setting } else { other.0 != key });
-        self.settings.push(setting);
     }
 
     /// Returns whether the runs wait for data.
@@ -114,6 +141,38 @@ impl Draft {
         }
     }
 
+    /// Begins the session of a client. All scripts of a schedule share one, so this undoes what earlier ones
+    /// have chosen.
+    pub fn begin_session(&mut self, call: &Call, place: &str) {
+        call.settings.iter().for_each(|(key, value)| self.set(key, value));
+        call.notes.iter().for_each(|text| self.note(place, text));
+        call.todos.iter().for_each(|text| self.todo(place, text));
+        if std::mem::take(&mut self.has_set) {
+            self.script.push_str("\nRESET;\n");
+        }
+        if std::mem::take(&mut self.has_use) {
+            self.script.push_str("\nUSE default_catalog.default_database;\n");
+        }
+        if let Some(database) = call.database.as_ref().filter(|name| *name != "default") {
+            self.has_use = true;
+            // Hive's names are not case-sensitive, and its metastore has them in lower case.
+            self.script.push_str(&format!("\nUSE `{}`;\n", database.to_lowercase().replace('`', "``")));
+        }
+        match call.time_zone.as_ref().map(|name| (name, name.parse::<Tz>())) {
+            Some((_, Ok(zone))) => {
+                self.has_set = true;
+                self.script.push_str(&format!("\nSET '{}' = '{zone}';\n", LOCAL_TIME_ZONE.name));
+            }
+            Some((name, Err(_))) => {
+                self.todo(
+                    place,
+                    format!("there is no time zone `{name}`: use `SET '{}'`", LOCAL_TIME_ZONE.name),
+                );
+            }
+            None => {}
+        }
+    }
+
     /// Appends a script, which begins at `first_line` of `source`. Hive's and Spark's have `parameters`.
     pub fn add_sql(
         &mut self,
@@ -122,7 +181,7 @@ impl Draft {
         script: &str,
         parameters: Option<&Parameters>,
     ) {
-        let converted = sql::convert(script, parameters);
+        let converted = sql::convert(script, parameters, &self.schedule().configuration);
         for (line, problem) in converted.problems {
             self.todo(&source.place(first_line + line - 1), problem);
         }
@@ -132,6 +191,8 @@ impl Draft {
             self.note(&self.origin.clone(), text);
         }
         self.starts_job |= converted.starts_job;
+        self.has_use |= converted.has_use;
+        self.has_set |= converted.has_set;
         self.add_comment(&format!("From {}", source.place(first_line)));
         self.script.push_str(&converted.text);
     }
@@ -147,18 +208,19 @@ impl Draft {
         self.script.push_str(&comment(text));
     }
 
+    fn schedule(&self) -> Schedule {
+        settings::to_schedule(&self.name, &self.script, &self.settings)
+            .expect("`set` has checked the settings")
+    }
+
     /// Returns the times that the settings so far give.
     pub fn timing(&self) -> Result<Timing, String> {
-        let schedule =
-            settings::to_schedule(&self.name, "", &self.settings).map_err(|error| error.message)?;
-        Timing::of(&schedule).map_err(|error| error.to_string())
+        Timing::of(&self.schedule()).map_err(|error| error.to_string())
     }
 
     /// Checks the schedule as a cluster would at `now`, and writes its file.
     pub fn finish(mut self, now: Timestamp) -> Imported {
-        let origin = self.origin.clone();
-        let mut schedule = settings::to_schedule(&self.name, &self.script, &self.settings)
-            .expect("`set` has checked each setting, and keeps one of those that do not repeat");
+        let (origin, mut schedule) = (self.origin.clone(), self.schedule());
         if !self.starts_job && self.notes.iter().all(|note| !note.is_todo) {
             self.todo(&origin, "nothing here writes to a table: add an INSERT");
         }

@@ -9,7 +9,9 @@
 
 mod times;
 mod source;
+mod hive;
 mod sql;
+mod client;
 mod draft;
 pub mod crontab;
 pub mod oozie;

@@ -1,4 +1,4 @@
-//! Imports an Oozie coordinator with its workflow as one schedule.
+//! Imports an Oozie coordinator with its workflow as one schedule, and a bundle as one for each coordinator.
 //!
 //! The coordinator gives the times and the conditions. The workflow's Hive actions give the script. Both are
 //! read by Oozie's coordinator and workflow specifications.
@@ -14,7 +14,8 @@ mod events;
 mod nodes;
 mod workflow;
 mod coordinator;
+mod bundle;
 #[cfg(test)]
 mod tests;
 
-pub use coordinator::{Job, import};
+pub use bundle::{Job, import};

@@ -11,6 +11,9 @@ use anyhow::{Context as _, Result, ensure};
 /// Far above any crontab, workflow or script. A larger file was named by mistake.
 const BYTES_MAX: u64 = 1 << 20;
 
+/// How many folders are searched for a shared file, from that of the file that names it upwards.
+const FOLDERS_MAX: usize = 8;
+
 /// A file and its text.
 #[derive(Debug, Clone)]
 pub struct Source {
@@ -42,19 +45,24 @@ impl Source {
     }
 
     /// Finds the local copy of a file that this one names by its path on another host or in HDFS. That is the
-    /// file with the longest end of the path, in this file's folder or the one above.
+    /// file with the longest end of the path, in this file's folder or one above.
     pub(super) fn find(&self, path: &str) -> Option<PathBuf> {
         let here = self.folder();
         let local = here.join(path.strip_prefix("file://").unwrap_or(path));
-        let above = match here.parent().filter(|_| here.file_name().is_some()) {
-            Some(parent) => parent.to_owned(),
-            None => here.join(".."),
+        let parent = |folder: &PathBuf| match folder.parent().filter(|_| folder.file_name().is_some()) {
+            Some(parent) => Some(parent.to_owned()),
+            None => Some(folder.join("..")),
         };
+        let folders: Vec<_> =
+            std::iter::successors(Some(here.to_owned()), parent).take(FOLDERS_MAX).collect();
         let mut ends = vec![path];
         ends.extend(path.match_indices('/').map(|(slash, _)| &path[slash + 1..]));
         let copies = ends.into_iter().filter(|end| !end.starts_with('/')).flat_map(|end| {
-            // A bare name in the folder above would be another application's file.
-            [Some(here.join(end)), end.contains('/').then(|| above.join(end))].into_iter().flatten()
+            // A bare name in a folder above would be another application's file.
+            folders
+                .iter()
+                .take(if end.contains('/') { FOLDERS_MAX } else { 1 })
+                .map(move |folder| folder.join(end))
         });
         std::iter::once(local).chain(copies).find(|candidate| candidate.is_file())
     }

@@ -2,7 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_sql::{Session, StatementKind};
+use thalweg_graph::Options;
+use thalweg_scheduler::schedules::leftover_template;
+use thalweg_sql::{
+    Session, Statement, StatementKind,
+    parser::{self, Command},
+};
+
+use super::hive;
 
 /// The values of a script's `${name}`, as Hive, Beeline and Spark replace them.
 pub type Parameters = BTreeMap<String, String>;
@@ -12,12 +19,16 @@ pub struct Converted {
     /// Whole lines, with the last statement ended.
     pub text: String,
     pub starts_job: bool,
+    /// Whether it has a `USE`, and whether a `SET`. Neither may reach the scripts of another session.
+    pub has_use: bool,
+    pub has_set: bool,
     /// Each with its line.
     pub problems: Vec<(usize, String)>,
 }
 
 /// Fills in the parameters and checks the syntax. Without `parameters`, `${` has no meaning in the script.
-pub fn convert(script: &str, parameters: Option<&Parameters>) -> Converted {
+/// `options` has the values of its `@name`.
+pub fn convert(script: &str, parameters: Option<&Parameters>, options: &Options) -> Converted {
     let mut problems = Vec::new();
     let mut text = String::new();
     for (line, written) in (1..).zip(script.trim_end().lines()) {
@@ -34,21 +45,46 @@ pub fn convert(script: &str, parameters: Option<&Parameters>) -> Converted {
         text.truncate(text.len() - usize::from(!ends_in_comment));
         text.push_str(";\n");
     }
-    let mut starts_job = false;
-    match Session::parse(&with_numbers(&text)) {
-        Ok(statements) => {
-            starts_job = statements.iter().any(|statement| statement.kind().makes_job());
-            for query in statements.iter().filter(|statement| statement.kind() == StatementKind::Query) {
-                let problem = "nobody reads the rows of a scheduled query: write them to a table with INSERT";
-                problems.push((query.position().line as usize, problem.to_owned()));
-            }
-        }
-        Err(error) => {
-            let line = error.position.map_or(1, |position| position.line as usize);
-            problems.push((line, format!("rewrite this in Flink SQL: {}", error.message)));
-        }
+    problems.extend(leftover_template(&text));
+    let statements = Session::parse_with(&with_numbers(&text), options).unwrap_or_else(|error| {
+        let line = error.position.map_or(1, |position| position.line as usize);
+        problems.push((line, format!("rewrite this in Flink SQL: {}", error.message)));
+        Vec::new()
+    });
+    problems.extend(statements.iter().flat_map(|statement| statement_problems(statement, parameters)));
+    let has = |word| statements.iter().any(|statement| starts_with(statement, word));
+    let starts_job = statements.iter().any(|statement| statement.kind().makes_job());
+    Converted { text, starts_job, has_use: has("USE"), has_set: has("SET"), problems }
+}
+
+fn starts_with(statement: &Statement, word: &str) -> bool {
+    statement.text().get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
+}
+
+fn statement_problems(statement: &Statement, parameters: Option<&Parameters>) -> Vec<(usize, String)> {
+    let (line, mut problems) = (statement.position().line as usize, Vec::new());
+    if statement.kind() == StatementKind::Query {
+        let problem = "nobody reads the rows of a scheduled query: write them to a table with INSERT";
+        problems.push((line, problem.to_owned()));
     }
-    Converted { text, starts_job, problems }
+    let Some(parameters) = parameters else { return problems };
+    if !starts_with(statement, "SET") {
+        let tokens = parser::tokenise(statement.source()).unwrap_or_default().list;
+        problems.extend(hive::syntax_problems(&tokens).map(|(line, problem)| (line, problem.to_owned())));
+    } else if let Ok(Command::Set(Some(setting))) = statement.command() {
+        let name = bare_name(&setting.key);
+        let problem = hive::setting_problem(name, &setting.value).or_else(|| {
+            let is_variable = parameters.contains_key(name) && !name.contains('.');
+            is_variable
+                .then(|| format!("`SET` does not change `${{{name}}}` here: write its value into the script"))
+        });
+        problems.extend(problem.map(|problem| (line, problem)));
+    }
+    problems
+}
+
+fn bare_name(name: &str) -> &str {
+    name.trim_start_matches("hivevar:").trim_start_matches("hiveconf:")
 }
 
 /// Returns the line with its parameters replaced and any other `${` escaped, and the first unknown name.
@@ -62,8 +98,7 @@ fn fill<'a>(line: &'a str, parameters: Option<&Parameters>) -> (String, Option<&
             filled.push_str("$${");
             continue;
         };
-        let bare = name.trim_start_matches("hivevar:").trim_start_matches("hiveconf:");
-        match parameters.get(bare) {
+        match parameters.get(bare_name(name)) {
             Some(value) => filled.push_str(value),
             None => {
                 unknown.get_or_insert(name);
@@ -96,13 +131,13 @@ mod tests {
     fn parameters_are_filled_in_and_other_variables_are_escaped() {
         let parameters = Parameters::from([("DAY".to_owned(), "${scheduled.day}".to_owned())]);
         let script = "-- ${note}\nINSERT INTO t SELECT ${DAY}, ${hivevar:DAY},\n'${env:HOME}'";
-        let converted = convert(script, Some(&parameters));
+        let converted = convert(script, Some(&parameters), &Options::default());
         assert_eq!(
             converted.text,
             "-- $${note}\nINSERT INTO t SELECT ${scheduled.day}, ${scheduled.day},\n'$${env:HOME}';\n"
         );
         assert_eq!(converted.problems, [(3, "`${env:HOME}` has no value".to_owned())]);
-        let plain = convert("INSERT INTO t SELECT '${DAY}' -- end", None);
+        let plain = convert("INSERT INTO t SELECT '${DAY}' -- end", None, &Options::default());
         assert_eq!(plain.text, "INSERT INTO t SELECT '$${DAY}' -- end\n;\n");
         assert!(plain.starts_job && plain.problems.is_empty());
     }

@@ -12,16 +12,31 @@ pub const MINUTE: &str = "${scheduled.minute}";
 pub const HOUR_MINUTES: i64 = 60;
 pub const DAY_MINUTES: i64 = 24 * HOUR_MINUTES;
 
+/// Returns the variable without leading zeros for one of the variables above.
+pub fn unpadded(variable: &str) -> Option<String> {
+    match variable {
+        YEAR => Some(YEAR.to_owned()),
+        MONTH | DAY | HOUR | MINUTE => Some(variable.replace('}', "_unpadded}")),
+        _ => None,
+    }
+}
+
+/// Returns whether a template has a variable, with or without its leading zeros.
+pub fn has(template: &str, variable: &str) -> bool {
+    template.contains(variable.trim_end_matches('}'))
+}
+
 /// Returns the template for a format of `date`, such as `%Y/%m/%d`.
 pub fn from_strftime(format: &str) -> Result<String, String> {
     let mut template = String::new();
-    let mut chars = format.chars();
+    let mut chars = format.chars().peekable();
     while let Some(c) = chars.next() {
         if c != '%' {
             template.push(c);
             continue;
         }
-        template.push_str(&match chars.next() {
+        let is_unpadded = chars.next_if_eq(&'-').is_some();
+        let padded = match chars.next() {
             Some('Y') => YEAR.to_owned(),
             Some('m') => MONTH.to_owned(),
             Some('d') => DAY.to_owned(),
@@ -32,6 +47,10 @@ pub fn from_strftime(format: &str) -> Result<String, String> {
             Some('T') => format!("{HOUR}:{MINUTE}:00"),
             Some('%') | None => "%".to_owned(),
             Some(other) => return Err(format!("there is no variable for `%{other}`")),
+        };
+        template.push_str(&match is_unpadded {
+            true => unpadded(&padded).ok_or("there is no variable for this `%-`")?,
+            false => padded,
         });
     }
     Ok(template)
@@ -49,18 +68,19 @@ pub fn from_java(pattern: &str) -> Result<String, String> {
         let mut rest = part;
         while let Some(first) = rest.chars().next() {
             let (letters, after) = rest.split_at(rest.len() - rest.trim_start_matches(first).len());
-            template.push_str(match letters {
-                "yyyy" => YEAR,
-                "MM" => MONTH,
-                "dd" => DAY,
-                "HH" => HOUR,
-                "mm" => MINUTE,
+            let padded = match letters {
+                "y" | "yyyy" => YEAR,
+                "M" | "MM" => MONTH,
+                "d" | "dd" => DAY,
+                "H" | "HH" => HOUR,
+                "m" | "mm" => MINUTE,
                 "ss" => "00",
                 _ if first.is_ascii_alphabetic() => {
                     return Err(format!("there is no variable for `{letters}`"));
                 }
                 _ => letters,
-            });
+            };
+            template.push_str(unpadded(padded).filter(|_| letters.len() == 1).as_deref().unwrap_or(padded));
             rest = after;
         }
     }
@@ -93,6 +113,9 @@ mod tests {
             "${scheduled+90min.date_nodash}T${scheduled+90min.hour}"
         );
         assert_eq!(from_strftime("%V").unwrap_err(), "there is no variable for `%V`");
-        assert_eq!(from_java("d MMM").unwrap_err(), "there is no variable for `d`");
+        assert_eq!(from_java("d MMM").unwrap_err(), "there is no variable for `MMM`");
+        let unpadded = "${scheduled.year}/${scheduled.month_unpadded}/${scheduled.hour_unpadded}";
+        assert_eq!(from_java("y/M/H").as_deref(), Ok(unpadded));
+        assert_eq!(from_strftime("%Y/%-m/%-H").as_deref(), Ok(unpadded));
     }
 }

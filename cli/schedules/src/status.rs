@@ -14,6 +14,8 @@ use thalweg_scheduler::schedules::{Receipt, Schedule, Stage};
 #[serde(rename_all = "camelCase")]
 pub struct Details {
     pub schedule: Schedule,
+    /// An older JobManager sends none.
+    pub revision: Option<u64>,
     pub by: String,
     pub paused: bool,
     pub next: Vec<i64>,
@@ -24,6 +26,9 @@ pub struct Details {
     pub ends: BTreeMap<String, u64>,
     /// Why new data cannot be found, or is passed over.
     pub problem: Option<String>,
+    /// What to know about a definition that was just saved.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     time_zone: Option<String>,
 }
 
@@ -40,6 +45,10 @@ pub struct Summary {
     pub paused: bool,
     pub next: Option<i64>,
     pub newest: Option<Run>,
+    /// Number of times whose latest run has failed.
+    #[serde(default)]
+    pub failed: u64,
+    pub oldest_failed: Option<i64>,
 }
 
 /// One run of a schedule.
@@ -91,7 +100,17 @@ pub enum Action {
     Leave,
 }
 
-/// A run that is started again.
+/// The run that a trigger has started or released.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Triggered {
+    pub scheduled_time: i64,
+    pub previous_time: Option<i64>,
+    #[serde(default)]
+    pub time_zone: String,
+}
+
+/// A run that a rerun or a backfill starts.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rerun {

@@ -97,6 +97,11 @@ fn notes(Line { schedule, parent, .. }: &Line) -> Vec<String> {
     notes.extend(
         newest.map(|run| format!("{:<8} {}", run.status, date(run.scheduled_time, &schedule.time_zone))),
     );
+    let is_newest =
+        |time: &i64| schedule.failed == 1 && newest.is_some_and(|run| run.scheduled_time == *time);
+    if let Some(oldest) = schedule.oldest_failed.filter(|time| !is_newest(time)) {
+        notes.push(format!("{} FAILED since {}", schedule.failed, date(oldest, &schedule.time_zone)));
+    }
     notes.extend(schedule.paused.then(|| "paused".to_owned()));
     if schedule.has_own_times() || schedule.after.is_empty() {
         notes.push(schedule.timing());

@@ -8,6 +8,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use thalweg_client::backend::Jobs as _;
 use thalweg_deploy::{hosted::ContainerStatus, system::Role};
+use thalweg_graph::escape;
 use thalweg_process::interrupt::{Shutdown, interruptible};
 use tokio::time::timeout;
 
@@ -84,7 +85,9 @@ async fn status(cluster: &Cluster) -> Result<()> {
     if jobs.is_empty() {
         writeln!(out, "No jobs.")?;
     }
-    Ok(jobs.iter().try_for_each(|job| writeln!(out, "{} : {} ({})", job.job, job.name, job.status))?)
+    Ok(jobs
+        .iter()
+        .try_for_each(|job| writeln!(out, "{} : {} ({})", job.job, escape::line(&job.name), job.status))?)
 }
 
 fn print_containers(out: &mut impl Write, containers: &[ContainerStatus]) -> io::Result<()> {

@@ -15,13 +15,16 @@ use thalweg_graph::{explain, options};
 use thalweg_plan::Target;
 use thalweg_sql::{Outcome, Session, session::ParsedTables};
 
-use super::cluster::ClusterArgs;
+use super::{cluster::ClusterArgs, parameters::ParameterArgs};
 
 /// Prints the plan of each job of a script as JSON, without running it; for a cluster's slots with -m or -yid
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
+
+    #[command(flatten)]
+    parameters: ParameterArgs,
 
     /// Parallelism to plan for
     #[arg(short, long, value_name = "N")]
@@ -32,7 +35,7 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<()> {
-    let options = args.cluster.load()?;
+    let options = args.parameters.added_to(&args.cluster.load()?);
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
     let parallelism = match args.parallelism {
@@ -60,7 +63,7 @@ pub async fn run(args: Args) -> Result<()> {
 }
 
 async fn print_plans(session: &mut Session, script: &str) -> Result<()> {
-    for statement in Session::parse(script)? {
+    for statement in Session::parse_with(script, session.options())? {
         if let Outcome::Job(graph) = session.execute(&statement, job_id::random()).await? {
             writeln!(io::stdout(), "{:#}", explain::json(&graph))?;
         }

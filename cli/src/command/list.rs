@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use anyhow::Result;
 use chrono::{DateTime, Local};
 use thalweg_client::backend::{JobLine, Jobs as _};
-use thalweg_graph::JobStatus;
+use thalweg_graph::{JobStatus, escape};
 
 use super::cluster::ClusterArgs;
 
@@ -66,7 +66,7 @@ fn print(out: &mut impl Write, title: &str, none: Option<&str>, mut jobs: Vec<Jo
             "{} : {} : {} ({})",
             started.format("%d.%m.%Y %H:%M:%S"),
             job.job,
-            job.name,
+            escape::line(&job.name),
             job.status
         )?;
     }

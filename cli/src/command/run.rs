@@ -8,7 +8,7 @@ mod hosted;
 
 use std::{fs, io, path::PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use thalweg_client::client::JobError;
 use thalweg_console::{output::Notation, report, runner::StatementFailed};
 use thalweg_deploy::application::Script;
@@ -17,6 +17,7 @@ use thalweg_graph::{Options, SqlError, options};
 use super::{
     application_flags::ApplicationArgs,
     cluster::{ClusterArgs, Target},
+    parameters::ParameterArgs,
     savepoint, warn,
 };
 
@@ -25,6 +26,9 @@ use super::{
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
+
+    #[command(flatten)]
+    parameters: ParameterArgs,
 
     /// Print the job ids and exit without waiting
     #[arg(short, long)]
@@ -80,7 +84,7 @@ impl Args {
 }
 
 pub async fn run(args: Args) -> Result<()> {
-    let options = args.cluster.load()?.overridden_by(&args.options());
+    let options = args.parameters.added_to(&args.cluster.load()?.overridden_by(&args.options()));
     let script = fs::read_to_string(&args.script)
         .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
     let new = args.cluster.new_application(&options)?;
@@ -101,6 +105,14 @@ pub async fn run(args: Args) -> Result<()> {
 }
 
 async fn run_in_application(args: Args, target: Target, script: &str, mut options: Options) -> Result<()> {
+    // A new cluster gets its options as lines of an environment variable, which are trimmed.
+    for (name, value) in &args.parameters.values().0 {
+        ensure!(
+            value == value.trim() && !value.contains(['\r', '\n']),
+            "parameter `{name}` has a line break or outer spaces, which cannot be passed to a new cluster: \
+             submit the script to a session"
+        );
+    }
     let name = args.script.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let script = Script { name, text: script.to_owned(), attached: !args.detached };
     match target.hosted_by() {

@@ -5,9 +5,10 @@ use std::io::{self, Write};
 
 use anyhow::Result;
 use thalweg_client::remote::{Listing, RerunOptions};
-use thalweg_schedules::status::date;
+use thalweg_console::terminal::Escaped;
+use thalweg_schedules::status::{Rerun, date};
 
-use super::cluster::ClusterArgs;
+use super::{cluster::ClusterArgs, parameters::ParameterArgs};
 
 mod print;
 mod conditions;
@@ -55,9 +56,11 @@ enum Verb {
     Trigger {
         #[command(flatten)]
         named: NamedArgs,
-        /// Scheduled time of the run, such as `2026-12-01 02:00` [default: now]
+        /// Scheduled time of the run, such as `2026-12-01 02:00`; between two times, the earlier one [default: now]
         #[arg(long, value_name = "TIME")]
         time: Option<String>,
+        #[command(flatten)]
+        parameters: ParameterArgs,
     },
     /// Starts a run for every scheduled time in a range, oldest first
     Backfill {
@@ -72,6 +75,12 @@ enum Verb {
         /// Number of runs at a time
         #[arg(long, value_name = "N", default_value_t = 1)]
         concurrency: u32,
+        /// Also run the times of other schedules that depend on these
+        #[arg(long)]
+        downstream: bool,
+        /// List the runs without starting them
+        #[arg(long)]
+        dry_run: bool,
     },
     Rerun(RerunArgs),
     /// Cancels a schedule's active runs and skips its waiting ones
@@ -124,11 +133,12 @@ struct RerunArgs {
 
 /// Runs one subcommand.
 pub async fn run(args: Args) -> Result<()> {
-    let out = &mut io::stdout();
+    let out = &mut Escaped(io::stdout());
     match args.verb {
         Verb::Add(args) => add::run(*args, out).await,
         Verb::Apply(args) => apply::run(args, out).await,
-        Verb::Export(args) => export::run(args, out).await,
+        // `apply` reads this output, so it stays exact.
+        Verb::Export(args) => export::run(args, &mut out.0).await,
         Verb::Graph(args) => graph::run(args, out).await,
         Verb::Import(args) => import::run(&args, out),
         Verb::List { cluster, group, after, limit } => {
@@ -149,11 +159,25 @@ pub async fn run(args: Args) -> Result<()> {
             rest.resume_schedule(&name).await?;
             print::outlook(out, "is resumed", &rest.schedule(&name).await?)
         }
-        Verb::Trigger { named: NamedArgs { cluster, name }, time } => {
-            cluster.rest().await?.trigger_schedule(&name, time.as_deref()).await?;
-            Ok(writeln!(out, "A run of schedule {name} begins.")?)
+        Verb::Trigger { named: NamedArgs { cluster, name }, time, parameters } => {
+            let run = cluster
+                .rest()
+                .await?
+                .trigger_schedule_with(&name, time.as_deref(), &parameters.values())
+                .await?;
+            let previous = run
+                .previous_time
+                .map(|time| format!(", and its previous time {}", date(time, &run.time_zone)));
+            let (time, previous) = (date(run.scheduled_time, &run.time_zone), previous.unwrap_or_default());
+            Ok(writeln!(out, "A run of schedule {name} begins. Its scheduled time is {time}{previous}.")?)
         }
-        Verb::Backfill { named: NamedArgs { cluster, name }, from, to, concurrency } => {
+        Verb::Backfill { named: NamedArgs { cluster, name }, from, to, concurrency, downstream, dry_run } => {
+            if downstream || dry_run {
+                let which = RerunOptions { from: Some(from), to: Some(to), downstream, concurrency };
+                let runs = cluster.rest().await?.backfill_runs(&name, &which, dry_run).await?;
+                writeln!(out, "These runs {}:", if dry_run { "would begin" } else { "begin" })?;
+                return list_runs(out, &runs);
+            }
             let runs = cluster.rest().await?.backfill_schedule(&name, &from, &to, concurrency).await?;
             Ok(writeln!(out, "{runs} runs of schedule {name} begin, {concurrency} at once.")?)
         }
@@ -183,6 +207,10 @@ async fn rerun(args: RerunArgs, out: &mut impl Write) -> Result<()> {
         (_, true) => writeln!(out, "These runs would begin again:")?,
         (_, false) => writeln!(out, "These runs begin again:")?,
     }
+    list_runs(out, &runs)
+}
+
+fn list_runs(out: &mut impl Write, runs: &[Rerun]) -> Result<()> {
     for run in runs {
         writeln!(out, "  {}  {}", date(run.scheduled_time, &run.time_zone), run.schedule)?;
     }

@@ -18,7 +18,7 @@ use thalweg_console::{
 };
 use tokio::{runtime::Runtime, time::timeout};
 
-use super::cluster::ClusterArgs;
+use super::{cluster::ClusterArgs, parameters::ParameterArgs};
 
 /// How long an ending process waits for its jobs to be cancelled. It may follow a second Ctrl-C.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,6 +28,9 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
+
+    #[command(flatten)]
+    parameters: ParameterArgs,
 
     /// Script to run; `-` is the standard input
     #[arg(short, long, value_name = "FILE", conflicts_with = "execute")]
@@ -51,7 +54,7 @@ pub struct Args {
 }
 
 pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
-    let options = args.cluster.load()?;
+    let options = args.parameters.added_to(&args.cluster.load()?);
     let init = args.init.as_deref().map(|path| read(&path.to_string_lossy())).transpose()?;
     let script = match (&args.file, &args.execute) {
         (Some(path), _) => Some(read(&path.to_string_lossy())?),
@@ -66,7 +69,7 @@ pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
             Some(rest) => Client::connect(rest, options).await?,
             None => Client::embedded(options).await?,
         };
-        client.keep_in_schedules(args.cluster.defined());
+        client.keep_in_schedules(args.parameters.added_to(&args.cluster.defined()));
         anyhow::Ok(Runner::in_notation(client, args.output, script.is_none())?)
     })?;
     let outcome = run_all(runtime, &mut runner, init, script, args.history);

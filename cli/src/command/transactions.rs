@@ -1,4 +1,5 @@
-//! `thalweg transactions`: cleans up Kafka transactions that a job left open and will never finish.
+//! `thalweg transactions`: cleans up the Kafka transactions and the commits of files that a job left open and
+//! will never finish.
 
 #![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the flags are parsed before the refusal"))]
 
@@ -12,11 +13,12 @@ use clap::Subcommand;
 use thalweg_adapters::connectors;
 #[cfg(feature = "kafka")]
 use thalweg_connectors::kafka::sink::TransactionAdmin;
-use thalweg_connectors::{Error, checkpoint_storage, commit};
+use thalweg_connectors::{Error, checkpoint_storage, commit, undo_and_abort};
+use thalweg_graph::JobId;
 
 use crate::config::{self, ConfigArgs};
 
-/// Lists, commits or aborts the open transactions of exactly-once Kafka sinks
+/// Lists, commits or aborts the open transactions of exactly-once Kafka sinks, or undoes a commit of files
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(subcommand)]
@@ -42,6 +44,15 @@ enum Action {
         /// A secret table option, which checkpoints do not store, such as `properties.sasl.password=...`
         #[arg(short = 'P', long = "property", value_name = "NAME=VALUE")]
         properties: Vec<String>,
+    },
+    /// Restores a `filesystem` table that a failed or killed job has left in the middle of its commit
+    Undo {
+        #[command(flatten)]
+        config: ConfigArgs,
+        /// The table's `path`
+        path: String,
+        /// The id of the job
+        job: JobId,
     },
     /// Aborts open transactions; their rows are discarded, and a job still writing them fails
     Abort {
@@ -75,6 +86,7 @@ pub async fn run(args: Args) -> Result<()> {
         #[cfg(feature = "kafka")]
         Action::List { kafka, prefix } => list(&kafka, prefix.as_deref()).await,
         Action::Commit { config, checkpoint, properties } => commit(&config, &checkpoint, &properties).await,
+        Action::Undo { config, path, job } => undo(&config, &path, job).await,
         #[cfg(feature = "kafka")]
         Action::Abort { kafka, prefix } => abort(&kafka, &prefix).await,
         #[cfg(not(feature = "kafka"))]
@@ -120,6 +132,16 @@ async fn commit(config: &ConfigArgs, checkpoint: &str, given: &[String]) -> Resu
         writeln!(out, "{}: {} rows are visible.", output.sink.table.path, done.rows)?;
     }
     Ok(())
+}
+
+async fn undo(config: &ConfigArgs, path: &str, job: JobId) -> Result<()> {
+    let connectors = connectors::open(&config::load(config)?.options)?;
+    let table = connectors.file_systems().locate(path).map_err(chained)?;
+    let said = match undo_and_abort(&table, job).await.map_err(chained)? {
+        true => "The table is as it was before the job.",
+        false => "The job has no unfinished commit to this table.",
+    };
+    Ok(writeln!(io::stdout().lock(), "{said}")?)
 }
 
 #[cfg(feature = "kafka")]

@@ -4,7 +4,8 @@ use std::io::{self, Write as _};
 
 use anyhow::Result;
 use thalweg_client::backend::Jobs as _;
-use thalweg_graph::JobId;
+use thalweg_console::terminal::Escaped;
+use thalweg_graph::{JobId, escape};
 use thalweg_scheduler::diagnosis::{Diagnosis, Finding};
 
 use super::cluster::ClusterArgs;
@@ -21,8 +22,8 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<()> {
     let Diagnosis { job, name, status, findings, .. } = args.cluster.rest().await?.why(args.job).await?;
-    let mut out = io::stdout().lock();
-    writeln!(out, "{job} : {name} ({status})")?;
+    let mut out = Escaped(io::stdout().lock());
+    writeln!(out, "{job} : {} ({status})", escape::line(&name))?;
     for Finding { code, cause, advice, .. } in findings {
         writeln!(out, "\n[{code}] {cause}")?;
         advice.iter().try_for_each(|advice| writeln!(out, "  {advice}"))?;

@@ -12,6 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use thalweg_graph::secret::masked_urls;
 use tracing::{
     Event, Level, Subscriber,
     field::{Field, Visit},
@@ -169,13 +170,14 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let repeats = HELD_BACK.get();
-        if repeats == 0 {
+        if repeats == 0 && !self.is_json {
             return self.format.format_event(context, writer, event);
         }
         let mut line = String::new();
         self.format.format_event(context, Writer::new(&mut line), event)?;
-        let line = line.trim_end();
+        let line = masked_urls(line.trim_end());
         match line.strip_suffix('}').filter(|_| self.is_json) {
+            _ if repeats == 0 => writeln!(writer, "{line}"),
             Some(fields) => writeln!(writer, "{fields},\"repeats\":{repeats}}}"),
             None => writeln!(writer, "{line} repeats={repeats}"),
         }

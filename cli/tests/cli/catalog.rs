@@ -3,6 +3,7 @@
 mod embedded;
 mod cluster;
 mod replay;
+mod table_as;
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 

@@ -40,6 +40,13 @@ fn a_forgotten_header_option_is_named() {
 }
 
 #[test]
+fn a_postal_code_behind_the_sample_is_refused() {
+    let file = format!("id,zip\n{}0,01067\n", "1234567890,20095\n".repeat(200_000));
+    let (_, error) = read_csv(&file, "", ", 'csv.header' = 'true'");
+    assert_says(&error, &["line 200002: column `zip`: '01067'", "inferred from the first rows"]);
+}
+
+#[test]
 fn excels_separator_line_is_neither_header_nor_row() {
     let (file, header) = ("\u{feff}sep=;\r\nname;id\r\nAnn;1\r\n", ", 'csv.header' = 'true'");
     let (_, error) = read_csv(file, "(id INT, name STRING)", header);

@@ -8,7 +8,7 @@ use crate::{
 };
 
 const CRONTAB: &str = "\
-30 2 1 1 * hive --hivevar day=$(date -d yesterday +\\%Y\\%m\\%d) -f /nowhere/etl/daily.hql
+30 2 1 3 * hive --hivevar day=$(date -d yesterday +\\%Y\\%m\\%d) -f /nowhere/etl/daily.hql
 0 4 * * sun /usr/local/bin/backup.sh";
 
 const DAILY: &str = "\

@@ -102,3 +102,85 @@ fn flags_that_do_not_fit_are_refused_before_a_cluster_is_asked() {
         );
     }
 }
+
+#[test]
+fn a_rerun_does_not_publish_what_a_later_night_has_staged() {
+    let site = Site::for_cluster();
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    let publish = "CREATE TABLE facts (a INT, dt STRING) PARTITIONED BY (dt)
+        WITH ('connector' = 'filesystem', 'path' = '$SITE/facts', 'format' = 'csv');
+        INSERT OVERWRITE facts PARTITION (dt = '${scheduled.date}') CHECK UNIQUE (a) SELECT a FROM copy;";
+    site.write("load.sql", &(LOAD.replace("INSERT INTO", "INSERT OVERWRITE") + publish));
+    site.write(&format!("in/{DAY}/part.csv"), "1\n1\n");
+    site.write("in/2024-03-02/part.csv", "2\n");
+    schedule(&site, &["add", "load", "load.sql", "--cron", "@daily", "--paused"]);
+    schedule(&site, &["backfill", "load", "--from", DAY, "--to", "2024-03-02"]);
+    let graph = wait_for(&site, &["graph"], "FINISHED");
+    assert!(graph.contains(&format!("1 FAILED since {TIME}")), "{graph}");
+
+    site.write(&format!("in/{DAY}/part.csv"), "1\n");
+    schedule(&site, &["rerun", "load", "--failed"]);
+    wait_for(&site, &["runs", "load"], "rerun    FINISHED");
+    let files = std::fs::read_dir(site.path(&format!("facts/dt={DAY}"))).unwrap();
+    let rows: String = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    assert_eq!(rows, "1\n");
+}
+
+#[test]
+fn a_notice_has_the_zone_that_its_schedule_inherits() {
+    let site = Site::for_cluster();
+    site.write("note.sh", "cat >> $SITE/notices");
+    site.configure("security.alerts.commands: note=/bin/sh $SITE/note.sh");
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    site.write("a.sql", REPORT);
+    schedule(
+        &site,
+        &["add", "first", "a.sql", "--cron", "30 0 * * *", "--time-zone", "Europe/Berlin", "--paused"],
+    );
+    schedule(
+        &site,
+        &["add", "second", "a.sql", "--after", "first", "--on-success", "command:note", "--paused"],
+    );
+    let backfill = ["backfill", "first", "--from", DAY, "--to", DAY, "--downstream", "--dry-run"];
+    let runs = format!("  {DAY} 00:30:00 CET  first\n  {DAY} 00:30:00 CET  second\n");
+    assert_eq!(schedule(&site, &backfill), format!("These runs would begin:\n{runs}"));
+    assert_eq!(schedule(&site, &["runs", "first"]), "");
+    assert_eq!(schedule(&site, &backfill[..7]), format!("These runs begin:\n{runs}"));
+    wait_for(&site, &["runs", "second"], "delivered");
+    let notices = std::fs::read_to_string(site.path("notices")).unwrap();
+    assert!(notices.contains(&format!("the run for {DAY} 00:30:00 CET")), "{notices}");
+}
+
+#[test]
+fn a_rerun_repeats_only_what_has_lost_its_files_or_reads_a_changed_view() {
+    let site = Site::for_cluster();
+    let _cluster = site.start_server("jobmanager", &["jobmanager", "--workers", "1"]);
+    let table = |name| {
+        format!(
+            "CREATE TABLE {name} (a INT) WITH ('connector' = 'filesystem', 'path' = '$SITE/{name}', 'format' = 'csv');"
+        )
+    };
+    let statements = "INSERT OVERWRITE copy SELECT 1; INSERT INTO log SELECT 2;
+        INSERT OVERWRITE viewed SELECT a FROM thalweg.`default`.v; INSERT INTO last SELECT a FROM late;";
+    site.write("load.sql", &(["copy", "log", "viewed", "last", "late"].map(table).concat() + statements));
+    let address = site.address();
+    let view = |verb: &str, value: u32| {
+        let statement = format!("{verb} VIEW thalweg.`default`.v AS SELECT {value} AS a");
+        site.stdout(&["sql", "-m", &address, "-e", &statement]);
+    };
+    let rows = |table: &str| -> String {
+        let files = std::fs::read_dir(site.path(table)).unwrap();
+        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect()
+    };
+    view("CREATE", 3);
+    schedule(&site, &["add", "load", "load.sql", "--cron", "@daily", "--paused"]);
+    schedule(&site, &["trigger", "load", "--time", DAY]);
+    wait_for(&site, &["runs", "load"], "FAILED");
+
+    std::fs::remove_dir_all(site.path("copy")).unwrap();
+    view("ALTER", 4);
+    site.write("late/part.csv", "5\n");
+    schedule(&site, &["rerun", "load", "--failed"]);
+    wait_for(&site, &["runs", "load"], "rerun    FINISHED");
+    assert_eq!(["copy", "log", "viewed", "last"].map(rows), ["1\n", "2\n", "4\n", "5\n"]);
+}

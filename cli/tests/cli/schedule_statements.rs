@@ -38,7 +38,7 @@ fn a_schedule_takes_along_the_tables_and_options_of_its_session() {
     site.write("orders.csv", "1\n2\n");
     let create =
         "SET 'table.local-time-zone' = 'Asia/Tokyo'; SET 'sql-client.display.max-column-width' = '9';
-        CREATE SCHEDULE nightly WITH ('cron' = '0 0 1 1 *') AS BEGIN
+        CREATE SCHEDULE nightly WITH ('cron' = '0 0 20 11 *') AS BEGIN
           INSERT INTO report SELECT id + ${scheduled.day}, '${schedule.name}' FROM large;
         END;";
     site.write("create.sql", &format!("{TABLES}{create}"));

@@ -43,6 +43,11 @@ impl Site {
         site
     }
 
+    pub fn address(&self) -> String {
+        let config = std::fs::read_to_string(self.path("conf/config.yaml")).unwrap();
+        format!("127.0.0.1:{}", config.lines().find_map(|line| line.strip_prefix("rest.port: ")).unwrap())
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }

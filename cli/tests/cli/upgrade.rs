@@ -47,8 +47,7 @@ impl Cluster {
     }
 
     fn address(&self) -> String {
-        let config = fs::read_to_string(self.site.path("conf/config.yaml")).unwrap();
-        format!("127.0.0.1:{}", config.lines().find_map(|line| line.strip_prefix("rest.port: ")).unwrap())
+        self.site.address()
     }
 
     /// Runs the job slowly, and stops it once it has read some rows. Returns the savepoint's directory.

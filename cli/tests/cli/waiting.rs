@@ -169,3 +169,27 @@ fn a_condition_that_can_never_be_looked_at_is_refused() {
     }
     assert_eq!(site.stdout(&["schedule", "list"]), "");
 }
+
+#[test]
+fn an_odd_name_is_reported_and_stops_no_other_arrival() {
+    use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+
+    let site = Site::for_cluster();
+    site.write("note.sh", "cat >> $SITE/notices");
+    site.configure("security.alerts.commands: note=/bin/sh $SITE/note.sh");
+    let _cluster = start(&site);
+    let script = format!(
+        "{OUT} CREATE TABLE fresh (line STRING) WITH ('connector' = 'filesystem', 'path' = '$SITE/in', 'format' = 'csv');
+        INSERT INTO copy SELECT line FROM fresh /*+ OPTIONS('path' = '${{arrival.path}}') */;"
+    );
+    fs::create_dir(site.path("in")).unwrap();
+    fs::write(site.path("in").join(OsStr::from_bytes(b"gr\xfc\xdfe.csv")), "odd\n").unwrap();
+    site.write("in/a.csv ", "padded\n");
+    site.write("in/a.csv", "a\n");
+    let flags = ["--when-exists", "$SITE/in/*", "--start", "2020-01-01", "--on-failure", "command:note"];
+    add(&site, &script, &flags);
+    wait_for_runs(&site, "FINISHED", 1);
+    let notices = || fs::read_to_string(site.path("notices")).unwrap_or_default();
+    wait_until("a notice", notices, |text| text.contains("a match gets no run, like 1 before it"));
+    assert_eq!(output(&site), ["a"]);
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use thalweg_graph::checkpoint::Manifest;
+use thalweg_graph::{FailureKind, checkpoint::Manifest};
 
 use crate::{
     error::{Error, Result},
@@ -55,6 +55,14 @@ pub async fn read(file_systems: &FileSystems, url: &str) -> Result<Manifest> {
         relocate(&mut manifest, &location.file_system.url(parent(&path)));
     }
     Ok(manifest)
+}
+
+/// Classifies an error of [`read`]. If the manifest is damaged or gone, an older checkpoint may still work.
+pub fn failure_kind(error: &Error) -> FailureKind {
+    match error {
+        Error::NotFound { .. } | Error::Corrupt { .. } => FailureKind::StateLost,
+        other => other.kind(),
+    }
 }
 
 /// Points a savepoint's manifest at the files in `folder`. It holds the URLs under which they were written,
@@ -120,15 +128,18 @@ pub async fn check(file_systems: &FileSystems, manifest: &Manifest) -> Result<()
 
 /// Deletes a checkpoint and its files, except for files that the checkpoints in `kept` still reference.
 pub async fn remove(file_systems: &FileSystems, url: &str, kept: &[String]) -> Result<()> {
+    let location = file_systems.locate_state(url)?;
     let old = match read(file_systems, url).await {
-        Err(Error::NotFound { .. }) => return Ok(()),
+        // The state files of an unreadable manifest stay until the job's directory is deleted.
+        Err(Error::NotFound { .. } | Error::Corrupt { .. }) => {
+            return location.file_system.delete(parent(&location.path)).await;
+        }
         manifest => manifest?,
     };
     let mut needed = BTreeSet::new();
     for url in kept {
         needed.extend(read(file_systems, url).await?.files().map(str::to_owned));
     }
-    let location = file_systems.locate_state(url)?;
     location.file_system.delete(parent(&location.path)).await?;
     let unneeded: BTreeSet<&str> = old.files().filter(|file| !needed.contains(*file)).collect();
     for file in unneeded {

@@ -4,15 +4,80 @@
 
 use thalweg_graph::{
     JobId,
-    table::{Committable, SinkDescriptor},
+    table::{Committable, SinkDescriptor, SinkOutput},
 };
 use thalweg_plan::mutation::Mutation;
 
 pub use crate::writer::CommitOutcome;
-use crate::{error::Result, registry::ConnectorRegistry};
+use crate::{
+    connector::UndoableCommit,
+    error::{Error, Result},
+    registry::ConnectorRegistry,
+};
 
-/// Commits the output of the finished attempts at the end of a job.
-pub async fn commit(
+/// The error of one of a job's sinks.
+#[derive(Debug)]
+pub struct SinkError<'a> {
+    pub sink: &'a SinkDescriptor,
+    pub error: Error,
+}
+
+/// A job's visible output, which [`undo`] can take back until [`Committed::clean_up`].
+pub struct Committed<'a> {
+    job: JobId,
+    undoable: Vec<(&'a SinkDescriptor, Box<dyn UndoableCommit>)>,
+    pub outcomes: Vec<(&'a SinkDescriptor, CommitOutcome)>,
+}
+
+impl Committed<'_> {
+    /// Ends the commit. Only logs a failure: the rows are visible, and running a failed statement again would
+    /// double them.
+    pub async fn clean_up(self) {
+        for (sink, commit) in self.undoable {
+            if let Err(error) = commit.clean_up().await {
+                let (job, table) = (self.job, &sink.table.path);
+                tracing::warn!(%job, %table, error = error.chain(), "hidden files of a commit are left behind");
+            }
+        }
+    }
+}
+
+/// Commits the output of all sinks at the end of a job. After a failure, call it again or call [`undo`].
+///
+/// Sinks that cannot undo a commit, such as Kafka's, commit after the output of all others is in place.
+pub async fn commit_all<'a>(
+    connectors: &ConnectorRegistry,
+    job: JobId,
+    outputs: &'a [SinkOutput],
+) -> Result<Committed<'a>, SinkError<'a>> {
+    // Connectors lock tables. Jobs that take the locks in the same order cannot deadlock.
+    let mut outputs: Vec<_> = outputs.iter().collect();
+    outputs.sort_by_cached_key(|output| {
+        let path = output.sink.table.options.get("path")?;
+        connectors.env.file_systems.locate(path).ok().map(|location| location.url())
+    });
+    let of = |sink: &'a SinkDescriptor| move |error| SinkError { sink, error };
+    let (mut undoable, mut others, mut outcomes) = (Vec::new(), Vec::new(), Vec::new());
+    for SinkOutput { sink, committables } in outputs {
+        let (sink, connector) = (&**sink, connectors.of(&sink.table).map_err(of(sink))?);
+        match connector.begin_commit(&connectors.env, job, sink, committables).await.map_err(of(sink))? {
+            Some(commit) => undoable.push((sink, commit)),
+            None => others.push((sink, committables)),
+        }
+    }
+    for (sink, commit) in &undoable {
+        outcomes.push((*sink, commit.apply().await.map_err(of(sink))?));
+    }
+    for (sink, committables) in others {
+        outcomes.push((sink, commit_for_good(connectors, job, sink, committables).await.map_err(of(sink))?));
+    }
+    for (sink, commit) in &undoable {
+        commit.confirm().await.map_err(of(sink))?;
+    }
+    Ok(Committed { job, undoable, outcomes })
+}
+
+async fn commit_for_good(
     connectors: &ConnectorRegistry,
     job: JobId,
     sink: &SinkDescriptor,
@@ -23,6 +88,25 @@ pub async fn commit(
         Some((mutation, table)) => connector.commit_mutation(env, job, &table, mutation, committables).await,
         None => connector.commit(env, job, sink, committables).await,
     }
+}
+
+/// Commits the output of a job with a single sink, and cleans up.
+pub async fn commit(
+    connectors: &ConnectorRegistry,
+    job: JobId,
+    sink: &SinkDescriptor,
+    committables: &[Committable],
+) -> Result<CommitOutcome> {
+    let outputs = [SinkOutput { sink: Box::new(sink.clone()), committables: committables.to_vec() }];
+    let mut committed = commit_all(connectors, job, &outputs).await.map_err(|failed| failed.error)?;
+    let outcome = committed.outcomes.pop().map(|(_, outcome)| outcome);
+    committed.clean_up().await;
+    Ok(outcome.unwrap_or_default())
+}
+
+/// Restores a sink's table as it was before a [`commit_all`] that has failed.
+pub async fn undo(connectors: &ConnectorRegistry, job: JobId, sink: &SinkDescriptor) -> Result<()> {
+    connectors.of(&sink.table)?.undo_commit(&connectors.env, job, sink).await
 }
 
 /// Commits the output that writers prepared for a checkpoint. The writers keep running, so their other staged

@@ -45,6 +45,7 @@ use crate::{
 /// | Lookup join | [`lookup`](Self::lookup) |
 /// | Sink | [`validate_sink`](Self::validate_sink), [`open_writer`](Self::open_writer) |
 /// | Two-phase commit | [`commit_checkpoint`](Self::commit_checkpoint), [`abort`](Self::abort) |
+/// | Undoing a final commit | [`begin_commit`](Self::begin_commit), [`undo_commit`](Self::undo_commit) |
 /// | `DELETE`, `UPDATE` | [`granularity`](Self::granularity) |
 /// | Waiting for data | [`complete_partitions`](Self::complete_partitions), [`topic_progress`](Self::topic_progress) |
 ///
@@ -209,7 +210,26 @@ pub trait Connector: Debug + Send + Sync {
         Ok(CommitOutcome::default())
     }
 
-    /// Commits the output of the finished attempts at the end of a job.
+    /// Begins a final commit that can be undone, for an insert or a mutation. Checks all that can be checked,
+    /// and makes nothing visible. With `None`, [`commit`](Self::commit) or
+    /// [`commit_mutation`](Self::commit_mutation) is called instead.
+    async fn begin_commit(
+        &self,
+        _env: &Environment,
+        _job: JobId,
+        _sink: &SinkDescriptor,
+        _committables: &[Committable],
+    ) -> Result<Option<Box<dyn UndoableCommit>>> {
+        Ok(None)
+    }
+
+    /// Restores the table as it was before [`begin_commit`](Self::begin_commit). The job can then no longer
+    /// commit to the table.
+    async fn undo_commit(&self, _env: &Environment, _job: JobId, _sink: &SinkDescriptor) -> Result<()> {
+        Ok(())
+    }
+
+    /// Commits the output of the finished attempts at the end of a job, for good.
     async fn commit(
         &self,
         env: &Environment,
@@ -308,6 +328,18 @@ pub trait Connector: Debug + Send + Sync {
     ) -> Result<TopicProgress> {
         Err(condition::no_topic(table))
     }
+}
+
+/// The final commit of one sink. Each step is taken for all sinks of the job before the next, and the commit
+/// can be undone until its clean-up.
+#[async_trait]
+pub trait UndoableCommit: Send + Sync {
+    /// Makes the output visible, and keeps what it replaces.
+    async fn apply(&self) -> Result<CommitOutcome>;
+    /// Announces the output as complete. From now on it stays if this process dies.
+    async fn confirm(&self) -> Result<()>;
+    /// Deletes what an undo would have needed.
+    async fn clean_up(self: Box<Self>) -> Result<()>;
 }
 
 /// Refuses `INSERT OVERWRITE`, for a sink that keeps no rows.

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use crate::{
     error::{Error, Result},
     keyring::Keyring,
-    storage::{hdfs::retry::Timeouts, registry::FileSystems},
+    storage::{FileSystem, hdfs::retry::Timeouts, registry::FileSystems},
 };
 
 /// Resources and settings that a process passes to its connectors.
@@ -34,6 +34,8 @@ pub struct ConnectorsConfig {
     pub state_paths: Vec<String>,
     /// The keys for the secrets of lasting tables.
     pub keyring: Keyring,
+    /// Replaces the local disk, so that tests can inject faults. Ignored if there are `allowed_paths`.
+    pub local_file_system: Option<Arc<dyn FileSystem>>,
 }
 
 /// What a connector gets from its process.
@@ -53,6 +55,7 @@ impl Environment {
         let (conf_dir, timeouts, io_runtime) =
             (config.hadoop_conf_dir, config.hdfs_timeouts, config.io_runtime);
         let file_systems = match config.allowed_paths.as_slice() {
+            [] if let Some(local) = config.local_file_system => FileSystems::with_local(local)?,
             [] => FileSystems::new(conf_dir, timeouts, io_runtime)?,
             allowed => FileSystems::restricted(conf_dir, timeouts, io_runtime, allowed, &config.state_paths)?,
         };

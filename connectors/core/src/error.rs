@@ -139,6 +139,12 @@ impl Error {
         Error::External(ExternalError { kind, error: Box::new(error) })
     }
 
+    /// Returns an error of the same kind, whose text goes on with `advice`.
+    pub fn with_advice(&self, advice: &str) -> Self {
+        let error = format!("{}; {advice}", self.chain()).into();
+        Error::External(ExternalError { kind: self.kind(), error })
+    }
+
     /// Returns the error that [`Error::external`] wrapped, if it is an `E`.
     pub fn as_external<E: StdError + 'static>(&self) -> Option<&E> {
         match self {

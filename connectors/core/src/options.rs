@@ -87,7 +87,7 @@ pub const COMMON_OPTIONS: &[OptionSpec] = &[
 
 /// Validates each option's name and value against `declared`. `connector` is used in errors.
 pub fn check(connector: &str, options: &BTreeMap<String, String>, declared: &[OptionSpec]) -> Result<()> {
-    for (name, value) in options {
+    for (name, value) in options.iter().filter(|(name, _)| *name != thalweg_plan::table_as::OPTION) {
         let Some(option) = declared.iter().chain(COMMON_OPTIONS).find(|option| option.name == name.as_str())
         else {
             return Err(Error::InvalidOption(unknown(connector, name, declared)));

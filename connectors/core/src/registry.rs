@@ -208,6 +208,12 @@ impl Connectors for ConnectorRegistry {
 
     fn validate_sink(&self, sink: &SinkDescriptor, schema: &Schema) -> Result<(), SqlError> {
         self.validate(&sink.table)?;
+        let reserved = thalweg_plan::table_as::OPTION;
+        if sink.table.options.contains_key(reserved) {
+            let connector = sink.table.connector();
+            let message = format!("connector `{connector}` has no option `{reserved}`");
+            return Err(Error::InvalidOption(message).into());
+        }
         Ok(self.of(&sink.table)?.validate_sink(&self.env, sink, schema)?)
     }
 

@@ -77,7 +77,7 @@ pub trait SinkWriter: Send {
 }
 
 /// The amount of data that a commit made visible.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct CommitOutcome {
     /// The number of committed files. It is 0 for Kafka.
     pub files: u64,

@@ -13,10 +13,12 @@ use datafusion::{
 use thalweg_connector_core::{
     Connector, Environment,
     condition::{Found, IsKnown},
+    connector::UndoableCommit,
     error::{Error, Result},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
+    storage::Location,
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
 use thalweg_formats::{FileFormat, csv::SKIP_ROWS, options::with_session_zone, parquet};
@@ -34,7 +36,10 @@ use crate::{
     awaited, dead_letters, discover, many_files, metadata, mutation,
     options::{FilesystemOptions, OPTIONS},
     reader,
-    sink::{commit, committable::StagedFiles, leftovers, target::Target, writer::FilesystemWriter},
+    sink::{
+        checkpoint_commit, commit, committable::StagedFiles, leftovers, target::Target, undo,
+        writer::FilesystemWriter,
+    },
     table::{self, FilesystemTable},
     table_folder::TableFolder,
     watched,
@@ -182,17 +187,28 @@ impl Connector for FilesystemConnector {
         sink: &SinkDescriptor,
         committables: &[Committable],
     ) -> Result<CommitOutcome> {
-        commit::commit_checkpoint(&env.file_systems, sink, committables).await
+        checkpoint_commit::commit(&env.file_systems, sink, committables).await
     }
 
-    async fn commit(
+    async fn begin_commit(
         &self,
         env: &Environment,
         job: JobId,
         sink: &SinkDescriptor,
         committables: &[Committable],
-    ) -> Result<CommitOutcome> {
-        commit::commit(&env.file_systems, job, sink, committables).await
+    ) -> Result<Option<Box<dyn UndoableCommit>>> {
+        let commit = match Mutation::of(sink) {
+            Some((mutation, table)) => {
+                let folder = TableFolder::of(&env.file_systems, &table)?;
+                Some(mutation::begin_commit(&folder, mutation, job, committables).await?)
+            }
+            None => commit::begin_insert(locate(env, &sink.table)?, job, sink, committables).await?,
+        };
+        Ok(commit.map(|commit| Box::new(commit) as _))
+    }
+
+    async fn undo_commit(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
+        undo::undo(&locate(env, &sink.table)?, job).await
     }
 
     async fn roll_back(
@@ -201,11 +217,11 @@ impl Connector for FilesystemConnector {
         sink: &SinkDescriptor,
         committables: &[Committable],
     ) -> Result<bool> {
-        commit::roll_back(&env.file_systems, sink, committables).await.map(|()| true)
+        checkpoint_commit::roll_back(&env.file_systems, sink, committables).await.map(|()| true)
     }
 
     async fn abort(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
-        commit::abort(&env.file_systems, job, sink).await
+        undo::abort(&locate(env, &sink.table)?, job).await
     }
 
     async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
@@ -231,19 +247,8 @@ impl Connector for FilesystemConnector {
         mutation::open(TableFolder::of(&env.file_systems, table)?, mutation, job).await
     }
 
-    async fn commit_mutation(
-        &self,
-        env: &Environment,
-        job: JobId,
-        table: &TableDescriptor,
-        mutation: Mutation,
-        staged: &[Committable],
-    ) -> Result<CommitOutcome> {
-        mutation::commit(&TableFolder::of(&env.file_systems, table)?, mutation, job, staged).await
-    }
-
     async fn abort_mutation(&self, env: &Environment, job: JobId, table: &TableDescriptor) -> Result<()> {
-        mutation::abort(&TableFolder::of(&env.file_systems, table)?, job).await
+        undo::abort(&locate(env, table)?, job).await
     }
 
     async fn complete_partitions(
@@ -255,6 +260,10 @@ impl Connector for FilesystemConnector {
     ) -> Result<Vec<Found>> {
         awaited::partitions(&env.file_systems, table, wanted, is_known).await
     }
+}
+
+fn locate(env: &Environment, table: &TableDescriptor) -> Result<Location> {
+    env.file_systems.locate(TableOptions(&table.options).required(table.connector(), "path")?)
 }
 
 fn session(env: &Environment) -> SessionState {

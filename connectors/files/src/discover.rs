@@ -11,7 +11,7 @@ use thalweg_connector_core::{
 };
 use thalweg_formats::{FileFormat, detect, text::TextRange};
 use thalweg_graph::table::TableDescriptor;
-use thalweg_plan::sql_type::SqlType;
+use thalweg_plan::{connect::INFERRED_COLUMNS, sql_type::SqlType};
 
 use crate::{
     files::{self, TableFile},
@@ -42,6 +42,9 @@ pub async fn complete(
     table.partition_keys = partition_keys(&Root::of(&location).await?.status, &statuses)?;
 
     let options = FilesystemOptions::of(table)?;
+    if matches!(options.format, FileFormat::Csv | FileFormat::Json) {
+        table.options.entry(INFERRED_COLUMNS.to_owned()).or_insert_with(|| true.to_string());
+    }
     let files = statuses.into_iter().map(|status| TableFile::of(status, &options, table));
     let files = files.collect::<Result<Vec<_>>>()?;
     let key = |(position, name): (usize, &String)| {

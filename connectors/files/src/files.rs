@@ -14,7 +14,7 @@ use thalweg_connector_core::{
 use thalweg_formats::parquet;
 use thalweg_graph::table::TableDescriptor;
 
-use crate::{metadata, options::FilesystemOptions, partition};
+use crate::{commit_lock::between_commits, metadata, options::FilesystemOptions, partition};
 
 /// A data file, with the values that all its rows share.
 #[derive(Debug, Clone)]
@@ -63,7 +63,7 @@ pub(super) async fn list_filtered(
     table: &TableDescriptor,
     filter: &dyn ListingFilter,
 ) -> Result<Vec<TableFile>> {
-    let files = listing::list_filtered(location, filter).await?;
+    let files = between_commits(location, || listing::list_filtered(location, filter)).await?;
     files.into_iter().filter(|file| file.bytes > 0).map(|file| TableFile::of(file, options, table)).collect()
 }
 

@@ -10,6 +10,8 @@ mod partition_time;
 mod options;
 mod metadata;
 mod pruning;
+mod job_folders;
+mod commit_lock;
 mod files;
 mod splits;
 mod digest;
@@ -33,3 +35,4 @@ mod connector;
 mod tests;
 
 pub use connector::FilesystemConnector;
+pub use sink::{job_files::count_files, undo::undo_and_abort};

@@ -9,6 +9,7 @@ use thalweg_connector_core::{
 };
 use thalweg_formats::{FileFormat, malformed};
 use thalweg_graph::{options::MemorySize, table::TableDescriptor};
+use thalweg_plan::connect::INFERRED_COLUMNS;
 
 use crate::partition_time::PartitionTime;
 
@@ -48,6 +49,8 @@ pub const OPTIONS: &[OptionSpec] = &[
         ValueType::OneOf(&["fail", "skip", "dead-letter"]),
         "What to do with bad input",
     ),
+    option(INFERRED_COLUMNS, ValueType::Bool, "Refuse values that inferred types would change"),
+    option("scan.ignore-missing-path", ValueType::Bool, "Reads a path that does not exist as empty"),
     option("scan.dead-letter.path", ValueType::Text, "The directory for dead letters"),
     option("source.monitor-interval", ValueType::Duration, "How often to look for new files"),
     refused("source.path.regex-pattern", "write a pattern such as `/data/*.csv` into `path`"),

@@ -63,6 +63,9 @@ impl FileScan {
         let Some(error) = error else {
             return Err(Error::damaged(&self.url, "Parquet", "its pages cannot be decoded".into()));
         };
+        if let Some(reason) = parquet_damage::refused_page(&error) {
+            return Err(Error::damaged(&self.url, "Parquet", reason.into()));
+        }
         if let Some(precise) = parquet_damage::explain(&error, &self.plan, &self.context.runtime_env()).await
         {
             return Err(precise);

@@ -64,6 +64,18 @@ pub fn folder(keys: &[String], values: &[Option<String>], default_name: &str) ->
     keys.iter().zip(values).map(part).collect::<Vec<_>>().join("/")
 }
 
+/// Fails if a directory of the partition has a longer name than local file systems and HDFS allow.
+pub fn check_length(folder: &str) -> Result<()> {
+    const NAME_BYTES_MAX: usize = 255;
+    let Some(name) = folder.split('/').find(|name| name.len() > NAME_BYTES_MAX) else { return Ok(()) };
+    Err(Error::Invalid(format!(
+        "the name of the partition directory `{}...` is too long: it has {} bytes, and the limit is \
+         {NAME_BYTES_MAX}; shorten the value, or partition by another column",
+        name.chars().take(40).collect::<String>(),
+        name.len()
+    )))
+}
+
 /// Extracts the partition values from a file's path, in the order of `keys`. `default_name` and Hive's
 /// name for NULL become `None`. A folder may spell its key in another case.
 pub fn values_in_path(path: &str, keys: &[String], default_name: &str) -> Result<Vec<Option<String>>> {

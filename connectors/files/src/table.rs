@@ -99,7 +99,12 @@ impl FilesystemTable {
             return self.watched_scan(session, projection);
         }
         let pruning = self.pruning(session, filters)?;
-        let files = files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await?;
+        let may_be_missing = TableOptions(&self.descriptor.options).value("scan.ignore-missing-path");
+        let files =
+            match files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await {
+                Err(Error::NotFound { .. }) if may_be_missing == Some(true) => Vec::new(),
+                listed => listed?,
+            };
         let files = self.prune(session, files, filters)?;
         if files.is_empty() {
             return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));

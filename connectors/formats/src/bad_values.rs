@@ -2,17 +2,23 @@
 
 use arrow::datatypes::DataType;
 
-use crate::schema::type_text;
+use crate::{inferred, schema::type_text};
 
 /// A message shows this many characters of a value.
 const SHOWN_CHARS: usize = 80;
 /// A quarter of the characters of base64 are hexadecimal digits, so this many in a row are no accident.
 const CERTAIN_HEX_DIGITS: usize = 24;
+/// No more unknown fields are remembered, as some objects have data for keys.
+const UNKNOWN_FIELDS_MAX: usize = 64;
 
 /// Applies `ignore-parse-errors` to single values.
 #[derive(Debug, Default)]
 pub struct BadValues {
     pub are_null: bool,
+    /// Whether the columns were [inferred](crate::inferred), so that a value which its type changes is bad.
+    pub are_inferred: bool,
+    /// The fields that inferred columns lack.
+    pub unknown_fields: Vec<String>,
     warned_of_null: bool,
     warned_of_fraction: bool,
     warned_of_hex: bool,
@@ -28,6 +34,7 @@ impl BadValues {
     pub fn tolerate(&mut self, column: &str, data_type: &DataType, text: &str) -> Result<(), String> {
         let reason = || {
             let (wanted, hint) = (type_text(data_type), hint(data_type, text));
+            let hint = if self.are_inferred { inferred::HINT } else { hint };
             format!("column `{column}`: '{}' is not a value of {wanted}{hint}", shortened(text))
         };
         if !self.are_null {
@@ -37,6 +44,23 @@ impl BadValues {
             tracing::warn!(first = reason(), "reading bad values as NULL, as `ignore-parse-errors` says");
         }
         Ok(())
+    }
+
+    /// Returns whether the column's type was inferred, and would lose a part of the value.
+    #[inline]
+    pub fn would_lose(&self, data_type: &DataType, text: &str) -> bool {
+        self.are_inferred && inferred::would_lose(data_type, text.as_bytes())
+    }
+
+    /// Remembers a field that no column has, if the columns were inferred.
+    #[inline]
+    pub fn note_unknown(&mut self, name: &str) {
+        if self.are_inferred
+            && self.unknown_fields.len() < UNKNOWN_FIELDS_MAX
+            && !self.unknown_fields.iter().any(|known| known == name)
+        {
+            self.unknown_fields.push(name.to_owned());
+        }
     }
 
     /// Returns whether a `BYTES` value is plainly hexadecimal, as earlier releases wrote it, although it may
@@ -56,7 +80,7 @@ impl BadValues {
     }
 
     /// Returns what an integer column keeps of a JSON number. Flink drops the fraction. The first loss is
-    /// logged, because the column's type may have been inferred from a sample that had no fractions.
+    /// logged.
     pub fn whole_part(&mut self, column: &str, number: &str) -> Option<String> {
         let value: f64 = number.parse().ok()?;
         if value.fract().abs() > 0.0 && !std::mem::replace(&mut self.warned_of_fraction, true) {

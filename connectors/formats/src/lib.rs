@@ -10,6 +10,7 @@ pub mod malformed;
 mod usual;
 mod views;
 pub mod scalar;
+mod inferred;
 mod bad_values;
 pub mod records;
 pub mod hadoop_snappy;
@@ -38,6 +39,7 @@ pub mod missing;
 pub mod encode;
 pub mod compress;
 pub mod record;
+pub mod fuzzing;
 #[cfg(test)]
 mod tests;
 

@@ -12,10 +12,7 @@ use datafusion::{
     common::tree_node::{TreeNode, TreeNodeRecursion},
     datasource::{
         listing::PartitionedFile,
-        physical_plan::{
-            FileScanConfig,
-            parquet::{DefaultParquetFileReaderFactory, ParquetFileReaderFactory as _},
-        },
+        physical_plan::{FileScanConfig, parquet::ParquetFileReaderFactory as _},
         source::DataSourceExec,
     },
     error::DataFusionError,
@@ -30,13 +27,16 @@ use datafusion::{
     physical_plan::{ExecutionPlan, metrics::ExecutionPlanMetricsSet},
 };
 use futures::{FutureExt as _, TryStreamExt};
-use object_store::ObjectStore;
 use thalweg_connector_core::error::{Cause, Error};
 
-use crate::schema;
+use crate::{
+    parquet::{Columns, delta_strings::check_strings, scan::Readers, time::ReadTime},
+    schema,
+};
 
 /// Limits the search. The task has already failed, and the search only improves the message.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
+const BYTES_HINT: &str = " (if the file stores the column as bytes, it can be declared as BYTES)";
 
 /// Returns a more precise error that names the first Parquet file in `plan` that is corrupt or has a NULL in
 /// a `NOT NULL` column.
@@ -72,6 +72,14 @@ fn column_with_null(error: &DataFusionError) -> Option<String> {
     Some(before.split_once("Column '")?.1.to_owned())
 }
 
+/// Returns the reason why the scan's reader refused a page, if that is the error.
+pub fn refused_page<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a str> {
+    match error.downcast_ref() {
+        Some(Error::DamagedFile { reason, .. }) => Some(reason),
+        _ => refused_page(error.source()?),
+    }
+}
+
 /// Returns whether decoding failed, rather than fetching the bytes.
 pub fn is_from_decoder(error: &(dyn StdError + 'static)) -> bool {
     let of_parquet = |error: &ParquetError| !matches!(error, ParquetError::External(_));
@@ -86,18 +94,21 @@ pub fn is_from_decoder(error: &(dyn StdError + 'static)) -> bool {
 
 async fn search(scans: &[FileScanConfig], runtime: &RuntimeEnv, null_column: Option<&str>) -> Option<Error> {
     for scan in scans {
-        let store = runtime.object_store(&scan.object_store_url).ok()?;
+        let table = scan.file_source().table_schema().file_schema();
+        // The scan's own kind of reader knows which bytes are text. It is not to refuse a file's types.
+        let columns =
+            Columns { table: Arc::clone(table), wanted: Schema::empty(), time: ReadTime::default() };
+        let readers = Readers::new(scan, runtime, columns).ok()?;
         let root = scan.object_store_url.as_str();
         for file in scan.file_groups.iter().flat_map(|group| group.iter()) {
             let path = format!("{root}{}", file.object_meta.location);
             let Some(column) = null_column else {
-                match read_through(&store, file).await {
+                match read_through(&readers, file).await {
                     Ok(()) => continue,
                     Err(source) => return Some(Error::damaged(&path, "Parquet", source)),
                 }
             };
-            let table = scan.file_source().table_schema().file_schema();
-            if let Ok(Some(row)) = first_null(&store, file, table, column).await {
+            if let Ok(Some(row)) = first_null(&readers, file, table, column).await {
                 return Some(Error::Invalid(format!(
                     "`{path}`, row {row}: column `{column}` is NOT NULL, but has no value; declare it without \
                      NOT NULL, or correct or remove the file"
@@ -110,7 +121,7 @@ async fn search(scans: &[FileScanConfig], runtime: &RuntimeEnv, null_column: Opt
 
 /// Returns the number, from 1, of the file's first row with a NULL in the table's `NOT NULL` column `name`.
 async fn first_null(
-    store: &Arc<dyn ObjectStore>,
+    readers: &Readers,
     file: &PartitionedFile,
     table: &Schema,
     name: &str,
@@ -118,7 +129,7 @@ async fn first_null(
     let Some((index, _)) = table.fields().find(name).filter(|(_, field)| !field.is_nullable()) else {
         return Ok(None);
     };
-    let (reader, metadata) = open(store, file).await?;
+    let (reader, metadata) = open(readers, file).await?;
     let stored = schema::match_columns(metadata.schema().fields(), table.fields())[index];
     let Some(stored) = stored else { return Ok(None) };
     let mask = ProjectionMask::roots(metadata.metadata().file_metadata().schema_descr(), [stored]);
@@ -136,50 +147,54 @@ async fn first_null(
 
 /// Opens a file and reads its footer.
 async fn open(
-    store: &Arc<dyn ObjectStore>,
+    readers: &Readers,
     file: &PartitionedFile,
 ) -> Result<(Box<dyn AsyncFileReader>, ArrowReaderMetadata), Cause> {
-    let factory = DefaultParquetFileReaderFactory::new(Arc::clone(store));
     let mut reader: Box<dyn AsyncFileReader> =
-        factory.create_reader(0, file.clone(), None, &ExecutionPlanMetricsSet::new())?;
+        readers.create_reader(0, file.clone(), None, &ExecutionPlanMetricsSet::new())?;
     let metadata = ArrowReaderMetadata::load_async(&mut reader, Default::default()).await?;
     Ok((reader, metadata))
 }
 
 /// Decodes a file one column chunk at a time, so that an error names the row group and column.
-async fn read_through(store: &Arc<dyn ObjectStore>, file: &PartitionedFile) -> Result<(), Cause> {
-    let (_, metadata) = open(store, file).await?;
+async fn read_through(readers: &Readers, file: &PartitionedFile) -> Result<(), Cause> {
+    let (_, metadata) = open(readers, file).await?;
     for row_group in 0..metadata.metadata().num_row_groups() {
         for (column, field) in metadata.schema().fields().iter().enumerate() {
-            catch_panic(decode(store, file, row_group, column..column + 1)).await.map_err(|reason| {
-                Cause::from(format!("row group {row_group}, column `{}`: {reason}", field.name()))
+            catch_panic(decode(readers, file, row_group, column..column + 1)).await.map_err(|reason| {
+                let hint = if reason.contains("UTF-8") { BYTES_HINT } else { "" };
+                Cause::from(format!("row group {row_group}, column `{}`: {reason}{hint}", field.name()))
             })?;
         }
         // Columns that can each be read may still disagree about the number of rows.
-        let whole = catch_panic(decode(store, file, row_group, 0..metadata.schema().fields().len())).await;
+        let whole = catch_panic(decode(readers, file, row_group, 0..metadata.schema().fields().len())).await;
         whole.map_err(|reason| Cause::from(format!("row group {row_group}: {reason}")))?;
     }
     Ok(())
 }
 
 async fn decode(
-    store: &Arc<dyn ObjectStore>,
+    readers: &Readers,
     file: &PartitionedFile,
     row_group: usize,
     columns: Range<usize>,
 ) -> Result<(), Cause> {
-    let (reader, metadata) = open(store, file).await?;
+    let (reader, metadata) = open(readers, file).await?;
     let mask = ProjectionMask::roots(metadata.metadata().file_metadata().schema_descr(), columns);
     let builder = ParquetRecordBatchStreamBuilder::new_with_metadata(reader, metadata);
     let mut rows = builder.with_row_groups(vec![row_group]).with_projection(mask).build()?;
-    while rows.try_next().await?.is_some() {}
+    while let Some(batch) = rows.try_next().await? {
+        batch.columns().iter().try_for_each(|column| check_strings(column))?;
+    }
     Ok(())
 }
 
 /// Turns a panic into an error, because corrupt input can make the Parquet decoder panic.
 async fn catch_panic(decoding: impl Future<Output = Result<(), Cause>>) -> Result<(), String> {
     match AssertUnwindSafe(decoding).catch_unwind().await {
-        Ok(outcome) => outcome.map_err(|error| error.to_string()),
+        Ok(outcome) => {
+            outcome.map_err(|error| refused_page(&*error).map_or_else(|| error.to_string(), str::to_owned))
+        }
         Err(_) => Err("its pages cannot be decoded".to_owned()),
     }
 }

@@ -19,7 +19,7 @@ pub use crate::blocks::{DamagePolicy, TextRange, vanished};
 use crate::{
     ahead::ahead,
     blocks::{Blocks, CHUNK_BYTES, HEAD_BYTES},
-    look_back,
+    inferred, look_back,
     malformed::{Decoded, Malformed},
     records::{Framing, Quoting, Scanner, line_ends},
     schema, signature,
@@ -71,6 +71,11 @@ pub trait DecodeRecords: Send {
     /// Judges the first record after any header records.
     fn judge_first(&mut self, _record: &[u8]) -> FirstRecord {
         FirstRecord::Row
+    }
+
+    /// Returns the fields that were met so far and that the table lacks, if its columns were inferred.
+    fn unknown_fields(&self) -> &[String] {
+        &[]
     }
 
     /// Returns the decoded columns that the header lacks.
@@ -149,6 +154,7 @@ struct Reader {
     /// Ends the read after the rows before it, so that a stream can get as far as the fault.
     failure: Option<Failure>,
     has_ended: bool,
+    warned_of_fields: bool,
 }
 
 /// A malformed record in a table that does not tolerate it.
@@ -182,6 +188,7 @@ impl Reader {
             pending: VecDeque::new(),
             failure: None,
             has_ended: false,
+            warned_of_fields: false,
         };
         reader.read_header().await?;
         if reader.range.range.start == 0 {
@@ -284,6 +291,9 @@ impl Reader {
         };
         if let Some((line, FirstRecord::Header)) = self.first.take() {
             tracing::warn!("`{}`, line {line}: {UNEXPECTED_HEADER}", self.range.url);
+        }
+        if !self.warned_of_fields {
+            self.warned_of_fields = inferred::warn_of_fields(&self.range.url, self.decoder.unknown_fields());
         }
         self.line += line_ends(block);
         self.in_array = self.framing == Framing::Array && !block.trim_ascii_end().ends_with(b"]");

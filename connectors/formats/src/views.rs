@@ -4,7 +4,7 @@ use arrow::{
     array::{MAX_INLINE_VIEW_LEN, StringViewArray},
     buffer::{Buffer, NullBuffer},
 };
-use thalweg_plan::lanes::first;
+use thalweg_plan::{lanes::first, unchecked};
 
 /// A view has 32 bits for the offset in a buffer.
 const BUFFER_BYTES_MAX: usize = 1 << 30;
@@ -61,7 +61,7 @@ impl Views {
         self.views.shrink_to_fit();
         // SAFETY: `push` made each view from a `str`, with zeros behind an inline one, and with the prefix,
         // buffer and offset of a longer one.
-        unsafe { StringViewArray::new_unchecked(self.views.into(), self.full, nulls) }
+        unsafe { unchecked::views(self.views.into(), self.full, nulls) }
     }
 
     #[cold]

@@ -145,7 +145,12 @@ pub fn is_transient(error: &tokio_postgres::Error) -> bool {
 
 /// Returns the server's message, detail and hint, without the client library's prefix.
 fn server_message(error: &tokio_postgres::Error) -> String {
-    let Some(db_error) = error.as_db_error() else { return error.to_string() };
+    let Some(db_error) = error.as_db_error() else {
+        let Some(source) = error.source() else { return error.to_string() };
+        let is_untrusted = source.to_string().contains("certificate");
+        let advice = if is_untrusted { "; name the server's CA with `sslrootcert` in `url`" } else { "" };
+        return format!("{error}: {source}{advice}");
+    };
     let more = [db_error.detail(), db_error.hint()].into_iter().flatten();
     more.fold(db_error.message().to_owned(), |text, more| format!("{text}; {}", more.trim_end_matches('.')))
 }

@@ -35,8 +35,8 @@ use crate::url::{Encryption, JdbcUrl};
 pub struct Tls(Arc<ClientConfig>);
 
 impl Tls {
-    /// Builds the configuration from the URL. The server is verified only if TLS is required and
-    /// `sslrootcert` is set, and then only against those certificates.
+    /// Builds the configuration from the URL. If TLS is required and `sslrootcert` is set, the server is
+    /// verified against those certificates alone.
     pub fn of(url: &JdbcUrl) -> Result<Self> {
         let provider = Arc::new(ring::default_provider());
         let failed = |error: TlsError| Error::Internal(format!("TLS cannot be set up: {error}"));
@@ -50,6 +50,9 @@ impl Tls {
                 }
                 builder.with_root_certificates(roots).with_no_client_auth()
             }
+            (None, Encryption::Verified) => {
+                builder.with_root_certificates(default_roots()?).with_no_client_auth()
+            }
             _ => {
                 let verifier = Arc::new(AcceptAnyCertificate(provider.signature_verification_algorithms));
                 builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
@@ -57,6 +60,18 @@ impl Tls {
         };
         Ok(Self(Arc::new(config)))
     }
+}
+
+/// Returns the authorities in the file that PostgreSQL's own clients read, or else those of the system.
+fn default_roots() -> Result<RootCertStore> {
+    let file =
+        std::env::home_dir().map(|home| home.join(".postgresql/root.crt")).filter(|file| file.exists());
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(match file {
+        Some(file) => certificates(&file.display().to_string())?,
+        None => rustls_native_certs::load_native_certs().certs,
+    });
+    Ok(roots)
 }
 
 fn certificates(file: &str) -> Result<Vec<CertificateDer<'static>>> {
@@ -174,5 +189,42 @@ impl AsyncWrite for Encrypted {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio_rustls::{
+        TlsAcceptor,
+        rustls::{ServerConfig, pki_types::PrivateKeyDer},
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_self_signed_server_is_refused_unless_it_is_trusted_or_not_verified() {
+        let server = rcgen::generate_simple_self_signed(["db".to_owned()]).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, server.cert.pem()).unwrap();
+        let key = PrivateKeyDer::Pkcs8(server.signing_key.serialize_der().into());
+        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let acceptor = TlsAcceptor::from(Arc::new(
+            config.with_single_cert(vec![server.cert.der().clone()], key).unwrap(),
+        ));
+        let trusted = format!("ssl=true&sslrootcert={}", file.path().display());
+        for (host, parameters, is_accepted) in [
+            ("db", "ssl=true", false),
+            ("db", "sslmode=verify-full&ssl=true", false),
+            ("db", "sslmode=require", true),
+            ("db", &trusted, true),
+            ("other", &trusted, false),
+        ] {
+            let url = format!("jdbc:postgresql://{host}/shop?{parameters}").parse().unwrap();
+            let Handshake { connector, name } = Tls::of(&url).unwrap().make_tls_connect(host).unwrap();
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let (connected, _) = tokio::join!(connector.connect(name, near), acceptor.accept(far));
+            assert_eq!(connected.is_ok(), is_accepted, "{host} with {parameters}");
+        }
     }
 }

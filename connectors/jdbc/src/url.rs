@@ -3,6 +3,7 @@
 use std::{path::PathBuf, str::FromStr, time::Duration};
 
 use thalweg_connector_core::error::{Error, Result};
+use thalweg_graph::secret::has_password;
 use url::form_urlencoded;
 
 const PORT: u16 = 5432;
@@ -39,7 +40,7 @@ pub enum Encryption {
     Preferred,
     /// `require`: always use TLS, and verify the server only if `sslrootcert` is set.
     Required,
-    /// `verify-full`: always use TLS, and verify the certificate and host name.
+    /// `verify-full`, or `ssl=true`: always use TLS, and verify the certificate and host name.
     Verified,
 }
 
@@ -54,8 +55,13 @@ impl JdbcUrl {
         match name {
             "user" => self.user = Some(value),
             "password" => self.password = Some(value),
-            "ssl" if value == "true" => self.encryption = Encryption::Required,
-            "ssl" if value == "false" => self.encryption = Encryption::Disabled,
+            "ssl" => {
+                self.encryption = match value.to_ascii_lowercase().as_str() {
+                    "true" | "" => Encryption::Verified,
+                    "false" => Encryption::Disabled,
+                    _ => return Err(invalid("ssl", &value, "`true` or `false`")),
+                }
+            }
             "sslmode" => self.encryption = encryption(&value)?,
             "sslrootcert" => self.authorities = Some(value.into()),
             "connectTimeout" => {
@@ -66,8 +72,13 @@ impl JdbcUrl {
             "ApplicationName" => self.application_name = Some(value),
             "options" => self.options = Some(value),
             other => {
+                // It may be the end of a password with an `&`.
+                let parameter = match self.password {
+                    Some(_) => "a parameter after `password` (in which `&` is written `%26`)".to_owned(),
+                    None => format!("the parameter `{other}`"),
+                };
                 return Err(Error::Unsupported(format!(
-                    "the parameter `{other}` in `url` is not supported; expected one of `user`, \
+                    "{parameter} in `url` is not supported; expected one of `user`, \
                      `password`, `ssl`, `sslmode`, `sslrootcert`, `connectTimeout`, `currentSchema`, \
                      `ApplicationName` and `options`"
                 )));
@@ -113,6 +124,10 @@ impl FromStr for JdbcUrl {
             )));
         }
         let (address, parameters) = rest.split_once('?').unwrap_or((rest, ""));
+        if has_password(&format!("jdbc:{address}")) {
+            let message = "option `url` has a password before its `?`: use the option `password`";
+            return Err(Error::InvalidOption(message.to_owned()));
+        }
         let found = address.strip_prefix("//").and_then(|address| address.split_once('/'));
         let Some((hosts, database)) = found.filter(|(_, database)| !database.is_empty()) else {
             return Err(Error::InvalidOption(format!(
@@ -121,13 +136,11 @@ impl FromStr for JdbcUrl {
         };
         let hosts = hosts.split(',').map(host_and_port).collect::<Result<_>>()?;
         let mut url = Self { hosts, database: decoded(database), ..Self::default() };
-        for (name, value) in form_urlencoded::parse(parameters.as_bytes()) {
+        let mut parameters: Vec<_> = form_urlencoded::parse(parameters.as_bytes()).collect();
+        // As in the Java driver, `sslmode` overrides `ssl` wherever it stands.
+        parameters.sort_by_key(|(name, _)| name == "sslmode");
+        for (name, value) in parameters {
             url.parameter(&name, value.into_owned())?;
-        }
-        if url.encryption == Encryption::Verified && url.authorities.is_none() {
-            let message =
-                "`sslmode=verify-full` in `url` needs `sslrootcert`: a PEM file of trusted CA certificates";
-            return Err(Error::InvalidOption(message.to_owned()));
         }
         Ok(url)
     }
@@ -183,6 +196,28 @@ mod tests {
         assert!(parse_error("jdbc:postgresql://h").contains("no database"));
         assert!(parse_error("jdbc:postgresql://h:port/db").contains("`port`"));
         assert!(parse_error("jdbc:postgresql://h/db?loglevel=1").contains("`loglevel`"));
-        assert!(parse_error("jdbc:postgresql://h/db?sslmode=verify-full").contains("`sslrootcert`"));
+    }
+
+    #[test]
+    fn no_error_quotes_a_password() {
+        for rest in ["u:hunter2@h/db", "u:hunter2@h:1/db", "h/db;password=hunter2", "h/db?password=a&hunter2"]
+        {
+            let error = parse_error(&format!("jdbc:postgresql://{rest}"));
+            assert!(error.contains("`password`") && !error.contains("hunter2"), "{error}");
+        }
+    }
+
+    #[test]
+    fn ssl_means_verify_full_unless_there_is_an_sslmode() {
+        for (parameters, expected) in [
+            ("ssl=true", Encryption::Verified),
+            ("ssl", Encryption::Verified),
+            ("sslmode=verify-full&ssl=true", Encryption::Verified),
+            ("sslmode=verify-full&ssl=false", Encryption::Verified),
+            ("sslmode=require&ssl=true", Encryption::Required),
+        ] {
+            let url: JdbcUrl = format!("jdbc:postgresql://h/db?{parameters}").parse().unwrap();
+            assert_eq!(url.encryption, expected, "{parameters}");
+        }
     }
 }

@@ -54,6 +54,15 @@ impl ContainerSystem for LocalProcesses {
         let mut children = self.children.subscribe();
         // Another leader may have given up on a process that still runs here.
         let mut events: Vec<_> = children.borrow().states.keys().cloned().map(Event::Found).collect();
+        if self.orphans == Orphans::Stop {
+            // This spares the leader the wait for workers that have ended with an earlier JobManager process.
+            let earlier = link.containers.iter().filter(|grant| !grant.container.0.starts_with(&self.prefix));
+            events.extend(earlier.map(|grant| Event::Ended {
+                container: grant.container.clone(),
+                cause: Cause::Withdrawn,
+                reason: "its JobManager was restarted".to_owned(),
+            }));
+        }
         loop {
             if let Err(leadership_lost) = self.commit(&link, events).await {
                 return leadership_lost;

@@ -29,12 +29,13 @@ impl Leader {
         let config =
             ProcessConfig { program: program.into(), arguments, environment: Vec::new(), stop_timeout };
         let system = Arc::new(LocalProcesses::new(config, "host:1", Orphans::Stop));
+        let containers = fleet.containers().values().map(|held| held.grant.clone()).collect();
         let (sender, orders) = mpsc::unbounded_channel();
         let leader =
             Arc::new(Self { fleet: watch::Sender::new(fleet), orders: sender, retired: Mutex::default() });
         leader.apply(Change::TakeOver);
         let (job_managers, journal) = (watch::channel(hosts("other:2")).1, leader.clone());
-        let link = Link { notes: BTreeMap::new(), containers: Vec::new(), orders, job_managers, journal };
+        let link = Link { notes: BTreeMap::new(), containers, orders, job_managers, journal };
         let driver = system.clone();
         tokio::spawn(async move { driver.lead(link).await });
         (leader, system)
@@ -103,6 +104,19 @@ async fn a_launch_that_another_leader_began_is_not_repeated() {
     }
     let (leader, _) = Leader::start("/bin/sh", "exec sleep 600", fleet);
     leader.until_running(0).await;
+}
+
+#[tokio::test]
+async fn the_workers_of_an_earlier_process_have_ended_with_it() {
+    let mut fleet = Fleet::default();
+    let events = vec![Event::Started(ContainerId("local-other-1".to_owned()))];
+    let started = Change::Report(Report { events, ..Report::default() });
+    for change in [ask(&[(SMALL, "")]), granted("local-other-1", "localhost", SMALL), started] {
+        fleet.apply(fleet.tenure(), change).unwrap();
+    }
+    let (leader, _) = Leader::start("/bin/sh", "exec sleep 600", fleet);
+    leader.until_running(0).await;
+    assert_eq!(*leader.retired.lock().unwrap(), ["its JobManager was restarted"]);
 }
 
 #[cfg(target_os = "linux")]

@@ -26,6 +26,7 @@ impl Workers {
             slots_min: self.min.saturating_mul(policy.worker.slots),
             slots_max: self.max.saturating_mul(policy.worker.slots),
             locality_wait: Duration::ZERO,
+            awaits_inherited_workers: false,
             host_exclusion: Duration::ZERO,
             ..policy
         })

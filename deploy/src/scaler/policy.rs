@@ -24,6 +24,9 @@ pub struct Policy {
     pub idle_timeout: Duration,
     /// How long a worker may take from its grant to its registration.
     pub start_timeout: Duration,
+    /// Whether a new leader grants that time to a worker that an earlier leader started. Without a system that
+    /// reports the ends of such containers, it cannot tell a worker that starts from one that has exited.
+    pub awaits_inherited_workers: bool,
     /// With zero, no host is excluded.
     pub host_exclusion: Duration,
 }
@@ -57,6 +60,7 @@ impl Policy {
             locality_wait: options.get(&options::LOCALITY_WAIT)?,
             idle_timeout: options.get(&options::WORKER_IDLE_TIMEOUT)?,
             start_timeout: options.get(&options::WORKER_START_TIMEOUT)?,
+            awaits_inherited_workers: true,
             host_exclusion: options.get(&options::HOST_EXCLUSION)?,
         })
     }

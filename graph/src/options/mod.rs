@@ -5,6 +5,8 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::secret::masked_value;
+
 mod value;
 mod choice;
 mod keys;
@@ -73,6 +75,11 @@ impl Options {
     pub fn of_jobs(&self) -> Options {
         let options = self.0.iter().filter(|(name, _)| !is_operators(name));
         Options(options.map(|(name, value)| (name.clone(), value.clone())).collect())
+    }
+
+    /// Returns the options with their secrets masked.
+    pub fn masked(&self) -> Options {
+        self.0.iter().map(|(name, value)| (name, masked_value(name, value))).collect()
     }
 
     /// Returns the directories in `io.tmp.dirs`. An empty list means the system's temporary directory.

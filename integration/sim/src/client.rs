@@ -163,6 +163,13 @@ impl Client {
             match self.call(Method::GET, &format!("/v1/jobs/{job}/status"), "").await {
                 Ok((200, response)) => {
                     let status = response["status"].as_str().unwrap_or_default();
+                    if status == "FAILED" {
+                        let details = self.call(Method::GET, &format!("/v1/jobs/{job}"), "").await;
+                        let Ok((200, details)) = details else { continue };
+                        if details["failure"].to_string().contains("leaders were lost while they planned") {
+                            return Some("FAILED WITH ITS LEADERS".to_owned());
+                        }
+                    }
                     if matches!(status, "FINISHED" | "FAILED" | "CANCELED") {
                         return Some(status.to_owned());
                     }

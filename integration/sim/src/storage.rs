@@ -3,7 +3,7 @@
 //! Every call is delayed. While faults are being injected, some calls fail, and some take effect but lose
 //! their response.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -11,9 +11,9 @@ use rand::{Rng as _, rngs::StdRng};
 use thalweg_graph::{
     Failure, FailureKind, JobId,
     checkpoint::Manifest,
-    table::{Committable, SinkDescriptor},
+    table::{Committable, SinkDescriptor, SinkOutput},
 };
-use thalweg_scheduler::{CheckpointStorage, Committer};
+use thalweg_scheduler::{CheckpointStorage, Committer, catalogs::CatalogAccess};
 
 use crate::{event::Event, rows::Rows, world::World};
 
@@ -86,8 +86,16 @@ impl Storage {
 
 #[async_trait]
 impl Committer for Storage {
-    async fn commit(&self, job: JobId, _: &SinkDescriptor, staged: &[Committable]) -> Result<(), Failure> {
-        self.commit_rows(job, staged).await
+    async fn commit(
+        &self,
+        job: JobId,
+        outputs: &[SinkOutput],
+        _: Arc<dyn CatalogAccess>,
+    ) -> Result<(), Failure> {
+        for output in outputs {
+            self.commit_rows(job, &output.committables).await?;
+        }
+        Ok(())
     }
 
     async fn commit_checkpoint(

@@ -19,6 +19,7 @@ struct Ids {
     job: String,
     vertex: String,
     worker: String,
+    run: String,
 }
 
 impl Ids {
@@ -27,6 +28,7 @@ impl Ids {
             "{job}" | "{jobid}" | "{job_id}" | "{id}" if path.contains("/jobs") => self.job.clone(),
             "{vertex}" | "{vertexid}" | "{vertex_id}" => self.vertex.clone(),
             "{schedule}" => SCHEDULE.to_owned(),
+            "{run}" => self.run.clone(),
             "{catalog}" => "thalweg".to_owned(),
             "{worker}" | "{taskmanager}" | "{taskmanagerid}" | "{id}" => self.worker.clone(),
             "{subtask}" | "{index}" | "{subtaskindex}" | "{attempt}" | "{page}" | "{token}" => "0".to_owned(),
@@ -59,7 +61,7 @@ async fn run_job(cluster: &Cluster, script: &str) -> Ids {
                 let vertex = details["vertices"][0]["id"].as_str().unwrap().to_owned();
                 let workers = cluster.get("/v1/taskmanagers").await.unwrap();
                 let worker = workers["taskmanagers"][0]["id"].as_str().unwrap().to_owned();
-                return Ids { job, vertex, worker };
+                return Ids { job, vertex, worker, run: String::new() };
             }
             "FAILED" | "CANCELED" => panic!("{details}"),
             _ => tokio::task::yield_now().await,
@@ -70,12 +72,14 @@ async fn run_job(cluster: &Cluster, script: &str) -> Ids {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_response_matches_its_openapi_schema() {
     let cluster = shared_cluster().await;
-    let ids = run_job(&cluster, "SELECT count(*) FROM (VALUES (1), (2)) AS t (a)").await;
+    let mut ids = run_job(&cluster, "SELECT count(*) FROM (VALUES (1), (2)) AS t (a)").await;
     let script = "CREATE TABLE t (a INT) WITH ('connector' = 'blackhole'); INSERT INTO t VALUES (1)";
     let schedule = json!({ "name": SCHEDULE, "script": script, "cron": "0 0 29 2 *" });
     let made =
         reqwest::Client::new().post(cluster.url("/v1/schedules")).json(&schedule).send().await.unwrap();
     assert_eq!(made.status(), 201, "{}", made.text().await.unwrap());
+    let trigger = reqwest::Client::new().post(cluster.url(&format!("/v1/schedules/{SCHEDULE}/trigger")));
+    ids.run = trigger.send().await.unwrap().json::<Value>().await.unwrap()["run"].to_string();
     let description = cluster.get(DESCRIPTION).await.unwrap();
     let paths = description["paths"].as_object().expect("the description has paths");
     let mut checked = 0;

@@ -1,6 +1,7 @@
 //! Tests against a real HDFS. The test in this file checks the HDFS test setup itself.
 
 mod closing;
+mod commits;
 mod data_node;
 mod file_system;
 mod name_service;

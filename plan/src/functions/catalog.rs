@@ -15,7 +15,7 @@ use datafusion::{
 use super::{
     aggregate,
     builtin::{Builtin, Family},
-    collection, conditional,
+    canonical, collection, conditional,
     conversion::{self, CastRewrite, NamedCasts},
     declared::TypedCall,
     hash, json, math,
@@ -61,6 +61,9 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     }
     for function in temporal::clock_batch_functions() {
         registry.register_udf(function.into_udf())?;
+    }
+    for function in canonical::functions() {
+        registry.register_udf(function)?;
     }
     for function in TypedCall::ALL {
         registry.register_udf(function.into_udf())?;

@@ -162,3 +162,14 @@ pub(super) fn write_fraction(date_time: NaiveDateTime, digits: usize, out: &mut 
     push_padded((date_time.nanosecond() / 10_u32.pow(9 - known as u32)).into(), known, out);
     out.extend(std::iter::repeat_n('0', digits - known));
 }
+
+/// Returns the finest of `types`, if all but NULL are times and their units differ.
+pub fn common_time(types: &[DataType]) -> Option<DataType> {
+    let unit = |time: &DataType| match time {
+        DataType::Time32(unit) | DataType::Time64(unit) => Some(*unit),
+        _ => None,
+    };
+    let known = || types.iter().filter(|given| !given.is_null());
+    let finest = known().max_by_key(|time| unit(time))?;
+    (known().all(|time| unit(time).is_some()) && known().any(|time| time != finest)).then(|| finest.clone())
+}

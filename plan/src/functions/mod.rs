@@ -16,6 +16,7 @@ mod exact;
 mod shortest;
 pub mod builtin;
 pub mod reuse;
+pub mod canonical;
 pub mod zone;
 pub mod date_time;
 pub mod ticks;

@@ -1,6 +1,18 @@
-//! Internal functions that rewrites of subqueries and set operations put into a plan.
+//! Internal functions that rewrites of subqueries, set operations and expressions put into a plan.
 
-use arrow::{array::ArrayRef, datatypes::DataType};
+use std::sync::Arc;
+
+use arrow::{
+    array::ArrayRef,
+    compute::{
+        and_kleene, is_not_null,
+        kernels::{
+            cmp::{gt_eq, lt_eq},
+            zip::zip,
+        },
+    },
+    datatypes::DataType,
+};
 use datafusion::{
     common::{Result, exec_err, plan_datafusion_err},
     logical_expr::Expr,
@@ -10,7 +22,7 @@ use super::{argument::Call, builtin::Builtin};
 
 /// Returns the functions, for registration.
 pub fn functions() -> Vec<Builtin> {
-    vec![opaque_function(), single_value_function()]
+    vec![opaque_function(), single_value_function(), between_function(), coalesce_function()]
 }
 
 /// Returns `value` unchanged, but hides from the optimizer what it is: the result is nullable and is no key.
@@ -20,6 +32,37 @@ pub fn opaque(value: Expr) -> Expr {
 
 fn opaque_function() -> Builtin {
     Builtin::internal("opaque", |call| call.column(0))
+        .takes_checked(|types| Ok(types.to_vec()))
+        .returns_by(first)
+}
+
+/// Returns `value BETWEEN low AND high` in a form that evaluates `value` once.
+pub fn between_once(value: Expr, low: Expr, high: Expr) -> Expr {
+    between_function().into_udf().call(vec![value, low, high])
+}
+
+fn between_function() -> Builtin {
+    let is_between = |call: &Call| -> Result<ArrayRef> {
+        let value = call.column(0)?;
+        Ok(Arc::new(and_kleene(&gt_eq(&value, &call.column(1)?)?, &lt_eq(&value, &call.column(2)?)?)?))
+    };
+    Builtin::internal("between_once", is_between)
+        .takes_checked(|types| Ok(types.to_vec()))
+        .returns_by(|_| Ok(DataType::Boolean))
+}
+
+/// Returns `COALESCE` of the values in a form that evaluates each once.
+pub fn coalesce_once(values: Vec<Expr>) -> Expr {
+    let function = coalesce_function().into_udf();
+    values.into_iter().reduce(|value, other| function.call(vec![value, other])).unwrap_or_default()
+}
+
+fn coalesce_function() -> Builtin {
+    let first_known = |call: &Call| -> Result<ArrayRef> {
+        let value = call.column(0)?;
+        Ok(zip(&is_not_null(&value)?, &value, &call.column(1)?)?)
+    };
+    Builtin::internal("coalesce_once", first_known)
         .takes_checked(|types| Ok(types.to_vec()))
         .returns_by(first)
 }

@@ -103,7 +103,12 @@ fn apply_to_hash_join(join: &HashJoinExec, side: JoinSide, strategy: JoinStrateg
     let can_swap = !swap || join.join_type().supports_swap() && !join.null_aware;
     Ok(match strategy {
         // A null-aware anti join depends on all rows of the other side, which a merge does not see at once.
-        JoinStrategy::ShuffleMerge if !join.null_aware => Some(sort_merge(join)?),
+        // DataFusion's merge ignores a condition that reads no column.
+        JoinStrategy::ShuffleMerge
+            if !join.null_aware && join.filter().is_none_or(|filter| !filter.column_indices().is_empty()) =>
+        {
+            Some(sort_merge(join)?)
+        }
         JoinStrategy::ShuffleHash if can_swap => {
             Some(with_build_side(join, swap, PartitionMode::Partitioned)?)
         }

@@ -17,12 +17,13 @@ use datafusion::{
 };
 
 use guards::{
-    GuardedAggregateStatistics, GuardedFilterPushdown, GuardedPushDownFilter, NotInWithoutNulls,
-    NullSafeKeys, PaddedColumns, RemoveFalseKeys, SeparateInLists, SoundOrderings,
+    CanonicalFloats, GuardedAggregateStatistics, GuardedEmptyRelations, GuardedFilterPushdown,
+    GuardedPushDownFilter, NotInWithoutNulls, NullPeers, NullSafeKeys, PaddedColumns, RemoveFalseKeys,
+    SeparateInLists, SoundOrderings, SoundSimplifications,
 };
 
 pub use filter_constants::FilterConstants;
-pub use guards::remove_false_keys;
+pub use guards::{canonical_operands, remove_false_keys};
 pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
 pub use partitionwise_union::PartitionwiseUnions;
@@ -36,7 +37,10 @@ type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 /// The logical and physical rules that still run if `table.optimizer.enabled` is false. Without them, a plan
 /// has nodes that cannot be executed, stale schemas or inputs that are not partitioned as required.
 pub(crate) const REQUIRED: &[&str] = &[
+    "canonical_constants",
     "separate_in_lists",
+    "sound_simplifications",
+    "sound_batch_simplifications",
     "simplify_expressions",
     "replace_distinct_aggregate",
     "decorrelate_predicate_subquery",
@@ -46,6 +50,7 @@ pub(crate) const REQUIRED: &[&str] = &[
     "extract_equijoin_predicate",
     "remove_false_keys",
     "optimize_projections",
+    "canonical_floats",
     "OutputRequirements",
     "join_selection",
     "join_hints",
@@ -54,16 +59,23 @@ pub(crate) const REQUIRED: &[&str] = &[
     "padded_columns",
     "sound_orderings",
     "EnsureRequirements",
+    "null_peers",
     "EnsureCooperative",
     "SanityCheckPlan",
 ];
 
 /// Returns DataFusion's logical rules together with this crate's.
 pub fn logical_rules() -> Vec<LogicalRule> {
-    let mut rules: Vec<LogicalRule> = vec![Arc::new(FilterConstants)];
+    let mut rules: Vec<LogicalRule> = vec![Arc::new(CanonicalFloats::Constants), Arc::new(FilterConstants)];
     for rule in Optimizer::new().rules {
         let guarded: Vec<LogicalRule> = match rule.name() {
-            "simplify_expressions" => vec![Arc::new(SeparateInLists), rule],
+            "simplify_expressions" => vec![
+                Arc::new(SoundSimplifications::Values),
+                Arc::new(SoundSimplifications::Batch),
+                Arc::new(SeparateInLists),
+                rule,
+            ],
+            "propagate_empty_relation" => vec![Arc::new(GuardedEmptyRelations::default())],
             "decorrelate_predicate_subquery" => vec![rule, Arc::new(NotInWithoutNulls)],
             "eliminate_cross_join" => vec![Arc::new(NullSafeKeys::Release), rule],
             "push_down_filter" => {
@@ -77,6 +89,7 @@ pub fn logical_rules() -> Vec<LogicalRule> {
         };
         rules.extend(guarded);
     }
+    rules.push(Arc::new(CanonicalFloats::All));
     rules
 }
 
@@ -96,6 +109,8 @@ fn common_rules() -> Vec<Rule> {
     rules.splice(join_selection + 1..join_selection + 1, ours);
     rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
+    let cooperative = rules.iter().position(|rule| rule.name() == "EnsureCooperative");
+    rules.insert(cooperative.unwrap_or(rules.len()), Arc::new(NullPeers));
     if let Some(rule) = rules.iter_mut().find(|rule| rule.name() == "aggregate_statistics") {
         *rule = Arc::new(GuardedAggregateStatistics::default());
     }

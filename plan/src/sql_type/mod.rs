@@ -12,7 +12,7 @@ use std::fmt;
 
 pub use self::{
     arrow::{UnsupportedType, columns, schema},
-    parse::{InvalidType, next_type, split_shift_right},
+    parse::{InvalidType, TYPE_DEPTH_MAX, next_type, split_shift_right},
 };
 
 /// A Flink SQL data type. Top-level nullability is stored separately.

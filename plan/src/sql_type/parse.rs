@@ -14,6 +14,8 @@ use crate::words::{NOT_YET, take_word, take_words};
 
 use super::{Element, IntervalKind, RowField, SqlType};
 
+/// The limit on arrays, maps and rows within each other. Types are cloned and dropped on ordinary stacks.
+pub const TYPE_DEPTH_MAX: usize = 100;
 /// The length that makes `VARCHAR` a `STRING` and `VARBINARY` a `BYTES`.
 const MAX_LENGTH: u64 = i32::MAX as u64;
 const MAX_DECIMAL_PRECISION: u64 = 38;
@@ -104,14 +106,29 @@ pub fn split_shift_right(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 
 /// Parses the type at the parser's position. The tokens must have gone through [`split_shift_right`].
 pub fn next_type(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
+    nested_type(parser, 0)
+}
+
+/// Parses a type within `outer` arrays, maps and rows.
+fn nested_type(parser: &mut Parser<'_>, outer: usize) -> Result<SqlType, ParserError> {
     let token = parser.peek_token();
+    let start = token.span.start;
+    let too_deep = || {
+        let advice = "use STRING for its inner levels";
+        Err(ParserError::ParserError(format!(
+            "a type nests more than {TYPE_DEPTH_MAX} levels: {advice}{start}"
+        )))
+    };
+    if outer > TYPE_DEPTH_MAX {
+        return too_deep();
+    }
     let Token::Word(word) = &token.token else { return parser.expected("a type", token) };
     if word.quote_style.is_some() {
         return parser.expected("a type", token);
     }
     let name = word.value.to_uppercase();
     parser.next_token();
-    let mut sql_type = named_type(parser, &name, token)?;
+    let mut sql_type = named_type(parser, &name, token, outer + 1)?;
     // `INT ARRAY` is the postfix form of `ARRAY<INT>`.
     loop {
         sql_type = if take_word(parser, "ARRAY") {
@@ -121,10 +138,22 @@ pub fn next_type(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
         } else {
             return Ok(sql_type);
         };
+        if outer + levels(&sql_type) > TYPE_DEPTH_MAX {
+            return too_deep();
+        }
     }
 }
 
-fn named_type(parser: &mut Parser<'_>, name: &str, token: TokenWithSpan) -> Result<SqlType, ParserError> {
+fn levels(sql_type: &SqlType) -> usize {
+    sql_type.children().iter().map(|child| 1 + levels(&child.sql_type)).max().unwrap_or(0)
+}
+
+fn named_type(
+    parser: &mut Parser<'_>,
+    name: &str,
+    token: TokenWithSpan,
+    outer: usize,
+) -> Result<SqlType, ParserError> {
     Ok(match name {
         "NULL" => SqlType::Null,
         "BOOLEAN" => SqlType::Boolean,
@@ -153,10 +182,10 @@ fn named_type(parser: &mut Parser<'_>, name: &str, token: TokenWithSpan) -> Resu
         "TIMESTAMP" => timestamp(parser)?,
         "TIMESTAMP_LTZ" => SqlType::TimestampLtz(time_precision(parser)?.unwrap_or(6)),
         "INTERVAL" => interval(parser)?,
-        "ARRAY" => SqlType::Array(Box::new(single_element(parser)?)),
-        "MAP" => map(parser)?,
-        "MULTISET" => multiset(single_element(parser)?),
-        "ROW" => row(parser)?,
+        "ARRAY" => SqlType::Array(Box::new(single_element(parser, outer)?)),
+        "MAP" => map(parser, outer)?,
+        "MULTISET" => multiset(single_element(parser, outer)?),
+        "ROW" => row(parser, outer)?,
         _ => return unknown_type(name, &token),
     })
 }
@@ -214,18 +243,18 @@ fn interval_unit(parser: &mut Parser<'_>) -> Result<IntervalKind, ParserError> {
     Ok(kind)
 }
 
-fn single_element(parser: &mut Parser<'_>) -> Result<Element, ParserError> {
+fn single_element(parser: &mut Parser<'_>, outer: usize) -> Result<Element, ParserError> {
     parser.expect_token(&Token::Lt)?;
-    let element = element(parser)?;
+    let element = element(parser, outer)?;
     parser.expect_token(&Token::Gt)?;
     Ok(element)
 }
 
-fn map(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
+fn map(parser: &mut Parser<'_>, outer: usize) -> Result<SqlType, ParserError> {
     parser.expect_token(&Token::Lt)?;
-    let key = element(parser)?;
+    let key = element(parser, outer)?;
     parser.expect_token(&Token::Comma)?;
-    let value = element(parser)?;
+    let value = element(parser, outer)?;
     parser.expect_token(&Token::Gt)?;
     Ok(SqlType::Map(Box::new(key), Box::new(value)))
 }
@@ -235,7 +264,7 @@ fn multiset(element: Element) -> SqlType {
     SqlType::Map(Box::new(element), Box::new(Element { sql_type: SqlType::Int, nullable: false }))
 }
 
-fn row(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
+fn row(parser: &mut Parser<'_>, outer: usize) -> Result<SqlType, ParserError> {
     let close = if parser.consume_token(&Token::LParen) {
         Token::RParen
     } else {
@@ -244,7 +273,7 @@ fn row(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     };
     let fields = parser.parse_comma_separated(|parser| {
         let name = parser.parse_identifier()?.value;
-        let field = RowField { name, element: element(parser)? };
+        let field = RowField { name, element: element(parser, outer)? };
         // A field comment is accepted and discarded.
         if matches!(parser.peek_token_ref().token, Token::SingleQuotedString(_)) {
             parser.next_token();
@@ -255,8 +284,8 @@ fn row(parser: &mut Parser<'_>) -> Result<SqlType, ParserError> {
     Ok(SqlType::Row(fields))
 }
 
-fn element(parser: &mut Parser<'_>) -> Result<Element, ParserError> {
-    let sql_type = next_type(parser)?;
+fn element(parser: &mut Parser<'_>, outer: usize) -> Result<Element, ParserError> {
+    let sql_type = nested_type(parser, outer)?;
     let nullable = !take_words(parser, &["NOT", "NULL"]);
     if nullable {
         take_word(parser, "NULL");

@@ -11,6 +11,8 @@ use super::Error;
 
 /// Matches the SQL parser's limit on the size of a script.
 const SCRIPT_BYTES_MAX: u64 = 16 << 20;
+/// The limit on all scripts of an archive together, unpacked.
+const UNPACKED_BYTES_MAX: usize = 64 << 20;
 const ENTRIES_MAX: u16 = 10_000;
 /// Starts the "end of central directory" record, which holds the entry count (APPNOTE.TXT, 4.3.16).
 const END_SIGNATURE: [u8; 4] = *b"PK\x05\x06";
@@ -92,9 +94,14 @@ fn list_archive(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error
         }
     }
     // Read every script, so that an unreadable one fails the upload rather than a later run.
+    let mut unpacked = 0;
     for script in &scripts {
         let entry = archive.by_name(script).map_err(|error| archive_error(name, error))?;
-        read_text(entry, script)?;
+        unpacked += read_text(entry, script)?.len();
+        if unpacked > UNPACKED_BYTES_MAX {
+            let reason = format!("its scripts unpack to more than {UNPACKED_BYTES_MAX} bytes; split it");
+            return Err(archive_error(name, reason));
+        }
     }
     match scripts.is_empty() {
         true => Err(Error::NoScript(name.to_owned())),

@@ -202,3 +202,13 @@ async fn an_outage_is_reported_and_corrupt_metadata_hides_only_its_artifact() {
     shared.files.lock().insert(format!("{}.json", a.id), "{".into());
     assert_eq!(member(&shared, &[]).list().await.unwrap(), [b]);
 }
+
+#[tokio::test]
+async fn an_archive_that_unpacks_too_large_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = vec![b' '; 13 << 20];
+    let archive = zip(&["1.sql", "2.sql", "3.sql", "4.sql", "5.sql"].map(|name| (name, &script[..])));
+    let error = upload(&open(folder.path(), &[]), "scripts.zip", &archive).await.unwrap_err();
+    assert!(error.to_string().contains("unpack to more than 67108864 bytes"), "{error}");
+    assert_eq!(files(folder.path()), 0);
+}

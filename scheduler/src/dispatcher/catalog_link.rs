@@ -10,13 +10,13 @@ use std::{
 
 use async_trait::async_trait;
 use thalweg_graph::{
-    SqlError,
+    JobId, SqlError,
     catalog::{self, Change, Contents},
     sql_error::SqlErrorCode,
 };
 use tokio::sync::mpsc::WeakSender;
 
-use super::{DispatcherHandle, Error, input::Input, request::Request};
+use super::{DispatcherHandle, Error, driver::Driver, input::Input, request::Request};
 use crate::{
     catalogs::{Author, CatalogAccess, Catalogs, Command, Purpose, Refusal, Step},
     result_store::ResultStore,
@@ -58,6 +58,19 @@ impl DispatcherHandle {
     }
 }
 
+impl Driver {
+    /// Returns access to the lasting catalogs for the commit of a job, in the name of the job's script.
+    pub(super) fn catalogs_of(&self, job: JobId) -> Arc<CatalogLink> {
+        let script = self.cluster.state.job(job).and_then(|record| record.script);
+        Arc::new(CatalogLink {
+            inputs: self.inbox.clone(),
+            results: self.results.clone(),
+            author: script.map(Author::Script),
+            is_cut: AtomicBool::new(false),
+        })
+    }
+}
+
 impl CatalogLink {
     fn new(dispatcher: &DispatcherHandle, author: Option<Author>) -> Self {
         let (inputs, results) = (dispatcher.inputs.downgrade(), dispatcher.results.clone());
@@ -67,6 +80,12 @@ impl CatalogLink {
     /// Returns whether a call failed because this JobManager no longer leads. That is no fault of the script.
     pub(crate) fn is_cut(&self) -> bool {
         self.is_cut.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether this JobManager leads, and no call has failed because it did not.
+    pub(crate) async fn leads(&self) -> bool {
+        let Ok(dispatcher) = self.dispatcher() else { return false };
+        dispatcher.with_catalogs(|_| ()).await.is_ok() && !self.is_cut()
     }
 
     fn dispatcher(&self) -> Result<DispatcherHandle, SqlError> {

@@ -30,7 +30,7 @@ use thalweg_graph::{
     TaskDescriptor, Term, WorkerId,
     checkpoint::{CompletedCheckpoint, Manifest},
     options,
-    table::SinkOutput,
+    table::{SinkOutput, TablePath},
 };
 use thalweg_rpc::ToWorker;
 
@@ -325,15 +325,26 @@ impl Cluster {
         self.grant_slots(now);
     }
 
-    /// Handles the completion of [`Effect::RollBackOutput`], which is best effort. Deletes the corrupt
-    /// checkpoint, so that no job can restore from it.
-    pub fn output_rolled_back(&mut self, job: JobId, damaged: &CompletedCheckpoint, now: Timestamp) {
+    /// Handles the result of [`Effect::RollBackOutput`]. After a success, deletes the corrupt checkpoint, so
+    /// that no job can restore from it.
+    pub fn output_rolled_back(
+        &mut self,
+        job: JobId,
+        damaged: &CompletedCheckpoint,
+        outcome: Result<Vec<TablePath>, Failure>,
+        now: Timestamp,
+    ) {
         let checkpoint = damaged.checkpoint;
-        self.propose(Command::OutputRolledBack { job, checkpoint });
-        let kept = self.state.job(job).into_iter().flat_map(|record| &record.checkpoints);
-        let kept = kept.map(|kept| kept.manifest.clone()).collect();
-        self.effects.push(Effect::RemoveCheckpoint(job, damaged.manifest.clone(), kept));
-        self.dispatch_event(job, Event::OutputRolledBack(checkpoint), now);
+        if outcome.is_ok() {
+            self.propose(Command::OutputRolledBack { job, checkpoint });
+        }
+        // A savepoint belongs to the user.
+        if outcome.is_ok() && !damaged.savepoint {
+            let kept = self.state.job(job).into_iter().flat_map(|record| &record.checkpoints);
+            let kept = kept.map(|kept| kept.manifest.clone()).collect();
+            self.effects.push(Effect::RemoveCheckpoint(job, damaged.manifest.clone(), kept));
+        }
+        self.dispatch_event(job, Event::OutputRolledBack(checkpoint, outcome), now);
         self.grant_slots(now);
     }
 
@@ -511,7 +522,7 @@ impl Cluster {
             Action::DropResult(attempt) => self.effects.push(Effect::DropResult(attempt)),
             Action::AdoptSlot { worker, allocation } => self.resources.adopt(job, &worker, allocation),
             Action::NoteRestart { generation, restarts, restored } => {
-                self.propose(Command::RestartJob { job, generation, restarts, restored });
+                self.propose(Command::RestartJob { job, generation, restarts, restored, plannings: None });
             }
             Action::DecideEnd { status, failure } => {
                 self.propose(Command::DecideEnd { job, status, failure });
@@ -569,7 +580,7 @@ impl Cluster {
     /// Releases the job's slots and proposes `EndJob`. `ended` runs when that command is applied.
     fn end(&mut self, job: JobId, end: JobEnd, now: Timestamp) {
         self.resources.forget_job(job);
-        self.propose(Command::EndJob { job, end, at: now, ended_max: self.ended_max });
+        self.propose(Command::EndJob { job, end, at: now, ended_max: self.ended_max, files: None });
     }
 
     /// Archives a job and drops its master, after the quorum has recorded the job's end.
@@ -656,8 +667,8 @@ impl Cluster {
     }
 
     /// Returns the earlier submission that used this idempotency key, if any.
-    pub fn used_key(&self, key: &str) -> Option<&KeyRecord> {
-        self.state.key(key)
+    pub fn used_key(&self, key: &str, now: Timestamp) -> Option<&KeyRecord> {
+        self.state.key(key, now)
     }
 
     /// Returns the job's current status, or `None` if the job is unknown.

@@ -12,7 +12,7 @@ use thalweg_graph::{
 };
 use tokio::{sync::mpsc, time};
 
-use super::input::Input;
+use super::{catalog_link::CatalogLink, input::Input};
 use crate::{checkpoint_storage::CheckpointStorage, committer::Committer};
 
 /// Attempts per operation, including the first.
@@ -26,17 +26,22 @@ const TRY_TIMEOUT: Duration = Duration::from_secs(300);
 /// background.
 const ABORT_WAIT: Duration = Duration::from_secs(10);
 
-/// Commits the final output of all sinks and reports `Input::Committed`.
+/// Commits the final output of all sinks, or undoes the commit of all. Reports `Input::Committed`.
 pub(super) fn spawn_commit(
     job: JobId,
     sinks: Vec<SinkOutput>,
     committer: Arc<dyn Committer>,
+    catalogs: Arc<CatalogLink>,
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
         let committing = catch_panic("the commit", async move {
-            for SinkOutput { sink, committables } in &sinks {
-                retry(job, "commit", || committer.commit(job, sink, committables)).await?;
+            if let Err(failure) =
+                retry(job, "commit", || committer.commit(job, &sinks, catalogs.clone())).await
+            {
+                // A former leader leaves the commit to the next one, which may be able to finish it.
+                let leads = catalogs.leads().await;
+                return Err(if leads { undo(job, &sinks, &*committer, failure).await } else { failure });
             }
             // If checkpoints already committed all of a sink's output, only its staging directories are left.
             // Aborting deletes them.
@@ -47,6 +52,16 @@ pub(super) fn spawn_commit(
         });
         report(&inbox, Input::Committed(job, committing.await)).await;
     });
+}
+
+/// Undoes a commit that has failed. Returns its failure, extended by what could not be undone.
+async fn undo(job: JobId, sinks: &[SinkOutput], committer: &dyn Committer, mut failure: Failure) -> Failure {
+    for SinkOutput { sink, .. } in sinks {
+        if let Err(left) = retry(job, "undo", || committer.undo(job, sink)).await {
+            failure.message = format!("{}; {}", failure.message, left.message);
+        }
+    }
+    failure
 }
 
 /// Commits a checkpoint's output and reports `Input::CheckpointCommitted`. `savepoint` is the checkpoint's
@@ -166,10 +181,10 @@ pub(super) async fn abort(job: JobId, sink: &SinkDescriptor, committer: &dyn Com
 }
 
 /// Runs `work` in its own task, so that a panic in a connector becomes a `Failure`.
-pub(super) async fn catch_panic(
+pub(super) async fn catch_panic<T: Send + 'static>(
     operation: &str,
-    work: impl Future<Output = Result<(), Failure>> + Send + 'static,
-) -> Result<(), Failure> {
+    work: impl Future<Output = Result<T, Failure>> + Send + 'static,
+) -> Result<T, Failure> {
     let ended = tokio::spawn(work).await;
     ended.unwrap_or_else(|error| {
         Err(Failure::new(FailureKind::Internal, format!("{operation} stopped: {error}")))

@@ -46,10 +46,10 @@ impl Deliveries {
 
 async fn attempt(notifier: &dyn Notifier, delivery: &Delivery) -> Result<(), Undelivered> {
     let target = Target::parse(&delivery.notice.to).map_err(Undelivered::for_good)?;
-    notifier.deliver(&target, &Message::new(&delivery.schedule, &delivery.notice)).await
+    notifier.deliver(&target, &Message::new(&delivery.schedule, &delivery.notice, delivery.zone)).await
 }
 
-fn log(Delivery { schedule, notice }: &Delivery, failure: Option<&Undelivered>) {
+fn log(Delivery { schedule, notice, .. }: &Delivery, failure: Option<&Undelivered>) {
     let (schedule, run, event, to) =
         (&schedule.name, notice.run, notice.receipt.event.name(), &notice.receipt.to);
     match failure {

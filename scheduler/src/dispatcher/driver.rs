@@ -64,6 +64,8 @@ pub(crate) struct Driver {
     pub(super) planner: Arc<dyn Planner>,
     /// Limits how many statements are planned concurrently, so that planning leaves a core for other work.
     pub(super) planning: Arc<Semaphore>,
+    /// Has a new leader resume scripts one at a time.
+    pub(super) resuming: Arc<Semaphore>,
     /// Limit on jobs that are waiting or running.
     pub(super) open_jobs_max: usize,
     pub(super) results: Arc<ResultStore>,
@@ -126,6 +128,7 @@ impl Driver {
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         Self {
             planning: Arc::new(Semaphore::new(cores.saturating_sub(1).max(1))),
+            resuming: Arc::new(Semaphore::new(1)),
             open_jobs_max,
             quorum,
             tokens,
@@ -199,7 +202,7 @@ impl Driver {
                 return;
             }
             for mut command in proposals {
-                schedule_runs::date_end(self, &mut command);
+                schedule_runs::complete_end(self, &mut command);
                 // The result can be ignored. A rejection means that the command is obsolete, and lost
                 // leadership arrives as a separate input.
                 self.propose(command, Box::new(|_| {}), now);
@@ -303,7 +306,9 @@ impl Driver {
             Input::OutputRecovered(job, outcome) => self.cluster.output_recovered(job, outcome, now),
             // The next leader repeats the rollback.
             Input::OutputRolledBack(..) if !self.cluster.leads() => {}
-            Input::OutputRolledBack(job, damaged) => self.cluster.output_rolled_back(job, &damaged, now),
+            Input::OutputRolledBack(job, damaged, outcome) => {
+                self.cluster.output_rolled_back(job, &damaged, outcome, now);
+            }
             Input::ResultAbandoned(job) => self.cancel_unread(job, now),
             Input::ManageContainers(system, policy) => {
                 self.cluster.manage_containers(system.name(), policy);
@@ -370,7 +375,18 @@ impl Driver {
             Request::Cancel(job, reply) => {
                 let decided =
                     |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                self.propose(Command::CancelJob { job }, Box::new(decided), now);
+                // From the last to the first, so that none starts, or fails as not run, in between.
+                let mut jobs = self.cluster.state.cancelled_with(job);
+                let first = jobs.remove(0);
+                for job in jobs.into_iter().rev() {
+                    self.propose(Command::CancelJob { job }, Box::new(|_| {}), now);
+                }
+                self.propose(Command::CancelJob { job: first }, Box::new(decided), now);
+            }
+            Request::NotePlannings(job, count, reply) => {
+                let decided =
+                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
+                self.propose(Command::note_plannings(job, count), Box::new(decided), now);
             }
             Request::Savepoint(job, savepoint, reply) => match self.cluster.savepoint_command(job, savepoint)
             {
@@ -481,7 +497,8 @@ impl Driver {
                 Effect::Send(session, message) => self.send(session, message),
                 Effect::Close(session) => drop(self.outboxes.remove(&session)),
                 Effect::Commit(job, sinks) => {
-                    commit::spawn_commit(job, sinks, self.committer.clone(), self.inbox.clone());
+                    let (committer, catalogs) = (self.committer.clone(), self.catalogs_of(job));
+                    commit::spawn_commit(job, sinks, committer, catalogs, self.inbox.clone());
                 }
                 Effect::Abort(job, sinks) => {
                     commit::spawn_abort(job, sinks, self.committer.clone(), self.inbox.clone());
@@ -499,7 +516,10 @@ impl Driver {
                 }
                 Effect::RollBackOutput(job, damaged) => {
                     let (committer, storage) = (self.committer.clone(), self.storage.clone());
-                    rollback::spawn(job, damaged, committer, storage, self.inbox.clone());
+                    let record = self.cluster.state.job(job);
+                    let known = record.filter(|record| record.committed.contains_key(&damaged.checkpoint));
+                    let output = known.map(|record| record.output_since_checkpoint());
+                    rollback::spawn(job, damaged, output, committer, storage, self.inbox.clone());
                 }
                 Effect::RecoverOutput(job, manifest, sinks, running) => {
                     let (committer, storage) = (self.committer.clone(), self.storage.clone());

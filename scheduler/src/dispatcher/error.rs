@@ -92,6 +92,8 @@ pub enum Error {
     TooManyTokens(usize),
     #[error("{0} jobs are already waiting or running, the most that `{name}` allows; send the script again later", name = options::OPEN_JOBS_MAX.name)]
     TooManyJobs(usize),
+    #[error("`{field}` is {bytes} bytes long, at most {max} are allowed: shorten it")]
+    LongField { field: &'static str, bytes: usize, max: usize },
     #[error(transparent)]
     Schedule(#[from] schedules::Refusal),
     #[error(transparent)]
@@ -168,6 +170,7 @@ impl Error {
             Error::Sql(error) => error.code.as_str(),
             Error::KeyReused(_) => "idempotency-key-reused",
             Error::TooManyJobs(_) => "too-many-jobs",
+            Error::LongField { .. } => "long-field",
             Error::TokenExists(_) => "token-exists",
             Error::UnknownToken(_) => "unknown-token",
             Error::TooManyTokens(_) => "too-many-tokens",

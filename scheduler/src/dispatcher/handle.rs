@@ -72,8 +72,15 @@ impl DispatcherHandle {
     }
 
     /// Requests that a job be cancelled. Has no effect if the job has ended or has started its final commit.
+    /// The last job of a script stands for the script, so the jobs before it are cancelled with it.
     pub async fn cancel(&self, job: JobId) -> Result<(), Error> {
-        self.call(|reply| Request::Cancel(job, reply)).await
+        let response = self.call(|reply| Request::Cancel(job, reply)).await;
+        self.or_in_history(job, response, |_| Some(())).await
+    }
+
+    /// Records how many leaders have begun to plan the script of `job`, and have not finished.
+    pub(super) async fn note_plannings(&self, job: JobId, count: u32) -> Result<(), Error> {
+        self.call(|reply| Request::NotePlannings(job, count, reply)).await
     }
 
     /// Requests a savepoint of a streaming job. Poll [`savepoint_status`](Self::savepoint_status) for the

@@ -8,7 +8,9 @@ use thalweg_deploy::{
     scaler::Policy,
     system::{ContainerSystem, LeadershipLost, Report},
 };
-use thalweg_graph::{CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint};
+use thalweg_graph::{
+    CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint, table::TablePath,
+};
 use thalweg_rpc::{Registration, ToLeader, ToWorker};
 use tokio::sync::{mpsc, oneshot};
 
@@ -73,8 +75,8 @@ pub(crate) enum Input {
     CheckpointStored(JobId, CheckpointId, Result<(), Failure>),
     /// The result of `Effect::CommitCheckpoint`.
     CheckpointCommitted(JobId, CheckpointId, Result<(), Failure>),
-    /// The rollback of a corrupt checkpoint's output (`Effect::RollBackOutput`) ended, successfully or not.
-    OutputRolledBack(JobId, CompletedCheckpoint),
+    /// The result of `Effect::RollBackOutput`: the tables whose sinks cannot roll back.
+    OutputRolledBack(JobId, CompletedCheckpoint, Result<Vec<TablePath>, Failure>),
     /// The result of `Effect::RecoverOutput`.
     OutputRecovered(JobId, Result<(), Failure>),
     /// The result of `Effect::LoadGraph`.

@@ -105,7 +105,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::testing::sink;
+    use crate::{catalogs::CatalogAccess, testing::sink};
 
     #[derive(Debug, Clone, PartialEq, Eq)]
     enum Call {
@@ -121,7 +121,7 @@ mod tests {
 
     #[async_trait]
     impl Committer for World {
-        async fn commit(&self, _: JobId, _: &SinkDescriptor, _: &[Committable]) -> Result<(), Failure> {
+        async fn commit(&self, _: JobId, _: &[SinkOutput], _: Arc<dyn CatalogAccess>) -> Result<(), Failure> {
             Err(Failure::new(FailureKind::Internal, "the job has not ended"))
         }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_graph::{
     JobGraph, JobId, JobStatus, Options, VertexId,
     options::{self, InvalidValue},
+    parameters::Parameters,
 };
 use tokio::sync::{oneshot, watch};
 
@@ -20,6 +21,11 @@ use crate::view::{
     VertexEventTime, WorkerDetails,
 };
 
+/// The quorum stores a script's name and idempotency key with each of its jobs.
+const NAME_BYTES_MAX: usize = 1_024;
+/// The limit on the names and values of a request's options together.
+const CONFIGURATION_BYTES_MAX: usize = 1 << 20;
+
 /// A SQL script to run. Its jobs run one after another.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -31,6 +37,9 @@ pub struct ScriptRequest {
     /// Session options, which override those of the cluster.
     #[serde(default)]
     pub configuration: Options,
+    /// The values of the script's `@name`.
+    #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+    pub parameters: Parameters,
     /// If set, overrides `parallelism.default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallelism: Option<u32>,
@@ -46,6 +55,21 @@ impl ScriptRequest {
         Self { configuration, parallelism, ..Self::default() }
     }
 
+    /// Fails if a field other than the script is too long. The planner limits the script.
+    pub(crate) fn check_lengths(&self) -> Result<(), Error> {
+        let configuration = self.configuration.0.iter().map(|(name, value)| name.len() + value.len()).sum();
+        for (field, bytes, max) in [
+            ("name", self.name.as_ref().map_or(0, String::len), NAME_BYTES_MAX),
+            ("idempotencyKey", self.idempotency_key.as_ref().map_or(0, String::len), NAME_BYTES_MAX),
+            ("configuration", configuration, CONFIGURATION_BYTES_MAX),
+        ] {
+            if bytes > max {
+                return Err(Error::LongField { field, bytes, max });
+            }
+        }
+        Ok(())
+    }
+
     /// Merges the request's options over the cluster's. Options that only the cluster's administrator may set
     /// are left out, and setting one is an error.
     pub(crate) fn session_options(&self, cluster: &Options) -> Result<Options, InvalidValue> {
@@ -57,7 +81,8 @@ impl ScriptRequest {
             }
             options::check(name, value)?;
         }
-        let mut session = cluster.of_jobs().overridden_by(&self.configuration);
+        let mut session =
+            cluster.of_jobs().overridden_by(&self.configuration).overridden_by(&self.parameters.to_options());
         if let Some(parallelism) = self.parallelism {
             session.0.insert(options::PARALLELISM_DEFAULT.name.to_owned(), parallelism.to_string());
         }
@@ -68,7 +93,7 @@ impl ScriptRequest {
 /// The response to an accepted script.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptAccepted {
-    /// The id of the first job, if there is one.
+    /// The id of the last job, if there is one. It finishes only if all the others have finished.
     pub jobid: Option<JobId>,
     /// All jobs, in the order in which they run.
     pub jobs: Vec<ScriptJob>,
@@ -99,6 +124,7 @@ pub(crate) enum Request {
     Submit(Box<JobGraph>, Reply<JobId>),
     Script(Box<ScriptRequest>, Reply<ScriptAccepted>),
     Cancel(JobId, Reply<()>),
+    NotePlannings(JobId, u32, Reply<()>),
     Savepoint(JobId, SavepointRequest, Reply<()>),
     SavepointStatus(JobId, String, Reply<SavepointStatus>),
     RestorePoint(JobId, Reply<Option<String>>),
@@ -131,6 +157,7 @@ impl Request {
                 drop(reply.send(Err(error)));
             }
             Request::CreateToken(_, reply) | Request::RevokeToken(_, reply) => drop(reply.send(Err(error))),
+            Request::NotePlannings(_, _, reply) => drop(reply.send(Err(error))),
             Request::ChangeSchedule(_, reply) => drop(reply.send(Err(error))),
             Request::ReadSchedules(read) => read(Err(error)),
             Request::SavepointStatus(_, _, reply) => drop(reply.send(Err(error))),

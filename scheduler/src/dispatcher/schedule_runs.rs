@@ -4,7 +4,9 @@
 //! The script is parsed ("opened") in a background task, like any other script. One `StartRun` command in the
 //! Raft log then accepts its jobs and links them to the attempt.
 
-use thalweg_graph::Options;
+use std::{collections::BTreeMap, sync::Arc};
+
+use thalweg_graph::{JobId, Options, catalog::Contents};
 
 use super::{
     driver::Driver,
@@ -14,15 +16,16 @@ use super::{
 };
 use crate::{
     clock::Timestamp,
-    planner::Script,
+    planner::{Planner, Script},
     quorum::{AcceptedScript, Command, ScriptRecord},
-    schedules::{self, Start, expand},
+    schedules::{self, JobStatement, Repetition, Start, WrittenFiles, expand},
 };
 
 /// The parsed script of a run.
 pub(crate) struct OpenedRun {
     script: Box<dyn Script>,
     record: Box<ScriptRecord>,
+    repetition: Repetition,
 }
 
 /// Starts parsing a run's script, or postpones the run if too many jobs are waiting or running.
@@ -32,30 +35,48 @@ pub(super) fn open(driver: &mut Driver, start: Start) {
     }
     let (planner, planning, inbox) = (driver.planner.clone(), driver.planning.clone(), driver.inbox.clone());
     let (cluster, slots) = (driver.options.clone(), driver.cluster.resources.planning_slots());
+    let catalogs = driver.cluster.state.catalogs().current().clone();
     tokio::spawn(async move {
         // Thousands of runs may be due together, so parsing takes a planning permit too. The semaphore is
         // never closed.
         let _permit = planning.acquire_owned().await;
-        let opened = match record_of(&start, &cluster) {
-            Ok(record) => {
-                let opened = runner::open(planner, record.text.clone(), record.options.clone(), slots).await;
-                opened.map(|script| OpenedRun { script, record }).map_err(|error| error.to_string())
-            }
-            Err(why) => Err(why),
-        };
+        let opened = open_run(&start, planner, &cluster, &catalogs, slots).await;
         if let Some(inbox) = inbox.upgrade() {
             drop(inbox.send(Input::RunOpened { start: Box::new(start), opened }).await);
         }
     });
 }
 
+async fn open_run(
+    start: &Start,
+    planner: Arc<dyn Planner>,
+    cluster: &Options,
+    catalogs: &BTreeMap<String, Arc<Contents>>,
+    slots: u32,
+) -> Result<OpenedRun, String> {
+    let record = record_of(start, cluster)?;
+    let opened = runner::open(planner.clone(), record.text.clone(), record.options.clone(), slots).await;
+    let script = opened.map_err(|error| error.to_string())?;
+    let statements = JobStatement::all_of(script.statements(), &record.options, catalogs);
+    let mut existing = vec![0; start.finished.len()];
+    for (statement, count) in start.finished.iter().zip(&mut existing) {
+        let Some(WrittenFiles { job, paths, .. }) = statement.files() else { continue };
+        let job = job.parse::<JobId>().map_err(|error| error.to_string())?;
+        let counted = planner.count_files(job, paths).await;
+        *count = counted.map_err(|error| format!("cannot check the output of the failed run: {error}"))?;
+    }
+    let repetition = start.repetition(&statements, &existing)?;
+    Ok(OpenedRun { script, record, repetition })
+}
+
 /// Builds the run's script, job name and session options.
 fn record_of(start: &Start, cluster: &Options) -> Result<Box<ScriptRecord>, String> {
     let schedule = start.schedule.as_ref();
     let (text, name) = script_and_name(start).map_err(|error| error.to_string())?;
-    let options =
-        ScriptRequest::of_schedule(schedule).session_options(cluster).map_err(|error| error.to_string())?;
-    Ok(Box::new(ScriptRecord { text, name: Some(name), options, skipped: 0 }))
+    let request =
+        ScriptRequest { parameters: start.parameters.clone(), ..ScriptRequest::of_schedule(schedule) };
+    let options = request.session_options(cluster).map_err(|error| error.to_string())?;
+    Ok(Box::new(ScriptRecord { text, name: Some(name), options, skipped: 0, kept: Vec::new() }))
 }
 
 /// Returns the script with its variables substituted, and the name for its jobs. The name contains the
@@ -79,7 +100,7 @@ pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun
         let command = schedules::Command::Refuse { run: run.clone(), attempt, why, at };
         Command::Schedule(command)
     };
-    let OpenedRun { script, mut record } = match opened {
+    let OpenedRun { script, mut record, repetition: Repetition { skipped, rest } } = match opened {
         Ok(opened) => opened,
         Err(why) => return driver.propose(refuse(why), Box::new(|_| {}), now),
     };
@@ -88,16 +109,18 @@ pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun
         let why = "no statement of the script makes a job".to_owned();
         return driver.propose(refuse(why), Box::new(|_| {}), now);
     }
-    let skipped = start.skips(jobs.iter().map(|job| job.statement.as_str()));
     jobs.drain(..skipped);
     record.skipped = skipped as u32;
+    record.kept = jobs.iter().zip(&rest).filter(|(_, (_, is_kept))| *is_kept).map(|(it, _)| it.job).collect();
+    let definitions = rest.into_iter().map(|(statement, _)| statement).collect();
     if jobs.is_empty() {
         // The statement that failed has been removed from the script.
         let complete = schedules::Command::Complete { run, attempt, at };
         return driver.propose(Command::Schedule(complete), Box::new(|_| {}), now);
     }
     let Some(runner) = script::runner(driver) else { return };
-    let command = Command::StartRun { run, attempt, script: record.clone(), jobs: jobs.clone(), at };
+    let command =
+        Command::StartRun { run, attempt, script: record.clone(), jobs: jobs.clone(), definitions, at };
     let decided = move |outcome: Result<(), _>| {
         // On failure, another leader has started the run or will start it.
         if outcome.is_ok() {
@@ -107,13 +130,23 @@ pub(super) fn accept(driver: &mut Driver, start: Start, opened: Result<OpenedRun
     driver.propose(command, Box::new(decided), now);
 }
 
-/// Dates the end of a run's job by the wall clock. The step may start or release other runs, whose time
-/// limits would count from the dispatcher's own clock otherwise, and expire at once after the wall clock has
-/// jumped.
-pub(super) fn date_end(driver: &Driver, command: &mut Command) {
-    if let Command::EndJob { job, at, .. } = command
+/// Adds to the end of a run's job its files, and dates it by the wall clock. The step may start or release other
+/// runs, whose time limits would count from the dispatcher's own clock otherwise, and expire at once after the
+/// wall clock has jumped.
+pub(super) fn complete_end(driver: &Driver, command: &mut Command) {
+    if let Command::EndJob { job, at, files, .. } = command
         && driver.cluster.state.schedules().has_job(*job)
     {
         *at = (driver.wall_clock)();
+        *files = written_files(driver, *job);
     }
+}
+
+/// Returns `None` if the job wrote no files, or if its tasks ran under an earlier leader.
+fn written_files(driver: &Driver, job: JobId) -> Option<WrittenFiles> {
+    let outputs = driver.cluster.state.job(job)?.commit.as_ref()?;
+    let paths = outputs.iter().filter_map(|output| output.sink.table.options.get("path").cloned()).collect();
+    let progress = driver.cluster.progress(job).ok()?;
+    let count = progress.vertices.iter().filter_map(|vertex| Some(vertex.written()?.1.files)).sum();
+    (count > 0).then(|| WrittenFiles { job: job.to_string(), paths, count })
 }

@@ -1,12 +1,13 @@
 //! Accepts SQL scripts. A script is parsed in a background task, and all its jobs get their ids up front.
 //! Once the quorum has recorded it, `script/runner.rs` runs its statements in order.
 
+pub(super) mod resumption;
 pub(super) mod runner;
 
 use futures::TryFutureExt as _;
-use thalweg_graph::JobId;
+use thalweg_graph::{JobId, secret::masked_sql};
 
-use self::runner::Runner;
+use self::{resumption::Resumption, runner::Runner};
 
 use super::{
     DispatcherHandle, Error,
@@ -26,6 +27,9 @@ const NAME_CHARS: usize = 80;
 
 /// Validates the request and starts parsing the script. A known idempotency key is answered immediately.
 pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Reply<ScriptAccepted>) {
+    if let Err(error) = request.check_lengths() {
+        return drop(reply.send(Err(error)));
+    }
     if let Some(response) = stored_response(driver, &request) {
         return drop(reply.send(response));
     }
@@ -63,7 +67,7 @@ pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Repl
 
 fn stored_response(driver: &Driver, request: &ScriptRequest) -> Option<Result<ScriptAccepted, Error>> {
     let key = request.idempotency_key.as_ref()?;
-    let used = driver.cluster.used_key(key)?;
+    let used = driver.cluster.used_key(key, (driver.wall_clock)())?;
     Some(match used.fingerprint == fingerprint(request) {
         true => Ok(accepted(&used.jobs)),
         false => Err(Error::KeyReused(key.clone())),
@@ -73,7 +77,8 @@ fn stored_response(driver: &Driver, request: &ScriptRequest) -> Option<Result<Sc
 /// Hashes a request, to detect an idempotency key that is reused for another script. The hash is stored, so
 /// it must be the same in every build.
 fn fingerprint(request: &ScriptRequest) -> u64 {
-    let ScriptRequest { script, name, configuration, parallelism, idempotency_key: _ } = request;
+    let ScriptRequest { script, name, configuration, parameters, parallelism, idempotency_key: _ } = request;
+    let configuration = configuration.overridden_by(&parameters.to_options());
     let text = serde_json::to_vec(&(script, name, configuration, parallelism));
     xxhash_rust::xxh3::xxh3_64(&text.unwrap_or_default())
 }
@@ -88,7 +93,7 @@ fn accepted(jobs: &[UnplannedJob]) -> ScriptAccepted {
             is_query: entry.is_query,
         })
         .collect();
-    ScriptAccepted { jobid: jobs.first().map(|job| job.jobid), jobs }
+    ScriptAccepted { jobid: jobs.last().map(|job| job.jobid), jobs }
 }
 
 /// Assigns ids to the jobs of a parsed script, proposes it, and runs it once it is accepted.
@@ -116,8 +121,13 @@ pub(super) fn start(
         Ok(options) => options,
         Err(error) => return drop(reply.send(Err(error.into()))),
     };
-    let record =
-        ScriptRecord { text: request.script.clone(), name: request.name.clone(), options, skipped: 0 };
+    let record = ScriptRecord {
+        text: request.script.clone(),
+        name: request.name.clone(),
+        options,
+        skipped: 0,
+        kept: Vec::new(),
+    };
     let record = Box::new(record);
     let command = Command::AcceptScript { key, script: record.clone(), jobs: jobs.clone(), at: now };
     let decided = move |outcome| match outcome {
@@ -140,8 +150,8 @@ pub(super) fn jobs_of(script: &dyn Script, name: Option<&str>) -> Vec<UnplannedJ
     let statements = script.statements().iter().filter(|statement| statement.makes_job);
     let jobs = statements.map(|statement| UnplannedJob {
         job: JobId(rand::random()),
-        name: name.map_or_else(|| shortened(&statement.text), str::to_owned),
-        statement: statement.text.clone(),
+        name: name.map_or_else(|| shortened(&masked_sql(&statement.text)), str::to_owned),
+        statement: masked_sql(&statement.text).into_owned(),
         line: statement.line,
         is_query: statement.is_query,
     });
@@ -160,13 +170,15 @@ pub(super) fn runner(driver: &Driver) -> Option<Runner> {
         planner: driver.planner.clone(),
         planning: driver.planning.clone(),
         slots: driver.cluster.resources.planning_slots(),
+        resumption: None,
     })
 }
 
 /// Resumes a script that a previous leader accepted.
 pub(super) fn resume(driver: &Driver, accepted: AcceptedScript) {
     if let Some(runner) = runner(driver) {
-        runner.start(accepted, None);
+        let resumption = Resumption::of(&accepted, &driver.cluster.state, driver.resuming.clone());
+        Runner { resumption, ..runner }.start(accepted, None);
     }
 }
 

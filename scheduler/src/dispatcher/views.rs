@@ -72,7 +72,7 @@ impl Cluster {
             restarts: master.map_or(0, JobMaster::restarts),
             parallelism: graph.map_or(0, |graph| graph.max_parallelism()),
             plan: Arc::default(),
-            options: graph.map(|graph| Arc::new(graph.options.clone())).unwrap_or_default(),
+            options: graph.map(|graph| Arc::new(graph.options.masked())).unwrap_or_default(),
             checkpoints: master.map(JobMaster::checkpoint_records).unwrap_or_default(),
             checkpoint_counts: master.map(JobMaster::checkpoint_counts).unwrap_or_default(),
             restored: master.and_then(JobMaster::restored),

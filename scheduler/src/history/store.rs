@@ -2,7 +2,12 @@
 //! so the dispatcher never waits for storage. Each file is a *segment*, and the *catalogue* is the in-memory
 //! index of their jobs.
 
-use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use thalweg_graph::{Failure, FailureKind, JobId};
@@ -27,6 +32,8 @@ const BATCH: usize = 512;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of recently written or read jobs that are cached.
 const CACHED_JOBS_MAX: usize = 32;
+/// How often one request lists the directory while other members keep changing its files.
+const LISTINGS_MAX: usize = 8;
 
 /// The store's delays, which tests shorten.
 #[derive(Debug, Clone, Copy)]
@@ -35,17 +42,11 @@ struct Delays {
     linger: Duration,
     /// Initial and maximum backoff after a failed write.
     retry: (Duration, Duration),
-    /// Minimum age of the catalogue before a lookup miss refreshes it to find other members' files.
-    refresh_interval: Duration,
 }
 
 impl Default for Delays {
     fn default() -> Self {
-        Self {
-            linger: Duration::from_millis(300),
-            retry: (Duration::from_secs(1), Duration::from_secs(60)),
-            refresh_interval: Duration::from_secs(10),
-        }
+        Self { linger: Duration::from_millis(300), retry: (Duration::from_secs(1), Duration::from_secs(60)) }
     }
 }
 
@@ -85,6 +86,7 @@ impl History {
             delays,
             catalogue: Mutex::default(),
             cache: Mutex::default(),
+            unwritten: Mutex::default(),
             refreshed_at: tokio::sync::Mutex::default(),
         });
         let (ended, waiting) = mpsc::channel(QUEUE_CAPACITY);
@@ -97,7 +99,11 @@ impl History {
     /// warning.
     pub fn keep(&self, job: Arc<EndedJob>) {
         self.archive.cache_job(job.clone());
-        self.send(WriteRequest::Job(job));
+        let id = job.job();
+        self.archive.unwritten.lock().insert(id, job.clone());
+        if !self.send(WriteRequest::Job(job)) {
+            self.archive.unwritten.lock().remove(&id);
+        }
     }
 
     /// Queues jobs that an earlier leader may have archived. Those that are already in a file are skipped.
@@ -105,10 +111,13 @@ impl History {
         self.send(WriteRequest::IfMissing(jobs));
     }
 
-    fn send(&self, ended: WriteRequest) {
-        if self.ended.try_send(ended).is_err() {
+    /// Returns whether the queue had room.
+    fn send(&self, ended: WriteRequest) -> bool {
+        let is_queued = self.ended.try_send(ended).is_ok();
+        if !is_queued {
             tracing::warn!("the history's write queue is full; some ended jobs are not archived");
         }
+        is_queued
     }
 
     /// Returns a summary of every archived job, in no particular order.
@@ -142,7 +151,9 @@ struct Archive {
     delays: Delays,
     catalogue: Mutex<Catalogue>,
     cache: Mutex<VecDeque<Arc<EndedJob>>>,
-    /// When the catalogue was last refreshed. The lock also serializes refreshes.
+    /// The jobs in the write queue.
+    unwritten: Mutex<BTreeMap<JobId, Arc<EndedJob>>>,
+    /// When the listing behind the catalogue began. The lock also serializes refreshes.
     refreshed_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -156,47 +167,64 @@ impl Archive {
 
     async fn job(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Failure> {
         let cached = self.cache.lock().iter().find(|other| other.job() == job).cloned();
-        if cached.is_some() {
-            return Ok(cached);
+        if let Some(known) = cached.or_else(|| self.unwritten.lock().get(&job).cloned()) {
+            return Ok(Some(known));
         }
-        self.refresh(None).await?;
-        let found = match self.read(job).await? {
+        let mut found = self.read(job).await?;
+        for _ in 0..LISTINGS_MAX {
+            if found.is_some() {
+                break;
+            }
             // Another member may have archived the job or merged its file.
-            None if self.refresh(Some(self.delays.refresh_interval)).await? => self.read(job).await?,
-            found => found,
-        };
+            self.refresh(Some(Instant::now())).await?;
+            if self.catalogue.lock().find(job).is_none() {
+                break;
+            }
+            found = self.read(job).await?;
+        }
         if let Some(found) = &found {
             self.cache_job(found.clone());
         }
         Ok(found)
     }
 
+    /// Returns `None` if the catalogue lacks the job, or its file is gone.
     async fn read(&self, job: JobId) -> Result<Option<Arc<EndedJob>>, Failure> {
         let location = self.catalogue.lock().find(job).map(|(name, entry)| (name.to_owned(), entry.clone()));
         let Some((name, entry)) = location else { return Ok(None) };
-        let Some(file) = self.storage.read(&name).await? else {
-            self.catalogue.lock().remove(&name);
-            *self.refreshed_at.lock().await = None;
-            self.refresh(None).await?;
-            return Ok(None);
-        };
+        let Some(file) = self.storage.read(&name).await? else { return Ok(None) };
         let job = segment::job(&file, &entry).map_err(|error| unreadable(&name, &error))?;
         Ok(Some(Arc::new(job)))
     }
 
-    /// Lists the directory and indexes new files, if the catalogue was never loaded or is at least `age` old.
-    /// Returns whether it did so.
-    async fn refresh(&self, age: Option<Duration>) -> Result<bool, Failure> {
+    /// Brings the catalogue up to date, unless a listing began after `since`. Concurrent requests thus share
+    /// a listing. With `None`, any earlier listing will do.
+    async fn refresh(&self, since: Option<Instant>) -> Result<(), Failure> {
         let mut refreshed_at = self.refreshed_at.lock().await;
-        let is_fresh = refreshed_at.is_some_and(|at| age.is_none_or(|age| at.elapsed() < age));
-        if is_fresh {
-            return Ok(false);
+        if *refreshed_at > since {
+            return Ok(());
         }
+        let began = Instant::now();
+        for _ in 0..LISTINGS_MAX {
+            if self.index_new_files().await? {
+                break;
+            }
+        }
+        *refreshed_at = Some(began);
+        Ok(())
+    }
+
+    /// Returns `false` if a listed file was gone before it was read. Its jobs are then in a newer file.
+    async fn index_new_files(&self) -> Result<bool, Failure> {
         let names = self.storage.list().await?;
         let names: Vec<String> = names.into_iter().filter(|name| FileName::is_valid(name)).collect();
         let new = self.catalogue.lock().reconcile(&names);
+        let mut is_complete = true;
         for name in new {
-            let Some(file) = self.storage.read(&name).await? else { continue };
+            let Some(file) = self.storage.read(&name).await? else {
+                is_complete = false;
+                continue;
+            };
             match segment::entries(&file) {
                 Ok(entries) => self.catalogue.lock().add(name, file.len() as u64, entries),
                 Err(error) => {
@@ -205,20 +233,26 @@ impl Archive {
                 }
             }
         }
-        *refreshed_at = Some(Instant::now());
-        Ok(true)
+        Ok(is_complete)
     }
 
     async fn write(&self, jobs: &[Arc<EndedJob>]) -> Result<(), Failure> {
         let mut builder = Builder::new();
         jobs.iter().try_for_each(|job| builder.add(job)).map_err(|error| encode_failure(&error))?;
-        self.add(FileName::now(), builder).await
+        self.add(FileName::now(), builder).await?;
+        let mut unwritten = self.unwritten.lock();
+        for job in jobs {
+            unwritten.remove(&job.job());
+        }
+        Ok(())
     }
 
     async fn add(&self, name: FileName, builder: Builder) -> Result<(), Failure> {
         let (file, entries) = builder.finish().map_err(|error| encode_failure(&error))?;
         let (name, bytes) = (name.to_string(), file.len() as u64);
         self.storage.write(&name, file).await?;
+        // A listing that began before the write would take the file out of the catalogue again.
+        let _no_refresh = self.refreshed_at.lock().await;
         self.catalogue.lock().add(name, bytes, entries);
         Ok(())
     }
@@ -314,7 +348,7 @@ async fn write_batch(archive: &Archive, batch: &[WriteRequest]) -> Result<(), Fa
             WriteRequest::Job(job) => jobs.push(job.clone()),
             WriteRequest::IfMissing(others) => {
                 // Force a refresh: the previous leader may have written these jobs since the last one.
-                archive.refresh(Some(Duration::ZERO)).await?;
+                archive.refresh(Some(Instant::now())).await?;
                 let catalogue = archive.catalogue.lock();
                 jobs.extend(others.iter().filter(|job| catalogue.find(job.job()).is_none()).cloned());
             }
@@ -392,7 +426,7 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     fn open(files: &Arc<Files>) -> History {
-        let delays = Delays { linger: MS, retry: (MS, MS), refresh_interval: Duration::ZERO };
+        let delays = Delays { linger: MS, retry: (MS, MS) };
         History::open_with(files.clone(), 100, delays)
     }
 
@@ -474,6 +508,32 @@ mod tests {
         let vertices = |job: Arc<EndedJob>| job.details.vertices.len();
         assert_eq!(vertices(next.job(JobId(1)).await.unwrap().unwrap()), 1, "the complete record is kept");
         assert_eq!(vertices(next.job(JobId(2)).await.unwrap().unwrap()), 0);
+    }
+
+    #[tokio::test]
+    async fn a_job_is_found_at_once_after_another_member_has_written_or_merged_its_file() {
+        let files = Arc::new(Files::default());
+        let (writer, reader) = (open(&files), open(&files));
+        writer.keep(ended(1));
+        wait_for(&files, &[1]).await;
+        assert_eq!(numbers(&reader).await, [1]);
+        let first = files.files.lock().keys().next().unwrap().clone();
+        for job in 2..=9 {
+            writer.keep(ended(job));
+            wait_for(&files, &[job]).await;
+        }
+        assert!(!files.files.lock().contains_key(&first));
+        assert!(reader.job(JobId(1)).await.unwrap().is_some());
+        writer.keep(ended(10));
+        writer.stop().await;
+        assert!(reader.job(JobId(10)).await.unwrap().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_job_is_found_while_it_waits_to_be_written() {
+        let history = open(&Arc::new(Files::default()));
+        (0..=CACHED_JOBS_MAX as u128).for_each(|job| history.keep(ended(job)));
+        assert!(history.job(JobId(0)).await.unwrap().is_some());
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! Tests of checkpointing on a job with two source subtasks and one sink: triggering, commits and restores.
 //! Watermark alignment is tested here too.
 
-use thalweg_graph::{CheckpointId, FailureKind, VertexOutput, checkpoint::AfterBarrier};
+use thalweg_graph::{CheckpointId, FailureKind, VertexOutput, checkpoint::AfterBarrier, table::TablePath};
 
 use super::{
     stream_testing::{INTERVAL_MS, StreamingJob},
@@ -158,7 +158,10 @@ fn a_committed_savepoint_becomes_the_restore_point() {
     stream.fail(stream.attempt(0, 0), FailureKind::Io);
     assert_eq!(stream.restored()[0].as_deref(), Some("hdfs://nn/s/savepoint-1/_metadata"));
     // The user may have deleted the savepoint.
-    stream.fail(stream.attempt(0, 0), FailureKind::StateLost);
+    let before = stream.attempt(0, 0);
+    stream.fail(before, FailureKind::StateLost);
+    assert_eq!(stream.attempt(0, 0), before, "the restart waits for the rollback of the savepoint's output");
+    stream.send(Event::OutputRolledBack(CheckpointId(2), Ok(Vec::new())));
     assert!(stream.restored()[0].as_ref().unwrap().contains("chk-1/"));
 }
 
@@ -284,11 +287,43 @@ fn a_corrupt_checkpoint_falls_back_to_the_previous_one() {
     });
     assert_eq!(damaged, [(CheckpointId(3), true)]);
     assert_eq!(stream.attempt(0, 0), before, "the restart waits for the rollback");
-    stream.send(Event::OutputRolledBack(CheckpointId(3)));
+    stream.send(Event::OutputRolledBack(CheckpointId(3), Ok(Vec::new())));
     assert_ne!(stream.attempt(0, 0), before);
     assert!(stream.restored().iter().all(|restored| restored.as_ref().unwrap().contains("chk-2/")));
     stream.fail(stream.attempt(0, 0), FailureKind::StateLost);
     assert_eq!(stream.master.status().0, JobStatus::Failing, "there is none before that");
+}
+
+/// Returns a job that rolls back the second of its two checkpoints.
+fn rolling_back() -> StreamingJob {
+    let mut stream = StreamingJob::start(&[("execution.checkpointing.num-retained", "2")]);
+    (1..3).for_each(|checkpoint| stream.checkpoint(checkpoint, None));
+    stream.fail(stream.attempt(0, 0), FailureKind::StateLost);
+    stream
+}
+
+#[test]
+fn a_failed_rollback_fails_the_job() {
+    let mut stream = rolling_back();
+    let before = stream.attempt(0, 0);
+    let failure = Failure::new(FailureKind::CommitFailed, "cannot delete `part-1`");
+    stream.send(Event::OutputRolledBack(CheckpointId(2), Err(failure)));
+    stream.send(Event::Aborted);
+    assert_eq!((stream.master.status().0, stream.attempt(0, 0)), (JobStatus::Failed, before));
+    let message = &stream.master.failure().unwrap().message;
+    for part in ["could not be rolled back", "cannot delete `part-1`", "/chk-1 SCRIPT"] {
+        assert!(message.contains(part), "{message}");
+    }
+}
+
+#[test]
+fn a_sink_that_cannot_roll_back_is_listed_among_the_failures() {
+    let mut stream = rolling_back();
+    let before = stream.attempt(0, 0);
+    stream.send(Event::OutputRolledBack(CheckpointId(2), Ok(vec![TablePath::of_files("topic")])));
+    assert_ne!(stream.attempt(0, 0), before);
+    let message = &stream.master.failures.back().unwrap().failure.message;
+    assert!(message.contains("`topic` cannot roll back"), "{message}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ use thalweg_graph::{
     WorkerId,
     checkpoint::{AfterBarrier, Barrier, CompletedCheckpoint, Manifest, SubtaskSnapshot},
     options,
-    table::SinkOutput,
+    table::{SinkOutput, TablePath},
     task::CheckpointFolder,
 };
 
@@ -57,7 +57,12 @@ impl JobMaster {
             Ok(()) => self.request_ready(),
             Err(failure) => {
                 self.record_failure(&failure, now);
-                self.fail(failure, now);
+                // After a failover, the job may start from a damaged checkpoint of its own.
+                let is_lost = failure.kind == FailureKind::StateLost && self.stage == Stage::Executing;
+                match is_lost && self.fall_back() {
+                    true => self.start(now),
+                    false => self.fail(failure, now),
+                }
             }
         }
     }
@@ -478,23 +483,16 @@ impl JobMaster {
             // restore fails again, the fallback happens then.
             return true;
         }
-        // The restore point is a savepoint taken after the latest checkpoint.
-        if let Some(newest) = checkpoints.completed.back()
-            && checkpoints.restored.as_ref() != Some(&newest.manifest)
-        {
-            tracing::warn!(
-                damaged = checkpoints.restored,
-                newest = newest.manifest,
-                "a savepoint is damaged; restoring from the latest checkpoint, so the rows committed with the savepoint are written again"
-            );
-            checkpoints.restored = Some(newest.manifest.clone());
-            return true;
-        }
-        let Some(damaged) = checkpoints.completed.pop_back() else { return false };
-        let Some(older) = checkpoints.completed.back() else {
-            checkpoints.completed.push_back(damaged);
-            return false;
+        let Some(newest) = checkpoints.completed.back() else { return false };
+        let damaged = match (checkpoints.restored.clone(), checkpoints.complete_upto) {
+            // The restore point is a savepoint taken after the latest checkpoint. Its owner may have deleted it.
+            (Some(manifest), Some(checkpoint)) if manifest != newest.manifest => {
+                Some(CompletedCheckpoint { checkpoint, manifest, savepoint: true })
+            }
+            _ if checkpoints.completed.len() > 1 => checkpoints.completed.pop_back(),
+            _ => None,
         };
+        let Some((damaged, older)) = damaged.zip(checkpoints.completed.back()) else { return false };
         tracing::warn!(
             damaged = damaged.manifest,
             older = older.manifest,
@@ -507,11 +505,44 @@ impl JobMaster {
         true
     }
 
-    /// Resumes the job after a corrupt checkpoint's output was rolled back.
-    pub(super) fn output_rolled_back(&mut self, checkpoint: CheckpointId, now: Timestamp) {
+    /// Resumes the job after a corrupt checkpoint's output was rolled back. Fails it if the rollback has failed,
+    /// because it would write those rows again.
+    pub(super) fn output_rolled_back(
+        &mut self,
+        checkpoint: CheckpointId,
+        outcome: Result<Vec<TablePath>, Failure>,
+        now: Timestamp,
+    ) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
-        let is_expected = |rolling_back: &mut CheckpointId| *rolling_back == checkpoint;
-        if checkpoints.rolling_back.take_if(is_expected).is_none() || self.stage == Stage::Reconciling {
+        if checkpoints.rolling_back.take_if(|rolling_back| *rolling_back == checkpoint).is_none() {
+            return;
+        }
+        let failure = |rest: String| {
+            Failure::new(FailureKind::CommitFailed, format!("checkpoint {checkpoint} is damaged, and {rest}"))
+        };
+        match outcome {
+            Ok(tables) => {
+                for table in tables {
+                    let rest = format!(
+                        "`{table}` cannot roll back the rows committed with it, so it gets them twice"
+                    );
+                    self.record_failure(&failure(rest), now);
+                }
+            }
+            Err(Failure { message, .. }) => {
+                let failure = failure(format!(
+                    "the rows committed with it could not be rolled back. Remove them before the job goes on \
+                     from an older checkpoint, or they are written twice: {message}"
+                ));
+                self.record_failure(&failure, now);
+                if let Some(take_over) = &mut self.take_over {
+                    return take_over.fail(failure);
+                }
+                self.fail(failure, now);
+                return self.end_if_stopped(now);
+            }
+        }
+        if self.stage == Stage::Reconciling {
             return;
         }
         match self.status {

@@ -230,7 +230,7 @@ impl JobMaster {
             event if self.stage == Stage::Reconciling => self.reconcile(event, now),
             Event::Start => self.start(now),
             Event::OutputRecovered(outcome) => self.output_recovered(outcome, now),
-            Event::OutputRolledBack(checkpoint) => self.output_rolled_back(checkpoint, now),
+            Event::OutputRolledBack(checkpoint, outcome) => self.output_rolled_back(checkpoint, outcome, now),
             Event::SlotsGranted { region, slots } => self.slots_granted(region, slots, now),
             Event::SlotsRefused { region, reason } => self.slots_refused(region, reason, now),
             Event::Task { worker, attempt, update } => self.task_changed(&worker, attempt, update, now),

@@ -103,6 +103,11 @@ impl ReportedState {
 }
 
 impl TakeOver {
+    /// Makes the job fail once it is reconciled, unless its end is decided already.
+    pub(super) fn fail(&mut self, failure: Failure) {
+        self.recovered.ending.get_or_insert((JobStatus::Failed, Some(failure)));
+    }
+
     fn record_worker(
         &mut self,
         location: Arc<Location>,
@@ -232,7 +237,7 @@ impl JobMaster {
                 self.replace_graph(graph, stored);
             }
             Event::Savepoint(request) => self.request_savepoint(request, now),
-            Event::OutputRolledBack(checkpoint) => self.output_rolled_back(checkpoint, now),
+            Event::OutputRolledBack(checkpoint, outcome) => self.output_rolled_back(checkpoint, outcome, now),
             Event::Reconciled => self.reconciled(now),
             // All other events were meant for the previous leader's master.
             _ => {}

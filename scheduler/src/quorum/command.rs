@@ -69,6 +69,9 @@ pub enum Command {
         /// The checkpoint that the job last restored from.
         #[serde(default)]
         restored: Option<RestoredCheckpoint>,
+        /// If set, only the job's planning restarts: see [`Command::note_plannings`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        plannings: Option<u32>,
     },
     /// Decides to commit a job's final output. The job cannot be cancelled after this, and a new leader
     /// repeats the commit.
@@ -115,7 +118,7 @@ pub enum Command {
         /// The manifest URL of the previous checkpoint.
         restored: String,
     },
-    /// The rollback of a corrupt checkpoint's output is over, successfully or not.
+    /// The rollback of a corrupt checkpoint's output has succeeded.
     #[serde(rename = "OutputWithdrawn")]
     OutputRolledBack {
         job: JobId,
@@ -133,6 +136,9 @@ pub enum Command {
         at: Timestamp,
         /// How many ended jobs to keep. It is in the command so that all members evict the same jobs.
         ended_max: u32,
+        /// What a job of a scheduled run has committed, for a rerun to check.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        files: Option<schedules::WrittenFiles>,
     },
     CreateToken {
         token: TokenRecord,
@@ -154,6 +160,9 @@ pub enum Command {
         /// Stored so that a new leader can resume the script.
         script: Box<ScriptRecord>,
         jobs: Vec<UnplannedJob>,
+        /// For each job, what a rerun compares. Only the leader reads these, so an older member may drop them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        definitions: Vec<schedules::StatementRecord>,
         at: Timestamp,
     },
     /// Like `SubmitJob`, for a graph that is too large for the log.
@@ -181,6 +190,12 @@ pub enum Command {
 }
 
 impl Command {
+    /// Records how many leaders have begun to plan the script of `job`, and have not finished. To a build that
+    /// lacks the field this is a restart that changes nothing, so such a build can share the quorum.
+    pub fn note_plannings(job: JobId, count: u32) -> Command {
+        Command::RestartJob { job, generation: 0, restarts: 0, restored: None, plannings: Some(count) }
+    }
+
     /// Returns the full job graph in this command, if it carries one.
     pub fn graph(&self) -> Option<&Arc<JobGraph>> {
         match self {
@@ -214,6 +229,9 @@ pub struct ScriptRecord {
     /// Number of leading job statements that get no job, because an earlier run has finished them.
     #[serde(default)]
     pub skipped: u32,
+    /// The jobs that finish without tasks, because an earlier run's output of their statements is still valid.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<JobId>,
 }
 
 /// A job of an accepted script. It has its id from the start, but is planned only when its statement is

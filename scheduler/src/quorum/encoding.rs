@@ -5,7 +5,8 @@
 //!
 //! Only values that hold container records get version 2. A build that knows no containers then refuses them
 //! instead of silently dropping the records, and can still share a quorum that uses none. Version 3 does the
-//! same for lasting catalogs, and for schedules that wait, notify or are rerun.
+//! same for lasting catalogs, and for schedules that wait, notify or are rerun. Version 4 is for
+//! requests about schedules that have an idempotency key or name the revisions that they are based on.
 
 use openraft::EntryPayload;
 use serde::{Serialize, de::DeserializeOwned};
@@ -13,7 +14,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{command::Command, state::State, types::Entry};
 
 /// The highest format version that this build reads.
-const VERSION: u8 = 3;
+const VERSION: u8 = 4;
 /// Bytes of the version and the checksum.
 const HEADER: usize = 5;
 
@@ -23,6 +24,7 @@ pub(super) enum Format {
     Plain = 1,
     Containers = 2,
     Extended = 3,
+    Requests = 4,
 }
 
 impl Format {
@@ -36,6 +38,7 @@ impl Format {
 
     pub(super) fn of_command(command: &Command) -> Self {
         match command {
+            Command::Schedule(command) if command.needs_format_4() => Self::Requests,
             Command::Schedule(command) if command.is_extended() => Self::Extended,
             Command::StartRun { script, .. } if script.skipped > 0 => Self::Extended,
             Command::Catalog(_) => Self::Extended,
@@ -45,6 +48,9 @@ impl Format {
     }
 
     pub(super) fn of_state(state: &State) -> Self {
+        if state.schedules().needs_format_4() {
+            return Self::Requests;
+        }
         if state.schedules().is_extended() || !state.catalogs().is_unused() {
             return Self::Extended;
         }

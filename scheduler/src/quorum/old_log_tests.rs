@@ -2,6 +2,7 @@
 //! would break every quorum on upgrade.
 
 mod version_3;
+mod version_4;
 
 use std::sync::Arc;
 
@@ -50,7 +51,13 @@ fn commands() -> Vec<Command> {
     let (name, statement) = ("nightly".to_owned(), "INSERT INTO t SELECT 1".to_owned());
     let jobs = vec![UnplannedJob { job, name, statement, line: 3, is_query: false }];
     let options = [("parallelism.default", "2")].into_iter().collect();
-    let script = Box::new(ScriptRecord { text: "INSERT".to_owned(), name: None, options, skipped: 0 });
+    let script = Box::new(ScriptRecord {
+        text: "INSERT".to_owned(),
+        name: None,
+        options,
+        skipped: 0,
+        kept: Vec::new(),
+    });
     let failure = Some(Failure::new(FailureKind::Io, "the disk is gone"));
     let completed = CompletedCheckpoint {
         checkpoint: CheckpointId(4),
@@ -83,13 +90,13 @@ fn commands() -> Vec<Command> {
         Command::WorkerCame { worker: WorkerId("w:1-a".to_owned()) },
         Command::AcceptScript { key: Some(("k".to_owned(), u64::MAX)), script, jobs, at: Timestamp(1) },
         Command::SubmitJob { graph: Arc::new(graph), at: Timestamp(2) },
-        Command::RestartJob { job, generation: 3, restarts: 0, restored: None },
+        Command::RestartJob { job, generation: 3, restarts: 0, restored: None, plannings: None },
         Command::CompleteCheckpoint { job, completed, sinks: sinks.clone(), trigger: None },
         Command::CheckpointVisible { job, checkpoint: CheckpointId(4) },
         Command::CancelJob { job },
         Command::DecideCommit { job, sinks },
         Command::DecideEnd { job, status: JobStatus::Failed, failure },
-        Command::EndJob { job, end, at: Timestamp(3), ended_max: 10 },
+        Command::EndJob { job, end, at: Timestamp(3), ended_max: 10, files: None },
         Command::WorkerLeft { worker: WorkerId("w:1-a".to_owned()) },
         Command::SubmitJob { graph: Arc::new(next), at: Timestamp(4) },
         Command::RequestSavepoint { job: JobId(8), request: request("a", AfterBarrier::GoOn) },
@@ -173,8 +180,13 @@ fn schedule_commands() -> Vec<Command> {
     let (job, key) = (JobId(9), Some("k".to_owned()));
     let (name, statement) = ("etl 1970".to_owned(), "INSERT INTO t SELECT '1970-01-01'".to_owned());
     let jobs = vec![UnplannedJob { job, name, statement: statement.clone(), line: 1, is_query: false }];
-    let script =
-        Box::new(ScriptRecord { text: statement, name: None, options: Default::default(), skipped: 0 });
+    let script = Box::new(ScriptRecord {
+        text: statement,
+        name: None,
+        options: Default::default(),
+        skipped: 0,
+        kept: Vec::new(),
+    });
     let end = JobEnd { status: JobStatus::Finished, failure: None };
     use schedules::Command as Change;
     let by = || "token ci".to_owned();
@@ -190,12 +202,25 @@ fn schedule_commands() -> Vec<Command> {
     );
     let first = [Command::Schedule(create("etl", false)), Command::Schedule(fire)];
     let job = [
-        Command::StartRun { run: run(1), attempt: 0, script, jobs, at: time(60_002) },
-        Command::EndJob { job, end, at: time(60_003), ended_max: 10 },
+        Command::StartRun {
+            definitions: Vec::new(),
+            run: run(1),
+            attempt: 0,
+            script,
+            jobs,
+            at: time(60_002),
+        },
+        Command::EndJob { job, end, at: time(60_003), ended_max: 10, files: None },
     ];
     let (times, at) = (vec![time(90_000)], time(100_000));
     let others = [
-        Change::Trigger { schedule: etl(), time: time(61_000), key: key.clone(), at: time(61_000) },
+        Change::Trigger {
+            schedule: etl(),
+            time: time(61_000),
+            key: key.clone(),
+            parameters: Default::default(),
+            at: time(61_000),
+        },
         Change::Refuse { run: run(2), attempt: 0, why: "there is no `t`".to_owned(), at: time(62_000) },
         Change::Expire { run: run(2), at: time(63_000) },
         Change::Pause { schedule: etl() },

@@ -9,7 +9,7 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use thalweg_graph::{JobId, Options, explain, options};
+use thalweg_graph::{JobId, Options, explain, options, parameters::Parameters as ScriptParameters};
 
 use super::{access::StartedJobs, api::Api, error::ApiError, ids::ArtifactPath, parameters};
 use crate::{
@@ -31,6 +31,7 @@ pub struct Body {
     claim_mode: Option<String>,
     restore_mode: Option<String>,
     flink_configuration: Options,
+    parameters: ScriptParameters,
     idempotency_key: Option<String>,
 }
 
@@ -130,7 +131,7 @@ async fn script_request(
         (entry, []) => entry,
         (None, [script]) => Some(script.clone()),
         _ => {
-            let why = "choose the script with `entryClass` and pass options in `flinkConfiguration`";
+            let why = "choose the script with `entryClass`, and pass options in `flinkConfiguration` and values in `parameters`";
             return Err(unsupported("programArgs", why));
         }
     };
@@ -147,6 +148,7 @@ async fn script_request(
         script,
         name: None,
         configuration,
+        parameters: body.parameters,
         parallelism: body.parallelism.or(query.parallelism),
         idempotency_key: body.idempotency_key,
     })

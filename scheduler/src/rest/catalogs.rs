@@ -76,11 +76,9 @@ pub async fn change(
     body: Bytes,
 ) -> Result<Json<Value>, ApiError> {
     let ChangeBody { based_on, edits, idempotency_key } = parameters::body(&body)?;
-    // The id covers the version and the names, so a key that is reused for another change is not taken for a
-    // retry.
-    let keys: Vec<_> = edits.iter().map(|edit| &edit.key).collect();
+    // The id covers the change, so a key that is reused for another change is not taken for a retry.
     let id = idempotency_key.map_or_else(rand::random, |key| {
-        xxh3_64(json!([key, catalog, based_on, keys]).to_string().as_bytes())
+        xxh3_64(json!([key, catalog, based_on, edits]).to_string().as_bytes())
     });
     let planner = api.planner.clone();
     let admitted = run_blocking(move || planner.admit(Change { based_on, edits })).await;

@@ -90,7 +90,7 @@ impl From<Error> for ApiError {
             Error::Schedule(schedules::Refusal::Unknown(_)) => StatusCode::NOT_FOUND,
             Error::Schedule(_) => StatusCode::CONFLICT,
             Error::Catalog(_) => StatusCode::CONFLICT,
-            Error::NoStream(_) => StatusCode::BAD_REQUEST,
+            Error::NoStream(_) | Error::LongField { .. } => StatusCode::BAD_REQUEST,
             Error::ResultUnreadable { .. } => StatusCode::INTERNAL_SERVER_ERROR,
             Error::TooManyJobs(_) => StatusCode::TOO_MANY_REQUESTS,
             Error::HistoryUnreadable(_) | Error::Stopped | Error::NotLeader { .. } => {

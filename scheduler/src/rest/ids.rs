@@ -28,6 +28,7 @@ struct Ids {
     member: String,
     token: String,
     schedule: String,
+    run: String,
     catalog: String,
 }
 
@@ -78,6 +79,8 @@ paths! {
     TokenPath(token: String);
     /// Extracts the name of a schedule.
     SchedulePath(schedule: String);
+    /// Extracts the name of a schedule and the number of a run.
+    RunPath(schedule: String, run: u64);
 }
 
 impl Ids {
@@ -130,6 +133,10 @@ impl Ids {
             true => Ok(self.schedule.clone()),
             false => Err(malformed(&self.schedule, "the name of a schedule")),
         }
+    }
+
+    fn run(&self) -> Result<u64, ApiError> {
+        self.run.parse().map_err(|_| malformed(&self.run, "the number of a run"))
     }
 
     fn catalog(&self) -> Result<String, ApiError> {

@@ -1,7 +1,7 @@
 //! Routes for one job: details, plan, configuration, exceptions, diagnosis, progress, waiting and
 //! cancellation. The lists of all jobs are in `job_list`.
 
-use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
     Json,
@@ -12,7 +12,7 @@ use axum::{
 use futures::{Stream, StreamExt as _};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use thalweg_graph::{JobStatus, Options, TaskMetrics, TaskState, options::Value as _, secret::is_secret};
+use thalweg_graph::{JobStatus, Options, TaskMetrics, TaskState, options::Value as _, secret::masked_value};
 use tokio_stream::wrappers::WatchStream;
 
 use super::{api::Api, error::ApiError, ids::JobPath, parameters};
@@ -119,9 +119,9 @@ pub async fn plan(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<
 }
 
 /// Returns the options with secret values masked, and without those that the planner keeps for itself.
-pub(super) fn masked_options(options: &Options) -> impl Iterator<Item = (&str, &str)> {
+pub(super) fn masked_options(options: &Options) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
     let public = options.0.iter().filter(|(key, _)| !key.starts_with("$internal."));
-    public.map(|(key, value)| (key.as_str(), if is_secret(key) { "******" } else { value }))
+    public.map(|(key, value)| (key.as_str(), masked_value(key, value)))
 }
 
 pub async fn config(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<Value>, ApiError> {

@@ -70,12 +70,13 @@ fn operation(route: &Route) -> Value {
 }
 
 fn parameter(name: &str, place: &str) -> Value {
-    let schema =
-        if place == "query" && ["token", "maxExceptions", "parallelism", "limit", "known"].contains(&name) {
-            "integer"
-        } else {
-            "string"
-        };
+    let schema = if place == "query"
+        && ["token", "maxExceptions", "parallelism", "limit", "known", "basedOn"].contains(&name)
+    {
+        "integer"
+    } else {
+        "string"
+    };
     json!({ "name": name, "in": place, "required": place == "path", "schema": { "type": schema } })
 }
 

@@ -17,7 +17,7 @@ mod runs;
 
 pub use self::{
     applying::apply,
-    reading::{details, graph, list, runs},
+    reading::{details, graph, list, run, runs},
     runs::{backfill, cancel, pause, rerun, resume, trigger},
     saving::{create, remove, replace},
 };

@@ -46,6 +46,7 @@ pub(super) async fn jobs_of(
     request: ScriptRequest,
     checks_until: Option<Instant>,
 ) -> Result<Vec<ScriptStatement>, Error> {
+    request.check_lengths()?;
     let options = request.session_options(&api.options)?;
     let (queues, queue) = (api.options.get(&options::JOB_QUEUES)?, options.get(&options::JOB_QUEUE)?);
     if !queues.has(&queue) {

@@ -7,6 +7,7 @@
 //! An unbounded query has a live result, which is read while the job runs. If it stays unread for the TTL,
 //! the store reports the job so that the dispatcher can end it.
 
+pub mod json;
 pub mod page;
 mod spool;
 pub mod live;

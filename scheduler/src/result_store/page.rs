@@ -16,7 +16,7 @@ use arrow::{
 
 use thalweg_graph::change_kind::{ChangeKind, WEIGHT, changes};
 
-use super::{Spool, spool::SpoolReader};
+use super::{Spool, json::ResultEncoders, spool::SpoolReader};
 
 /// Maximum number of rows in a page.
 pub const PAGE_ROWS: usize = 1_000;
@@ -169,6 +169,7 @@ fn fields(batch: &RecordBatch) -> Result<Vec<String>, ArrowError> {
     let mut writer = WriterBuilder::new()
         .with_explicit_nulls(true)
         .with_struct_mode(StructMode::ListOnly)
+        .with_encoder_factory(Arc::new(ResultEncoders))
         .build::<_, LineDelimited>(&mut lines);
     writer.write(&batch.project(&shown)?)?;
     writer.finish()?;

@@ -1,9 +1,13 @@
 //! The commands that change the schedules, as stored in the Raft log. `state` applies them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
+use thalweg_graph::parameters::Parameters;
 
 use super::{
     arrivals::Report,
+    keys::RequestKey,
     outbox::OutboxChange,
     outcomes::Blocker,
     rerun::Rerun,
@@ -69,6 +73,9 @@ pub enum Command {
         time: Timestamp,
         /// Idempotency key: no run starts if a retained run was triggered with the same key.
         key: Option<String>,
+        /// Override the schedule's values in this run.
+        #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+        parameters: Parameters,
         at: Timestamp,
     },
     /// Starts a run for each of some past times.
@@ -135,9 +142,33 @@ pub enum Command {
     Arrive { schedule: String, report: Report, at: Timestamp },
     /// Changes the notices about a schedule's runs.
     Outbox { schedule: String, change: OutboxChange },
+    /// Applies a trigger, a rerun or backfills, unless `schedule` knows the idempotency key.
+    Once { schedule: String, key: RequestKey, commands: Vec<Command>, at: Timestamp },
+    /// Applies a change of definitions if each named schedule still has that revision, or still does not exist.
+    Checked { based_on: BTreeMap<String, Option<u64>>, command: Box<Command> },
 }
 
 impl Command {
+    /// Returns whether the command needs the quorum's format 4.
+    pub fn needs_format_4(&self) -> bool {
+        matches!(
+            self,
+            Command::Once { .. }
+                | Command::Checked { .. }
+                | Command::Outbox { change: OutboxChange::Problem { .. }, .. }
+        )
+    }
+
+    /// Returns the scheduled times that a trigger, a backfill or a rerun starts, by schedule.
+    pub fn times(&self) -> BTreeMap<String, Vec<Timestamp>> {
+        match self {
+            Command::Trigger { schedule, time, .. } => [(schedule.clone(), vec![*time])].into(),
+            Command::Backfill { schedule, times, .. } => [(schedule.clone(), times.clone())].into(),
+            Command::Rerun(rerun) => rerun.times(),
+            _ => BTreeMap::new(),
+        }
+    }
+
     /// Returns whether the leader derives the command from the state and the time. Such a command is
     /// harmless however late it is applied, so others may overtake it.
     pub fn is_routine(&self) -> bool {
@@ -162,12 +193,12 @@ impl Command {
     pub fn is_extended(&self) -> bool {
         match self {
             Command::Create { schedule, .. } | Command::Replace { schedule, .. } => schedule.is_extended(),
+            Command::Trigger { parameters, .. } => !parameters.is_empty(),
             Command::Remove { .. }
             | Command::Pause { .. }
             | Command::Resume { .. }
             | Command::Fire { .. }
             | Command::RecordMissed { .. }
-            | Command::Trigger { .. }
             | Command::Backfill { .. }
             | Command::Cancel { .. }
             | Command::Refuse { .. }

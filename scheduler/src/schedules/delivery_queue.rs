@@ -9,6 +9,8 @@ use std::{
     time::Duration,
 };
 
+use chrono_tz::Tz;
+
 use super::{
     command::Command,
     outbox::{Notice, OutboxChange, Receipt, Undelivered},
@@ -41,6 +43,8 @@ pub enum OutboxAction {
 pub struct Delivery {
     pub schedule: Arc<Schedule>,
     pub notice: Notice,
+    /// The zone of the schedule's times, which it may inherit.
+    pub zone: Tz,
 }
 
 /// Tells the leader what the outboxes need, and when.
@@ -76,7 +80,7 @@ impl DeliveryQueue {
 
     /// Takes the outcome of an [`OutboxAction::Deliver`]. The next call of [`due`](Self::due) proposes it.
     pub fn attempted(&mut self, delivery: &Delivery, failure: Option<Undelivered>, now: Timestamp) {
-        let Delivery { schedule, notice } = delivery;
+        let Delivery { schedule, notice, .. } = delivery;
         let mut in_flight = self.in_flight.get_mut(&schedule.name).into_iter().flatten();
         let Some(in_flight) = in_flight.find(|in_flight| in_flight.notice == *notice) else { return };
         let (notice, attempt) = (notice.receipt.id.clone(), notice.receipt.attempts);
@@ -167,6 +171,11 @@ fn send_notices(
         actions.push(propose(record, OutboxChange::Prune));
         later.push(now.after(PROPOSAL_TIMEOUT));
     }
+    let problem = record.arrivals.problem();
+    if problem != record.outbox.problem.as_deref() && !record.schedule.notify.is_empty() {
+        actions.push(propose(record, OutboxChange::Problem { problem: problem.map(str::to_owned), at: now }));
+        later.push(now.after(PROPOSAL_TIMEOUT));
+    }
     for notice in notices {
         match in_flight.iter_mut().find(|in_flight| in_flight.notice == *notice) {
             Some(InFlight { outcome: None, .. }) => {}
@@ -182,7 +191,8 @@ fn send_notices(
             }
             None => {
                 in_flight.push(InFlight { notice: notice.clone(), outcome: None });
-                let delivery = Delivery { schedule: record.schedule.clone(), notice: notice.clone() };
+                let zone = record.timing().map_or(Tz::UTC, |timing| timing.zone());
+                let delivery = Delivery { schedule: record.schedule.clone(), notice: notice.clone(), zone };
                 actions.push(OutboxAction::Deliver(Box::new(delivery)));
             }
         }

@@ -7,7 +7,7 @@ use super::{
     after::After,
     error::Error,
     offset::Offset,
-    outcomes::Blocker,
+    outcomes::{Blocker, OUTCOMES_MAX},
     record::ScheduleRecord,
     run::{RunRecord, RunStatus},
     state::Schedules,
@@ -34,6 +34,7 @@ pub(super) struct Dependencies<'a>(Vec<Dependency<'a>>);
 
 struct Dependency<'a> {
     offset: Offset,
+    is_all: bool,
     upstream: &'a ScheduleRecord,
     timing: Timing,
     /// Whether the upstream is the waiting schedule itself.
@@ -57,11 +58,18 @@ impl<'a> Dependencies<'a> {
     pub(super) fn of(record: &ScheduleRecord, schedules: &'a Schedules) -> Result<Self, Error> {
         let mut all = Vec::new();
         for text in &record.schedule.after {
-            let After { schedule, offset } = After::parse(text)?;
+            let After { schedule, offset, is_all } = After::parse(text)?;
             let upstream = schedules.get(&schedule).ok_or_else(|| Error::After(text.clone()))?;
             let is_own = schedule == record.schedule.name;
             let is_followed = record.schedule.follows() == Some(&schedule);
-            all.push(Dependency { offset, upstream, timing: upstream.timing()?, is_own, is_followed });
+            all.push(Dependency {
+                offset,
+                is_all,
+                upstream,
+                timing: upstream.timing()?,
+                is_own,
+                is_followed,
+            });
         }
         Ok(Self(all))
     }
@@ -73,7 +81,10 @@ impl<'a> Dependencies<'a> {
         timing: &Timing,
         now: Timestamp,
     ) -> Option<BlockingUpstream> {
-        let obstacles = self.0.iter().filter_map(|dependency| dependency.obstacle(run, timing, now));
+        let obstacles = self.0.iter().flat_map(|dependency| {
+            let targets = dependency.targets(run, timing).into_iter();
+            targets.filter_map(move |target| dependency.obstacle(run, target, timing, now))
+        });
         obstacles.min_by_key(|obstacle| match obstacle.verdict {
             Some(RunStatus::Failed) => 0,
             Some(_) => 1,
@@ -83,8 +94,25 @@ impl<'a> Dependencies<'a> {
 }
 
 impl<'a> Dependency<'a> {
-    fn obstacle(&self, run: &RunRecord, own: &Timing, now: Timestamp) -> Option<BlockingUpstream> {
-        let target = self.offset.added_to(run.time, own.zone())?;
+    /// Returns the instants at or before which the upstream's newest time must have succeeded.
+    fn targets(&self, run: &RunRecord, own: &Timing) -> Vec<Timestamp> {
+        let mut targets = Vec::new();
+        if let Some(previous) = self.is_all.then(|| own.previous_ever(run.time)).flatten() {
+            let times = self.timing.following(previous).take_while(|time| *time < run.time);
+            // With more times than are remembered, one of them fails the run.
+            targets.extend(times.take(OUTCOMES_MAX + 1));
+        }
+        targets.extend(self.offset.added_to(run.time, own.zone()));
+        targets
+    }
+
+    fn obstacle(
+        &self,
+        run: &RunRecord,
+        target: Timestamp,
+        own: &Timing,
+        now: Timestamp,
+    ) -> Option<BlockingUpstream> {
         let found = match self.timing.has_times() {
             true => self.find_time(run, target, now),
             false => self.find_arrival(run, target, own),

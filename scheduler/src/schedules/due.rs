@@ -4,6 +4,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use thalweg_graph::parameters::Parameters;
+
 use super::{
     arrivals::Arrival,
     command::Command,
@@ -11,10 +13,12 @@ use super::{
     error::Error,
     outcomes::Blocker,
     record::ScheduleRecord,
-    run::{Fingerprint, RunId, RunRecord, RunStatus, Stage},
+    repetition::Repetition,
+    run::{RunId, RunRecord, RunStatus, Stage, StatementRecord},
     schedule::{OnTimeout, Schedule, Times},
     settle::LATE_MAX,
     state::Schedules,
+    statements::JobStatement,
     timing::Timing,
 };
 use crate::clock::Timestamp;
@@ -43,9 +47,13 @@ pub struct Start {
     pub time: Timestamp,
     /// Fills the script's `arrival` variables.
     pub arrival: Option<Arc<Arrival>>,
+    /// Override the values of the schedule's parameters.
+    pub parameters: Parameters,
     times: Vec<Times>,
     /// What the failed run had finished, if this is its rerun.
-    finished: Vec<Fingerprint>,
+    pub finished: Vec<StatementRecord>,
+    /// Whether a run for another time or arrival may have written since the failed run began.
+    is_overtaken: bool,
 }
 
 impl Start {
@@ -54,10 +62,10 @@ impl Start {
         Timing::of_chain(&self.times)
     }
 
-    /// Returns how many of the script's job statements to leave out: the leading ones that have finished and
-    /// have not been edited since. What follows an edited statement may read its output, so it runs again.
-    pub fn skips<'a>(&self, statements: impl Iterator<Item = &'a str>) -> usize {
-        self.finished.iter().zip(statements).take_while(|(finished, text)| finished.matches(text)).count()
+    /// Decides which job statements the attempt executes. `existing` has, for each of
+    /// [`finished`](Self::finished), how many of its files still exist.
+    pub fn repetition(&self, all: &[JobStatement], existing: &[u64]) -> Result<Repetition, String> {
+        Repetition::of(&self.finished, existing, all, self.is_overtaken)
     }
 
     /// Returns a key that identifies the attempt. Run numbers are unique across schedules.
@@ -207,7 +215,9 @@ impl Check<'_> {
                 schedule: record.schedule.clone(),
                 time: run.time,
                 arrival: run.arrival.clone(),
+                parameters: run.parameters.clone(),
                 times: record.times(),
+                is_overtaken: run.progress.is_some() && is_overtaken(record, run),
                 finished: run
                     .progress
                     .as_ref()
@@ -217,4 +227,13 @@ impl Check<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns whether another run has had jobs since the one that `rerun` repeats began, or that one is forgotten.
+fn is_overtaken(record: &ScheduleRecord, rerun: &RunRecord) -> bool {
+    let with_jobs = record.runs.values().filter(|run| !run.jobs.is_empty());
+    let (same, others): (Vec<_>, Vec<_>) =
+        with_jobs.partition(|run| run.time == rerun.time && run.arrival == rerun.arrival);
+    let Some(whole) = same.iter().rfind(|run| run.skipped_statements == 0) else { return true };
+    others.iter().any(|run| run.end.is_none_or(|(_, ended)| ended > whole.released.unwrap_or(whole.began)))
 }

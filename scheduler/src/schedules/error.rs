@@ -52,7 +52,7 @@ pub enum Error {
     #[error("`retries` cannot be {0}: expected at most 100")]
     Retries(u32),
     #[error(
-        "`after` cannot be `{0}`: expected a schedule's name, or a name and an offset such as `orders@-1d`, in `s`, `min`, `h`, `d` or `w`"
+        "`after` cannot be `{0}`: expected a schedule's name, or a name and an offset such as `orders@-1d`, in `s`, `min`, `h`, `d`, `w` or `mo`, or `orders@all`"
     )]
     After(String),
     #[error("`{0}` can run only after an earlier time of its own, such as `{0}@-1d`")]

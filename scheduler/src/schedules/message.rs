@@ -5,7 +5,12 @@ use chrono_tz::Tz;
 use serde::Serialize;
 use thalweg_graph::JobId;
 
-use super::{notify::Event, outbox::Notice, run::RunStatus, schedule::Schedule};
+use super::{
+    notify::Event,
+    outbox::{NO_RUN, Notice},
+    run::RunStatus,
+    schedule::Schedule,
+};
 use crate::clock::Timestamp;
 
 /// The content of a notice. Its JSON is a public format, described in `docs/schedules/alerts.md`.
@@ -18,7 +23,8 @@ pub struct Message {
     /// When the event happened, in RFC 3339.
     pub at: String,
     pub schedule: String,
-    pub run: u64,
+    /// `None` if new data gets no run.
+    pub run: Option<u64>,
     /// In RFC 3339, with the offset of the schedule's time zone.
     pub scheduled_time: String,
     /// The run's status at the event.
@@ -36,8 +42,7 @@ pub struct Message {
 
 impl Message {
     /// Words a notice of `schedule`.
-    pub fn new(schedule: &Schedule, notice: &Notice) -> Self {
-        let zone = schedule.time_zone.parse().unwrap_or(Tz::UTC);
+    pub fn new(schedule: &Schedule, notice: &Notice, zone: Tz) -> Self {
         let (name, event) = (&schedule.name, notice.receipt.event);
         let happened = match (event, notice.status) {
             (Event::Failure, _) => "has failed",
@@ -48,7 +53,10 @@ impl Message {
             (Event::Success, _) => "has succeeded",
         };
         let time = in_zone(notice.time, zone);
-        let subject = format!("{name}: the run for {} {happened}", time.format("%Y-%m-%d %H:%M:%S %Z"));
+        let subject = match notice.run {
+            NO_RUN => format!("{name}: new data gets no run"),
+            _ => format!("{name}: the run for {} {happened}", time.format("%Y-%m-%d %H:%M:%S %Z")),
+        };
         let more = match notice.job {
             Some(job) => format!("thalweg why {job}"),
             None => format!("thalweg schedule runs {name}"),
@@ -59,7 +67,7 @@ impl Message {
             event,
             at: in_zone(notice.created, zone).to_rfc3339_opts(SecondsFormat::Millis, true),
             schedule: name.clone(),
-            run: notice.run,
+            run: Some(notice.run).filter(|run| *run != NO_RUN),
             scheduled_time: time.to_rfc3339_opts(SecondsFormat::AutoSi, true),
             status: notice.status,
             job: notice.job,

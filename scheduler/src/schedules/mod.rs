@@ -26,7 +26,11 @@ mod cron;
 mod timing;
 mod arrivals;
 mod variables;
+mod jinja;
 mod run;
+mod statements;
+mod repetition;
+mod keys;
 mod outbox;
 mod message;
 mod outcomes;
@@ -47,6 +51,7 @@ mod tests;
 #[cfg(test)]
 mod notice_tests;
 
+pub(crate) use self::keys::KEY_LIFETIME;
 pub(crate) use self::schedule::is_name;
 pub use self::{
     after::After,
@@ -57,6 +62,8 @@ pub use self::{
     due::{ScheduleAction, Start},
     due_queue::DueQueue,
     error::Error,
+    jinja::leftover_template,
+    keys::{KeyReused, RequestKey, Started},
     message::Message,
     moment::Moment,
     notify::{Event, InvalidNotify, Notify, Target},
@@ -66,10 +73,12 @@ pub use self::{
     poller::{Look, LookId, Poller, Probe, ProbeResult, Refused, Scope},
     record::ScheduleRecord,
     refusal::Refusal,
+    repetition::Repetition,
     rerun::{Rerun, RerunRequest},
-    run::{Cause, RunId, RunRecord, RunStatus, Stage, Wait},
+    run::{Cause, Fingerprint, RunId, RunRecord, RunStatus, Stage, StatementRecord, Wait, WrittenFiles},
     schedule::{CatchUp, OnTimeout, Overlap, Schedule},
     state::{ChangeScope, Changed, Schedules},
+    statements::JobStatement,
     timing::{TIMES_MAX, Timing},
     variables::{expand, place_in_script, substitute},
 };

@@ -75,7 +75,13 @@ impl Fixture {
     }
 
     fn trigger(&mut self, time: Timestamp) -> u64 {
-        self.apply(Command::Trigger { schedule: "etl".to_owned(), time, key: None, at: self.now });
+        self.apply(Command::Trigger {
+            schedule: "etl".to_owned(),
+            time,
+            key: None,
+            parameters: Default::default(),
+            at: self.now,
+        });
         self.newest_run()
     }
 
@@ -84,7 +90,7 @@ impl Fixture {
         self.state.accepted(RunId { schedule: "etl".to_owned(), number }, [job].into_iter(), self.now);
         let failure =
             (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Deterministic, "it broke"));
-        self.state.job_ended(job, &JobEnd { status, failure }, self.now);
+        self.state.job_ended(job, &JobEnd { status, failure }, None, self.now);
         self.delivery_queue.look_at("etl");
     }
 
@@ -259,7 +265,11 @@ fn a_message_has_the_reason_and_the_command_that_shows_more() {
         "subject": subject,
         "text": format!("{subject}\n\nit broke\n\nTo see more: {more}\n"),
     });
-    assert_eq!(Message::new(&fixture.record().schedule, &notice).to_json(), expected.to_string());
+    assert_eq!(
+        Message::new(&fixture.record().schedule, &notice, fixture.record().timing().unwrap().zone())
+            .to_json(),
+        expected.to_string()
+    );
 }
 
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! A distance from a scheduled time, as in `orders@-1d` and `${scheduled-1d.date}`.
 
-use chrono::{DateTime, TimeDelta};
+use chrono::{DateTime, Months, TimeDelta};
 use chrono_tz::Tz;
 
 use super::moment::resolve_local_time;
@@ -8,6 +8,7 @@ use crate::clock::Timestamp;
 
 /// About ten years, in the unit of each kind of offset.
 const DAYS_MAX: i64 = 3_660;
+const MONTHS_MAX: i64 = 120;
 const SECONDS_MAX: i64 = DAYS_MAX * 24 * 3_600;
 
 /// A signed distance in time.
@@ -15,6 +16,8 @@ const SECONDS_MAX: i64 = DAYS_MAX * 24 * 3_600;
 pub enum Offset {
     /// Days of the calendar. They keep the time of day, even if a day has 23 or 25 hours.
     Days(i64),
+    /// Months of the calendar. A day that the other month lacks becomes its last day.
+    Months(i64),
     /// Elapsed time.
     Seconds(i64),
 }
@@ -23,7 +26,7 @@ impl Offset {
     /// No distance.
     pub const ZERO: Offset = Offset::Seconds(0);
 
-    /// Parses a sign, a number and one of the units `s`, `min`, `h`, `d` and `w`.
+    /// Parses a sign, a number and one of the units `s`, `min`, `h`, `d`, `w` and `mo`.
     pub fn parse(text: &str) -> Option<Offset> {
         let unit = text.strip_prefix(['+', '-'])?.trim_start_matches(|c: char| c.is_ascii_digit());
         let count = i64::from(text[..text.len() - unit.len()].parse::<i32>().ok()?);
@@ -33,10 +36,12 @@ impl Offset {
             "h" => Offset::Seconds(count * 3_600),
             "d" => Offset::Days(count),
             "w" => Offset::Days(count * 7),
+            "mo" | "month" | "months" => Offset::Months(count),
             _ => return None,
         };
         match offset {
-            Offset::Days(0) => Some(Offset::ZERO),
+            Offset::Days(0) | Offset::Months(0) => Some(Offset::ZERO),
+            Offset::Months(months) => (months.abs() <= MONTHS_MAX).then_some(offset),
             Offset::Days(days) => (days.abs() <= DAYS_MAX).then_some(offset),
             Offset::Seconds(seconds) => (seconds.abs() <= SECONDS_MAX).then_some(offset),
         }
@@ -44,7 +49,7 @@ impl Offset {
 
     /// Returns whether the offset leads into the past.
     pub fn is_negative(self) -> bool {
-        let (Offset::Days(count) | Offset::Seconds(count)) = self;
+        let (Offset::Months(count) | Offset::Days(count) | Offset::Seconds(count)) = self;
         count < 0
     }
 
@@ -52,6 +57,17 @@ impl Offset {
     pub fn added_to(self, time: Timestamp, zone: Tz) -> Option<Timestamp> {
         match self {
             Offset::Seconds(seconds) => time.0.checked_add_signed(seconds * 1_000).map(Timestamp),
+            Offset::Months(count) => {
+                let local = DateTime::from_timestamp_millis(time.0.try_into().ok()?)?.with_timezone(&zone);
+                let (local, months) =
+                    (local.naive_local(), Months::new(count.unsigned_abs().try_into().ok()?));
+                let moved = if count < 0 {
+                    local.checked_sub_months(months)
+                } else {
+                    local.checked_add_months(months)
+                };
+                resolve_local_time(moved?, zone)
+            }
             Offset::Days(days) => {
                 let local = DateTime::from_timestamp_millis(time.0.try_into().ok()?)?.with_timezone(&zone);
                 resolve_local_time(local.naive_local().checked_add_signed(TimeDelta::days(days))?, zone)
@@ -84,6 +100,7 @@ mod tests {
         assert_eq!(moved("2026-03-29 06:00", "-1d"), Some(time("2026-03-28 06:00")));
         assert_eq!(moved("2026-03-29 06:00", "-24h"), Some(time("2026-03-28 05:00")));
         assert_eq!(moved("2026-03-30 02:30", "-1d"), Some(time("2026-03-29 03:00")));
+        assert_eq!(moved("2026-03-31 06:00", "-1mo"), Some(time("2026-02-28 06:00")));
         assert_eq!(moved("1970-01-02", "-1w"), None);
     }
 }

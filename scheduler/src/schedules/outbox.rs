@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{
     notify::{Event, Target},
-    run::{RunRecord, RunStatus, truncated},
+    run::{Cause, RunRecord, RunStatus, truncated},
     schedule::Schedule,
 };
 use crate::clock::Timestamp;
@@ -36,7 +36,12 @@ pub enum OutboxChange {
     Tried { notice: String, attempt: u32, failure: Option<Undelivered>, at: Timestamp },
     /// Gives up the notices for targets that a replacement has taken out of the schedule.
     Prune,
+    /// Reports that arrivals get no run, or with `None` that this has ended.
+    Problem { problem: Option<String>, at: Timestamp },
 }
+
+/// The run of a notice about arrivals that get no run. Runs count from 1.
+pub(super) const NO_RUN: u64 = 0;
 
 /// The reason why an attempt to deliver a notice failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,6 +127,9 @@ pub struct Outbox {
     late: BTreeSet<u64>,
     /// The newest scheduled time that has failed since the last recovery.
     failing: Option<Timestamp>,
+    /// The problem with arrivals that was last reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) problem: Option<String>,
     delivered: u64,
     failed: u64,
 }
@@ -168,6 +176,15 @@ impl Outbox {
                 if let Some(index) = self.pending.iter().position(is_meant) {
                     self.tried(index, failure, at);
                 }
+            }
+            OutboxChange::Problem { problem, at } => {
+                if problem.is_some() && problem != self.problem {
+                    let (failure, end) = (problem.as_deref().map(truncated), Some((RunStatus::Failed, at)));
+                    let run = RunRecord { failure, end, ..RunRecord::new(at, Cause::Arrival, at) };
+                    self.settled.remove(&NO_RUN);
+                    self.post(schedule, Event::Failure, NO_RUN, &run, at);
+                }
+                self.problem = problem;
             }
             OutboxChange::Prune => self.prune(schedule),
         }

@@ -7,15 +7,16 @@
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use serde::{Deserialize, Serialize};
+use thalweg_graph::parameters::Parameters;
 
 use super::{
     arrivals::Arrival,
-    run::{Cause, Fingerprint, RunRecord, RunStatus},
+    run::{Cause, RunRecord, RunStatus, StatementRecord},
 };
 use crate::clock::Timestamp;
 
 /// Maximum number of outcomes per schedule: a whole backfill, and as many times again.
-const OUTCOMES_MAX: usize = 2_000;
+pub(super) const OUTCOMES_MAX: usize = 2_000;
 /// Finding the oldest takes a pass over all, so this many are forgotten at once.
 const FORGOTTEN_AT_ONCE: usize = 200;
 
@@ -42,8 +43,10 @@ pub(super) struct Outcome {
 /// What a rerun must know about a run that did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct FailureDetails {
-    finished: Vec<Fingerprint>,
+    finished: Vec<StatementRecord>,
     blocker: Option<Blocker>,
+    #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+    parameters: Parameters,
 }
 
 /// The time of an upstream schedule that kept a run from starting.
@@ -57,7 +60,9 @@ impl Outcome {
     /// Returns `None` if the run is open.
     pub(super) fn of(number: u64, run: &RunRecord, blocker: Option<Blocker>) -> Option<Outcome> {
         let (status, _) = run.end?;
-        let failure = || Box::new(FailureDetails { finished: run.finished_statements(), blocker });
+        let parameters = run.parameters.clone();
+        let failure =
+            || Box::new(FailureDetails { finished: run.finished_statements(), blocker, parameters });
         Some(Outcome {
             time: run.time,
             status,
@@ -69,8 +74,13 @@ impl Outcome {
     }
 
     /// Returns the leading statements that finished although the run did not.
-    pub(super) fn finished(&self) -> &[Fingerprint] {
+    pub(super) fn finished(&self) -> &[StatementRecord] {
         self.failure.as_ref().map_or(&[], |failure| &failure.finished)
+    }
+
+    /// Returns the values that the trigger of a failed run had given.
+    pub(super) fn parameters(&self) -> Parameters {
+        self.failure.as_ref().map(|failure| failure.parameters.clone()).unwrap_or_default()
     }
 
     pub(super) fn blocker(&self) -> Option<&Blocker> {

@@ -22,6 +22,7 @@ use thalweg_graph::JobId;
 use super::{
     arrivals::{Arrival, Arrivals},
     error::Error,
+    keys::Keys,
     outbox::Outbox,
     outcomes::Outcomes,
     rerun::Reruns,
@@ -67,6 +68,12 @@ pub struct ScheduleRecord {
     pub created: Timestamp,
     /// The caller who created or last replaced the schedule.
     pub by: String,
+    /// Changes whenever the definition does.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub revision: u64,
+    /// The idempotency keys of triggers, backfills and reruns.
+    #[serde(default, skip_serializing_if = "Keys::is_empty")]
+    pub keys: Keys,
     pub paused: bool,
     /// Every scheduled time up to and including this one has started, is queued or was skipped. Never
     /// decreases.
@@ -155,6 +162,12 @@ pub(super) struct Step<'a> {
     pub(super) newest_run: &'a mut u64,
     /// The jobs that the leader must cancel.
     pub(super) cancel: &'a mut Vec<JobId>,
+    /// Whether the overlap policy holds for backfills and reruns. It does not in the logs of older builds.
+    pub(super) is_format_4: bool,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl DecisionHistory {
@@ -170,6 +183,8 @@ impl ScheduleRecord {
             schedule: Arc::new(schedule),
             created: at,
             by,
+            revision: 0,
+            keys: Keys::default(),
             paused,
             settled: at,
             missed_until: at,
@@ -203,6 +218,14 @@ impl ScheduleRecord {
     /// Returns the number of times and arrivals that will get a run, apart from those of a backfill.
     pub fn queued(&self) -> usize {
         self.missed.len() + self.waiting.len() + self.arrived.len() + self.reruns.queue.len()
+    }
+
+    /// Returns the times whose latest run has failed and that are not running again, oldest first.
+    pub fn failed_times(&self) -> Vec<Timestamp> {
+        let all = self.history.outcomes.within(&(Timestamp(0)..=Timestamp(u64::MAX))).iter();
+        let failed =
+            all.filter(|it| it.status == RunStatus::Failed && !self.is_pending(it.time, it.arrival.as_ref()));
+        failed.map(|outcome| outcome.time).collect()
     }
 
     /// Parses the schedule's timing, or that of the upstream which it follows.

@@ -57,6 +57,10 @@ pub enum Refusal {
         "{0} runs would be repeated, more than the limit of {RERUNS_MAX} at once: narrow the range of times"
     )]
     LargeRerun(usize),
+    #[error(
+        "somebody has changed the schedule `{0}` meanwhile, so nothing was changed: look at it and try again"
+    )]
+    ChangedMeanwhile(String),
 }
 
 fn circle(names: &[String]) -> String {
@@ -81,6 +85,7 @@ impl Refusal {
             Refusal::UnknownUpstream { .. } => "unknown-upstream",
             Refusal::Cycle(_) => "schedule-cycle",
             Refusal::HasDownstream { .. } => "has-downstream",
+            Refusal::ChangedMeanwhile(_) => "schedule-changed",
             Refusal::Twice(_) => "schedule-twice",
         }
     }
@@ -92,6 +97,7 @@ impl Refusal {
             | Refusal::Unknown(schedule)
             | Refusal::BackfillGoesOn(schedule)
             | Refusal::Twice(schedule)
+            | Refusal::ChangedMeanwhile(schedule)
             | Refusal::TooManyTriggered { schedule, .. }
             | Refusal::UnknownUpstream { schedule, .. }
             | Refusal::HasDownstream { schedule, .. } => Some(schedule),

@@ -7,8 +7,9 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+use thalweg_graph::parameters::Parameters;
 
-use super::{arrivals::Arrival, outcomes::Outcome, run::Fingerprint};
+use super::{arrivals::Arrival, outcomes::Outcome, run::StatementRecord};
 use crate::clock::Timestamp;
 
 /// Number of answers that a schedule remembers. A client repeats a request within seconds or not at all.
@@ -47,9 +48,11 @@ pub(super) struct RerunEntry {
     pub(super) time: Timestamp,
     pub(super) arrival: Option<Arc<Arrival>>,
     /// The leading statements that need not run again.
-    pub(super) finished: Vec<Fingerprint>,
+    pub(super) finished: Vec<StatementRecord>,
     /// Whether the run was triggered, and so waits for nothing.
     pub(super) manual: bool,
+    #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+    pub(super) parameters: Parameters,
 }
 
 /// The replicated state of one schedule's reruns.
@@ -79,7 +82,13 @@ impl Rerun {
 impl RerunEntry {
     pub(super) fn of(outcome: &Outcome) -> RerunEntry {
         let (arrival, finished) = (outcome.arrival.clone(), outcome.finished().to_vec());
-        RerunEntry { time: outcome.time, arrival, finished, manual: outcome.manual }
+        RerunEntry {
+            time: outcome.time,
+            arrival,
+            finished,
+            manual: outcome.manual,
+            parameters: outcome.parameters(),
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use serde::{Deserialize, Serialize};
-use thalweg_graph::{JobId, JobStatus};
+use thalweg_graph::{JobId, JobStatus, parameters::Parameters};
 
 use super::arrivals::Arrival;
 use crate::clock::Timestamp;
@@ -86,6 +86,9 @@ pub struct RunRecord {
     /// The data that started the run, or the failed run that it repeats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrival: Option<Arc<Arrival>>,
+    /// The values that its trigger has given, or the trigger of the run that it repeats.
+    #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+    pub parameters: Parameters,
     /// Set until the run is released or ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<Box<Wait>>,
@@ -120,24 +123,41 @@ pub struct Wait {
     pub reason: Option<String>,
 }
 
-/// Identifies the text of a statement that makes a job, after substitution.
+/// Identifies a statement that makes a job, with the definitions that it uses, after substitution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Fingerprint(u64);
+pub struct Fingerprint(u64);
+
+/// What a rerun compares of a statement that makes a job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum StatementRecord {
+    Plain(Fingerprint),
+    WithFiles { definition: Fingerprint, files: WrittenFiles },
+}
+
+/// The files that a job has committed. Their names contain its id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenFiles {
+    /// A text, because an untagged enum cannot hold a number of 128 bits.
+    pub job: String,
+    /// The paths of the tables.
+    pub paths: Vec<String>,
+    pub count: u64,
+}
 
 /// How far a run has come in its script, counting only the statements that make jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
-    /// What the failed run had finished, if this is its rerun. Every attempt leaves these out.
-    pub(super) inherited: Vec<Fingerprint>,
+    /// What the failed run had finished, if this is its rerun. An attempt leaves out those that are still valid.
+    pub(super) inherited: Vec<StatementRecord>,
     /// The leading statements that the latest attempt has finished or left out.
-    pub(super) finished: Vec<Fingerprint>,
+    pub(super) finished: Vec<StatementRecord>,
     /// The other statements of that attempt.
-    pub(super) remaining: VecDeque<Fingerprint>,
+    pub(super) remaining: VecDeque<StatementRecord>,
 }
 
 impl Cause {
-    /// Returns whether the schedule itself started the run. Pauses and the overlap policy apply only to
-    /// those.
+    /// Returns whether the schedule itself started the run. Pauses apply only to those.
     pub fn is_regular(self) -> bool {
         matches!(self, Cause::Schedule | Cause::CatchUp | Cause::Arrival)
     }
@@ -176,6 +196,7 @@ impl RunRecord {
             failure: None,
             end: None,
             arrival: None,
+            parameters: Parameters::default(),
             wait: None,
             released: None,
             skipped_statements: 0,
@@ -213,20 +234,29 @@ impl RunRecord {
     }
 
     /// Returns the statements that a rerun of this run need not repeat.
-    pub(super) fn finished_statements(&self) -> Vec<Fingerprint> {
-        match &self.progress {
-            Some(progress) => progress.finished.clone(),
+    pub(super) fn finished_statements(&self) -> Vec<StatementRecord> {
+        match self.progress.as_deref() {
+            Some(Progress { inherited, finished, .. }) => {
+                // A rerun that fails early must not forget the later output, which the next rerun checks again.
+                let is_same = finished.iter().zip(inherited).all(|(a, b)| a.definition() == b.definition());
+                let later =
+                    inherited.iter().skip(finished.len()).take_while(|it| is_same && it.files().is_some());
+                finished.iter().chain(later).cloned().collect()
+            }
             None => {
                 let finished = self.jobs.iter().take_while(|(_, end)| *end == Some(JobStatus::Finished));
-                vec![Fingerprint::UNKNOWN; self.skipped_statements as usize + finished.count()]
+                vec![
+                    StatementRecord::Plain(Fingerprint::UNKNOWN);
+                    self.skipped_statements as usize + finished.count()
+                ]
             }
         }
     }
 
     /// Records the statements of the current attempt, which leaves out the first `skipped` inherited ones.
-    pub(super) fn begin_statements(&mut self, skipped: u32, statements: VecDeque<Fingerprint>) {
+    pub(super) fn begin_statements(&mut self, skipped: u32, statements: VecDeque<StatementRecord>) {
         let progress = self.progress.get_or_insert_default();
-        progress.finished = progress.inherited.iter().copied().take(skipped as usize).collect();
+        progress.finished = progress.inherited.iter().take(skipped as usize).cloned().collect();
         progress.remaining = statements;
         self.skipped_statements = skipped;
     }
@@ -237,6 +267,7 @@ impl RunRecord {
         job: JobId,
         status: JobStatus,
         failure: Option<String>,
+        files: Option<WrittenFiles>,
     ) -> Option<RunStatus> {
         let is_ok_so_far = self.jobs.iter().all(|(_, end)| end.is_none_or(|end| end == JobStatus::Finished));
         if is_ok_so_far && status != JobStatus::Finished {
@@ -245,7 +276,7 @@ impl RunRecord {
         self.jobs.iter_mut().find(|(id, _)| *id == job)?.1 = Some(status);
         // A job runs only after all earlier ones have finished, so those that finish are a prefix.
         if let Some(progress) = self.progress.as_mut().filter(|_| status == JobStatus::Finished) {
-            progress.finished.extend(progress.remaining.pop_front());
+            progress.finished.extend(progress.remaining.pop_front().map(|statement| statement.with(files)));
         }
         if self.jobs.iter().any(|(_, end)| end.is_none()) {
             return None;
@@ -260,18 +291,35 @@ impl RunRecord {
     }
 }
 
-impl Fingerprint {
-    /// Stands for a statement that finished under a build that kept no fingerprints. It matches any text.
-    const UNKNOWN: Fingerprint = Fingerprint(0);
-
-    /// Hashes a statement. The hash is stored, so it must be the same in every build.
-    pub(super) fn of(statement: &str) -> Fingerprint {
-        Fingerprint(xxhash_rust::xxh3::xxh3_64(statement.as_bytes()))
+impl StatementRecord {
+    pub(super) fn definition(&self) -> Fingerprint {
+        let (Self::Plain(definition) | Self::WithFiles { definition, .. }) = self;
+        *definition
     }
 
-    /// Returns whether this is the fingerprint of `statement`.
-    pub(super) fn matches(self, statement: &str) -> bool {
-        self == Fingerprint::UNKNOWN || self == Fingerprint::of(statement)
+    /// Returns the files that the statement's job has committed, if it wrote any and they are known.
+    pub fn files(&self) -> Option<&WrittenFiles> {
+        match self {
+            Self::Plain(_) => None,
+            Self::WithFiles { files, .. } => Some(files),
+        }
+    }
+
+    pub(super) fn with(self, files: Option<WrittenFiles>) -> Self {
+        match files {
+            Some(files) => Self::WithFiles { definition: self.definition(), files },
+            None => self,
+        }
+    }
+}
+
+impl Fingerprint {
+    /// Stands for a statement that finished under a build that kept no fingerprints. It matches any text.
+    pub(super) const UNKNOWN: Fingerprint = Fingerprint(0);
+
+    /// Hashes a statement. The hash is stored, so it must be the same in every build.
+    pub fn of(statement: &str) -> Fingerprint {
+        Fingerprint(xxhash_rust::xxh3::xxh3_64(statement.as_bytes()))
     }
 }
 

@@ -8,6 +8,9 @@ mod validation;
 mod definitions;
 mod attempts;
 mod reruns;
+mod backfills;
+mod requests;
+mod advice;
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
@@ -55,6 +58,10 @@ pub struct Schedules {
     /// Whether a command has been applied that needs the quorum's format 3.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     extended: bool,
+    /// Counts the changes of definitions, from the first command of format 4. Before that it is `None`, and the
+    /// rules of older builds hold, so that their logs lead to the same state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
     /// The total length of all scripts.
     #[serde(skip)]
     scripts_bytes: usize,
@@ -68,12 +75,14 @@ struct Stored {
     of_job: BTreeMap<JobId, RunId>,
     #[serde(default)]
     extended: bool,
+    #[serde(default)]
+    revision: Option<u64>,
 }
 
 impl From<Stored> for Schedules {
-    fn from(Stored { records, newest_run, of_job, extended }: Stored) -> Self {
+    fn from(Stored { records, newest_run, of_job, extended, revision }: Stored) -> Self {
         let scripts_bytes = records.values().map(|record| record.schedule.script.len()).sum();
-        Self { records, newest_run, of_job, extended, scripts_bytes }
+        Self { records, newest_run, of_job, extended, revision, scripts_bytes }
     }
 }
 
@@ -84,7 +93,11 @@ impl Schedules {
     /// Applies a committed command and returns the leader's follow-up work.
     pub fn apply(&mut self, command: Command) -> Result<Changed, Refusal> {
         let is_extended = command.is_extended();
-        let changed = self.dispatch(command)?;
+        let revision = self.revision;
+        if command.needs_format_4() {
+            self.revision.get_or_insert(0);
+        }
+        let changed = self.dispatch(command).inspect_err(|_| self.revision = revision)?;
         self.extended |= is_extended;
         Ok(changed)
     }
@@ -93,6 +106,8 @@ impl Schedules {
         match command {
             Command::Create { schedule, by, paused, at } => self.create(*schedule, &by, paused, at),
             Command::Replace { schedule, by, at } => self.replace(*schedule, &by, at),
+            Command::Once { schedule, key, commands, at } => self.apply_once(&schedule, key, commands, at),
+            Command::Checked { based_on, command } => self.apply_checked(based_on, *command),
             Command::Remove { schedule } => self.remove(schedule),
             Command::Apply { save, remove, by, paused, at } => self.define(save, remove, &by, paused, at),
             Command::Pause { schedule } => self.change(&schedule, TIMELESS, |record, _| record.paused = true),
@@ -118,8 +133,8 @@ impl Schedules {
                 self.try_change(&schedule, at, |record, step| record.reclaim(time, was_missed, step))
             }
             Command::Arrive { schedule, report, at } => self.arrive(&schedule, report, at),
-            Command::Trigger { schedule, time, key, at } => {
-                self.try_change(&schedule, at, |record, step| record.trigger(time, key, step))
+            Command::Trigger { schedule, time, key, parameters, at } => {
+                self.try_change(&schedule, at, |record, step| record.trigger(time, key, parameters, step))
             }
             Command::Backfill { schedule, times, at_once, key, at } => {
                 let backfill = Backfill { times: times.into(), at_once, key };
@@ -150,7 +165,8 @@ impl Schedules {
     }
 
     fn pass(&mut self, run: &RunId, stage: Stage, at: Timestamp) -> Result<Changed, Refusal> {
-        self.try_change(&run.schedule, at, |record, _| record.pass(run.number, stage, at)).map(Changed::own)
+        self.try_change(&run.schedule, at, |record, step| record.pass(run.number, stage, step))
+            .map(Changed::own)
     }
 
     fn explain(&mut self, run: &RunId, stage: Stage, why: &str) -> Result<Changed, Refusal> {
@@ -199,7 +215,12 @@ impl Schedules {
         let mut cancel = Vec::new();
         change(
             Arc::make_mut(record),
-            &mut Step { at, newest_run: &mut self.newest_run, cancel: &mut cancel },
+            &mut Step {
+                at,
+                newest_run: &mut self.newest_run,
+                cancel: &mut cancel,
+                is_format_4: self.revision.is_some(),
+            },
         )?;
         Ok(Changed { schedules: vec![name.to_owned()], cancel, reach: ChangeScope::Downstream })
     }
@@ -245,6 +266,11 @@ impl Schedules {
         let follows =
             |other: &&str| self.get(other).is_some_and(|other| other.schedule.follows() == Some(name));
         self.downstream(name).filter(follows).map(str::to_owned).collect()
+    }
+
+    /// Returns whether the state needs the quorum's format 4. Once it does, it always will.
+    pub fn needs_format_4(&self) -> bool {
+        self.revision.is_some()
     }
 
     /// Returns whether the state needs the quorum's format 3. Once it does, it always will.

@@ -5,6 +5,7 @@ mod site;
 mod applying;
 mod waiting;
 mod reruns;
+mod requests;
 mod clocks;
 mod random_graphs;
 
@@ -122,7 +123,7 @@ impl World {
 
     fn end(&mut self, job: JobId, status: JobStatus) {
         let failure = (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Io, "it broke"));
-        if let Some(changed) = self.state.job_ended(job, &JobEnd { status, failure }, self.now) {
+        if let Some(changed) = self.state.job_ended(job, &JobEnd { status, failure }, None, self.now) {
             changed.schedules.iter().for_each(|name| self.due_queue.look_at(name));
         }
         self.note_runs();
@@ -369,7 +370,10 @@ fn a_backfill_limits_concurrency_and_keys_are_idempotent() {
     assert_eq!((world.record().open_runs().count(), &world.record().backfill), (0, &None));
     for _ in 0..2 {
         let (schedule, key) = ("etl".to_owned(), key.clone());
-        world.state.apply(Command::Trigger { schedule, time: START, key, at: START }).unwrap();
+        world
+            .state
+            .apply(Command::Trigger { schedule, time: START, key, parameters: Default::default(), at: START })
+            .unwrap();
     }
     assert_eq!(world.record().open_runs().count(), 1);
 }
@@ -396,7 +400,7 @@ fn a_replaced_schedule_keeps_its_runs_and_uses_the_new_timing() {
     world.state.apply(Command::Remove { schedule: "etl".to_owned() }).unwrap();
     // The end of a removed schedule's job is ignored.
     assert_eq!(
-        world.state.job_ended(JobId(1), &JobEnd { status: JobStatus::Finished, failure: None }, START),
+        world.state.job_ended(JobId(1), &JobEnd { status: JobStatus::Finished, failure: None }, None, START),
         None
     );
 }

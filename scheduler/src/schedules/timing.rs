@@ -224,9 +224,12 @@ impl Timing {
         Ok((from.first("from", self.zone)?, to.last("to", self.zone)?))
     }
 
-    /// Resolves the time of a manual trigger in the schedule's time zone.
+    /// Returns the scheduled time that a trigger for `time` runs: the newest at or before it, or the first of a
+    /// plain date. A schedule without such a time runs for `time` itself.
     pub fn time(&self, time: &Moment) -> Result<Timestamp, Error> {
-        time.first("time", self.zone)
+        let (first, last) = (time.first("time", self.zone)?, time.last("time", self.zone)?);
+        let within = self.next_ever(Timestamp(first.0.saturating_sub(1))).filter(|time| *time <= last);
+        Ok(within.or_else(|| self.previous_ever(first)).unwrap_or(first))
     }
 }
 

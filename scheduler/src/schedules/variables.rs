@@ -18,7 +18,7 @@ use super::{
 use crate::clock::Timestamp;
 
 /// The suffixes of time variables and their `strftime` formats.
-const TIME_FORMATS: [(&str, &str); 9] = [
+const TIME_FORMATS: [(&str, &str); 13] = [
     ("date", "%Y-%m-%d"),
     ("date_nodash", "%Y%m%d"),
     ("time", "%Y-%m-%d %H:%M:%S"),
@@ -27,6 +27,10 @@ const TIME_FORMATS: [(&str, &str); 9] = [
     ("day", "%d"),
     ("hour", "%H"),
     ("minute", "%M"),
+    ("month_unpadded", "%-m"),
+    ("day_unpadded", "%-d"),
+    ("hour_unpadded", "%-H"),
+    ("minute_unpadded", "%-M"),
     ("epoch_ms", ""),
 ];
 /// The suffix that formats a time in UTC instead of the schedule's zone.
@@ -166,6 +170,7 @@ mod tests {
             ("${previous.time}, ${next.date_nodash}", "2026-03-29 03:00:00, 20260331"),
             ("${scheduled.year}/${scheduled.month}/${scheduled.day}/${scheduled.hour}", "2026/03/30/02"),
             ("${scheduled-1d.time}|${scheduled+90min.hour}", "2026-03-29 03:00:00|04"),
+            ("${scheduled.month_unpadded}/${scheduled-2h.hour_unpadded}", "3/0"),
             ("${next-1w.date}", "2026-03-24"),
             ("${schedule.name} $${scheduled.date} $1 {}", "etl ${scheduled.date} $1 {}"),
         ] {

@@ -28,7 +28,7 @@ use sqlparser::ast::TableFactor;
 use thalweg_graph::{Options, options::LEGACY_STATE, sql_error::SqlErrorCode};
 use thalweg_plan::{
     functions::{
-        collection::{by_position, legacy_map_union},
+        collection::{by_position, legacy_map_union, with_limited_type},
         is_callable,
     },
     rules::remove_false_keys,
@@ -137,7 +137,7 @@ impl ContextProvider for Context<'_> {
         if self.has_legacy_state && name.eq_ignore_ascii_case("map_union") {
             return Some(legacy_map_union().into_udf());
         }
-        callable(self.state.scalar_functions(), name).map(by_position)
+        callable(self.state.scalar_functions(), name).map(by_position).map(with_limited_type)
     }
 
     fn get_higher_order_meta(&self, name: &str) -> Option<Arc<HigherOrderUDF>> {

@@ -1,47 +1,44 @@
-//! Limits the nesting depth of expressions.
-//!
-//! Every planner pass derives the type at each level of an expression, and each derivation visits all levels
-//! below. Planning time therefore grows at least quadratically with the depth.
+//! Limits a plan once its views are expanded and its types are derived. The parser, which sees one statement,
+//! cannot: each view may read the previous one twice, or wrap its columns in further arrays.
 
-use std::ops::ControlFlow;
-
-use sqlparser::ast::{self, Visitor};
+use arrow::datatypes::DataType;
+use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
-use thalweg_plan::walk;
+use thalweg_plan::sql_type::TYPE_DEPTH_MAX;
 
-/// An expression of this depth takes a few seconds to plan. In a chain such as `a + b + c`, each operator is
-/// one level.
-pub const EXPRESSION_DEPTH_MAX: usize = 1000;
+const OPERATORS_MAX: usize = 50_000;
 
-/// Rejects a query with an expression deeper than `EXPRESSION_DEPTH_MAX`.
-pub fn check(query: &ast::Query) -> Result<(), SqlError> {
-    let mut depth = Depth(0);
-    match walk::nodes(query, &mut depth) {
-        ControlFlow::Continue(()) => Ok(()),
-        ControlFlow::Break(()) => {
-            let message = format!(
-                "an expression nests more than {EXPRESSION_DEPTH_MAX} levels deep (each operator of a chain \
-                 is one): use IN instead of a chain of OR, join a table of the values, or compute it in \
-                 steps that are written to tables"
-            );
-            Err(SqlError::new(SqlErrorCode::Unsupported, message))
-        }
-    }
+/// Rejects a plan with too many operators, or with a column whose type nests too deep.
+pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
+    let mut operators = 0;
+    let counted = plan.apply_with_subqueries(|_| {
+        operators += 1;
+        Ok(if operators > OPERATORS_MAX { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    let mut columns = plan.schema().fields().iter();
+    let message = if counted.is_err() || operators > OPERATORS_MAX {
+        format!(
+            "the query has more than {OPERATORS_MAX} operators (a view counts at each use): write a part to a \
+             table and query that table"
+        )
+    } else if let Some(column) = columns.find(|column| exceeds(column.data_type(), TYPE_DEPTH_MAX)) {
+        format!(
+            "the type of column `{:.80}` nests more than {TYPE_DEPTH_MAX} levels: flatten it",
+            column.name()
+        )
+    } else {
+        return Ok(());
+    };
+    Err(SqlError::new(SqlErrorCode::Unsupported, message))
 }
 
-/// The nesting depth of the expression being visited.
-struct Depth(usize);
-
-impl Visitor for Depth {
-    type Break = ();
-
-    fn pre_visit_expr(&mut self, _: &ast::Expr) -> ControlFlow<()> {
-        self.0 += 1;
-        if self.0 > EXPRESSION_DEPTH_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-
-    fn post_visit_expr(&mut self, _: &ast::Expr) -> ControlFlow<()> {
-        self.0 -= 1;
-        ControlFlow::Continue(())
+fn exceeds(data_type: &DataType, levels: usize) -> bool {
+    match data_type {
+        DataType::List(item) => levels == 0 || exceeds(item.data_type(), levels - 1),
+        DataType::Map(entries, _) => exceeds(entries.data_type(), levels),
+        DataType::Struct(fields) => {
+            levels == 0 || fields.iter().any(|field| exceeds(field.data_type(), levels - 1))
+        }
+        _ => false,
     }
 }

@@ -12,7 +12,6 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
     execution::SessionState,
-    functions_aggregate::expr_fn::max,
     logical_expr::{
         BinaryExpr, Distinct, Expr, ExprFunctionExt as _, FetchType, Limit, LogicalPlan, LogicalPlanBuilder,
         Operator, SkipType, SortExpr, Subquery,
@@ -22,7 +21,11 @@ use datafusion::{
     },
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::{bare_expr::unaliased, functions::window::row_number, words::NOT_YET};
+use thalweg_plan::{
+    bare_expr::unaliased,
+    functions::{aggregate::min_max, window::row_number},
+    words::NOT_YET,
+};
 
 use crate::error::PlanError;
 
@@ -119,7 +122,10 @@ fn pull_up_predicates(
 fn single_row(subquery: Subquery) -> Result<Subquery> {
     let value: Column = subquery.subquery.schema().qualified_field(0).into();
     let plan = LogicalPlanBuilder::from(subquery.subquery.as_ref().clone())
-        .aggregate(Vec::<Expr>::new(), [max(Expr::Column(value.clone())).alias(value.name)])?
+        .aggregate(
+            Vec::<Expr>::new(),
+            [min_max::max().call(vec![Expr::Column(value.clone())]).alias(value.name)],
+        )?
         .build()?;
     Ok(subquery.with_plan(plan.into()))
 }

@@ -40,6 +40,7 @@ mod tables;
 mod types;
 mod unnest;
 mod comma_joins;
+mod long_unions;
 mod nested;
 mod versioned_view;
 mod view_inputs;
@@ -103,7 +104,6 @@ impl<'a> Binder<'a> {
 
     /// Binds a query. The output columns have Flink's names and types.
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
-        depth::check(&query.ast)?;
         let mut ast = query.ast.clone();
         paths::normalize(&mut ast, self.catalogs);
         values::rewrite(&mut ast)?;
@@ -132,6 +132,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan =
             planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
+        depth::check(&plan)?;
         let plan = crate::window::add_group_windows(plan)?;
         let plan = self.float_rules().apply(self.rewrite_sets(self.rewrite_nested(plan)?)?)?;
         let plan =

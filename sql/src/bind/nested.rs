@@ -9,7 +9,7 @@ use datafusion::{
 use sqlparser::ast::{Expr, Query};
 use thalweg_plan::{functions::collection::MapEquality, walk};
 
-use super::{Binder, legacy_rows, row_subqueries, row_unions, unnest};
+use super::{Binder, legacy_rows, long_unions, row_subqueries, row_unions, unnest};
 use crate::{error::PlanError, parser::dialect::call};
 
 impl Binder<'_> {
@@ -22,6 +22,7 @@ impl Binder<'_> {
         }
         self.rewrite_syntax(query);
         row_subqueries::pack(query);
+        long_unions::balance(query);
     }
 
     /// Corrects DataFusion's plan. Must run before type coercion, which pairs the fields of rows by name.

@@ -56,6 +56,8 @@ pub(super) struct NameScope<'a> {
     pub known_columns: Option<&'a InputColumns>,
     /// The table that the query of a mutation reads as `MUTATION_TARGET`.
     pub target: Option<&'a Arc<dyn TableProvider>>,
+    /// The table that an `INSERT` writes. Its directory need not exist before the first insert.
+    pub written: Option<&'a TablePath>,
 }
 
 impl Binder<'_> {
@@ -118,6 +120,10 @@ impl Binder<'_> {
         hint: &BTreeMap<String, String>,
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
         let mut descriptor = table.descriptor(path, hint);
+        let is_written = self.name_scope.written == Some(path) && !hint.contains_key("path");
+        if is_written && self.mode == RuntimeMode::Batch && descriptor.connector() == "filesystem" {
+            descriptor.options.entry("scan.ignore-missing-path".to_owned()).or_insert(true.to_string());
+        }
         self.connectors.validate(&descriptor)?;
         let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
         if watermark.is_some() {

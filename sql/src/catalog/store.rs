@@ -8,6 +8,7 @@ use thalweg_graph::{
     SqlError,
     catalog::{Change, Contents},
 };
+use thalweg_plan::table_as::CatalogAddress;
 
 /// The lasting catalogs that a session can reach.
 pub trait CatalogStores: Debug + Send + Sync {
@@ -28,6 +29,11 @@ pub trait CatalogStore: Debug + Send + Sync {
     /// Returns the version on which the current statement bases its change.
     async fn read_for_change(&self) -> Result<Arc<Contents>, SqlError> {
         self.read().await
+    }
+
+    /// Returns how the commit of a job finds the catalog, if the jobs of this session can reach it.
+    fn address(&self) -> Option<CatalogAddress> {
+        None
     }
 
     /// Encrypts the secrets in a change and applies it. Returns `false` if another change came first.

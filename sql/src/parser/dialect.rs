@@ -18,7 +18,7 @@ use thalweg_plan::{
     words::{expect_words, is_word, take_word, take_words},
 };
 
-use super::{precedence, scalar_subquery};
+use super::{limits, precedence, scalar_subquery};
 
 /// The name of the placeholder function that represents a `TABLE t` argument in the AST.
 pub const TABLE_ARGUMENT: &str = "__table";
@@ -163,7 +163,9 @@ impl Dialect for FlinkDialect {
         left: &Expr,
         _precedence: u8,
     ) -> Option<Result<Expr, ParserError>> {
-        precedence::distinct_from(parser, left).or_else(|| syntax::parse_infix(parser, left))
+        let parsed = precedence::distinct_from(parser, left).or_else(|| syntax::parse_infix(parser, left))?;
+        // These operators copy their left operand, so a chain of them must end before it is long.
+        Some(parsed.and_then(|expr| limits::check_tree(&expr).map(|()| expr)))
     }
 }
 

@@ -73,14 +73,14 @@ pub struct StateTtlHint {
 
 /// Parses the hints in one comment and adds them to `hints`. `before` is the token that precedes the comment.
 pub fn read(
-    text: &str,
+    text: Source<'_>,
     comment: &TokenWithSpan,
     before: Option<&TokenWithSpan>,
     hints: &mut Hints,
 ) -> Result<(), SqlError> {
     let hint_position = position(comment);
     let start = Position { column: hint_position.column + 3, ..hint_position }; // after `/*+`
-    let tokens = tokens::tokenise(Source { text, start })?;
+    let tokens = tokens::tokenise(Source { start, ..text })?;
     let mut parser = Parser::new(&FlinkDialect).with_tokens_with_locations(tokens.list);
     let to_sql_error = |cause: ParserError| error::from_parser(cause, hint_position);
     while parser.peek_token_ref().token != Token::EOF {

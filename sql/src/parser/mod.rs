@@ -1,12 +1,14 @@
 //! The SQL front end, which turns a script into parsed statements:
 //!
 //! 1. `script` and `split` divide the script into statements.
-//! 2. `tokens` tokenises a statement, and `hint` extracts its hints.
+//! 2. `tokens` tokenises a statement, `parameters` binds values, and `hint` extracts its hints.
 //! 3. `parse` builds a `Command`, using `sqlparser` with the Flink `dialect` for queries.
 //! 4. `refuse` rejects query syntax that parses but is not supported.
 
 pub mod command;
 mod precedence;
+mod source;
+mod limits;
 mod scalar_subquery;
 pub mod dialect;
 pub mod hint;
@@ -15,9 +17,9 @@ mod parse;
 pub mod refuse;
 pub mod schedule;
 mod script;
-mod source;
 mod split;
 mod literals;
+mod parameters;
 mod short_queries;
 mod tokens;
 #[cfg(test)]
@@ -27,7 +29,7 @@ pub use self::{
     command::Command,
     lookup_hint::LookupHint,
     parse::{parse, parse_expression, parse_name},
-    script::{STATEMENT_BYTES_MAX, Statement, StatementKind, parse_script},
+    script::{STATEMENT_BYTES_MAX, Statement, StatementKind, parse_script, parse_script_with},
     source::Source,
     split::awaits_end,
     tokens::{Tokens, tokenise},

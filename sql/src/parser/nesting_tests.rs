@@ -81,3 +81,39 @@ fn deeply_nested_statements_are_parsed_or_rejected_in_time() {
         }
     }
 }
+
+#[test]
+fn each_limit_is_named_while_parsing() {
+    let nested = |start: &str, open: &str, middle: &str, close: &str, depth: usize| {
+        format!("{start}{}{middle}{}", open.repeat(depth), close.repeat(depth))
+    };
+    let column = |open, close, depth| nested("CREATE TABLE t (a ", open, "INT", close, depth) + ")";
+    for (open, close) in
+        [("", " ARRAY"), ("", " MULTISET"), ("ARRAY<", ">"), ("ROW<a ", ">"), ("MAP<INT, ", ">")]
+    {
+        parse_script(&column(open, close, 100)).unwrap();
+        for depth in [101, 50_000] {
+            let error = parse_script(&column(open, close, depth)).unwrap_err();
+            assert!(error.message.contains("a type nests more than 100 levels"), "{error}");
+        }
+    }
+    let doubled = (1..40).map(|n| format!(", t{n} AS (SELECT * FROM t{0}, t{0})", n - 1)).collect::<String>();
+    for (script, expected) in [
+        (column("ARRAY<", "> ARRAY", 51), "100 levels"),
+        (nested("SELECT a::", "ARRAY<", "INT", ">", 50_000), "100 levels"),
+        (nested("SELECT a::", "", "INT", "[]", 50_000), "100 levels"),
+        (nested("", "SELECT 1 UNION ", "SELECT 1", "", 2_001), "2000 set operations and joins"),
+        (nested("SELECT * FROM ", "", "t", " CROSS JOIN t", 2_001), "2000 set operations and joins"),
+        (nested("SELECT * FROM ", "", "t", ", t", 10_000), "10000 SELECTs and tables"),
+        (format!("WITH t0 AS (SELECT 1){doubled} SELECT * FROM t39"), "10000 SELECTs and tables"),
+        (nested("SELECT ", "", "a", " + 1", 1_000), "1000 levels"),
+        (nested("CREATE TABLE t (a AS ", "", "b", " + 1", 1_000) + ")", "1000 levels"),
+        (nested("DELETE FROM t WHERE ", "", "a", " OR b", 1_000), "1000 levels"),
+        (nested("SELECT ", "", "a", " IS DISTINCT FROM b", 50_000), "1000 levels"),
+        (nested("SELECT ", "", "a", " BETWEEN SYMMETRIC 1 AND 2", 50), "8 range tests"),
+        (format!("CREATE DATABASE {}", "x".repeat(4_097)), "4096 bytes"),
+    ] {
+        let error = parse_script(&script).unwrap_err();
+        assert!(error.message.contains(expected) && error.position.is_some(), "{script:.60}: {error}");
+    }
+}

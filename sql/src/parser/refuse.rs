@@ -48,7 +48,7 @@ impl Visitor for SupportCheck {
             (query.format_clause.is_some(), "`FORMAT`"),
             (!query.pipe_operators.is_empty(), "the pipe operator"),
         ];
-        refuse_first(&refused, query.span())
+        refuse_first(&refused, || query.span())
     }
 
     fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<ParserError> {
@@ -63,7 +63,7 @@ impl Visitor for SupportCheck {
             (!select.sort_by.is_empty(), "`SORT BY`"),
             (select.value_table_mode.is_some(), "`SELECT AS STRUCT | VALUE`"),
         ];
-        refuse_first(&refused, select.select_token.0.span)
+        refuse_first(&refused, || select.select_token.0.span)
     }
 
     fn pre_visit_relation(&mut self, name: &ObjectName) -> ControlFlow<ParserError> {
@@ -146,9 +146,10 @@ fn known_name(name: &ObjectName, known: &[&'static str]) -> Option<&'static str>
     known.iter().copied().find(|known| known.eq_ignore_ascii_case(&ident.value))
 }
 
-fn refuse_first(refused: &[(bool, &str)], span: Span) -> ControlFlow<ParserError> {
+/// `span` is called only for an error, because it may visit a whole query.
+fn refuse_first(refused: &[(bool, &str)], span: impl FnOnce() -> Span) -> ControlFlow<ParserError> {
     match refused.iter().find(|(present, _)| *present) {
-        Some((_, feature)) => refuse(feature, span),
+        Some((_, feature)) => refuse(feature, span()),
         None => ControlFlow::Continue(()),
     }
 }

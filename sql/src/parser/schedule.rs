@@ -87,7 +87,11 @@ pub(crate) fn statements(text: Source<'_>) -> impl Iterator<Item = Source<'_>> {
     split(text.text).into_iter().map(move |span| {
         let Position { line, column } = span.position;
         let column = if line == 1 { text.start.column + column - 1 } else { column };
-        Source { text: &text.text[span.range], start: Position { line: text.start.line + line - 1, column } }
+        Source {
+            text: &text.text[span.range],
+            start: Position { line: text.start.line + line - 1, column },
+            ..text
+        }
     })
 }
 

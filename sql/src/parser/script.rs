@@ -4,13 +4,14 @@ use std::{fmt, ops::Range, sync::Arc};
 
 use thalweg_graph::{
     SqlError,
+    parameters::Parameters,
     sql_error::{Position, SqlErrorCode},
 };
 
 use super::{
     Source,
     command::Command,
-    parse,
+    parameters, parse,
     split::{StatementSpan, split},
 };
 use crate::deep_stack;
@@ -48,6 +49,7 @@ impl StatementKind {
 #[derive(Clone)]
 pub struct Statement {
     script: Arc<str>,
+    parameters: Arc<Parameters>,
     range: Range<usize>,
     position: Position,
     kind: StatementKind,
@@ -95,7 +97,7 @@ impl Statement {
 
     /// Returns the text together with its position in the script.
     pub fn source(&self) -> Source<'_> {
-        Source { text: self.text(), start: self.position }
+        Source { text: self.text(), start: self.position, parameters: Some(&self.parameters) }
     }
 }
 
@@ -107,6 +109,11 @@ impl fmt::Debug for Statement {
 
 /// Splits a script into its statements and checks the syntax of each.
 pub fn parse_script(script: &str) -> Result<Vec<Statement>, SqlError> {
+    parse_script_with(script, Parameters::default())
+}
+
+/// Like [`parse_script`], with values for the script's parameters.
+pub fn parse_script_with(script: &str, values: Parameters) -> Result<Vec<Statement>, SqlError> {
     if script.len() > SCRIPT_BYTES_MAX {
         let message = format!(
             "the script is {} bytes long, at most {SCRIPT_BYTES_MAX} are allowed: split it, or put its data into files",
@@ -114,12 +121,17 @@ pub fn parse_script(script: &str) -> Result<Vec<Statement>, SqlError> {
         );
         return Err(SqlError::new(SqlErrorCode::Invalid, message).at(Position { line: 1, column: 1 }));
     }
-    let script: Arc<str> = script.into();
+    parameters::check_size(script, &values)?;
+    let (script, values): (Arc<str>, _) = (script.into(), Arc::new(values));
     let statements = split(&script);
-    deep_stack::call(|| statements.into_iter().map(|statement| check(&script, statement)).collect())
+    deep_stack::call(|| statements.into_iter().map(|statement| check(&script, &values, statement)).collect())
 }
 
-fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) -> Result<Statement, SqlError> {
+fn check(
+    script: &Arc<str>,
+    values: &Arc<Parameters>,
+    StatementSpan { range, position }: StatementSpan,
+) -> Result<Statement, SqlError> {
     if range.len() > STATEMENT_BYTES_MAX {
         let message = format!(
             "the statement is {} bytes long, at most {STATEMENT_BYTES_MAX} are allowed: put its data into a file and read that",
@@ -127,11 +139,12 @@ fn check(script: &Arc<str>, StatementSpan { range, position }: StatementSpan) ->
         );
         return Err(SqlError::new(SqlErrorCode::Invalid, message).at(position));
     }
-    let command = parse(Source { text: &script[range.clone()], start: position })?;
+    let command = parse(Source { text: &script[range.clone()], start: position, parameters: Some(values) })?;
     let is_mutation = matches!(command, Command::Mutate(_));
     let (kind, is_about_schedules) = (kind_of(&command), matches!(command, Command::Schedule(_)));
     Ok(Statement {
         script: Arc::clone(script),
+        parameters: Arc::clone(values),
         range,
         position,
         kind,

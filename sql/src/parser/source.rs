@@ -1,21 +1,47 @@
 //! Maps between the text of one statement and line and column positions in its script.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
-use sqlparser::tokenizer::{Location, Span, TokenWithSpan};
-use thalweg_graph::{secret::secrets_in, sql_error::Position};
+use sqlparser::tokenizer::{Location, Span, TokenWithSpan, Tokenizer, TokenizerError};
+use thalweg_graph::{parameters::Parameters, secret::secrets_in, sql_error::Position};
+
+use super::dialect::FlinkDialect;
+
+static NO_PARAMETERS: Parameters = Parameters(BTreeMap::new());
 
 /// A statement's text, with the position of its first character in the script.
 #[derive(Debug, Clone, Copy)]
 pub struct Source<'a> {
     pub text: &'a str,
     pub start: Position,
+    /// The values of `@name`. With `None`, they are not known yet, and only the syntax is checked.
+    pub parameters: Option<&'a Parameters>,
 }
 
 impl<'a> Source<'a> {
     /// Wraps a standalone text, which starts at line 1, column 1.
     pub fn new(text: &'a str) -> Self {
-        Self { text, start: Position { line: 1, column: 1 } }
+        Self { text, start: Position { line: 1, column: 1 }, parameters: Some(&NO_PARAMETERS) }
+    }
+
+    /// Wraps the text of a schedule, whose parameters get their values in each run.
+    pub fn unbound(text: &'a str) -> Self {
+        Self { parameters: None, ..Self::new(text) }
+    }
+
+    /// Returns the tokens with whitespace and comments. Their locations are relative to the text.
+    pub(super) fn tokens(&self) -> Result<Vec<TokenWithSpan>, TokenizerError> {
+        Tokenizer::new(&FlinkDialect, self.text).tokenize_with_location()
+    }
+
+    /// Returns the location of each character, relative to the text, and its byte offset.
+    pub(super) fn offsets(&self) -> impl Iterator<Item = (Location, usize)> {
+        self.text.char_indices().scan(Location::new(1, 1), |next, (offset, character)| {
+            let Location { line, column } = *next;
+            *next =
+                if character == '\n' { Location::new(line + 1, 1) } else { Location::new(line, column + 1) };
+            Some((Location::new(line, column), offset))
+        })
     }
 
     /// Returns a part of the text with its own position.
@@ -24,7 +50,7 @@ impl<'a> Source<'a> {
         let lines = before.matches('\n').count() as u64;
         let last = before.rsplit('\n').next().unwrap_or_default().chars().count() as u64;
         let column = if lines == 0 { self.start.column + last } else { last + 1 };
-        Source { text: &self.text[range], start: Position { line: self.start.line + lines, column } }
+        Source { text: &self.text[range], start: Position { line: self.start.line + lines, column }, ..*self }
     }
 
     /// Converts a span relative to the statement into one relative to the script.
@@ -52,11 +78,16 @@ impl<'a> Source<'a> {
         self.text.get(start..end).unwrap_or_default().trim_end()
     }
 
-    /// Returns whether the token at a position of the script is a secret, or a part of one.
-    pub fn has_secret_at(&self, Position { line, column }: Position) -> bool {
+    /// Describes the token at a position of the script, if it may be a secret or a part of one.
+    pub fn secret_at(&self, Position { line, column }: Position) -> Option<&'static str> {
         let offset = self.offset(Location::new(line, column));
-        // A string's position is that of its opening quote.
-        secrets_in(self.text).any(|secret| (secret.start - 1..secret.end).contains(&offset))
+        if self.text[offset..].starts_with('@') {
+            return Some("a parameter, which is a string");
+        }
+        // The position of a string is that of its opening quote, or of a prefix such as `U&`.
+        let start = offset + self.text[offset..].bytes().take(3).position(|byte| byte == b'\'').unwrap_or(0);
+        let is_secret = secrets_in(self.text).any(|secret| (secret.start - 1..secret.end).contains(&start));
+        is_secret.then_some("the value of a secret option")
     }
 
     fn offset(&self, at: Location) -> usize {
@@ -88,7 +119,8 @@ mod tests {
 
     #[test]
     fn script_locations_map_to_statement_text() {
-        let source = Source { text: "SELECT ä,\n  b FROM t", start: Position { line: 7, column: 5 } };
+        let source =
+            Source { start: Position { line: 7, column: 5 }, ..Source::new("SELECT ä,\n  b FROM t") };
         let (start, end) = (Location::new(7, 12), Location::new(8, 4));
         assert_eq!(source.between(start, end), "ä,\n  b");
         assert_eq!(source.shift(Span::new(Location::new(1, 8), Location::new(2, 4))), Span::new(start, end));

@@ -1,13 +1,12 @@
 //! Tokenises one statement in the Flink dialect and extracts the hints from its comments.
 
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 use thalweg_plan::sql_type::split_shift_right;
 
 use super::{
-    dialect::FlinkDialect,
     hint::{self, Hints},
-    literals, short_queries,
+    limits, literals, parameters, short_queries,
     source::{Source, position},
 };
 use crate::{error, file_name};
@@ -26,25 +25,32 @@ const NAME_PARTS_MAX: usize = 64;
 
 /// Tokenises a statement. The token locations are relative to the whole script.
 pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
-    let mut raw = raw_tokens(source)?;
+    let mut raw = source.tokens().map_err(|cause| error::from_tokenizer(cause, source.start))?;
     for token in &mut raw {
         token.span = source.shift(token.span);
     }
     let mut tokens = Tokens { list: Vec::with_capacity(raw.len() / 2), hints: Hints::default() };
-    for token in raw {
+    for token in parameters::bind(raw, source)? {
         match &token.token {
             Token::Whitespace(Whitespace::MultiLineComment(comment)) if comment.starts_with('+') => {
                 let has_options = comment.to_ascii_uppercase().contains("OPTIONS");
                 if let Some(before) = tokens.list.last_mut().filter(|_| has_options) {
                     name_path(before);
                 }
-                hint::read(&comment[1..], &token, tokens.list.last(), &mut tokens.hints)?;
+                hint::read(
+                    Source { text: &comment[1..], ..source },
+                    &token,
+                    tokens.list.last(),
+                    &mut tokens.hints,
+                )?;
             }
             Token::Whitespace(_) => {}
             _ => tokens.list.push(token),
         }
     }
-    tokens.list = split_shift_right(short_queries::expand(&literals::merge(&tokens.list)?));
+    let merged = split_shift_right(literals::merge(&tokens.list)?);
+    limits::check_tokens(&merged)?;
+    tokens.list = short_queries::expand(&merged);
     check_names(&tokens.list)?;
     Ok(tokens)
 }
@@ -71,12 +77,4 @@ fn check_names(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
         }
     }
     Ok(())
-}
-
-fn raw_tokens(source: Source<'_>) -> Result<Vec<TokenWithSpan>, SqlError> {
-    let mut tokens = Vec::new();
-    Tokenizer::new(&FlinkDialect, source.text)
-        .tokenize_with_location_into_buf(&mut tokens)
-        .map_err(|cause| error::from_tokenizer(cause, source.start))?;
-    Ok(tokens)
 }

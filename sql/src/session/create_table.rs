@@ -8,18 +8,23 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder},
 };
 use thalweg_graph::{
-    JobId, RuntimeMode,
+    JobGraph, JobId, RuntimeMode, VertexOutput,
     sql_error::SqlErrorCode,
     table::{Column, TablePath, nearest},
 };
-use thalweg_plan::sql_type::SqlType;
+use thalweg_plan::{
+    connect::INFERRED_COLUMNS,
+    sql_type::SqlType,
+    table_as::{self, PendingDefinition},
+};
 
 use super::{DONE, Outcome, Prepared, Session};
 use crate::{
     bind::validate_plain_table,
     catalog::{ColumnKind, Entry, Name, Table, TableColumn, merge_like},
+    deep_stack,
     error::PlanError,
-    parser::command::CreateTable,
+    parser::{Command, Statement, StatementKind, command::CreateTable},
     planner::Root,
 };
 
@@ -34,7 +39,10 @@ impl Session {
         if create.query.is_some() {
             let state = self.state();
             let (table, roots, mode) = self.table_as(&path, &create, &state).await?;
-            let graph = self.plan(roots, text, job, &state, mode).await?;
+            let mut graph = self.plan(roots, text, job, &state, mode).await?;
+            if create.replace {
+                mark_sink(&mut graph, &path, None)?;
+            }
             self.put_table(path, table, &create)?;
             return Ok(Outcome::Job(Box::new(graph)));
         }
@@ -48,8 +56,20 @@ impl Session {
     pub(super) async fn prepare_table_as(&mut self, create: CreateTable) -> Result<Prepared, PlanError> {
         let Some(path) = self.path_to_create(&create)? else { return Ok(Prepared::Nothing) };
         let (table, ..) = self.table_as(&path, &create, &self.state()).await?;
-        self.put_table(path.clone(), table, &create)?;
-        Ok(Prepared::Job { declared: Some(path) })
+        self.put_table(path, table, &create)?;
+        Ok(Prepared::Job)
+    }
+
+    /// Returns whether the statement is a `CREATE TABLE AS` of a bounded query. Such a table exists only if its
+    /// job finishes, whereas the table of an unbounded query can be read while its job runs.
+    pub fn is_bounded_table_as(&self, statement: &Statement) -> bool {
+        let is_bounded = |command| {
+            let Command::CreateTable(create) = command else { return false };
+            let Some(query) = &create.query else { return false };
+            self.binder(&self.state(), RuntimeMode::Batch).unbounded(query).is_ok_and(|table| table.is_none())
+        };
+        statement.kind() == StatementKind::CreateTableAs
+            && deep_stack::call(|| statement.command().is_ok_and(is_bounded))
     }
 
     /// Returns the new table's path, or `None` if it exists and the statement has `IF NOT EXISTS`.
@@ -98,6 +118,9 @@ impl Session {
             let mut columns = physical(&inferred)?;
             columns.append(&mut table.columns);
             table.columns = columns;
+            if descriptor.options.get("format").is_some_and(|format| format == "csv" || format == "json") {
+                table.options.entry(INFERRED_COLUMNS.to_owned()).or_insert_with(|| true.to_string());
+            }
         }
         Ok(table)
     }
@@ -135,6 +158,23 @@ impl Session {
         self.refuse_early_output(&roots, mode)?;
         Ok((table, roots, mode))
     }
+}
+
+/// Tells the commit of a job that its sink for `table` belongs to a `CREATE TABLE AS`.
+pub(super) fn mark_sink(
+    graph: &mut JobGraph,
+    table: &TablePath,
+    definition: Option<&PendingDefinition>,
+) -> Result<(), PlanError> {
+    // The sink of a job that restores the state of an earlier release may spell the database differently.
+    let is_table = |path: &TablePath| path.catalog == table.catalog && path.table == table.table;
+    let sink = graph.vertices.iter_mut().find_map(|vertex| match &mut vertex.output {
+        VertexOutput::Sink(sink) if is_table(&sink.table.path) => Some(sink),
+        _ => None,
+    });
+    let internal = |message: String| PlanError::new(SqlErrorCode::Internal, message);
+    let sink = sink.ok_or_else(|| internal(format!("the job has no sink for `{table}`")))?;
+    table_as::mark(sink, definition).map_err(|error| internal(error.to_string()))
 }
 
 fn physical(columns: &[Column]) -> Result<Vec<TableColumn>, PlanError> {

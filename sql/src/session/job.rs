@@ -4,6 +4,7 @@ use datafusion::execution::SessionState;
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     options::{self, NotNullEnforcer, ResultMode},
+    secret::masked_sql,
 };
 
 use super::{Outcome, Session, set::check_zone};
@@ -160,10 +161,11 @@ impl Session {
         if self.options.get(&options::LEGACY_STATE)? {
             roots.iter_mut().chain(&mut late).for_each(|root| self.use_legacy_sink_name(root));
         }
+        let text = masked_sql(text);
         let request = PlanRequest {
             job,
-            name: self.job_name(text),
-            statement: text.to_owned(),
+            name: self.job_name(&text),
+            statement: text.into_owned(),
             roots,
             late,
             mode,

@@ -29,7 +29,7 @@ mod show;
 use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::execution::SessionState;
-use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, table::TablePath};
+use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, parameters::Parameters};
 use thalweg_plan::{connect::Connectors, session_config::planning_state, target::Target};
 
 use self::lasting::Lasting;
@@ -77,10 +77,7 @@ pub enum Prepared {
     /// The statement needs no job.
     Nothing,
     /// The statement's job must still be planned and run.
-    Job {
-        /// The table that `CREATE TABLE AS` added to the catalog.
-        declared: Option<TablePath>,
-    },
+    Job,
 }
 
 /// Success without a message.
@@ -127,6 +124,11 @@ impl Session {
         parser::parse_script(script)
     }
 
+    /// Like [`parse`](Self::parse), and binds each `@name` to the value of the option `parameter.name`.
+    pub fn parse_with(script: &str, options: &Options) -> Result<Vec<Statement>, SqlError> {
+        parser::parse_script_with(script, Parameters::of(options))
+    }
+
     /// Executes one statement. If it produces a job, the job gets the id `job`.
     pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
         let outcome = deep_stack::run(async {
@@ -154,13 +156,13 @@ impl Session {
             let addressed = self.addressed_catalog(&command);
             self.lasting.took_last = addressed.is_some();
             let inserts = match command {
-                command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job { declared: None }),
+                command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job),
                 Command::Query(query) => {
                     let state = self.state();
                     let mode = self.mode(&[&query], &state)?;
                     self.query_root(&query, &state, mode).await?;
                     self.late_root(&state, mode)?;
-                    return Ok(Prepared::Job { declared: None });
+                    return Ok(Prepared::Job);
                 }
                 Command::Insert(insert) => vec![insert],
                 Command::StatementSet(inserts) => inserts,
@@ -175,7 +177,7 @@ impl Session {
             let mode = self.insert_mode(&inserts, &state)?;
             self.insert_roots(&inserts, &state, mode).await?;
             self.late_root(&state, mode)?;
-            Ok(Prepared::Job { declared: None })
+            Ok(Prepared::Job)
         });
         prepared.await.map_err(|error| with_position(error, statement.source()))
     }

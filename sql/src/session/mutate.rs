@@ -36,7 +36,7 @@ impl Session {
             return Ok(Prepared::Nothing);
         }
         self.catalogs.get_table(&mutate.target)?;
-        Ok(Prepared::Job { declared: None })
+        Ok(Prepared::Job)
     }
 
     pub(super) async fn mutation_root(

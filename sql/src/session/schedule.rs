@@ -46,7 +46,7 @@ impl Session {
             let home = Place::current(&self.catalogs);
             copier.declare_containers(&home);
             let mut scope = self.clone();
-            for statement in statements(Source::new(&body.without_variables())) {
+            for statement in statements(Source::unbound(&body.without_variables())) {
                 match parser::parse(statement) {
                     Ok(Command::CreateTable(create)) => copier.leave_out(&scope.catalogs, &create.name),
                     Ok(Command::CreateView(create)) => copier.leave_out(&scope.catalogs, &create.name),
@@ -194,7 +194,7 @@ impl<'a> Copier<'a> {
 
 /// Returns the dotted names in a statement, keywords included.
 fn names(text: &str) -> Vec<Name> {
-    let source = Source::new(text);
+    let source = Source::unbound(text);
     // The cluster reports a statement that cannot be tokenised.
     let tokens = parser::tokenise(source).unwrap_or_default().list;
     let mut names: Vec<Name> = Vec::new();

@@ -3,7 +3,7 @@
 use thalweg_graph::{
     SqlError,
     options::{self, check, nearest},
-    secret::is_secret,
+    parameters,
     sql_error::{Position, SqlErrorCode},
 };
 use thalweg_plan::functions::zone::Zone;
@@ -25,6 +25,11 @@ impl Session {
             let text = format!("`{key}` can only be set in the process configuration, not by a session");
             return Err(SqlError::new(SqlErrorCode::InvalidOption, text).at(position));
         }
+        if let Some(name) = key.strip_prefix(parameters::PREFIX) {
+            let text =
+                format!("parameters are bound before a script starts: give this one with `-P {name}=...`");
+            return Err(SqlError::new(SqlErrorCode::InvalidOption, text).at(position));
+        }
         let known = check(&key, &value)
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()).at(position))?;
         let message = (!known).then(|| unknown_option(&key));
@@ -38,9 +43,8 @@ impl Session {
 
     fn list_options(&self) -> Result<Outcome, SqlError> {
         let mut rows = Rows::new(&["key", "value"]);
-        for (key, value) in &self.options.of_jobs().0 {
-            let shown = if is_secret(key) { "******" } else { value };
-            rows.push([Some(key.clone()), Some(shown.to_owned())]);
+        for (key, value) in &self.options.of_jobs().masked().0 {
+            rows.push([Some(key.clone()), Some(value.clone())]);
         }
         rows.outcome()
     }

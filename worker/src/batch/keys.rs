@@ -6,13 +6,11 @@ use arrow::{
     compute::{SortOptions, kernels::cmp::not_distinct},
 };
 use datafusion::{
-    common::{
-        hash_utils::{RandomState, create_hashes},
-        utils::normalize_float_zero,
-    },
+    common::hash_utils::{RandomState, create_hashes},
     error::Result,
     physical_expr::PhysicalExprRef,
 };
+use thalweg_plan::canonical_floats::canonical_keys;
 
 use crate::packed_keys::GOLDEN_RATIO;
 
@@ -21,9 +19,9 @@ pub fn columns(expressions: &[PhysicalExprRef], batch: &RecordBatch) -> Result<V
     expressions.iter().map(|expression| expression.evaluate(batch)?.into_array(batch.num_rows())).collect()
 }
 
-/// Evaluates keys. `-0.0` becomes `0.0`, because the two are the same key.
+/// Evaluates keys. Equal floats get equal bits.
 pub fn evaluate(keys: &[PhysicalExprRef], batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
-    Ok(columns(keys, batch)?.iter().map(normalize_float_zero).collect())
+    canonical_keys(&columns(keys, batch)?)
 }
 
 /// Hashes each row's key. The high bits are independent for each `salt`, and of the hash of an exchange.

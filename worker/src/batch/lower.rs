@@ -26,6 +26,15 @@ use super::{
 /// can be run once. `is_whole` says that all its partitions will be run.
 pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
     let plan = plan.transform_down(Scan::lower).data()?.transform_down(TopRows::lower).data()?;
+    lower_operators(plan, is_whole)
+}
+
+/// Like [`lower`], but drops no row early: scans take no conditions, and joins publish no keys.
+pub fn lower_without_pushdowns(plan: Plan) -> Result<Plan> {
+    lower_operators(plan, false)
+}
+
+fn lower_operators(plan: Plan, is_whole: bool) -> Result<Plan> {
     // From the top, because a join looks for the place of its key filter among DataFusion's nodes.
     let plan = plan.transform_down(|node| {
         Ok(replacement(&node, is_whole)?.map_or(Transformed::no(node), Transformed::yes))

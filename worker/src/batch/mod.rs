@@ -21,4 +21,4 @@ mod lower;
 #[cfg(test)]
 mod tests;
 
-pub use lower::lower;
+pub use lower::{lower, lower_without_pushdowns};

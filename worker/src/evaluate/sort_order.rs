@@ -11,7 +11,7 @@ use datafusion::{
     error::Result,
     physical_expr::{PhysicalExpr, ScalarFunctionExpr},
 };
-use thalweg_plan::functions::window::time_attributes::ARRIVAL;
+use thalweg_plan::{canonical_floats::Canonical, functions::window::time_attributes::ARRIVAL};
 
 /// A list of sort expressions with their directions, most significant first.
 pub struct SortOrder {
@@ -48,14 +48,14 @@ impl SortOrder {
     /// Encodes the sort key of each row with the result of [`Self::converter`].
     pub fn keys(&self, converter: &mut Option<RowConverter>, rows: &RecordBatch) -> Result<Option<Rows>> {
         let Some(converter) = converter else { return Ok(None) };
-        let columns = self.parts.iter().map(|(expr, _)| expr.evaluate(rows)?.into_array(rows.num_rows()));
-        Ok(Some(converter.convert_columns(&columns.collect::<Result<Vec<ArrayRef>>>()?)?))
+        let columns: Vec<ArrayRef> = self.columns(rows)?.into_iter().map(|column| column.values).collect();
+        Ok(Some(converter.convert_columns(&columns)?))
     }
 
     /// Evaluates the sort keys in the form that Arrow's `lexsort` takes.
     pub fn columns(&self, rows: &RecordBatch) -> Result<Vec<SortColumn>> {
         let column = |(expr, options): &(Arc<dyn PhysicalExpr>, SortOptions)| {
-            let values = expr.evaluate(rows)?.into_array(rows.num_rows())?;
+            let values = Canonical::Key.column(&expr.evaluate(rows)?.into_array(rows.num_rows())?)?;
             Ok(SortColumn { values, options: Some(*options) })
         };
         self.parts.iter().map(column).collect()

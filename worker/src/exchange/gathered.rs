@@ -8,11 +8,12 @@ use arrow::{
         Array, ArrayData, ArrayRef, AsArray as _, ByteView, MAX_INLINE_VIEW_LEN, NullBufferBuilder,
         StringArray, StringViewArray, UInt32Array, make_array,
     },
-    buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer},
+    buffer::{BooleanBuffer, Buffer, NullBuffer},
     compute,
     datatypes::{ArrowNativeType, DataType},
     error::ArrowError,
 };
+use thalweg_plan::unchecked;
 
 /// A string up to this length is copied with the bytes that follow it, which takes one instruction.
 const SHORT_BYTES: usize = 16;
@@ -149,10 +150,7 @@ impl Strings {
         assert!(nulls.as_ref().is_none_or(|nulls| nulls.len() + 1 == self.offsets.len()));
         // SAFETY: the offsets start at 0, and each is the length of `bytes` after a whole string of a valid
         // array was appended. `push` keeps none that has overflowed.
-        unsafe {
-            let offsets = OffsetBuffer::new_unchecked(fitted(self.offsets).into());
-            StringArray::new_unchecked(offsets, fitted(self.bytes), nulls)
-        }
+        unsafe { unchecked::strings(fitted(self.offsets).into(), fitted(self.bytes), nulls) }
     }
 }
 
@@ -207,7 +205,7 @@ impl Views {
             self.full.push(fitted(self.bytes));
         }
         // SAFETY: each view is one of a valid array. If it is not inline, it points to its string or a copy.
-        unsafe { StringViewArray::new_unchecked(fitted(self.views).into(), self.full, nulls) }
+        unsafe { unchecked::views(fitted(self.views).into(), self.full, nulls) }
     }
 }
 

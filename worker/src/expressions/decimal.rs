@@ -13,9 +13,10 @@ use datafusion::{
     common::ScalarValue,
     error::Result,
     logical_expr::{ColumnarValue, Operator},
-    physical_expr::{PhysicalExpr, PhysicalExprRef, expressions::BinaryExpr},
+    physical_expr::{PhysicalExpr, PhysicalExprRef, ScalarFunctionExpr, expressions::BinaryExpr},
     physical_expr_common::datum::apply,
 };
+use thalweg_plan::functions::operators::CHECKED_MULTIPLY;
 
 /// `+`, `-` or `*` of two `Decimal128`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -25,23 +26,30 @@ pub struct DecimalArithmetic {
     /// What each side of a sum or difference is multiplied by, to get the result's scale.
     factors: [i64; 2],
     result: FieldRef,
+    /// The call that this replaces, if a wide product can have too many digits.
+    checked: Option<PhysicalExprRef>,
 }
 
 impl DecimalArithmetic {
     /// Returns the replacement for `node`, if it is such an operation.
     pub fn of(node: &PhysicalExprRef, input: &Schema) -> Option<PhysicalExprRef> {
-        let binary = node.downcast_ref::<BinaryExpr>()?;
-        let operator = Some(*binary.op())
-            .filter(|operator| matches!(operator, Operator::Plus | Operator::Minus | Operator::Multiply))?;
+        let is_checked =
+            node.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| call.name() == CHECKED_MULTIPLY);
+        let operator = match node.downcast_ref::<BinaryExpr>().map(|binary| *binary.op()) {
+            Some(operator @ (Operator::Plus | Operator::Minus | Operator::Multiply)) => operator,
+            _ if is_checked => Operator::Multiply,
+            _ => return None,
+        };
+        let operands: [PhysicalExprRef; 2] = std::array::from_fn(|side| Arc::clone(node.children()[side]));
         let scale = |side: &PhysicalExprRef| match side.data_type(input) {
             Ok(DataType::Decimal128(_, scale)) => u32::try_from(scale).ok(),
             _ => None,
         };
-        let (left, right) = (scale(binary.left())?, scale(binary.right())?);
+        let (left, right) = (scale(&operands[0])?, scale(&operands[1])?);
         let factors =
             [10i64.checked_pow(left.max(right) - left)?, 10i64.checked_pow(left.max(right) - right)?];
-        let operands = [Arc::clone(binary.left()), Arc::clone(binary.right())];
-        Some(Arc::new(Self { operands, operator, factors, result: node.return_field(input).ok()? }))
+        let checked = is_checked.then(|| Arc::clone(node));
+        Some(Arc::new(Self { operands, operator, factors, result: node.return_field(input).ok()?, checked }))
     }
 
     /// Returns `None` if a value has more than 64 bits, or no side is an array.
@@ -123,6 +131,9 @@ impl PhysicalExpr for DecimalArithmetic {
         let (left, right) = (self.operands[0].evaluate(batch)?, self.operands[1].evaluate(batch)?);
         match (self.narrow(&left, &right), self.operator) {
             (Some(result), _) => Ok(ColumnarValue::Array(Arc::new(result))),
+            (None, _) if let Some(checked) = &self.checked => {
+                Arc::clone(checked).with_new_children(self.operands.to_vec())?.evaluate(batch)
+            }
             (None, Operator::Plus) => apply(&left, &right, numeric::add),
             (None, Operator::Minus) => apply(&left, &right, numeric::sub),
             (None, _) => apply(&left, &right, numeric::mul),

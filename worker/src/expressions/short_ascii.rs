@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, Int32Array, MAX_INLINE_VIEW_LEN, StringViewArray},
-    datatypes::{DataType, Schema},
+    datatypes::{DataType, Schema, StringViewType},
 };
 use datafusion::{
     error::Result,
@@ -16,6 +16,7 @@ use datafusion::{
     logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature},
     physical_expr::{PhysicalExpr as _, PhysicalExprRef, ScalarFunctionExpr},
 };
+use thalweg_plan::unchecked;
 
 /// A view has its length in four bytes, and then its text. These are the highest bits of the text's bytes.
 const NOT_ASCII: u128 = u128::from_ne_bytes([0x80; 16]) << u32::BITS;
@@ -84,7 +85,9 @@ fn with_other_case(texts: &StringViewArray, first: u8) -> ArrayRef {
     let changed = |byte: u8| byte ^ (u8::from(byte.wrapping_sub(first) < 26) << 5);
     let views = texts.views().iter().map(|view| u128::from_ne_bytes(view.to_ne_bytes().map(changed)));
     // SAFETY: each view is inline. Only letters change, and no byte of its length or its padding is one.
-    Arc::new(unsafe { StringViewArray::new_unchecked(views.collect(), Vec::new(), texts.nulls().cloned()) })
+    Arc::new(unsafe {
+        unchecked::views::<StringViewType>(views.collect(), Vec::new(), texts.nulls().cloned())
+    })
 }
 
 fn lengths(texts: &StringViewArray) -> ArrayRef {

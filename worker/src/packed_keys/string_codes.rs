@@ -8,7 +8,9 @@ use std::sync::Arc;
 use arrow::{
     array::{ArrayRef, MAX_INLINE_VIEW_LEN, StringViewArray},
     buffer::{Buffer, NullBuffer},
+    datatypes::StringViewType,
 };
+use thalweg_plan::unchecked;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::word_table::WordTable;
@@ -95,7 +97,7 @@ impl StringCodes {
             *view = copies.push(*view, self.store.string(*view));
         }
         // SAFETY: each view is the inline view of a valid string, or `copies` has made it for a copy of one.
-        Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), copies.into_buffers(), nulls) })
+        Arc::new(unsafe { unchecked::views::<StringViewType>(views.into(), copies.into_buffers(), nulls) })
     }
 
     /// Returns the strings with these codes.
@@ -109,7 +111,9 @@ impl StringCodes {
     ) -> ArrayRef {
         let views = self.views_of(codes);
         // SAFETY: each view is the inline view of a valid string, or the store has made it for a copy of one.
-        Arc::new(unsafe { StringViewArray::new_unchecked(views.into(), self.store.into_buffers(), nulls) })
+        Arc::new(unsafe {
+            unchecked::views::<StringViewType>(views.into(), self.store.into_buffers(), nulls)
+        })
     }
 
     fn views_of(&self, codes: impl Iterator<Item = u128>) -> Vec<u128> {

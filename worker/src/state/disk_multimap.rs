@@ -138,11 +138,6 @@ impl DiskMultimap {
         Self { routing_keys: keys, ..self }
     }
 
-    /// Makes `-0.0` and `0.0` two keys, like [`LsmTable::telling_zeros_apart`].
-    pub fn telling_zeros_apart(self) -> Self {
-        Self { table: self.table.telling_zeros_apart(), ..self }
-    }
-
     /// Looks up the headers of `keys`, without reading their rows.
     pub fn headers(&self, keys: &[ArrayRef]) -> Result<Headers> {
         let mut key = keys.to_vec();

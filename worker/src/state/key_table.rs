@@ -14,6 +14,7 @@ use datafusion::{
         order::GroupOrdering,
     },
 };
+use thalweg_plan::canonical_floats::canonical_keys;
 
 use super::{
     integer_keys::{IntegerKeys, integer_keys},
@@ -113,6 +114,7 @@ impl KeyTable {
                 self.len = keys.len();
             }
             Kind::Any(values, keys) => {
+                let columns = &canonical_keys(columns)?;
                 values.intern(columns, &mut self.numbers)?;
                 let before = std::mem::replace(&mut self.len, values.len());
                 if let Some(keys) = keys.as_mut().filter(|_| self.len > before) {

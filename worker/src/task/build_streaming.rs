@@ -168,7 +168,9 @@ impl StreamingParts<'_> {
     async fn manifest(&self) -> Result<Option<Manifest>, TaskError> {
         let restored = self.descriptor.checkpoints.as_ref().and_then(|folder| folder.restored.as_ref());
         let Some(url) = restored else { return Ok(None) };
-        Ok(Some(checkpoint_storage::read(self.connectors.file_systems(), url).await?))
+        let read = checkpoint_storage::read(self.connectors.file_systems(), url).await;
+        read.map(Some)
+            .map_err(|error| TaskError::failed(checkpoint_storage::failure_kind(&error), error.chain()))
     }
 
     fn store(&self) -> SnapshotStore {

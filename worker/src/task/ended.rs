@@ -6,6 +6,7 @@ use std::{error::Error, io, path::PathBuf};
 use arrow::error::ArrowError;
 use datafusion::{error::DataFusionError, parquet::errors::ParquetError};
 use thalweg_graph::{FailureKind, options};
+use thalweg_plan::error_text::reworded;
 
 use crate::exchange::{fetch_failed::FetchFailed, partition_store, shuffle_file};
 
@@ -177,7 +178,7 @@ pub fn message(error: &DataFusionError) -> String {
         DataFusionError::External(inner) => message_of_any(inner.as_ref()),
         DataFusionError::ArrowError(inner, _) => match inner.as_ref() {
             ArrowError::ExternalError(inner) => message_of_any(inner.as_ref()),
-            inner => inner.to_string(),
+            inner => reworded(&inner.to_string()),
         },
         DataFusionError::ParquetError(inner) => match inner.as_ref() {
             ParquetError::External(inner) => message_of_any(inner.as_ref()),
@@ -187,7 +188,7 @@ pub fn message(error: &DataFusionError) -> String {
         DataFusionError::ResourcesExhausted(text) => {
             format!("{text}; raise `{}` or the parallelism", options::PROCESS_MEMORY.name)
         }
-        error => error.message().into_owned(),
+        error => reworded(&error.message()),
     };
     match text.split_once(DataFusionError::BACK_TRACE_SEP) {
         Some((text, _)) => text.to_owned(),

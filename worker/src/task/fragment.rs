@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
-use thalweg_graph::{BUILD_ID, EARLIER_BUILD_IDS, FailureKind, TaskDescriptor};
+use thalweg_graph::{BUILD_ID, EARLIER_BUILD_IDS, FailureKind, Options, TaskDescriptor, options};
 use thalweg_plan::{
     exec::{ConnectorReader, ExchangeReader, OpenExchange, OpenSource, codec, own_partition, put_splits},
     rules::add_runtime_filters,
 };
 
 use super::ended::TaskError;
-use crate::batch::lower;
+use crate::batch::{lower, lower_without_pushdowns};
 
 /// A decoded batch fragment that is ready to execute.
 pub struct Runnable {
@@ -62,15 +62,22 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
         .step_by(descriptor.parallelism as usize)
         .map(|index| RunPartition { number: index as u32, index })
         .collect();
+    let given = context.session_config().get_extension::<Options>().unwrap_or_default();
+    let pushes_down = given.get(&options::OPTIMIZER_ENABLED).unwrap_or(true);
     if let [only] = partitions[..]
         && let Some(plan) = own_partition(&plan, only.index).map_err(rejected)?
     {
-        let plan = add_runtime_filters(plan, context.session_config().options()).map_err(rejected)?;
-        let plan = lower(plan, true).map_err(rejected)?;
+        let plan = match pushes_down {
+            true => add_runtime_filters(plan, context.session_config().options())
+                .and_then(|plan| lower(plan, true)),
+            false => lower_without_pushdowns(plan),
+        };
+        let plan = plan.map_err(rejected)?;
         return Ok(Runnable { plan, context, partitions: vec![RunPartition { index: 0, ..only }] });
     }
-    let plan = lower(plan, partitions.len() == count).map_err(rejected)?;
-    Ok(Runnable { plan, context, partitions })
+    let plan =
+        if pushes_down { lower(plan, partitions.len() == count) } else { lower_without_pushdowns(plan) };
+    Ok(Runnable { plan: plan.map_err(rejected)?, context, partitions })
 }
 
 /// Extends the job's context, so that the plan's leaves can open this task's input gates and the connectors.

@@ -23,6 +23,7 @@ use thalweg_graph::{
     options::CATALOG_DIR,
     sql_error::SqlErrorCode,
 };
+use thalweg_plan::table_as::CatalogAddress;
 use thalweg_sql::catalog::{CatalogStore, CatalogStores};
 use tokio::{
     task::spawn_blocking,
@@ -117,9 +118,9 @@ fn invalid_option(message: impl Into<String>) -> SqlError {
 
 /// One catalog. Its folder is created by the first change.
 #[derive(Debug)]
-struct Folder {
-    path: PathBuf,
-    keyring: Keyring,
+pub(super) struct Folder {
+    pub path: PathBuf,
+    pub keyring: Keyring,
 }
 
 #[async_trait]
@@ -128,6 +129,10 @@ impl CatalogStore for Folder {
         let folder = self.path.clone();
         let reading = spawn_blocking(move || read(&folder).map(Arc::new));
         reading.await.map_err(|error| failure("read", &self.path, error))?
+    }
+
+    fn address(&self) -> Option<CatalogAddress> {
+        Some(CatalogAddress::Folder(self.path.clone()))
     }
 
     async fn commit(&self, change: Change) -> Result<bool, SqlError> {

@@ -14,6 +14,7 @@ use thalweg_graph::{
     SqlError,
     catalog::{Change, Contents, LASTING},
 };
+use thalweg_plan::table_as::CatalogAddress;
 use thalweg_scheduler::catalogs::{CatalogAccess, Purpose};
 use thalweg_sql::catalog::{CatalogStore, CatalogStores};
 
@@ -47,7 +48,7 @@ impl QuorumCatalogs {
         self.statement.load(Ordering::Relaxed)
     }
 
-    fn named(&self, name: &str) -> Arc<dyn CatalogStore> {
+    pub(super) fn named(&self, name: &str) -> Arc<dyn CatalogStore> {
         Arc::new(QuorumCatalog { catalogs: self.clone(), name: name.to_owned() })
     }
 }
@@ -80,6 +81,10 @@ impl CatalogStore for QuorumCatalog {
 
     async fn read_for_change(&self) -> Result<Arc<Contents>, SqlError> {
         self.catalogs.access.read(&self.name, self.catalogs.statement(), Purpose::Change).await
+    }
+
+    fn address(&self) -> Option<CatalogAddress> {
+        Some(CatalogAddress::Quorum { statement: self.catalogs.statement() })
     }
 
     async fn commit(&self, change: Change) -> Result<bool, SqlError> {

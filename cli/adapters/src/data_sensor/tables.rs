@@ -79,8 +79,10 @@ impl Tables {
 
     async fn resolve(&self, scope: Arc<Scope>, name: &str) -> Result<TableDescriptor, ProbeError> {
         let options = self.options.overridden_by(&Options(scope.configuration.clone()));
-        let parsed =
-            spawn_blocking(move || Session::parse(&scope.script)).await.map_err(ProbeError::permanent)?;
+        let given = options.clone();
+        let parsed = spawn_blocking(move || Session::parse_with(&scope.script, &given))
+            .await
+            .map_err(ProbeError::permanent)?;
         let script = parsed.map_err(ProbeError::permanent)?;
         let target = Target::Cluster { parallelism: 1, max_slots: 1 };
         let mut session = Session::new(self.connectors.clone(), options, target);

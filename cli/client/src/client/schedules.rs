@@ -131,6 +131,9 @@ async fn list(rest: &Rest, filter: Option<&ShowFilter>) -> Result<Execution> {
     listing(rows)
 }
 
+/// How often `ALTER SCHEDULE` starts over after a concurrent change.
+const ALTER_ATTEMPTS: u32 = 20;
+
 async fn alter(rest: &Rest, name: &str, change: ScheduleChange) -> Result<Execution> {
     let (removed, given): (Vec<String>, _) = match change {
         ScheduleChange::Drop => return rest.remove_schedule(name).await.map(|()| Execution::Done(None)),
@@ -148,18 +151,22 @@ async fn alter(rest: &Rest, name: &str, change: ScheduleChange) -> Result<Execut
             (keys.into_iter().map(known).collect::<Result<_, _>>()?, Vec::new())
         }
     };
-    let Details { schedule: before, .. } = rest.schedule(name).await?;
-    let mut kept = settings::of_schedule(&before);
-    kept.retain(|(key, value)| !removed.contains(&canonical(key, value)));
-    let after = to_schedule(name, &before.script, kept, &given)?;
-    // A SQL error's position is in the stored script. It is dropped, or the caret would point into the user's.
-    match rest.replace_schedule(&after, false).await {
-        Ok(details) => Ok(info(state(&details))),
-        Err(error) if error.is::<SqlError>() => {
-            bail!("the script of schedule `{name}` is not valid: {error}")
+    for _ in 0..ALTER_ATTEMPTS {
+        let Details { schedule: before, revision, .. } = rest.schedule(name).await?;
+        let mut kept = settings::of_schedule(&before);
+        kept.retain(|(key, value)| !removed.contains(&canonical(key, value)));
+        let after = to_schedule(name, &before.script, kept, &given)?;
+        match rest.replace_revision(&after, revision).await {
+            Ok(Some(details)) => return Ok(info(state(&details))),
+            Ok(None) => {}
+            // The error's position is in the stored script. It is dropped, or the caret would point into the user's.
+            Err(error) if error.is::<SqlError>() => {
+                bail!("the script of schedule `{name}` is not valid: {error}")
+            }
+            Err(error) => return Err(error),
         }
-        Err(error) => Err(error),
     }
+    bail!("schedule `{name}` was changed by others {ALTER_ATTEMPTS} times during the statement: run it again")
 }
 
 fn is_key(key: &str) -> bool {
@@ -250,13 +257,14 @@ fn with_line(refusal: &str) -> Option<SqlError> {
 fn state(details: &Details) -> String {
     let Details { schedule, paused, next, .. } = details;
     let name = &schedule.name;
-    match (paused, next.first()) {
+    let state = match (paused, next.first()) {
         (true, _) => format!("Schedule {name} is kept. It is suspended."),
         (false, Some(next)) => {
             format!("Schedule {name} is kept. Its next time is {}.", date(*next, details.zone()))
         }
         (false, None) => format!("Schedule {name} is kept."),
-    }
+    };
+    details.warnings.iter().fold(state, |text, warning| format!("{text}\n[WARNING] {warning}"))
 }
 
 fn quoted<'a>(names: impl Iterator<Item = &'a String>) -> String {

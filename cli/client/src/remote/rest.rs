@@ -187,6 +187,7 @@ impl Rest {
             configuration,
             parallelism,
             idempotency_key: Some(thalweg_adapters::job_id::random().to_string()),
+            ..ScriptRequest::default()
         };
         self.submit_request(&request).await
     }

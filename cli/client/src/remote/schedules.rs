@@ -5,10 +5,11 @@ use http::Method;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value, json};
 use thalweg_adapters::job_id;
+use thalweg_graph::parameters::Parameters;
 use thalweg_scheduler::{quorum::NO_QUORUM, schedules::Schedule};
 use thalweg_schedules::{
     settings,
-    status::{Change, Details, Rerun, Run, Summary},
+    status::{Change, Details, Rerun, Run, Summary, Triggered},
 };
 
 use super::rest::{Refusal, Rest};
@@ -121,9 +122,26 @@ impl Rest {
         self.typed(Method::PUT, &path, Some(&definition(schedule))).await
     }
 
-    /// Creates, replaces and removes schedules in one step. An error about one of them has a
+    /// Replaces a schedule that was read with `revision`. Returns `None` if it has changed since.
+    pub(crate) async fn replace_revision(
+        &self,
+        schedule: &Schedule,
+        revision: Option<u64>,
+    ) -> Result<Option<Details>> {
+        let query = revision.map(|revision| format!("?basedOn={revision}")).unwrap_or_default();
+        match self.typed(Method::PUT, &path_of(&schedule.name, &query), Some(&definition(schedule))).await {
+            Err(error) if has_code(&error, "schedule-changed") => Ok(None),
+            replaced => replaced.map(Some),
+        }
+    }
+
+    /// Creates, replaces and removes schedules in one step, and returns changes and warnings. An error about one of them has a
     /// [`ErrorLocation`](super::ErrorLocation).
-    pub async fn apply_schedules(&self, schedules: &[&Schedule], how: &ApplyOptions) -> Result<Vec<Change>> {
+    pub async fn apply_schedules(
+        &self,
+        schedules: &[&Schedule],
+        how: &ApplyOptions,
+    ) -> Result<(Vec<Change>, Vec<String>)> {
         let body = json!({
             "schedules": schedules.iter().copied().map(definition).collect::<Vec<_>>(),
             "group": how.group,
@@ -133,7 +151,8 @@ impl Rest {
             "paused": how.paused,
         });
         let path = format!("/schedules?dryRun={}", how.dry_run);
-        parse(self.ask(Method::PATCH, &path, Some(&body)).await?["changes"].take())
+        let mut response = self.ask(Method::PATCH, &path, Some(&body)).await?;
+        Ok((parse(response["changes"].take())?, parse(response["warnings"].take()).unwrap_or_default()))
     }
 
     /// Removes a schedule. Its running jobs continue.
@@ -153,8 +172,23 @@ impl Rest {
 
     /// Starts a run for `time`, or for now.
     pub async fn trigger_schedule(&self, name: &str, time: Option<&str>) -> Result<()> {
-        let body = json!({ "time": time, "idempotencyKey": job_id::random() });
-        self.ask(Method::POST, &path_of(name, "/trigger"), Some(&body)).await.map(drop)
+        self.trigger_schedule_with(name, time, &Parameters::default()).await.map(drop)
+    }
+
+    /// Like [`trigger_schedule`](Self::trigger_schedule), with other values for the schedule's parameters.
+    #[doc(hidden)]
+    pub async fn trigger_schedule_with(
+        &self,
+        name: &str,
+        time: Option<&str>,
+        parameters: &Parameters,
+    ) -> Result<Triggered> {
+        let mut body = json!({ "time": time, "idempotencyKey": job_id::random() });
+        // An older JobManager refuses the field.
+        if !parameters.is_empty() {
+            body["parameters"] = json!(parameters);
+        }
+        self.typed(Method::POST, &path_of(name, "/trigger"), Some(&body)).await
     }
 
     /// Starts a run for each past time in a range, and returns their number.
@@ -162,6 +196,14 @@ impl Rest {
         let body =
             json!({ "from": from, "to": to, "concurrency": concurrency, "idempotencyKey": job_id::random() });
         parse(self.ask(Method::POST, &path_of(name, "/backfill"), Some(&body)).await?["runs"].take())
+    }
+
+    /// Like [`backfill_schedule`](Self::backfill_schedule), with more options. Returns the runs.
+    pub async fn backfill_runs(&self, name: &str, which: &RerunOptions, dry_run: bool) -> Result<Vec<Rerun>> {
+        let mut body = json!(which);
+        body["idempotencyKey"] = json!(job_id::random());
+        let path = path_of(name, &format!("/backfill?dryRun={dry_run}"));
+        parse(self.ask(Method::POST, &path, Some(&body)).await?["times"].take())
     }
 
     /// Starts the failed runs in a range again, and returns them.

@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, MapArray, RecordBatch, StructArray},
-    datatypes::{DataType, Field, Float32Type, Float64Type, TimeUnit},
+    datatypes::{DataType, Field, Float32Type, Float64Type, IntervalUnit, TimeUnit},
     error::ArrowError,
-    util::display::{ArrayFormatter, DurationFormat, FormatOptions},
+    util::display::{ArrayFormatter, DurationFormat, FormatOptions, array_value_to_string},
 };
 use chrono::DateTime;
 use thalweg_plan::{
-    functions::zone::Zone,
+    functions::{conversion::Writer, zone::Zone},
     sql_type::{SqlType, result_types},
 };
 
@@ -28,6 +28,7 @@ enum Kind<'a> {
     Float,
     Double,
     LocalTimestamp(TimeUnit, Zone, ArrayRef),
+    Interval(Writer),
     List(Box<Column<'a>>),
     Struct(Vec<Column<'a>>),
     Map(Box<Column<'a>>, Box<Column<'a>>),
@@ -43,6 +44,9 @@ impl<'a> Column<'a> {
             DataType::Timestamp(unit, Some(_)) => {
                 let ticks = arrow::compute::cast(&array.slice(0, array.len()), &DataType::Int64)?;
                 Kind::LocalTimestamp(*unit, time_zone, ticks)
+            }
+            DataType::Interval(IntervalUnit::YearMonth | IntervalUnit::MonthDayNano) => {
+                Kind::Interval(Writer::of(&array.slice(0, array.len()), time_zone)?)
             }
             DataType::List(_) => {
                 Kind::List(Box::new(Column::new(array.as_list::<i32>().values().as_ref(), time_zone)?))
@@ -117,6 +121,12 @@ impl<'a> Column<'a> {
             Kind::LocalTimestamp(unit, time_zone, ticks) => {
                 let ticks = ticks.as_primitive::<arrow::datatypes::Int64Type>().value(row);
                 append_local_timestamp(ticks, *unit, *time_zone, text);
+            }
+            Kind::Interval(writer) => {
+                // Flink has no text for an interval of both months and days.
+                if writer.write(row, text).is_err() {
+                    text.push_str(&array_value_to_string(self.array, row).unwrap_or_default());
+                }
             }
             Kind::List(items) => {
                 let offsets = self.array.as_list::<i32>().value_offsets();

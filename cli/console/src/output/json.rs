@@ -7,20 +7,51 @@ use std::{
 };
 
 use arrow::{
-    array::RecordBatch,
-    datatypes::Schema,
+    array::{Array, RecordBatch},
+    datatypes::{DataType, FieldRef, Schema},
     error::ArrowError,
-    json::{WriterBuilder, writer::LineDelimited},
+    json::{
+        EncoderFactory, EncoderOptions, WriterBuilder,
+        writer::{LineDelimited, NullableEncoder},
+    },
 };
+use thalweg_plan::functions::zone::Zone;
+use thalweg_scheduler::result_store::json::{ResultEncoders, encoder, push_string};
+
+use super::cell::Column;
 
 pub fn write(batch: &RecordBatch, out: &mut impl Write) -> io::Result<()> {
     let mut writer = WriterBuilder::new()
         .with_explicit_nulls(true)
         .with_timestamp_format("%Y-%m-%d %H:%M:%S%.f".to_owned())
         .with_timestamp_tz_format("%Y-%m-%d %H:%M:%S%.fZ".to_owned())
+        .with_encoder_factory(Arc::new(Encoders))
         .build::<_, LineDelimited>(out);
     let batch = with_unique_names(batch).map_err(io_error)?;
     writer.write(&batch).and_then(|()| writer.finish()).map_err(io_error)
+}
+
+/// Writes intervals as the other outputs do.
+#[derive(Debug)]
+struct Encoders;
+
+impl EncoderFactory for Encoders {
+    fn make_default_encoder<'a>(
+        &self,
+        field: &'a FieldRef,
+        array: &'a dyn Array,
+        options: &'a EncoderOptions,
+    ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
+        if !matches!(array.data_type(), DataType::Interval(_)) {
+            return ResultEncoders.make_default_encoder(field, array, options);
+        }
+        let intervals = Column::new(array, Zone::UTC)?;
+        Ok(Some(encoder(array, move |row, out| {
+            let mut text = String::new();
+            intervals.append(row, "", &mut text);
+            push_string(&text, out);
+        })))
+    }
 }
 
 /// Numbers repeated column names as Flink does (`id`, `id0`), because readers of JSON keep only one value of
@@ -54,7 +85,13 @@ fn io_error(error: ArrowError) -> io::Error {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{ArrayRef, Decimal128Array, StringArray, TimestampMillisecondArray};
+    use arrow::{
+        array::{
+            ArrayRef, Decimal128Array, Float64Builder, Int32Builder, IntervalMonthDayNanoArray, MapBuilder,
+            StringArray, TimestampMillisecondArray,
+        },
+        datatypes::IntervalMonthDayNano,
+    };
 
     use super::*;
 
@@ -66,6 +103,20 @@ mod tests {
         let mut out = Vec::new();
         write(&RecordBatch::try_from_iter(columns).unwrap(), &mut out).unwrap();
         assert_eq!(String::from_utf8(out).unwrap().trim_end(), r#"{"a":"w","a1":"x","a0":"y","a2":"z"}"#);
+    }
+
+    #[test]
+    fn any_map_key_nan_and_intervals_are_strings() {
+        let mut maps = MapBuilder::new(None, Int32Builder::new(), Float64Builder::new());
+        maps.keys().append_slice(&[1, 2, 3]);
+        maps.values().extend([Some(f64::NAN), None, Some(0.5)]);
+        maps.append(true).unwrap();
+        let lengths = IntervalMonthDayNanoArray::from(vec![IntervalMonthDayNano::new(0, 1, 2_500_000_000)]);
+        let columns: [(_, ArrayRef); 2] = [("m", Arc::new(maps.finish())), ("i", Arc::new(lengths))];
+        let mut out = Vec::new();
+        write(&RecordBatch::try_from_iter(columns).unwrap(), &mut out).unwrap();
+        let expected = r#"{"m":{"1":"NaN","2":null,"3":0.5},"i":"+1 00:00:02.500"}"#;
+        assert_eq!(String::from_utf8(out).unwrap().trim_end(), expected);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Prints the rows of a query to stdout: a live result as it arrives, and a finished one whole or as a preview.
 
 use std::{
-    io::{self, BufWriter, IsTerminal as _},
+    io::{self, BufWriter, IsTerminal as _, Write},
     time::Instant,
 };
 
@@ -27,7 +27,7 @@ pub async fn print_live_rows(
 ) -> Result<()> {
     let mut rows = rows.await?;
     let style = style(options, started.is_some())?;
-    let out = BufWriter::new(io::stdout());
+    let out = stdout(notation);
     let schema = rows.schema();
     let printer = match screen(notation, options)? {
         Some(size) if started.is_some() => RowPrinter::on_screen(&schema, style, size, out)?,
@@ -44,6 +44,15 @@ pub async fn print_live_rows(
     guard.finish()
 }
 
+/// CSV and JSON are exact in a pipe or a file. The other notations replace control characters themselves.
+fn stdout(notation: Notation) -> Box<dyn Write + Send> {
+    let out = BufWriter::new(io::stdout());
+    match matches!(notation, Notation::Csv | Notation::Json) && io::stdout().is_terminal() {
+        true => Box::new(terminal::Escaped(out)),
+        false => Box::new(out),
+    }
+}
+
 /// Returns the screen size if the result mode is `table` and stdout is a terminal.
 pub fn screen(notation: Notation, options: &Options) -> Result<Option<ScreenSize>> {
     let wanted = notation == Notation::Table && options.choice() == Ok(ResultMode::Table);
@@ -53,7 +62,7 @@ pub fn screen(notation: Notation, options: &Options) -> Result<Option<ScreenSize
 
 /// Prints a result's footer, at the latest when dropped.
 struct FooterGuard {
-    printer: Option<RowPrinter<BufWriter<io::Stdout>>>,
+    printer: Option<RowPrinter<Box<dyn Write + Send>>>,
     started: Option<Instant>,
 }
 
@@ -81,7 +90,7 @@ pub async fn print_rows(
 ) -> Result<()> {
     let limit = Limit::of(notation, options, io::stdout().is_terminal())?;
     let style = style(options, started.is_some())?;
-    let mut printer = RowPrinter::in_notation(notation, rows.schema(), style, BufWriter::new(io::stdout()));
+    let mut printer = RowPrinter::in_notation(notation, rows.schema(), style, stdout(notation));
     let (mut left, mut is_cut) = (limit.rows(), false);
     while let Some(batch) = rows.next().await? {
         let shown = usize::try_from(left).map_or(batch.num_rows(), |left| left.min(batch.num_rows()));

@@ -1,30 +1,25 @@
 //! Recognizes what a crontab's command does: the SQL clients that it starts, and wrappers such as `flock` and
 //! `timeout`, for which a schedule has settings.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::{
-    super::sql::Parameters,
+    super::client::{Call, Script},
     words::{self, Environment},
 };
+
+/// Variables that hold more arguments or settings of a client.
+const OPTION_VARIABLES: [&str; 3] = ["HIVE_OPTS", "BEELINE_OPTS", thalweg_graph::options::ENVIRONMENT];
 
 /// One effect of a command.
 #[derive(Debug)]
 pub enum Step {
-    Setting(String, String),
-    /// A client's flag that has no counterpart.
-    Dropped(String),
-    /// A script in a file. `is_init` marks one that only prepares the session.
-    File {
-        path: String,
-        parameters: Option<Parameters>,
-        is_init: bool,
-    },
-    /// A script on the command line.
-    Text {
-        script: String,
-        parameters: Option<Parameters>,
-    },
+    Setting(&'static str, String),
+    /// The path of a file that `flock` locks.
+    Lock(String),
+    /// The command asks `date` for the time.
+    Date,
+    Call(Box<Call>),
     /// A program that is no SQL client.
     Other {
         program: String,
@@ -34,30 +29,36 @@ pub enum Step {
 impl Step {
     /// Returns a name for a schedule with this step.
     pub fn name(&self) -> Option<&str> {
-        match self {
-            Step::File { path, is_init: false, .. } | Step::Other { program: path } => {
-                Path::new(path).file_stem()?.to_str()
-            }
-            _ => None,
-        }
+        let path = match self {
+            Step::Call(call) => call.scripts.iter().find_map(|script| match script {
+                Script::File(path) => Some(path),
+                _ => None,
+            })?,
+            Step::Other { program } => program,
+            _ => return None,
+        };
+        Path::new(path).file_stem()?.to_str()
     }
 }
 
 /// Returns the steps of a command in order. The error says why it cannot be understood.
-pub fn steps(line: &str, environment: &Environment) -> Result<Vec<Step>, String> {
+pub fn steps(line: &str, environment: &Environment, host_zone: Option<&String>) -> Result<Vec<Step>, String> {
     let mut steps = Vec::new();
     let mut folder = String::new();
     for words in words::commands(line, environment)? {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let [program, arguments @ ..] = unwrapped(&words, &mut steps) else { continue };
+        steps.extend(words.iter().any(|word| word.contains("${scheduled")).then_some(Step::Date));
+        let mut environment = environment.clone();
+        let [program, arguments @ ..] = unwrapped(&words, &folder, &mut environment, &mut steps) else {
+            continue;
+        };
+        let call = |call, arguments| client(call, arguments, &folder, &environment, host_zone);
         match (file_name(program), arguments) {
-            ("cd", [to]) => folder = Path::new(&folder).join(to).display().to_string(),
+            ("cd", [to]) => folder = joined(&folder, to),
             ("thalweg", ["run" | "sql", arguments @ ..]) | ("sql-client.sh", arguments) => {
-                steps.extend(client(arguments, &folder, None));
+                steps.push(call(Call::default(), arguments));
             }
-            ("hive" | "beeline" | "spark-sql", _) => {
-                steps.extend(client(arguments, &folder, Some(Parameters::new())))
-            }
+            ("hive" | "beeline" | "spark-sql", _) => steps.push(call(Call::of_hive(), arguments)),
             ("sh" | "bash", [script, ..]) if !script.starts_with('-') => {
                 steps.push(Step::Other { program: (*script).to_owned() });
             }
@@ -67,28 +68,68 @@ pub fn steps(line: &str, environment: &Environment) -> Result<Vec<Step>, String>
     Ok(steps)
 }
 
+fn client(
+    mut call: Call,
+    arguments: &[&str],
+    folder: &str,
+    environment: &Environment,
+    host_zone: Option<&String>,
+) -> Step {
+    call.time_zone = environment.get("TZ").or(host_zone).cloned();
+    for (name, value) in environment {
+        if OPTION_VARIABLES.contains(&name.as_str()) || value.contains("user.timezone") {
+            call.todos.push(format!("the variable `{name}` was left out, and may have changed the result"));
+        }
+    }
+    call.read(arguments);
+    for script in &mut call.scripts {
+        if let Script::File(path) | Script::Init(path) = script {
+            *path = joined(folder, path);
+        }
+    }
+    Step::Call(Box::new(call))
+}
+
+/// Leaves out `.` and doubled slashes, so that two spellings of a lock's path are equal.
+fn joined(folder: &str, path: &str) -> String {
+    Path::new(folder).join(path).components().collect::<PathBuf>().display().to_string()
+}
+
 fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Returns the command that wrappers start, and adds the settings that stand for them.
-fn unwrapped<'a>(mut words: &'a [&'a str], steps: &mut Vec<Step>) -> &'a [&'a str] {
-    let mut set = |key: &str, value: &str| steps.push(Step::Setting(key.to_owned(), value.to_owned()));
+/// Returns the command that wrappers start, and adds the steps and the variables that stand for them.
+fn unwrapped<'a>(
+    mut words: &'a [&'a str],
+    folder: &str,
+    environment: &mut Environment,
+    steps: &mut Vec<Step>,
+) -> &'a [&'a str] {
+    let locked = |lock, overlap: &str| {
+        [Step::Lock(joined(folder, lock)), Step::Setting("overlap", overlap.to_owned())]
+    };
     while let [first, rest @ ..] = words {
         words = match (file_name(first), rest) {
-            _ if first.split_once('=').is_some_and(|(name, _)| words::is_name(name)) => rest,
+            _ if let Some((name, value)) = first.split_once('=').filter(|(name, _)| words::is_name(name)) => {
+                environment.insert(name.to_owned(), value.to_owned());
+                rest
+            }
             ("nice", ["-n", _, rest @ ..]) | ("nice" | "env" | "nohup" | "exec" | "chronic", rest) => rest,
-            ("flock", ["-n" | "-xn" | "-nx" | "--nonblock", _, rest @ ..] | ["-w", "0", _, rest @ ..]) => {
-                set("overlap", "skip");
+            (
+                "flock",
+                ["-n" | "-xn" | "-nx" | "--nonblock", lock, rest @ ..] | ["-w", "0", lock, rest @ ..],
+            ) => {
+                steps.extend(locked(lock, "skip"));
                 rest
             }
             ("flock", [lock, rest @ ..]) if !lock.starts_with('-') => {
-                set("overlap", "queue");
+                steps.extend(locked(lock, "queue"));
                 rest
             }
             ("timeout", [limit, rest @ ..]) => {
                 let Some(deadline) = duration(limit) else { break };
-                set("deadline", &deadline);
+                steps.push(Step::Setting("deadline", deadline));
                 rest
             }
             _ => break,
@@ -107,56 +148,4 @@ fn duration(text: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("{} {unit}", count.parse::<u32>().ok()?))
-}
-
-/// Returns the steps for the arguments of a SQL client. Those of Hive and Spark have `parameters`.
-fn client(arguments: &[&str], folder: &str, mut parameters: Option<Parameters>) -> Vec<Step> {
-    let mut steps = Vec::new();
-    let mut scripts = Vec::new();
-    let mut arguments = arguments.iter().copied().peekable();
-    while let Some(argument) = arguments.next() {
-        if !argument.starts_with('-') {
-            scripts.extend(Some(("-f", argument)).filter(|_| argument != "embedded"));
-            continue;
-        }
-        let (flag, attached) = match argument.split_once('=') {
-            Some((flag, value)) if flag.starts_with("--") => (flag, Some(value)),
-            _ if argument.starts_with("--") || ["-hivevar", "-hiveconf", "-yid"].contains(&argument) => {
-                (argument, None)
-            }
-            _ => argument.split_at_checked(2).map_or((argument, None), |(flag, value)| (flag, Some(value))),
-        };
-        // The script of `thalweg run` can follow a flag that has no value.
-        let takes_next = |next: &&str| flag == "-e" || !next.starts_with('-');
-        let is_switch = parameters.is_none() && ["-d", "--detached", "-n"].contains(&flag);
-        let value = attached.filter(|value| !value.is_empty());
-        let value = value.or_else(|| arguments.next_if(|next| !is_switch && takes_next(next)));
-        let pair = value.and_then(|value| value.split_once('='));
-        match (flag, value, pair, &mut parameters) {
-            ("-f" | "--file", Some(path), ..) => scripts.push(("-f", path)),
-            ("-e" | "--execute", Some(script), ..) => scripts.push(("-e", script)),
-            ("-i" | "--init", Some(path), ..) => scripts.insert(0, ("-i", path)),
-            (
-                "--hivevar" | "-hivevar" | "--hiveconf" | "-hiveconf" | "--define" | "-d",
-                _,
-                Some((name, value)),
-                Some(parameters),
-            ) => drop(parameters.insert(name.to_owned(), value.to_owned())),
-            ("-D", _, Some((name, value)), None) if !thalweg_graph::secret::is_secret(name) => {
-                steps.push(Step::Setting("set".to_owned(), format!("{name}={value}")));
-            }
-            ("-p" | "--parallelism", Some(count), _, None) => {
-                steps.push(Step::Setting("parallelism".to_owned(), count.to_owned()));
-            }
-            _ => steps.push(Step::Dropped(flag.to_owned())),
-        }
-    }
-    steps.extend(scripts.into_iter().map(|(flag, value)| {
-        let (parameters, path) = (parameters.clone(), Path::new(folder).join(value).display().to_string());
-        match flag {
-            "-e" => Step::Text { script: value.to_owned(), parameters },
-            _ => Step::File { path, parameters, is_init: flag == "-i" },
-        }
-    }));
-    steps
 }

@@ -64,6 +64,20 @@ fn what_has_no_counterpart_is_a_todo_and_no_password_is_copied() {
         ("@daily hive -d dt=`date +%F` -f etl/daily.sql", "what follows a `%`"),
         ("@daily hive -d \"dt=$(date -d 'last month' +\\%m)\"", "no variable for `date -d 'last month'`"),
         ("@daily hive -e 'open", "a `'` is missing"),
+        ("@daily beeline --force=true -f etl/daily.sql", "the flag `--force` was left out"),
+        ("@daily thalweg run -Da.password=hunter2 etl/daily.sql", "the flag `-D` was left out"),
+        ("@daily thalweg run -Da.b=1 -Da.b=2 etl/daily.sql", "`a.b` is set twice"),
+        ("@daily hive --hiveconf hive.exec.default.partition.name=x -f a", "has no effect here"),
+        ("@daily hive -e 'SET spark.sql.ansi.enabled=true'", "has no effect here"),
+        ("@daily hive -e 'SET hive.local.time.zone=Asia/Tokyo'", "sets the time zone"),
+        ("@daily hive -d dt=1 -e 'SET hivevar:dt=2'", "does not change `${dt}`"),
+        ("@daily HIVE_OPTS='--database hunter2' hive -f a", "the variable `HIVE_OPTS`"),
+        ("@daily TZ=Mars hive -f a", "no time zone `Mars`"),
+        ("TZ=Asia/Tokyo\n@daily hive -f a", "does not set the zone of the times"),
+        ("TZ=UTC\nCRON_TZ=Asia/Tokyo\n@daily hive -d dt=$(date +\\%F) -f a", "`date` gave the time in UTC"),
+        ("@daily hive -e \"INSERT INTO t VALUES ('{{ ds }}')\"", "is a Jinja template"),
+        ("@daily hive -e \"INSERT INTO t VALUES ('a\\tb')\"", "a backslash"),
+        ("@daily hive -e 'INSERT INTO t SELECT a[1] FROM u'", "arrays count from 1"),
         ("@reboot thalweg run etl/daily.sql", "`@reboot` is not a valid cron expression"),
         ("0 0 31 2 * thalweg run etl/daily.sql", "never comes"),
     ] {
@@ -72,6 +86,42 @@ fn what_has_no_counterpart_is_a_todo_and_no_password_is_copied() {
         assert!(imported.notes.iter().any(is_expected), "{line}: {}", imported.text);
         assert!(!imported.text.contains("hunter2"), "{}", imported.text);
     }
+}
+
+#[test]
+fn each_client_keeps_its_database_and_zone_to_itself() {
+    let all = only(
+        "@daily TZ=Asia/Tokyo hive --database North -d dt=1 -f etl/daily.sql \
+         && beeline -u 'jdbc:hive2://h:10000/south;password=hunter2?tez.queue.name=a#dt=2' -f etl/daily.sql \
+         && thalweg sql -P dt=3 -e 'INSERT INTO t VALUES (@dt)'",
+    );
+    assert!(
+        all.is_ready() && all.text.contains("@set parameter.dt=3") && !all.text.contains("hunter2"),
+        "{}",
+        all.text
+    );
+    assert_eq!(
+        all.text.lines().filter(|line| line.ends_with(';')).collect::<Vec<_>>(),
+        [
+            "USE `north`;",
+            "SET 'table.local-time-zone' = 'Asia/Tokyo';",
+            "INSERT INTO t VALUES ('1');",
+            "RESET;",
+            "USE default_catalog.default_database;",
+            "USE `south`;",
+            "INSERT INTO t VALUES ('2');",
+            "USE default_catalog.default_database;",
+            "INSERT INTO t VALUES (@dt);",
+        ]
+    );
+}
+
+#[test]
+fn a_lock_that_two_lines_share_is_a_todo_of_both() {
+    let line = |lock| format!("@daily cd /tmp && flock {lock} thalweg run /nowhere/etl/daily.sql\n");
+    let all = imported(&["/tmp/a", "-n ./a", "/tmp/b"].map(line).concat(), &Host::default()).unwrap();
+    assert_eq!(all.iter().map(Imported::is_ready).collect::<Vec<_>>(), [false, false, true]);
+    assert!(all[0].text.contains("line 2 takes the lock `/tmp/a` too"), "{}", all[0].text);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Turns a coordinator's times, controls and SLA into settings, and has its events and its workflow imported.
 
-use std::{path::PathBuf, rc::Rc};
+use std::{path::Path, rc::Rc};
 
 use anyhow::{Result, anyhow, bail};
 use chrono::TimeDelta;
@@ -8,14 +8,10 @@ use chrono_tz::Tz;
 use thalweg_scheduler::clock::Timestamp;
 
 use super::{
-    super::{
-        draft::{Draft, Imported},
-        source::Source,
-    },
+    super::{draft::Draft, source::Source},
     events,
-    frequency::{Step, from_quartz, parse_time, parse_zone},
+    frequency::{Step, from_quartz, has_daylight_saving, parse_time, parse_zone},
     nominal::Nominal,
-    properties,
     scope::{Evaluated, Scope, Value, to_frequency},
     workflow::{self, Workflows},
     xml::{self, Element},
@@ -24,35 +20,25 @@ use super::{
 /// How long Oozie waits for input unless `<timeout>` is set.
 const TIMEOUT_MINUTES: i64 = 120;
 
-/// What a coordinator was submitted with.
-#[derive(Debug, Default)]
-pub struct Job {
-    /// Its `job.properties`.
-    pub properties: Option<Source>,
-    /// Properties that override those.
-    pub overrides: Vec<(String, String)>,
-    /// The workflow, if it is not where `<app-path>` suggests.
-    pub workflow: Option<PathBuf>,
-}
-
-/// Imports a coordinator. Fails if the file is none, or if its times cannot be read.
-pub fn import(source: &Source, job: &Job, now: Timestamp) -> Result<Imported> {
+/// Imports a coordinator. `name` replaces its own, and `workflow` the one that it names.
+pub fn import(
+    source: &Source,
+    name: Option<&str>,
+    mut scope: Scope,
+    workflow: Option<&Path>,
+    now: Timestamp,
+) -> Result<Draft> {
     let document = xml::parse(source)?;
     let coordinator = Element::root(&document, source);
     let file = source.path.display();
     match coordinator.name() {
         "coordinator-app" => {}
         "workflow-app" => bail!("`{file}` is a workflow, which has no times: import its coordinator"),
-        "bundle-app" => bail!("`{file}` is a bundle: import each of its coordinators"),
         other => bail!("`{file}` is no Oozie coordinator: it has `<{other}>`, not `<coordinator-app>`"),
     }
-    let mut scope = Scope::default();
-    // The first value of a property holds, so the later lines of a file go first.
-    let written = job.properties.iter().flat_map(|file| properties::parse(&file.text));
-    scope.add_defaults(written.chain(job.overrides.iter().cloned()).rev());
     scope.add_defaults(coordinator.all("parameters").flat_map(Element::properties));
 
-    let (place, name) = (coordinator.place(), coordinator.attribute("name").unwrap_or_default());
+    let (place, name) = (coordinator.place(), name.or(coordinator.attribute("name")).unwrap_or_default());
     let mut draft = Draft::new(&scope.text(name).unwrap_or_else(|_| name.to_owned()), place.clone());
     set_times(coordinator, &mut scope, &mut draft, now).map_err(|reason| anyhow!("{place}: {reason}"))?;
     events::import(coordinator, &mut scope, &mut draft);
@@ -67,10 +53,10 @@ pub fn import(source: &Source, job: &Job, now: Timestamp) -> Result<Imported> {
             draft.note(&part.place(), format!("`<sla:{}>` was left out: {reason}", part.name()));
         }
     }
-    if let Err(reason) = add_workflow(action, job, &scope, &mut draft) {
+    if let Err(reason) = add_workflow(action, workflow, &scope, &mut draft) {
         draft.add_gap(&action.place(), format!("the workflow was left out: {reason}"));
     }
-    Ok(draft.finish(now))
+    Ok(draft)
 }
 
 /// Sets the timing, and gives the scope a sample of the runs.
@@ -108,8 +94,8 @@ fn set_times(
                             &coordinator.place(),
                             "no cron expression has these days: `every` is only close",
                         );
-                    } else if own_zone != Tz::UTC {
-                        draft.note(&coordinator.place(), "the interval does not follow daylight saving time");
+                    } else if has_daylight_saving(own_zone, now) {
+                        draft.todo(&coordinator.place(), "`every` does not follow daylight saving time");
                     }
                 }
             }
@@ -177,10 +163,15 @@ fn set_sla(part: Element<'_>, scope: &Scope, draft: &mut Draft) -> Evaluated<()>
     Ok(())
 }
 
-fn add_workflow(action: Element<'_>, job: &Job, scope: &Scope, draft: &mut Draft) -> Evaluated<()> {
+fn add_workflow(
+    action: Element<'_>,
+    given: Option<&Path>,
+    scope: &Scope,
+    draft: &mut Draft,
+) -> Evaluated<()> {
     let call = action.child("workflow").ok_or("`<action>` has no `<workflow>`")?;
-    let path = match &job.workflow {
-        Some(path) => path.clone(),
+    let path = match given {
+        Some(path) => path.to_owned(),
         None => workflow::find(call.child("app-path").ok_or("`<workflow>` has no `<app-path>`")?, scope)
             .map_err(|reason| format!("{reason}; name it with `--workflow`"))?,
     };

@@ -42,9 +42,13 @@ pub fn import(coordinator: Element<'_>, scope: &mut Scope, draft: &mut Draft) {
         let found = dataset.and_then(|dataset| Ok((uris(event, &dataset, scope)?, dataset)));
         match (&found, event.name()) {
             (Ok((uris, dataset)), "data-in") => wait_for(uris, dataset, event, draft),
-            (Ok((_, dataset)), _) if !dataset.done_flag.is_empty() => {
-                let text =
-                    format!("whoever waits for `{name}` needs `{}`, or can use `after`", dataset.done_flag);
+            (Ok((uris, dataset)), _) if !dataset.done_flag.is_empty() => {
+                scope.done_flags.extend(uris.iter().map(|uri| dataset.condition(uri).1));
+                let text = format!(
+                    "whoever waits for `{name}` needs `{}`: give its table the commit policy `success-file`, or \
+                     use `after`",
+                    dataset.done_flag
+                );
                 draft.note(&event.place(), text);
             }
             (Ok(_), _) => {}
@@ -82,6 +86,8 @@ fn datasets_in(list: Element<'_>, scope: &Scope) -> Datasets {
     let fields = [times::YEAR, times::MONTH, times::DAY, times::HOUR, times::MINUTE];
     for (name, variable) in ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE"].into_iter().zip(fields) {
         scope.pass(name, Ok(variable.to_owned()));
+        // A template is evaluated twice, and the second time it contains the variables.
+        scope.pass(variable.trim_matches(['$', '{', '}']), Ok(variable.to_owned()));
     }
     let named =
         |element: Element<'_>| Some((element.attribute("name")?.to_owned(), dataset(element, &scope)));
@@ -99,7 +105,8 @@ fn dataset(element: Element<'_>, scope: &Scope) -> Evaluated<Rc<Dataset>> {
         step: frequency.step,
         initial: parse_time(&scope.text(element.required("initial-instance")?)?)?,
         zone: parse_zone(&scope.text(element.required("timezone")?)?)?,
-        template: scope.text(&template)?,
+        // Oozie evaluates it twice, which `${"$"}{MONTH + 0}` relies on.
+        template: scope.text(&scope.text(&template)?)?,
         done_flag: scope.text(&done_flag)?,
     }))
 }

@@ -1,5 +1,5 @@
 //! Parses the part of Oozie's expression language that coordinators use: names, numbers, strings, function
-//! calls and arithmetic between `${` and `}`.
+//! calls, arithmetic and tests of equality between `${` and `}`.
 
 /// Limits the operators and calls of one expression, and with that the depth of its tree.
 const TERMS_MAX: usize = 100;
@@ -11,7 +11,7 @@ pub enum Expression {
     Number(i64),
     Text(String),
     Name(String),
-    /// A function with its prefix, such as `coord:current`, or one of the operators `+`, `-`, `*` and `/`.
+    /// A function with its prefix, such as `coord:current`, or one of the operators `+`, `-`, `*`, `/`, `==` and `!=`.
     Call(String, Vec<Expression>),
 }
 
@@ -21,7 +21,7 @@ pub fn parse(mut text: &str) -> Result<Vec<Expression>, String> {
     while let Some((before, inside)) = text.split_once("${") {
         parts.extend(plain(before));
         let mut parser = Parser { rest: inside, terms: 0 };
-        let expression = parser.sum().filter(|_| parser.take('}'));
+        let expression = parser.equality().filter(|_| parser.take('}'));
         let shown: String = inside.chars().take_while(|c| *c != '}').take(SHOWN_CHARS_MAX).collect();
         parts.push(expression.ok_or_else(|| format!("the expression `${{{shown}}}` has no counterpart"))?);
         text = parser.rest;
@@ -40,6 +40,15 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
+    fn equality(&mut self) -> Option<Expression> {
+        let left = self.sum()?;
+        let spellings = [("==", "=="), ("eq ", "=="), ("!=", "!="), ("ne ", "!=")];
+        let strip = |(written, operator)| Some((operator, self.rest.trim_start().strip_prefix(written)?));
+        let Some((operator, rest)) = spellings.into_iter().find_map(strip) else { return Some(left) };
+        self.rest = rest;
+        Some(Expression::Call(operator.to_owned(), vec![left, self.sum()?]))
+    }
+
     fn sum(&mut self) -> Option<Expression> {
         self.chain(['+', '-'], |parser| parser.chain(['*', '/'], Self::term))
     }

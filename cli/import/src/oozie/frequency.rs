@@ -1,9 +1,11 @@
 //! Oozie's frequencies: the series of times that they stand for, and the cron expressions with those times.
 
 use chrono::{
-    DateTime, Datelike as _, Months, NaiveDateTime, NaiveTime, TimeDelta, TimeZone as _, Timelike as _, Utc,
+    DateTime, Datelike as _, Months, NaiveDateTime, NaiveTime, Offset as _, TimeDelta, TimeZone as _,
+    Timelike as _, Utc,
 };
 use chrono_tz::Tz;
+use thalweg_scheduler::clock::Timestamp;
 
 use super::super::times::{DAY_MINUTES, HOUR_MINUTES};
 
@@ -118,8 +120,18 @@ pub fn parse_time(text: &str) -> Result<Time, String> {
         .ok_or_else(|| format!("`{text}` is no time: expected one such as `2026-12-01T02:00Z`"))
 }
 
+/// Returns whether the zone changes its clock within a year from `now`.
+pub fn has_daylight_saving(zone: Tz, now: Timestamp) -> bool {
+    let now = DateTime::from_timestamp_millis(now.0 as i64).unwrap_or_default().naive_utc();
+    let offset = |months: i64| zone.offset_from_utc_datetime(&(now + TimeDelta::days(30 * months))).fix();
+    (1..12).any(|months| offset(months) != offset(0))
+}
+
 /// Parses a zone's name.
 pub fn parse_zone(name: &str) -> Result<Tz, String> {
+    if ["Universal", "GMT", "Zulu", "UTC"].contains(&name.trim_start_matches("Etc/")) {
+        return Ok(Tz::UTC);
+    }
     name.parse().map_err(|_| format!("there is no time zone `{name}`: use a name such as `Europe/Berlin`"))
 }
 

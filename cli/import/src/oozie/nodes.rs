@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::xml::Element;
+use super::{scope::Scope, xml::Element};
 
 /// The nodes of a workflow by name.
 pub struct Nodes<'a> {
@@ -22,11 +22,11 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns the nodes that are reached if no action fails, each after all that lead to it.
-    pub fn in_order(&self) -> Result<Vec<Element<'a>>, String> {
+    pub fn in_order(&self, scope: &Scope) -> Result<Vec<Element<'a>>, String> {
         let mut entries = BTreeMap::from([(self.start, 0_usize)]);
         let mut unvisited = vec![self.start];
         while let Some(name) = unvisited.pop() {
-            for next in successors(self.get(name)?) {
+            for next in successors(self.get(name)?, scope) {
                 if !entries.contains_key(next) {
                     unvisited.push(next);
                 }
@@ -38,7 +38,7 @@ impl<'a> Nodes<'a> {
         while let Some(name) = ready.pop() {
             let node = self.get(name)?;
             ordered.push(node);
-            for next in successors(node).into_iter().rev() {
+            for next in successors(node, scope).into_iter().rev() {
                 let waiting = entries.entry(next).or_default();
                 *waiting -= 1;
                 ready.extend(Some(next).filter(|_| *waiting == 0));
@@ -51,10 +51,21 @@ impl<'a> Nodes<'a> {
     }
 }
 
-fn successors(node: Element<'_>) -> Vec<&str> {
+/// Returns the node that a decision leads to, if that is the same in every run.
+pub fn decided<'a>(decision: Element<'a>, scope: &Scope) -> Option<&'a str> {
+    for case in decision.all("switch").flat_map(Element::children) {
+        if case.name() == "default" || scope.text(&case.text()).ok()?.parse::<bool>().ok()? {
+            return case.attribute("to");
+        }
+    }
+    None
+}
+
+fn successors<'a>(node: Element<'a>, scope: &Scope) -> Vec<&'a str> {
     match node.name() {
         "action" => node.all("ok").filter_map(|ok| ok.attribute("to")).collect(),
         "fork" => node.all("path").filter_map(|path| path.attribute("start")).collect(),
+        "decision" if let Some(next) = decided(node, scope) => vec![next],
         "decision" => {
             node.all("switch").flat_map(Element::children).filter_map(|case| case.attribute("to")).collect()
         }

@@ -88,7 +88,7 @@ fn period(template: &str, time: NaiveDateTime) -> Option<(NaiveDateTime, NaiveDa
     let months = |start: NaiveDateTime, count| Some((start, start.checked_add_months(Months::new(count))?));
     match [times::MINUTE, times::HOUR, times::DAY, times::MONTH]
         .into_iter()
-        .find(|field| template.contains(field))
+        .find(|field| times::has(template, field))
     {
         Some(times::MINUTE) => lasting(time, TimeDelta::minutes(1)),
         Some(times::HOUR) => lasting(time.with_minute(0)?, TimeDelta::hours(1)),

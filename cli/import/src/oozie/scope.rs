@@ -49,6 +49,8 @@ pub struct Scope {
     pub dataset: Option<Rc<Dataset>>,
     /// The URIs of each `<data-in>` and `<data-out>`.
     pub events: BTreeMap<String, Evaluated<Vec<String>>>,
+    /// The files that mark the instances of the `<data-out>` as complete.
+    pub done_flags: Vec<String>,
     lookups: Cell<u32>,
 }
 
@@ -130,6 +132,13 @@ impl Scope {
             Ok(Value::Frequency(Frequency { step: step(count, unit)?, is_at_end }))
         };
         match (function, &arguments[..]) {
+            // `${MONTH + 0}` is the usual way to drop a leading zero.
+            ("+", [Text(field), Value::Number(0)]) if let Some(unpadded) = times::unpadded(field) => {
+                Ok(Text(unpadded))
+            }
+            ("==" | "!=", [left, right]) => {
+                Ok(Text((are_equal(left, right)? == (function == "==")).to_string()))
+            }
             ("+" | "-" | "*" | "/", [left, right]) => {
                 arithmetic(function, to_number(left)?, to_number(right)?)
             }
@@ -216,6 +225,15 @@ pub fn to_number(value: &Value) -> Evaluated<i64> {
         Value::Text(text) => text.trim().parse().map_err(|_| format!("`{text}` is no whole number")),
         Value::Frequency(frequency) => Ok(frequency.step.minutes()),
         Value::Times(_) => Err("a time is no number".to_owned()),
+    }
+}
+
+fn are_equal(left: &Value, right: &Value) -> Evaluated<bool> {
+    match (left, right) {
+        (Value::Text(left), Value::Text(right)) if !left.contains("${") && !right.contains("${") => {
+            Ok(left == right)
+        }
+        _ => Ok(to_number(left)? == to_number(right)?),
     }
 }
 

@@ -28,7 +28,7 @@ fn example(coordinator: &str, workflow: Option<&str>) -> Imported {
         overrides: vec![("user.name".to_owned(), "joe".to_owned())],
         workflow: workflow.map(|path| read(path).path),
     };
-    import(&read(coordinator), &job, NOW).unwrap()
+    import(&read(coordinator), &job, NOW).unwrap().remove(0)
 }
 
 fn schedule(imported: &Imported) -> Schedule {
@@ -108,8 +108,10 @@ fn the_other_examples_keep_what_has_a_counterpart_and_name_the_rest() {
         assert!(!imported.is_ready());
         schedule(&imported).check(NOW).unwrap();
     }
-    let bundle = import(&read("bundle/bundle.xml"), &Job::default(), NOW).unwrap_err();
-    assert!(bundle.to_string().ends_with("is a bundle: import each of its coordinators"));
+    let overrides = ["user.name", "userName"].map(|name| (name.to_owned(), "joe".to_owned())).into();
+    let job = Job { properties: Some(read("aggregator/job.properties")), overrides, workflow: None };
+    let bundled = import(&read("bundle/bundle.xml"), &job, NOW).unwrap().remove(0);
+    assert_eq!((bundled.name.as_str(), first_awaited(&bundled).len()), ("coord-1", 3));
 }
 
 const DAILY: &str = "frequency='${coord:days(1)}' start='2010-01-01T01:30Z' timezone='Europe/Berlin'";
@@ -134,7 +136,7 @@ fn own(times: &str, parts: &str, value: &str, nodes: &str) -> Imported {
     );
     let overrides = vec![("self".to_owned(), "${self}${self}".to_owned())];
     let source = Source { path: folder.path().join("coordinator.xml"), text };
-    import(&source, &Job { overrides, ..Job::default() }, NOW).unwrap()
+    import(&source, &Job { overrides, ..Job::default() }, NOW).unwrap().remove(0)
 }
 
 fn input(frequency: &str, template: &str, instance: &str) -> String {
@@ -232,4 +234,89 @@ fn a_workflow_that_cannot_be_followed_is_a_todo() {
         let imported = own(DAILY, "", value, &nodes);
         assert!(todos(&imported).iter().any(|todo| todo.contains(expected)), "{expected}: {}", imported.text);
     }
+}
+
+#[test]
+fn an_action_keeps_its_database_and_zone_or_is_a_todo() {
+    let setting = |name: &str| {
+        format!(
+            "<configuration><property><name>{name}</name><value>Asia/Tokyo</value></property></configuration>"
+        )
+    };
+    let with = |parts: &str| hive("a", "end").replace("<hive2>", &format!("<hive2>{parts}"));
+    let global = format!("<global>{}</global>", setting("hive.local.time.zone"));
+    let arguments = "<argument>--database</argument><argument>south</argument>";
+    for (nodes, expected, is_ready) in [
+        (with("<jdbc-url>jdbc:hive2://h:10000/north;ssl=true</jdbc-url>"), "\nUSE `north`;", true),
+        (with(arguments), "\nUSE `south`;", true),
+        (global + &with(""), "\nSET 'table.local-time-zone' = 'Asia/Tokyo';", true),
+        (with(&setting("mapreduce.job.queuename")), "\nINSERT", true),
+        (with(&setting("hive.exec.default.partition.name")), "may have changed the result", false),
+        (with("<jdbc-url>${url}</jdbc-url>"), "`<jdbc-url>` was left out", false),
+    ] {
+        let imported = own(DAILY, "", "", &nodes);
+        assert_has(&imported, &[expected]);
+        assert_eq!(imported.is_ready(), is_ready, "{}", imported.text);
+    }
+    let imported = own(&DAILY.replace("days(1)", "days(2)"), "", "", &hive("a", "end"));
+    assert_eq!(todos(&imported), ["`every` does not follow daylight saving time"]);
+}
+
+#[test]
+fn a_coordinator_with_shared_files_and_unpadded_dates_is_ready() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |path: &str, text: &str| {
+        let path = folder.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    };
+    let workflow = |nodes: &str| {
+        format!("<workflow-app><start to='a'/>{nodes}<kill name='fail'/><end name='end'/></workflow-app>")
+    };
+    let action = |name: &str, body: &str, next: &str| {
+        format!("<action name='{name}'>{body}<ok to='{next}'/><error to='fail'/></action>")
+    };
+    let shared = |name: &str| {
+        format!(
+            "<sub-workflow><app-path>/apps/util/{name}</app-path><propagate-configuration/></sub-workflow>"
+        )
+    };
+    write(
+        "views/datasets.xml",
+        r#"<datasets><dataset name='d' frequency='60' initial-instance='2009-01-01T00:00Z' timezone='Universal'>
+        <uri-template>/d/${YEAR}/${"$"}{MONTH + 0}/${DAY}/${"$"}{HOUR + 0}</uri-template></dataset></datasets>"#,
+    );
+    write(
+        "util/done/workflow.xml",
+        &workflow(&action("a", "<fs><touchz path='${out}/_SUCCESS'/></fs>", "end")),
+    );
+    let decision =
+        "<decision name='a'><switch><case to='m'>${to ne ''}</case><default to='gone'/></switch></decision>";
+    write(
+        "util/mail/workflow.xml",
+        &workflow(&(action("m", "<email><to>${to}</to></email>", "end") + decision)),
+    );
+    let nodes = [
+        hive("a", "b").replace("'fail'", "'c'"),
+        action("b", &shared("done"), "end"),
+        action("c", &shared("mail"), "fail"),
+    ];
+    write("site/totals/hourly/workflow.xml", &workflow(&nodes.concat()));
+    let property = |name, value| format!("<property><name>{name}</name><value>{value}</value></property>");
+    let text = format!(
+        "<coordinator-app name='totals' frequency='60' start='2010-01-01T01:00Z' end='2030-01-01T00:00Z' timezone='Universal'>\
+         <datasets><include>/apps/views/datasets.xml</include></datasets>\
+         <input-events><data-in name='in' dataset='d'><instance>${{coord:current(-1)}}</instance></data-in></input-events>\
+         <output-events><data-out name='out' dataset='d'><instance>${{coord:current(0)}}</instance></data-out></output-events>\
+         <action><workflow><app-path>/apps/site/totals/hourly</app-path><configuration>{}{}{}</configuration></workflow>\
+         </action></coordinator-app>",
+        property("value", "${coord:formatTime(coord:nominalTime(), 'H')}"),
+        property("out", "${coord:dataOut('out')}"),
+        property("to", "ops@example.com"),
+    );
+    let source = Source { path: folder.path().join("site/totals/hourly/coordinator.xml"), text };
+    let imported = import(&source, &Job::default(), NOW).unwrap().remove(0);
+    assert!(imported.is_ready(), "{}", imported.text);
+    assert_eq!(first_awaited(&imported), ["/d/2010/1/01/0/_SUCCESS"]);
+    assert_has(&imported, &["VALUES ('${scheduled.hour_unpadded}')", "@on-failure mailto:ops@example.com"]);
 }

@@ -16,7 +16,7 @@ use lettre::{
     },
 };
 use thalweg_graph::{
-    Options,
+    Options, escape,
     options::{
         ALERTS_MAIL_ALLOW, ALERTS_MAIL_ENCRYPTION, ALERTS_MAIL_FROM, ALERTS_MAIL_PASSWORD,
         ALERTS_MAIL_PASSWORD_FILE, ALERTS_MAIL_SERVER, ALERTS_MAIL_USER, MailEncryption,
@@ -112,7 +112,7 @@ impl Server {
             .message_id(Some(format!("<{}@{}>", message.id, self.from.email.domain())))
             .raw_header(HeaderValue::new(automatic, "auto-generated".to_owned()))
             .header(ContentType::TEXT_PLAIN);
-        Ok(mail.body(message.text.clone())?)
+        Ok(mail.body(escape::lines(&message.text).into_owned())?)
     }
 }
 

@@ -70,7 +70,7 @@ async fn a_target_that_is_no_longer_listed_is_not_called() {
         event: Event::Failure,
         at: String::new(),
         schedule: "etl".to_owned(),
-        run: 1,
+        run: Some(1),
         scheduled_time: String::new(),
         status: RunStatus::Failed,
         job: None,

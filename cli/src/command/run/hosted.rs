@@ -18,7 +18,7 @@ use crate::hosted::{Cluster, System};
 /// Creates the cluster. Unless it is detached, returns the script's result once the cluster is gone.
 pub async fn run(system: System, script: Script, notation: Notation, options: &Options) -> Result<()> {
     // A syntax error should not cost a cluster.
-    Session::parse(&script.text)?;
+    Session::parse_with(&script.text, options)?;
     let cluster = Cluster::application(system, options).await?;
     let (request, attached) = (Cluster::request_of(&script), script.attached);
     let mut shutdown = Shutdown::listen()?;

@@ -29,7 +29,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(30);
 /// Submits the application. Unless it is detached, returns the script's result once it has ended.
 pub async fn run(script: Script, notation: Notation, options: &Options) -> Result<()> {
     // A syntax error should not cost a wait in the queue.
-    let statements = Session::parse(&script.text)?;
+    let statements = Session::parse_with(&script.text, options)?;
     let expects_rows =
         script.attached && statements.iter().any(|statement| statement.kind() == StatementKind::Query);
     let application = yarn::create(options).await?;

@@ -18,7 +18,7 @@ use super::{
     conditions::{CAUSE, Conditions, WAITING},
     print,
 };
-use crate::command::warn;
+use crate::command::{parameters::ParameterArgs, warn};
 
 const NOTICES: &str = "Notices (a TARGET is https://…, mailto:ADDRESS or command:NAME)";
 
@@ -30,6 +30,8 @@ pub struct Args {
     named: NamedArgs,
     /// Path of the SQL script, which may use variables such as `${scheduled.date}`
     script: PathBuf,
+    #[command(flatten)]
+    parameters: ParameterArgs,
     /// Cron expression (minute, hour, day of month, month, day of week) or a shorthand such as `@daily`
     #[arg(long, value_name = "LINE", group = CAUSE, conflicts_with = "every")]
     cron: Option<String>,
@@ -123,7 +125,8 @@ pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
         )]);
     }
     let mut schedule = settings::to_schedule(name, script, &args.settings())?;
-    schedule.configuration = cluster.defined().overridden_by(&schedule.configuration);
+    schedule.configuration =
+        args.parameters.added_to(&cluster.defined()).overridden_by(&schedule.configuration);
     let rest = cluster.rest().await?;
     let saved = match args.replace && rest.find_schedule(name).await?.is_some() {
         true => rest.replace_schedule(&schedule, args.dry_run).await,
@@ -136,6 +139,7 @@ pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
         }
         saved => saved?,
     };
+    warn(&details.warnings);
     let happened = match args.dry_run {
         true => "is well and not kept",
         false if warn_if_in_memory(&rest).await => "is kept until the JobManager stops",

@@ -19,7 +19,7 @@ use thalweg_schedules::{
 };
 
 use super::add::warn_if_in_memory;
-use crate::command::cluster::ClusterArgs;
+use crate::command::{cluster::ClusterArgs, warn};
 
 /// Length of the longest name of a group.
 const GROUP_CHARS_MAX: usize = 64;
@@ -70,8 +70,9 @@ pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
     let how = ApplyOptions { group, is_group_named, prune, adopt, paused, dry_run };
     let rest = cluster.rest().await?;
     let schedules: Vec<_> = sources.values().map(|source| &source.file.schedule).collect();
-    let mut changes =
+    let (mut changes, warnings) =
         rest.apply_schedules(&schedules, &how).await.map_err(|error| in_file(error, &sources))?;
+    warn(&warnings);
     // One file says nothing about the rest of its group.
     changes.retain(|change| is_folder || change.action != Action::Leave);
     if !dry_run && changes.iter().any(|change| change.action == Action::Create) {

@@ -19,7 +19,7 @@ const TODO_FOLDER: &str = "_todo";
 /// Writes schedule files for a crontab or an Oozie coordinator, and says what it could not carry over
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A crontab, or a coordinator's XML file
+    /// A crontab, or the XML file of a coordinator or a bundle
     file: PathBuf,
     /// Folder for the schedule files
     #[arg(short, long, value_name = "DIR")]
@@ -33,7 +33,7 @@ pub struct Args {
     /// Crontab: each line names a user, as in /etc/crontab and /etc/cron.d
     #[arg(long)]
     system: bool,
-    /// Oozie: the job's properties [default: job.properties beside the coordinator]
+    /// Oozie: the job's properties [default: job.properties beside the XML file, or the file of the same name]
     #[arg(long, value_name = "FILE")]
     properties: Option<PathBuf>,
     /// Oozie: a property that overrides those of the file
@@ -98,12 +98,13 @@ fn import(args: &Args) -> Result<Vec<Imported>> {
         args.time_zone.is_none() && !args.system,
         "`--time-zone` and `--system` are for a crontab, but `{file}` is XML"
     );
-    let beside = Some(source.folder().join("job.properties")).filter(|path| path.is_file());
+    let beside = [source.folder().join("job.properties"), args.file.with_extension("properties")];
+    let beside = beside.into_iter().find(|path| path.is_file());
     let properties = args.properties.clone().or(beside).map(|path| Source::read(&path)).transpose()?;
     // A mistyped flag is an error, not a gap in the schedule.
     args.workflow.as_deref().map(Source::read).transpose()?;
     let job = oozie::Job { properties, overrides: args.property.clone(), workflow: args.workflow.clone() };
-    Ok(vec![oozie::import(&source, &job, now)?])
+    oozie::import(&source, &job, now)
 }
 
 fn path_of(schedule: &Imported, output: &Path) -> PathBuf {

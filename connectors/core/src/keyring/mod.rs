@@ -18,7 +18,7 @@ use ring::{
 use thalweg_graph::{
     Options,
     options::CATALOG_KEY_FILE,
-    secret::{MASK, SEALED, has_password, is_plain_secret, is_sealed},
+    secret::{MASK, SEALED, is_plain_secret, is_sealed, is_table_secret},
     table::{SinkDescriptor, TableDescriptor},
 };
 use thalweg_plan::exec::ConnectorScan;
@@ -45,9 +45,10 @@ impl Keyring {
         check_address(options)?;
         let address = address::of(options);
         for (name, value) in options.iter_mut().filter(|(name, value)| is_plain_secret(name, value)) {
-            if has_password(name, value) {
-                let message = "a lasting table cannot have a password in `url`: use the option `password`";
-                return Err(Error::InvalidOption(message.to_owned()));
+            if !is_table_secret(name) {
+                let message =
+                    format!("a lasting table cannot have a password in `{name}`: use the option `password`");
+                return Err(Error::InvalidOption(message));
             }
             if value == MASK {
                 let message =

@@ -69,6 +69,11 @@ impl Root {
         self.glob.as_ref().is_none_or(|glob| glob.matches(&file.path))
     }
 
+    /// Returns whether an entry whose name is not UTF-8 could be a directory with files of the table.
+    fn may_hide_files(&self, entry: &FileStatus) -> bool {
+        entry.bytes == 0 && entry.path.contains(char::REPLACEMENT_CHARACTER) && self.leads_into(&entry.path)
+    }
+
     /// Returns whether a directory below the root may hold files of the table. `*.csv` does not search a whole
     /// home directory.
     fn leads_into(&self, folder: &str) -> bool {
@@ -114,11 +119,19 @@ async fn walk(
         });
         let mut listings = listings.buffered(CONCURRENCY);
         while let Some(contents) = listings.try_next().await? {
-            files.extend(contents.files.into_iter().filter(|file| root.includes(file)));
+            files.extend(
+                contents.files.into_iter().filter(|file| root.includes(file) || root.may_hide_files(file)),
+            );
             level.extend(contents.folders.into_iter().filter(|folder| root.leads_into(folder)));
         }
         if !level.is_empty() {
             filter.choose(base, &mut level);
+        }
+    }
+    // A name that is not UTF-8 is listed with U+FFFD. It is an error only if the file belongs to the table.
+    for file in files.iter().filter(|file| file.path.contains(char::REPLACEMENT_CHARACTER)) {
+        if file_system.status(&file.path).await?.is_none() {
+            return Err(Error::Invalid(format!("the name of `{}` is not UTF-8: rename it", file.path)));
         }
     }
     Ok(files)

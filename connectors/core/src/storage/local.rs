@@ -1,23 +1,25 @@
-//! The `FileSystem` implementation for local disks. Renames and swaps are atomic: they use `renameat2` on
+//! The `FileSystem` implementation for local disks. Renames are atomic: they use `renameat2` on
 //! Linux, and `renameatx_np` on macOS.
 //!
 //! Every change also syncs the directories that it touches. Syncing a file does not make its name survive a
 //! power cut.
 
-use std::{collections::BTreeSet, io, path::Path, sync::Arc, time::UNIX_EPOCH};
+use std::{
+    collections::BTreeSet, io, os::unix::fs::MetadataExt as _, path::Path, sync::Arc, time::UNIX_EPOCH,
+};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use object_store::{ObjectStore, local::LocalFileSystem};
 use rustix::{
-    fs::{CWD, RenameFlags, renameat_with},
+    fs::{Access, CWD, RenameFlags, access, renameat_with},
     io::Errno,
 };
-use tokio::{fs, task::spawn_blocking};
+use tokio::{fs, net::UnixStream, task::spawn_blocking};
 
 use super::{
-    BlockHosts, Contents, FileStatus, FileSystem, FileWriter, RefusedMove,
+    BlockHosts, Contents, FileStatus, FileSystem, FileWriter, RefusedMove, STICKY_BIT,
     allowed::Allowed,
     durable,
     glob::is_glob,
@@ -52,22 +54,35 @@ impl Local {
     }
 
     /// Reads a directory in one go. Without `stats_folders`, subdirectories have no modification time.
-    async fn entries(&self, folder: &str, stats_folders: bool) -> Result<Vec<FileStatus>> {
+    async fn entries(&self, folder: &str, stats_folders: bool, is_lossy: bool) -> Result<Vec<FileStatus>> {
         let (owned, allowed) = (folder.to_owned(), self.allowed.clone());
-        let entries = spawn_blocking(move || entries(&owned, allowed.as_deref(), stats_folders)).await;
+        let entries =
+            spawn_blocking(move || entries(&owned, allowed.as_deref(), stats_folders, is_lossy)).await;
         entries.map_err(|error| Error::from_io("list", folder, error.into()))?
     }
 }
 
-fn entries(folder: &str, allowed: Option<&Allowed>, stats_folders: bool) -> Result<Vec<FileStatus>> {
+fn entries(
+    folder: &str,
+    allowed: Option<&Allowed>,
+    stats_folders: bool,
+    is_lossy: bool,
+) -> Result<Vec<FileStatus>> {
     let failed = |error| Error::from_io("list", folder, error);
     let mut statuses = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(failed)? {
         let entry = entry.map_err(failed)?;
-        let name = entry.file_name().into_string().map_err(|name| {
-            failed(io::Error::new(io::ErrorKind::InvalidData, format!("the name {name:?} is not UTF-8")))
-        })?;
-        let path = [folder.trim_end_matches('/'), &name].join("/");
+        let name = entry.file_name();
+        let path = [folder.trim_end_matches('/'), &name.to_string_lossy()].join("/");
+        if name.to_str().is_none() {
+            if !is_lossy {
+                let why = format!("the name {name:?} is not UTF-8");
+                return Err(failed(io::Error::new(io::ErrorKind::InvalidData, why)));
+            }
+            let status = entry.metadata().map(|metadata| file_status(&path, &metadata));
+            statuses.extend(status.map(|status| FileStatus { is_dir: false, ..status }));
+            continue;
+        }
         let metadata = match entry.file_type() {
             Ok(kind) if kind.is_dir() && !stats_folders => {
                 statuses.push(FileStatus { path, is_dir: true, bytes: 0, modified_ms: 0 });
@@ -127,7 +142,13 @@ impl FileSystem for Local {
     }
 
     async fn list(&self, folder: &str) -> Result<Vec<FileStatus>> {
-        let mut statuses = self.entries(folder, true).await?;
+        let mut statuses = self.entries(folder, true, false).await?;
+        statuses.sort();
+        Ok(statuses)
+    }
+
+    async fn list_lossy(&self, folder: &str) -> Result<Vec<FileStatus>> {
+        let mut statuses = self.entries(folder, true, true).await?;
         statuses.sort();
         Ok(statuses)
     }
@@ -143,15 +164,7 @@ impl FileSystem for Local {
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
-        rename_with(from, to, RenameFlags::NOREPLACE).await.map_err(|error| rename_error(from, to, error))
-    }
-
-    async fn exchange(&self, one: &str, other: &str) -> Result<bool> {
-        match rename_with(one, other, RenameFlags::EXCHANGE).await {
-            Ok(()) => Ok(true),
-            Err(error) if is_unsupported(&error) => Ok(false),
-            Err(error) => Err(Error::from_io("swap folders with", other, error)),
-        }
+        rename_synced(from, to).await.map_err(|error| rename_error(from, to, error))
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
@@ -175,6 +188,36 @@ impl FileSystem for Local {
         }
     }
 
+    async fn delete_if_empty(&self, folder: &str) -> Result<()> {
+        match fs::remove_dir(folder).await {
+            Err(error) if is_race(&error) => Ok(()),
+            removed => removed.map_err(|error| Error::from_io("delete", folder, error)),
+        }
+    }
+
+    async fn check_writable(&self, folder: &str, leaving: &[String]) -> Result<()> {
+        let (owned, has_leaving) = (folder.to_owned(), !leaving.is_empty());
+        let sticky_owner = blocking(move || {
+            access(&owned, Access::WRITE_OK | Access::EXEC_OK)?;
+            let metadata = has_leaving.then(|| std::fs::metadata(&owned)).transpose()?;
+            Ok(metadata.filter(|metadata| metadata.mode() & STICKY_BIT != 0).map(|metadata| metadata.uid()))
+        });
+        let failed = |error| Error::from_io("write to", folder, error);
+        let Some(owner) = sticky_owner.await.map_err(failed)? else { return Ok(()) };
+        let user = user_id().map_err(failed)?;
+        for path in leaving.iter().filter(|_| user != 0 && user != owner) {
+            if fs::symlink_metadata(path).await.is_ok_and(|entry| entry.uid() != user) {
+                let reason = "it belongs to another user, and its directory has the sticky bit";
+                return Err(Error::from_io(
+                    "replace",
+                    path,
+                    io::Error::new(io::ErrorKind::PermissionDenied, reason),
+                ));
+            }
+        }
+        Ok(())
+    }
+
     async fn read(&self, path: &str) -> Result<Bytes> {
         fs::read(path).await.map(Bytes::from).map_err(|error| Error::from_io("read", path, error))
     }
@@ -184,7 +227,7 @@ impl FileSystem for Local {
     }
 
     async fn contents(&self, folder: &str, _enough: usize) -> Result<Contents> {
-        Ok(self.entries(folder, false).await?.into_iter().collect())
+        Ok(self.entries(folder, false, true).await?.into_iter().collect())
     }
 
     async fn dates_changes(&self, folder: &str) -> bool {
@@ -243,8 +286,7 @@ fn rename_unsynced(moves: &[(String, String)]) -> Result<Vec<RefusedMove>> {
         let folder = parent(&siblings[0].1);
         std::fs::create_dir_all(folder).map_err(|error| Error::from_io("create folder", folder, error))?;
         for (from, to) in siblings {
-            let renamed =
-                rename(from, to, RenameFlags::NOREPLACE).map_err(|error| rename_error(from, to, error));
+            let renamed = rename(from, to).map_err(|error| rename_error(from, to, error));
             refused.extend(RefusedMove::of(renamed, from, to)?);
         }
     }
@@ -283,10 +325,16 @@ fn is_race(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty)
 }
 
-/// Renames with `flags`. If the file system lacks `NOREPLACE`, falls back to a non-atomic check and rename.
-fn rename(from: &str, to: &str, flags: RenameFlags) -> io::Result<()> {
-    match renameat_with(CWD, from, CWD, to, flags).map_err(io::Error::from) {
-        Err(error) if flags == RenameFlags::NOREPLACE && is_unsupported(&error) => {
+/// Returns the effective user id, which the standard library does not offer.
+fn user_id() -> io::Result<u32> {
+    Ok(UnixStream::pair()?.0.peer_cred()?.uid())
+}
+
+/// Renames unless `to` exists. If the file system lacks `NOREPLACE`, falls back to a non-atomic check and
+/// rename.
+fn rename(from: &str, to: &str) -> io::Result<()> {
+    match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE).map_err(io::Error::from) {
+        Err(error) if is_unsupported(&error) => {
             if Path::new(to).exists() {
                 return Err(io::ErrorKind::AlreadyExists.into());
             }
@@ -296,10 +344,10 @@ fn rename(from: &str, to: &str, flags: RenameFlags) -> io::Result<()> {
     }
 }
 
-async fn rename_with(from: &str, to: &str, flags: RenameFlags) -> io::Result<()> {
+async fn rename_synced(from: &str, to: &str) -> io::Result<()> {
     let (from, to) = (from.to_owned(), to.to_owned());
     blocking(move || {
-        rename(&from, &to, flags)?;
+        rename(&from, &to)?;
         durable::sync_parent(Path::new(&to))?;
         if parent(&from) == parent(&to) { Ok(()) } else { durable::sync_parent(Path::new(&from)) }
     })
@@ -311,7 +359,7 @@ async fn sync_parent(path: &str) -> io::Result<()> {
     blocking(move || durable::sync_parent(Path::new(&path))).await
 }
 
-async fn blocking(call: impl FnOnce() -> io::Result<()> + Send + 'static) -> io::Result<()> {
+async fn blocking<T: Send + 'static>(call: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
     spawn_blocking(call).await?
 }
 
@@ -382,14 +430,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn folders_are_exchanged_in_one_step() {
+    async fn only_an_empty_directory_is_deleted_as_empty() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| format!("{}/{name}", folder.path().display());
         let fs = Local::default();
-        write(&fs, &path("new/part"), "new").await;
-        write(&fs, &path("old/part"), "old").await;
-        assert!(fs.exchange(&path("new"), &path("old")).await.unwrap());
-        assert_eq!(fs.read(&path("old/part")).await.unwrap(), "new");
+        write(&fs, &path("full/part"), "1").await;
+        fs.create_dirs(&path("empty")).await.unwrap();
+        for name in ["full", "empty", "missing"] {
+            fs.delete_if_empty(&path(name)).await.unwrap();
+        }
+        assert!(Path::new(&path("full/part")).exists() && !Path::new(&path("empty")).exists());
     }
 
     #[tokio::test]

@@ -25,6 +25,9 @@ use crate::error::{Error, Result};
 /// The number of calls that are made at once for many files, because each mostly waits.
 const CALL_CONCURRENCY: usize = 16;
 
+/// In a directory with this mode bit, only its owner and the owner of an entry may move that entry.
+const STICKY_BIT: u32 = 0o1000;
+
 /// The metadata of a file or directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileStatus {
@@ -126,14 +129,23 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Renames a file or directory atomically. The parent of `to` must exist. Fails with `AlreadyExists` if
     /// `to` exists.
     async fn rename(&self, from: &str, to: &str) -> Result<()>;
-    /// Swaps two directories atomically. Returns `false` and does nothing if the file system cannot.
-    async fn exchange(&self, one: &str, other: &str) -> Result<bool>;
     /// Deletes a file, or a directory recursively. Succeeds if the path does not exist.
     async fn delete(&self, path: &str) -> Result<()>;
+    /// Deletes a directory if it is empty. Succeeds if it has entries or does not exist.
+    async fn delete_if_empty(&self, folder: &str) -> Result<()>;
+    /// Fails if this process may not add entries to a directory, or may not move the paths `leaving` out of
+    /// it. Changes nothing.
+    async fn check_writable(&self, folder: &str, leaving: &[String]) -> Result<()>;
     /// Reads a whole file into memory. Use it only for small files.
     async fn read(&self, path: &str) -> Result<Bytes>;
     /// Returns the hosts that store each block of a file. The result is empty for local files.
     async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>>;
+
+    /// Like [`list`](Self::list), but a name that is not UTF-8 does not fail the listing. Such an entry comes
+    /// as a file, with U+FFFD for the invalid bytes, and cannot be opened.
+    async fn list_lossy(&self, folder: &str) -> Result<Vec<FileStatus>> {
+        self.list(folder).await
+    }
 
     /// Lists a directory. A file system that lists page by page may stop after `enough` entries.
     async fn contents(&self, folder: &str, _enough: usize) -> Result<Contents> {
@@ -142,6 +154,12 @@ pub trait FileSystem: Debug + Send + Sync {
 
     /// Returns whether the directory's modification time is known to move when it gains or loses an entry.
     async fn dates_changes(&self, _folder: &str) -> bool {
+        false
+    }
+
+    /// Returns whether a directory is known to hold more than its quota. An entry that is moved out of such a
+    /// directory may not fit back in.
+    async fn exceeds_quota(&self, _folder: &str) -> bool {
         false
     }
 

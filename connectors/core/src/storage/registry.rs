@@ -63,6 +63,11 @@ impl FileSystems {
         Ok(Arc::new(all))
     }
 
+    /// Creates an unrestricted registry in which `local` serves the local paths.
+    pub(crate) fn with_local(local: Arc<dyn FileSystem>) -> Result<Arc<Self>> {
+        Ok(Arc::new(Self { local, ..Self::open(None, Timeouts::default(), None)? }))
+    }
+
     fn open(conf_dir: Option<PathBuf>, timeouts: Timeouts, io_runtime: Option<Handle>) -> Result<Self> {
         Ok(Self {
             local: Arc::new(Local::default()),

@@ -75,7 +75,7 @@ async fn with_allowlist<T: Send + 'static>(
 }
 
 async fn entries(file_system: &dyn FileSystem, folder: &str) -> Result<Vec<FileStatus>> {
-    match file_system.list(folder).await {
+    match file_system.list_lossy(folder).await {
         // HDFS lists a file as itself.
         Ok(entries) => Ok(entries.into_iter().filter(|entry| parent(&entry.path) == folder).collect()),
         Err(Error::NotFound { .. }) => Ok(Vec::new()),

@@ -12,8 +12,10 @@ use thalweg_connector_core::{
 use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::sql_type;
 
-use super::manifest::folder_of;
-use crate::partition;
+use crate::{
+    job_folders::{entries, inside},
+    partition,
+};
 
 /// Returns the existing directories with the same values as one of `partitions`. All names are relative to
 /// the table. Only directories that lead to those partitions are listed.
@@ -43,7 +45,7 @@ pub async fn find(
         // If the file system ignores case, this may be the very directory that gets the new files.
         let is_target = !found.contains_key(*partition)
             && name.to_lowercase() == partition.to_lowercase()
-            && location.file_system.status(&folder_of(&location.path, partition)).await?.is_some();
+            && location.file_system.status(&inside(&location.path, partition)).await?.is_some();
         if !is_target {
             aliases.insert(name.clone());
         }
@@ -61,10 +63,7 @@ fn values(name: &str, keys: &[String], schema: &Schema, default_name: &str) -> O
 }
 
 async fn subdirectories(location: &Location, parent: &str) -> Result<Vec<String>> {
-    let entries = match location.file_system.list(&folder_of(&location.path, parent)).await {
-        Err(Error::NotFound { .. }) => Vec::new(),
-        entries => entries?,
-    };
+    let entries = entries(location.file_system.as_ref(), &inside(&location.path, parent)).await?;
     let separator = if parent.is_empty() { "" } else { "/" };
     let directories = entries.iter().filter(|entry| entry.is_dir);
     Ok(directories.map(|entry| format!("{parent}{separator}{}", entry.name())).collect())

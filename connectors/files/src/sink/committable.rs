@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use thalweg_connector_core::{committable, error::Result};
+use thalweg_connector_core::{committable, error::Result, writer::CommitOutcome};
 use thalweg_graph::table::Committable;
 
 /// A finished file that is waiting to be committed.
@@ -53,5 +53,16 @@ impl StagedFiles {
     /// Deserializes a committable that a writer sent.
     pub fn decode(committable: &Committable) -> Result<Self> {
         committable::decode(committable)
+    }
+
+    /// Counts what a commit of these committables adds to the table.
+    pub fn outcome(staged: &[Self]) -> CommitOutcome {
+        let mut outcome = CommitOutcome::default();
+        for file in staged.iter().flat_map(|staged| &staged.files) {
+            outcome.files += 1;
+            outcome.rows += file.rows;
+            outcome.bytes += file.bytes;
+        }
+        outcome
     }
 }

@@ -5,13 +5,16 @@
 //! need.
 
 use thalweg_connector_core::{
-    error::{Error, Result},
-    storage::{FileStatus, FileSystem, registry::FileSystems},
+    error::Result,
+    storage::{FileSystem, registry::FileSystems},
 };
 use thalweg_graph::{Attempt, table::SinkDescriptor};
 
 use super::{manifest::Manifest, markers, staging};
-use crate::options::FilesystemOptions;
+use crate::{
+    job_folders::{self, entries},
+    options::FilesystemOptions,
+};
 
 /// Deletes the staged files of an attempt and of its subtask's earlier attempts. Also deletes the job's
 /// staging directory if no files remain.
@@ -29,7 +32,7 @@ pub async fn remove(file_systems: &FileSystems, sink: &SinkDescriptor, attempt: 
             file_system.delete(&folder.path).await?;
         }
     }
-    let of_job = staging::of_job(&location.path, attempt.job);
+    let of_job = job_folders::staging(&location.path, attempt.job);
     match has_files(file_system, &of_job).await? {
         true => Ok(()),
         false => file_system.delete(&of_job).await,
@@ -49,11 +52,4 @@ async fn has_files(file_system: &dyn FileSystem, folder: &str) -> Result<bool> {
         }
     }
     Ok(false)
-}
-
-async fn entries(file_system: &dyn FileSystem, folder: &str) -> Result<Vec<FileStatus>> {
-    match file_system.list(folder).await {
-        Err(Error::NotFound { .. }) => Ok(Vec::new()),
-        entries => entries,
-    }
 }

@@ -1,7 +1,6 @@
-//! The commit manifest: a file in the sink's staging directory that lists every step of a commit.
+//! The commit manifest: a file in the sink's staging directory that lists every change of a final commit.
 //!
-//! Writing it is the commit point. Until then nothing is visible. Afterwards any leader that finds it
-//! finishes the commit.
+//! It is written before the table is touched, so that any process can finish the commit or undo it.
 
 use std::collections::BTreeMap;
 
@@ -9,36 +8,40 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     error::{Error, Result},
-    storage::{FileSystem, file_name},
+    storage::{FileSystem, Location, file_name},
 };
-use thalweg_graph::JobId;
 
 use super::committable::StagedFile;
+use crate::job_folders::{entries, inside};
 
-const NAME: &str = "manifest.json";
+const NAME: &str = "commit.json";
+/// The subdirectory of a sink's staging directory that keeps the replaced entries. Each is named by its index
+/// in [`Manifest::replaced`].
+pub const REPLACED: &str = "replaced";
 
-/// The plan of a commit, stored as JSON.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The plan of a commit, stored as JSON. All names are relative to the table.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    pub job: JobId,
-    pub table_path: String,
-    /// Keyed by the partition directory relative to the table.
+    /// The partitions that exist after the commit, with their new files. The table's own directory is `""`.
     pub files_by_partition: BTreeMap<String, Vec<StagedFile>>,
-    pub replace: Replace,
+    pub overwrite: Overwrite,
+    /// The files and directories that leave the table.
+    pub replaced: Vec<String>,
+    /// The directories that did not exist before, parents first.
+    pub created: Vec<String>,
     /// The name of the success file to write into each partition, if any.
     pub success_file: Option<String>,
 }
 
 /// The existing data that an INSERT replaces.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Replace {
-    /// INSERT INTO only appends.
+pub enum Overwrite {
+    #[default]
     Nothing,
-    /// INSERT OVERWRITE of an unpartitioned table. Holds the names of the old files and directories.
-    Entries(Vec<String>),
-    /// INSERT OVERWRITE of the partitions in `files_by_partition`.
+    /// The partitions in `files_by_partition`.
     Partitions,
+    Table,
 }
 
 impl Manifest {
@@ -61,41 +64,48 @@ impl Manifest {
         }
     }
 
-    /// Writes the manifest atomically. If another committer wrote one first, returns that one instead.
-    pub async fn write_or_load(self, file_system: &dyn FileSystem, staging: &str) -> Result<Self> {
-        let content = serde_json::to_vec_pretty(&self).map_err(|error| Error::Internal(error.to_string()))?;
+    /// Reads the manifests in a job's directory, each with its sink's directory, in the order of the vertices.
+    pub async fn all(file_system: &dyn FileSystem, of_job: &str) -> Result<Vec<(String, Self)>> {
+        let mut sinks = entries(file_system, of_job).await?;
+        sinks.sort_by_key(|sink| sink.path.len());
+        let mut manifests = Vec::new();
+        for sink in sinks.into_iter().filter(|sink| sink.is_dir) {
+            manifests.extend(Self::find(file_system, &sink.path).await?.map(|found| (sink.path, found)));
+        }
+        Ok(manifests)
+    }
+
+    /// Writes the manifest atomically, unless another leader has written one.
+    pub async fn write(&self, file_system: &dyn FileSystem, staging: &str) -> Result<()> {
+        file_system.create_dirs(&inside(staging, REPLACED)).await?;
+        let content = serde_json::to_vec_pretty(self).map_err(|error| Error::Internal(error.to_string()))?;
         match file_system.create_atomically(&Self::path(staging), Bytes::from(content)).await {
-            Ok(()) => Ok(self),
-            Err(Error::AlreadyExists { .. }) => {
-                let found = Self::find(file_system, staging).await?;
-                found.ok_or_else(|| Error::NotFound { path: Self::path(staging) })
-            }
-            Err(error) => Err(error),
+            Err(Error::AlreadyExists { .. }) => Ok(()),
+            written => written,
         }
     }
 
-    /// Returns a partition's absolute directory, or the table's directory if `partition` is empty.
-    pub fn folder(&self, partition: &str) -> String {
-        folder_of(&self.table_path, partition)
+    /// Returns whether the commit replaces what a partition holds.
+    pub fn overwrites(&self, partition: &str) -> bool {
+        match self.overwrite {
+            Overwrite::Nothing => false,
+            Overwrite::Partitions => self.files_by_partition.contains_key(partition),
+            Overwrite::Table => true,
+        }
     }
 
-    /// Returns the path that a staged file has after the commit.
-    pub fn final_path(&self, partition: &str, file: &StagedFile) -> String {
-        format!("{}/{}", self.folder(partition).trim_end_matches('/'), file_name(&file.staged))
-    }
-
-    /// Iterates over all staged files, each with its partition.
-    pub fn files(&self) -> impl Iterator<Item = (&str, &StagedFile)> {
-        self.files_by_partition
-            .iter()
-            .flat_map(|(partition, files)| files.iter().map(move |file| (partition.as_str(), file)))
+    /// Returns whether a replaced entry is a success file.
+    pub fn is_success_file(&self, name: &str) -> bool {
+        self.success_file.as_deref() == Some(file_name(name))
     }
 }
 
-/// Returns a partition's absolute directory, or the table's directory if `partition` is empty.
-pub fn folder_of(table_path: &str, partition: &str) -> String {
-    match partition {
-        "" => table_path.to_owned(),
-        partition => format!("{}/{partition}", table_path.trim_end_matches('/')),
-    }
+/// Returns the path that a staged file has after the commit.
+pub fn final_path(table: &Location, file: &StagedFile) -> String {
+    inside(&inside(&table.path, &file.partition), file_name(&file.staged))
+}
+
+/// Returns the directory of an entry. Both names are relative to the table.
+pub fn folder_of(name: &str) -> &str {
+    name.rsplit_once('/').map_or("", |(folder, _)| folder)
 }

@@ -6,7 +6,8 @@
 
 pub mod committable;
 pub mod staging;
-mod manifest;
+pub mod job_files;
+pub mod manifest;
 mod aliases;
 pub mod target;
 mod output;
@@ -20,5 +21,9 @@ mod success_files;
 mod partitioner;
 mod backlog;
 pub mod writer;
+pub mod moves;
+pub mod checkpoint_commit;
+mod planning;
+pub mod undo;
 pub mod commit;
 pub mod leftovers;

@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_connector_core::{error::Result, storage::FileSystem};
 
-use super::{committable::Progress, manifest::folder_of, markers, rolling::now_ms};
+use super::{committable::Progress, markers, rolling::now_ms};
+use crate::job_folders::inside;
 use crate::options::PartitionCommit;
 
 /// Tracks the partitions of one writer that are waiting for a success file.
@@ -83,7 +84,7 @@ impl PartitionCommits {
             {
                 continue;
             }
-            let folder = folder_of(table_path, &partition);
+            let folder = inside(table_path, &partition);
             match file_system.status(&format!("{folder}/{}", self.success_file)).await? {
                 // The partition is already committed. Late rows are written normally.
                 Some(_) => drop(self.open.remove(&partition)),

@@ -59,20 +59,24 @@ impl Partitioner {
     /// Returns the number of each row's partition.
     pub fn assign(&mut self, target: &Target, batch: &RecordBatch) -> Result<Vec<u32>> {
         if !self.is_dynamic() {
-            return Ok(vec![self.number(folder_of(target, &[])); batch.num_rows()]);
+            return Ok(vec![self.number(folder_of(target, &[]))?; batch.num_rows()]);
         }
         let columns: Vec<ArrayRef> =
             self.positions.iter().map(|position| Arc::clone(batch.column(*position))).collect();
         let keys = self.converter.convert_columns(&columns).map_err(|error| Error::Rows(error.into()))?;
         let texts = PartitionText::new(&columns)?;
-        let numbers = keys.iter().enumerate().map(|(row, key)| {
-            self.by_key.get(key.data()).copied().unwrap_or_else(|| {
-                let number = self.number(folder_of(target, &texts.of_row(row)));
-                self.by_key.insert(key.data().into(), number);
-                number
-            })
-        });
-        Ok(numbers.collect())
+        let mut numbers = Vec::with_capacity(batch.num_rows());
+        for (row, key) in keys.iter().enumerate() {
+            numbers.push(match self.by_key.get(key.data()) {
+                Some(number) => *number,
+                None => {
+                    let number = self.number(folder_of(target, &texts.of_row(row)))?;
+                    self.by_key.insert(key.data().into(), number);
+                    number
+                }
+            });
+        }
+        Ok(numbers)
     }
 
     /// Returns the partitions and forgets them, so that a stream does not collect them forever.
@@ -82,8 +86,9 @@ impl Partitioner {
         std::mem::take(&mut self.partitions)
     }
 
-    fn number(&mut self, folder: String) -> u32 {
-        *self.by_folder.entry(folder).or_insert_with_key(|folder| {
+    fn number(&mut self, folder: String) -> Result<u32> {
+        partition::check_length(&folder)?;
+        Ok(*self.by_folder.entry(folder).or_insert_with_key(|folder| {
             self.partitions.push(Partition {
                 folder: folder.clone(),
                 since_ms: now_ms(),
@@ -91,7 +96,7 @@ impl Partitioner {
                 group: 0,
             });
             self.partitions.len() as u32 - 1
-        })
+        }))
     }
 }
 

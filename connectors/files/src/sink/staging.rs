@@ -9,14 +9,11 @@
 
 use thalweg_graph::{Attempt, JobId};
 
-/// Returns a job's staging directory within a table.
-pub fn of_job(table_path: &str, job: JobId) -> String {
-    format!("{}/.staging-{job}", table_path.trim_end_matches('/'))
-}
+use crate::job_folders;
 
 /// Returns one sink's staging directory. A job may have several sinks for the same table.
 pub fn of_sink(table_path: &str, attempt: Attempt) -> String {
-    format!("{}/v{}", of_job(table_path, attempt.job), attempt.subtask.vertex.0)
+    format!("{}/v{}", job_folders::staging(table_path, attempt.job), attempt.subtask.vertex.0)
 }
 
 /// Returns the staging directory of an attempt's writer for one plan partition.
@@ -39,7 +36,11 @@ pub fn is_of(folder: &str, attempt: Attempt) -> bool {
 /// The name includes the attempt, because a restarted streaming job counts from 0 again while the files that
 /// earlier attempts committed stay in the table.
 pub fn file_name(attempt: Attempt, partition: u32, n: u32, extension: &str) -> String {
-    let job = attempt.job.to_string();
     let (vertex, number) = (attempt.subtask.vertex.0, attempt.number);
-    format!("part-{}-{vertex}-{partition}-{number}-{n}.{extension}", &job[..16])
+    format!("{}{vertex}-{partition}-{number}-{n}.{extension}", file_prefix(attempt.job))
+}
+
+/// Returns how the names of all files of a job begin.
+pub fn file_prefix(job: JobId) -> String {
+    format!("part-{}-", &job.to_string()[..16])
 }

@@ -11,11 +11,10 @@ use thalweg_connector_core::{
 
 use super::{
     committable::Progress,
-    manifest::folder_of,
     markers,
     partition_commits::{announced, is_complete},
 };
-use crate::options::PartitionCommit;
+use crate::{job_folders::inside, options::PartitionCommit};
 
 /// Writes an empty success file into a directory.
 pub async fn write_success_file(
@@ -41,7 +40,7 @@ pub async fn commit_partitions(
         let marker = markers::path(staging, partition);
         match (is_complete(commit, partition, progress)?, recorded.contains(partition)) {
             (true, was_recorded) => {
-                write_success_file(file_system, &folder_of(&table.path, partition), success_file).await?;
+                write_success_file(file_system, &inside(&table.path, partition), success_file).await?;
                 if was_recorded {
                     file_system.delete(&marker).await?;
                 }

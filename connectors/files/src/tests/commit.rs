@@ -46,19 +46,40 @@ async fn a_commit_that_died_midway_is_finished_by_the_next() {
 }
 
 #[tokio::test]
-async fn a_decided_commit_is_not_aborted_halfway() {
-    let t =
-        fixture(&["a INT", "b STRING"], &[], &[("format", "json"), ("sink.rolling-policy.file-size", "1b")]);
+async fn an_abort_undoes_a_commit_that_stopped_halfway() {
+    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "json")]);
     let sink = t.sink();
     let staged =
-        [t.stage(&sink, attempt(job(1), 0, 0), &[batch(&[(1, None)]), batch(&[(2, None)])]).await.unwrap()];
-    let second = &part(1);
-    t.file(second, "{\"a\":100}\n");
+        [t.stage(&sink, attempt(job(1), 0, 0), &[batch(&[(1, Some("x")), (2, Some("y"))])]).await.unwrap()];
+    let taken = [0, 1].map(|n| format!("b=y/{}", part(n)));
+    taken.iter().for_each(|name| t.file(name, "{\"a\":100}\n"));
     commit::commit(&t.connectors, job(1), &sink, &staged).await.unwrap_err();
-    std::fs::remove_file(t.path().join(second)).unwrap();
+    assert!(t.path().join("b=x").exists());
     commit::abort(&t.connectors, job(1), &sink).await.unwrap();
-    assert_eq!(t.query("SELECT count(*) AS n FROM t").await.unwrap(), ["2"]);
-    assert_eq!(t.files().len(), 2);
+    assert_eq!(t.files(), taken);
+}
+
+#[tokio::test]
+async fn a_partition_name_that_is_too_long_is_refused_by_the_writer() {
+    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "json")]);
+    t.insert(&t.sink(), job(1), &[batch(&[(1, Some(&"x".repeat(253)))])]).await;
+    // Escaping makes three bytes of each slash.
+    let rows = [batch(&[(2, Some(&"/".repeat(85)))])];
+    let error = t.stage(&t.sink(), attempt(job(2), 0, 0), &rows).await.unwrap_err().to_string();
+    assert!(error.contains("has 257 bytes, and the limit is 255"), "{error}");
+}
+
+#[tokio::test]
+async fn a_file_in_the_place_of_a_partition_is_found_before_anything_is_visible() {
+    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "json")]);
+    t.file("b=y", "");
+    let staged = [t
+        .stage(&t.sink(), attempt(job(1), 0, 0), &[batch(&[(1, Some("x")), (2, Some("y"))])])
+        .await
+        .unwrap()];
+    let error = commit::commit(&t.connectors, job(1), &t.sink(), &staged).await.unwrap_err().to_string();
+    assert!(error.contains("/b=y` is a file"), "{error}");
+    assert!(!t.path().join("b=x").exists());
 }
 
 #[tokio::test]

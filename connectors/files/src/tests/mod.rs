@@ -2,7 +2,11 @@
 
 mod bad_input;
 mod commit;
+mod commit_faults;
+mod commit_lock;
 mod compression;
+mod foreign_parquet;
+mod faulty;
 mod harness;
 mod large_text;
 mod leftovers;

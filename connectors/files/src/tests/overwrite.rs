@@ -1,11 +1,17 @@
-//! Tests which data INSERT OVERWRITE replaces, and that an interrupted overwrite is resumed.
+//! Tests which data INSERT OVERWRITE replaces, and what it keeps.
 
-use thalweg_connector_core::commit;
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+};
+
+use thalweg_connector_core::{commit, storage::file_name};
 
 use super::{
     harness::{attempt, fixture, job},
     write::batch,
 };
+use crate::sink::committable::StagedFiles;
 
 #[tokio::test]
 async fn a_table_is_replaced_whole() {
@@ -38,20 +44,37 @@ async fn a_static_partition_is_overwritten_even_without_rows() {
 }
 
 #[tokio::test]
-async fn an_overwrite_that_died_midway_is_finished_by_the_next() {
-    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "json")]);
-    t.insert(&t.sink(), job(1), &[batch(&[(1, Some("x")), (2, Some("y"))])]).await;
+async fn the_directory_of_a_partition_stays_in_place() {
+    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "csv")]);
+    for name in ["old.csv", ".old.csv.crc", "_SUCCESS", "nested/old.csv"] {
+        t.file(&format!("b=x/{name}"), "1\n");
+    }
+    let folder = t.path().join("b=x");
+    fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
+    let identity = || fs::metadata(&folder).map(|folder| (folder.ino(), folder.mode())).unwrap();
+    let before = identity();
+    t.insert(&t.overwrite(), job(1), &[batch(&[(2, Some("x"))])]).await;
+    assert_eq!((identity(), t.files().len()), (before, 1));
+    assert_eq!(t.query("SELECT a FROM t").await.unwrap(), ["2"]);
+}
+
+/// Such a commit gathered a partition's files in `new/<n>`, and then swapped that directory in.
+#[tokio::test]
+async fn an_overwrite_that_an_earlier_release_began_is_finished() {
+    let t = fixture(&["a INT", "b STRING"], &["b"], &[("format", "csv")]);
+    t.file("b=y/old.csv", "1\n");
     let sink = t.overwrite();
     let rows = [batch(&[(3, Some("x")), (4, Some("y"))])];
-    let staged = [t.stage(&sink, attempt(job(2), 0, 0), &rows).await.unwrap()];
-    // Block the second partition's directory with a file, so that the commit fails after the first partition.
-    let staging = t.path().join(format!(".staging-{}/v0/new/1", job(2)));
-    std::fs::create_dir_all(staging.parent().unwrap()).unwrap();
-    std::fs::write(&staging, "").unwrap();
-    commit::commit(&t.connectors, job(2), &sink, &staged).await.unwrap_err();
-    assert_eq!(t.query("SELECT a, b FROM t ORDER BY a").await.unwrap(), ["2|y", "3|x"]);
-    std::fs::remove_file(&staging).unwrap();
-    commit::commit(&t.connectors, job(2), &sink, &staged).await.unwrap();
+    let staged = [t.stage(&sink, attempt(job(1), 0, 0), &rows).await.unwrap()];
+    let StagedFiles { staging, files, .. } = StagedFiles::decode(&staged[0]).unwrap();
+    fs::write(format!("{staging}/manifest.json"), "{}").unwrap();
+    for file in files {
+        let folder =
+            if file.partition == "b=x" { t.path().join("b=x") } else { format!("{staging}/new/1").into() };
+        fs::create_dir_all(&folder).unwrap();
+        fs::rename(&file.staged, folder.join(file_name(&file.staged))).unwrap();
+    }
+    commit::commit(&t.connectors, job(1), &sink, &staged).await.unwrap();
     assert_eq!(t.query("SELECT a, b FROM t ORDER BY a").await.unwrap(), ["3|x", "4|y"]);
     assert_eq!(t.files().len(), 2);
 }
@@ -69,30 +92,4 @@ async fn other_spellings_of_a_partition_are_overwritten_too() {
     sink.static_partition = [("a".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)].into();
     t.insert(&sink, job(1), &[]).await;
     assert_eq!(t.query("SELECT n FROM t").await.unwrap(), ["2", "2"]);
-}
-
-#[tokio::test]
-async fn an_overwrite_that_died_while_cleaning_up_keeps_its_rows() {
-    for keeps_manifest in [false, true] {
-        let t = fixture(&["a INT", "b STRING"], &[], &[("format", "csv")]);
-        t.file("old.csv", "1,x\n");
-        let sink = t.overwrite();
-        let staged = [t.stage(&sink, attempt(job(1), 0, 0), &[batch(&[(2, None)])]).await.unwrap()];
-        let staging = t.path().join(format!(".staging-{}/v0", job(1)));
-        // A file in the way stops the commit right after it has written its manifest.
-        std::fs::write(staging.join("old"), "").unwrap();
-        commit::commit(&t.connectors, job(1), &sink, &staged).await.unwrap_err();
-        let manifest = std::fs::read(staging.join("manifest.json")).unwrap();
-        std::fs::remove_file(staging.join("old")).unwrap();
-        commit::commit(&t.connectors, job(1), &sink, &staged).await.unwrap();
-
-        // A local directory is deleted entry by entry, in any order.
-        std::fs::create_dir_all(&staging).unwrap();
-        if keeps_manifest {
-            std::fs::write(staging.join("manifest.json"), manifest).unwrap();
-        }
-        commit::commit(&t.connectors, job(1), &sink, &staged).await.unwrap();
-        assert_eq!(t.query("SELECT a FROM t").await.unwrap(), ["2"]);
-        assert!(!staging.exists());
-    }
 }

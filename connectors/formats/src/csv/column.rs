@@ -8,6 +8,7 @@ use arrow::{
 use super::{fields::Splitter, index::Index, options::CsvOptions};
 use crate::{
     bad_values::{BadValues, no_value},
+    inferred,
     scalar::{self, Cell, ScalarBuilder, Spelling},
 };
 
@@ -55,6 +56,9 @@ impl Column {
         if let Some(literal) = &self.null {
             self.mark_nulls(text, cells, literal);
         }
+        if bad_values.are_inferred {
+            inferred::mark_losses(self.field.data_type(), text, cells);
+        }
         let mut record = self.values.extend(text, cells);
         // Only a column that has stopped early pays for the search for empty fields.
         if self.empty_is_null {
@@ -91,7 +95,9 @@ impl Column {
             return self.push_null();
         }
         let name = self.field.name();
-        if !(self.may_be_hex && bad_values.is_hex(name, text)) && self.values.push(text) {
+        let is_bad = self.may_be_hex && bad_values.is_hex(name, text)
+            || bad_values.would_lose(self.field.data_type(), text);
+        if !is_bad && self.values.push(text) {
             return Ok(());
         }
         let hint = if text.eq_ignore_ascii_case(name) {

@@ -23,6 +23,7 @@ use super::{
 };
 use crate::{
     bad_values::{BadValues, utf8},
+    inferred,
     options::LEGACY_ROWS,
     records::{Framing, Quoting, joined},
     scalar::{Cell, Spelling},
@@ -89,7 +90,11 @@ impl CsvDecoder {
 
     /// Like [`Self::new`], with all of a table's options.
     pub fn of(options: TableOptions<'_>, file: &Schema, wanted: &[usize]) -> Result<Self> {
-        let mut decoder = Self::new(CsvOptions::of(options), file, wanted.to_vec())?;
+        let mut csv = CsvOptions::of(options);
+        // Positions in old checkpoints count the records that span lines as one row.
+        csv.multi_line |= options.is_set(LEGACY_ROWS.name);
+        let mut decoder = Self::new(csv, file, wanted.to_vec())?;
+        decoder.bad_values.are_inferred = inferred::is_checked(options);
         if options.is_set(LEGACY_ROWS.name) {
             decoder.bad_values.are_null = false;
             decoder.empty_is_record = false;
@@ -127,7 +132,7 @@ impl CsvDecoder {
     }
 
     fn index(&self) -> Option<Index> {
-        Index::new(self.options.quoting(), self.layout.width, self.empty_is_record)
+        Index::new(&self.options, self.layout.width, self.empty_is_record)
     }
 
     fn start(&self) -> Rows {
@@ -260,7 +265,7 @@ impl DecodeRecords for CsvDecoder {
     fn detect_framing(&mut self, head: &[u8]) -> Framing {
         self.announced = announced_delimiter(head);
         self.rows_to_skip = self.options.skip_rows;
-        Framing::Lines(self.quoting())
+        self.options.framing()
     }
 
     fn read_header(&mut self, record: &[u8]) -> Result<bool, String> {
@@ -274,6 +279,9 @@ impl DecodeRecords for CsvDecoder {
         let Some(header) = Header::parse(&mut self.splitter, record)? else { return Ok(false) };
         if self.matching != Matching::ByPosition {
             self.layout = header.layout(&self.column_names(), self.matching)?;
+            let unread =
+                (0..header.width).filter(|position| !self.layout.positions.contains(&Some(*position)));
+            unread.for_each(|position| self.bad_values.note_unknown(&header.names[position]));
         }
         Ok(true)
     }
@@ -283,6 +291,10 @@ impl DecodeRecords for CsvDecoder {
             Ok(Some(fields)) if !self.options.header => fields.judge(&self.column_names()),
             _ => FirstRecord::Row,
         }
+    }
+
+    fn unknown_fields(&self) -> &[String] {
+        &self.bad_values.unknown_fields
     }
 
     fn missing_columns(&self) -> Vec<String> {

@@ -24,6 +24,8 @@ const TIMES: FormatOptions<'static> = FormatOptions::new()
 pub struct CsvWriter {
     quoting: Quoting,
     null_literal: String,
+    /// Whether the literal is written as it is, as MySQL's and Hive's `\N` must be beside backslash escapes.
+    is_null_plain: bool,
     bytes: BytesEncoding,
     /// The bytes that make a field need quotes or escapes.
     special: [u8; 5],
@@ -59,9 +61,15 @@ impl CsvWriter {
         let csv = CsvOptions::of(options);
         let quoting @ Quoting { quote, escape, delimiter, comment } = csv.quoting();
         let special = [delimiter, b'\n', b'\r', quote.unwrap_or(delimiter), escape.unwrap_or(delimiter)];
+        let null_literal = csv.null_literal.unwrap_or_default();
+        let null = null_literal.as_bytes();
+        let is_null_plain = null.iter().all(|byte| !special.contains(byte) || Some(*byte) == escape)
+            && null.last().is_none_or(|last| !special.contains(last))
+            && null.first().is_none_or(|first| Some(*first) != comment);
         Self {
             quoting,
-            null_literal: csv.null_literal.unwrap_or_default(),
+            null_literal,
+            is_null_plain,
             bytes: BytesEncoding::of(options, "csv"),
             special,
             are_numbers_plain: !special.iter().chain(&comment).any(|byte| Numbers::ALPHABET.contains(byte)),
@@ -87,6 +95,11 @@ impl CsvWriter {
             for column in &columns {
                 let field = match &column.values {
                     _ if column.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => {
+                        if self.is_null_plain {
+                            out.extend_from_slice(self.null_literal.as_bytes());
+                            out.push(self.quoting.delimiter);
+                            continue;
+                        }
                         self.null_literal.as_bytes()
                     }
                     Values::Strings(strings) => strings.value(row).as_bytes(),

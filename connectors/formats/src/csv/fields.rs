@@ -9,6 +9,7 @@ use crate::records::Quoting;
 #[derive(Debug)]
 pub struct Splitter {
     quoting: Quoting,
+    multi_line: bool,
     null_literal: Option<String>,
     /// For each byte, whether it interrupts a field without quotes.
     is_special: [bool; 256],
@@ -22,7 +23,8 @@ impl Splitter {
         for byte in [quoting.delimiter, b'\n', b'\r'].into_iter().chain(quoting.escape) {
             is_special[usize::from(byte)] = byte.is_ascii();
         }
-        Self { quoting, null_literal: options.null_literal.clone(), is_special, unescaped: String::new() }
+        let (multi_line, null_literal) = (options.multi_line, options.null_literal.clone());
+        Self { quoting, multi_line, null_literal, is_special, unescaped: String::new() }
     }
 
     /// Skips comments, and empty lines unless they are records. Returns whether a record follows.
@@ -41,7 +43,16 @@ impl Splitter {
     }
 
     /// Consumes one record, calls `visit` with the position and text of each field, and returns their number.
-    pub fn split(&mut self, text: &mut &str, mut visit: impl FnMut(usize, &str)) -> Result<usize, String> {
+    pub fn split(&mut self, text: &mut &str, visit: impl FnMut(usize, &str)) -> Result<usize, String> {
+        if self.multi_line {
+            return self.split_record(text, visit);
+        }
+        let (mut line, rest) = text.split_at(memchr2(b'\n', b'\r', text.as_bytes()).unwrap_or(text.len()));
+        *text = past_line_end(rest);
+        self.split_record(&mut line, visit)
+    }
+
+    fn split_record(&mut self, text: &mut &str, mut visit: impl FnMut(usize, &str)) -> Result<usize, String> {
         let mut fields = 0;
         loop {
             match (text.as_bytes(), self.quoting.quote) {
@@ -94,9 +105,15 @@ impl Splitter {
     fn quoted<'a: 'b, 'b>(&'b mut self, text: &mut &'a str, quote: u8) -> Result<&'b str, String> {
         *text = &text[1..];
         self.unescaped.clear();
+        let not_closed = match self.multi_line {
+            true => "a quote is not closed",
+            false => {
+                "a quote is not closed in its line (if fields hold line ends, set `csv.multi-line` to `true`)"
+            }
+        };
         let last_part = loop {
             let length = memchr2(quote, self.quoting.escape.unwrap_or(quote), text.as_bytes());
-            let (part, rest) = text.split_at(length.ok_or("a quote is not closed")?);
+            let (part, rest) = text.split_at(length.ok_or(not_closed)?);
             *text = rest;
             if !self.is_at_escape(text) && text.as_bytes().get(1) != Some(&quote) {
                 break part;

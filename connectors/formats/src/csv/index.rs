@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use thalweg_plan::lanes::{self, Window};
 
+use super::options::CsvOptions;
 use crate::{records::Quoting, scalar::Cell};
 
 /// An index is full at this many fields or bytes, so that the text is still in the cache for each column.
@@ -19,6 +20,8 @@ const GROUP: usize = 12;
 #[derive(Debug)]
 pub struct Index {
     quoting: Quoting,
+    /// All bits are set if a line end within quotes is irregular, and none otherwise.
+    single_lines: u64,
     width: usize,
     empty_is_record: bool,
     /// Where each field starts. It ends one byte before the next. Only the first `used` entries count.
@@ -50,9 +53,11 @@ struct Marks {
 
 impl Index {
     /// Returns `None` for a dialect in which one byte has two meanings.
-    pub fn new(quoting: Quoting, width: usize, empty_is_record: bool) -> Option<Self> {
+    pub fn new(options: &CsvOptions, width: usize, empty_is_record: bool) -> Option<Self> {
         let (starts, records, is_escaped) = Default::default();
-        let index = Self { quoting, width, empty_is_record, starts, used: 0, records, is_escaped };
+        let (quoting, single_lines) = (options.quoting(), if options.multi_line { 0 } else { !0 });
+        let index =
+            Self { quoting, single_lines, width, empty_is_record, starts, used: 0, records, is_escaped };
         quoting.is_unambiguous().then_some(index)
     }
 
@@ -148,6 +153,7 @@ impl Index {
         let irregular = opening & (plain << 1 | carry.text)
             | after_closing & !(separators | opening)
             | (escapes << 1 | carry.escape) & (breaks | quotes | escapes)
+            | line_ends & quoted & self.single_lines
             | (!0_u64).unbounded_shl(bytes.min(Window::BYTES) as u32);
         *carry = Carry {
             is_quoted: quoted >> 63 == 1,

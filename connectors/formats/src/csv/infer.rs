@@ -74,7 +74,7 @@ impl Sample for CsvSample {
     fn start_file(&mut self, _head: &[u8]) -> Framing {
         self.file = None;
         self.rows_to_skip = self.options.skip_rows;
-        Framing::Lines(self.options.quoting())
+        self.options.framing()
     }
 
     fn add(&mut self, record: &[u8]) -> Result<(), String> {

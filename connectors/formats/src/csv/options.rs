@@ -6,7 +6,10 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 
-use crate::{records::Quoting, schema::type_text};
+use crate::{
+    records::{Framing, Quoting},
+    schema::type_text,
+};
 
 /// The option for rows above the header, such as a title.
 pub const SKIP_ROWS: &str = "csv.skip-rows";
@@ -25,6 +28,8 @@ pub struct CsvOptions {
     pub ignore_parse_errors: bool,
     /// The string that represents NULL.
     pub null_literal: Option<String>,
+    /// Whether a field may hold line ends. If not, each line is a record, whatever its quotes.
+    pub multi_line: bool,
     /// Whether the first line holds the column names.
     pub header: bool,
     /// The rows to skip at the start of a file, before any header. Empty ones count.
@@ -42,9 +47,15 @@ impl CsvOptions {
             allow_comments: options.is_set("csv.allow-comments"),
             ignore_parse_errors: options.is_set("csv.ignore-parse-errors"),
             null_literal: options.text("csv.null-literal").map(str::to_owned),
+            multi_line: options.value("csv.multi-line").unwrap_or(true),
             header: options.is_set("csv.header"),
             skip_rows: options.value::<u64>(SKIP_ROWS).unwrap_or(0).min(u32::MAX.into()) as usize,
         }
+    }
+
+    /// Returns how a file is divided into records.
+    pub(crate) fn framing(&self) -> Framing {
+        Framing::Lines(if self.multi_line { self.quoting() } else { Quoting::default() })
     }
 
     pub(crate) fn quoting(&self) -> Quoting {
@@ -61,7 +72,7 @@ impl CsvOptions {
 /// Returns whether fields may contain newlines, in which case a line need not be a record.
 pub fn rows_may_span_lines(options: TableOptions<'_>) -> bool {
     let csv = CsvOptions::of(options);
-    (csv.quote.is_some() || csv.escape.is_some()) && options.value("csv.multi-line").unwrap_or(true)
+    (csv.quote.is_some() || csv.escape.is_some()) && csv.multi_line
 }
 
 /// Returns whether records can be found from the middle of a file, even if they span lines.

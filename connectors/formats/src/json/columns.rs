@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     bad_values::{BadValues, no_value},
+    inferred,
     scalar::{self, Cell, ScalarBuilder, Spelling},
 };
 
@@ -85,6 +86,7 @@ impl Row {
                 Named::Exactly(column) => self.places[column] = Some(object.place_of(value)),
                 Named::InOtherCase(column) => _ = self.places[column].get_or_insert(object.place_of(value)),
                 Named::Nothing => {}
+                Named::Unknown => rules.bad_values.note_unknown(&key.text()),
             }
         }
         for (column, place) in self.columns.iter_mut().zip(&mut self.places) {
@@ -151,6 +153,9 @@ impl Column {
         };
         cells.clear();
         cells.extend(values.map(|value| value.map_or(missing, cell)));
+        if rules.bad_values.are_inferred {
+            inferred::mark_losses(self.field.data_type(), whole, cells);
+        }
     }
 
     fn extend(&mut self, text: &str, cells: &[Cell]) -> usize {
@@ -240,6 +245,7 @@ fn push_scalar(
 ) -> bool {
     let text = value.text();
     match value.kind() {
+        _ if rules.bad_values.would_lose(data_type, text.trim_ascii()) => false,
         Kind::Number if data_type.is_integer() => {
             values.push(&text)
                 || rules.bad_values.whole_part(path, &text).is_some_and(|whole| values.push(&whole))

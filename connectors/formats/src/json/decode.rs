@@ -20,6 +20,7 @@ use super::{
 use crate::{
     bad_values::{BadValues, utf8},
     blocks::BYTE_ORDER_MARK,
+    inferred,
     options::LEGACY_ROWS,
     records::{Framing, Quoting, joined},
     scalar::Spelling,
@@ -68,6 +69,7 @@ impl JsonDecoder {
         let mut decoder =
             Self::with_spelling(JsonOptions::of(options), Spelling::of(options, "json"), schema);
         decoder.rules.bad_values.are_null &= !options.is_set(LEGACY_ROWS.name);
+        decoder.rules.bad_values.are_inferred = inferred::is_checked(options);
         Ok(Self { declared: file.fields().clone(), ..decoder })
     }
 
@@ -151,6 +153,10 @@ impl DecodeRecords for JsonDecoder {
     fn detect_framing(&mut self, head: &[u8]) -> Framing {
         self.framing = framing::detect(head);
         self.framing
+    }
+
+    fn unknown_fields(&self) -> &[String] {
+        &self.rules.bad_values.unknown_fields
     }
 }
 

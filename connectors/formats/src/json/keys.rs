@@ -12,7 +12,10 @@ pub enum Named {
     Exactly(usize),
     /// The key differs in case. It yields to an exact key in the same object.
     InOtherCase(usize),
+    /// The field is declared, but not read.
     Nothing,
+    /// No field is declared with this name.
+    Unknown,
 }
 
 /// The names of one row type's fields.
@@ -60,7 +63,7 @@ impl Keys {
     }
 
     fn find_in_other_case(&mut self, key: &str) -> Named {
-        let found = self.lower_case.get(&key.to_lowercase()).copied().unwrap_or(Named::Nothing);
+        let found = self.lower_case.get(&key.to_lowercase()).copied().unwrap_or(Named::Unknown);
         if self.known.len() < KNOWN_KEYS_MAX {
             self.known.insert(key.to_owned(), found);
         }

@@ -61,7 +61,7 @@ impl<'a> Objects<'a> {
         loop {
             last = match expected.map(|index| &self.prefixes[index]) {
                 Some(prefix) if tape.skip(prefix.bytes, prefix.length) => expected,
-                _ => self.read_prefix(tape, last)?,
+                _ => self.read_prefix(tape, last, rules)?,
             };
             let Some(&KeyPrefix { named, next, .. }) = last.map(|index| &self.prefixes[index]) else { break };
             expected = next;
@@ -70,7 +70,7 @@ impl<'a> Objects<'a> {
             match named {
                 Named::Exactly(column) => self.places[first + column] = Some(place),
                 Named::InOtherCase(column) => _ = self.places[first + column].get_or_insert(place),
-                Named::Nothing => tape.tokens.truncate(place),
+                Named::Nothing | Named::Unknown => tape.tokens.truncate(place),
             }
         }
         self.pending += 1;
@@ -81,11 +81,19 @@ impl<'a> Objects<'a> {
     }
 
     /// Consumes a prefix, and expects it after the `last` one from now on. Returns `None` at the end of the object.
-    fn read_prefix(&mut self, tape: &mut Tape<'a>, last: Option<usize>) -> Result<Option<usize>, String> {
+    fn read_prefix(
+        &mut self,
+        tape: &mut Tape<'a>,
+        last: Option<usize>,
+        rules: &mut Rules,
+    ) -> Result<Option<usize>, String> {
         let Some((key, place)) = tape.prefix(last.is_none())? else { return Ok(None) };
         let (bytes, text) = (&tape.whole().as_bytes()[place.start..], &tape.whole()[place]);
         let index = *self.by_text.entry(text).or_insert_with(|| {
             let named = self.row.keys.look_up(&key.content());
+            if matches!(named, Named::Unknown) {
+                rules.bad_values.note_unknown(&key.content());
+            }
             self.prefixes.push(KeyPrefix { bytes, length: text.len(), named, next: None });
             self.prefixes.len() - 1
         });

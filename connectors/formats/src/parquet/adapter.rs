@@ -30,7 +30,7 @@ use parquet::file::metadata::KeyValue;
 use thalweg_connector_core::error::Error;
 use thalweg_plan::functions::zone::Zone;
 
-use super::time::FileTime;
+use super::{delta_strings::DeltaStrings, time::FileTime};
 use crate::schema;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -52,7 +52,8 @@ impl PhysicalExprAdapterFactory for Adapters {
     fn create(&self, table: SchemaRef, file: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
         let time = file.metadata().get(FILE_TIME).and_then(|time| serde_json::from_str(time).ok());
         let positions = schema::match_columns(file.fields(), table.fields());
-        Ok(Arc::new(Adapter { table, file, positions, time: time.unwrap_or_default(), zone: self.0 }))
+        let (time, delta_strings) = (time.unwrap_or_default(), DeltaStrings::of(&file));
+        Ok(Arc::new(Adapter { table, file, positions, time, zone: self.0, delta_strings }))
     }
 }
 
@@ -64,6 +65,7 @@ struct Adapter {
     positions: Vec<Option<usize>>,
     time: FileTime,
     zone: Zone,
+    delta_strings: DeltaStrings,
 }
 
 impl PhysicalExprAdapter for Adapter {
@@ -90,8 +92,8 @@ impl PhysicalExprAdapter for Adapter {
             let (field, time, zone) = (Arc::clone(field), self.time, self.zone);
             Ok(Transformed::yes(Arc::new(Converted { input: [column], field, time, zone }) as Expr))
         })?;
-        DefaultPhysicalExprAdapter::new(Arc::new(Schema::new(targets)), Arc::clone(&self.file))
-            .rewrite(renamed.data)
+        let default = DefaultPhysicalExprAdapter::new(Arc::new(Schema::new(targets)), Arc::clone(&self.file));
+        self.delta_strings.checked(default.rewrite(renamed.data)?, &self.file)
     }
 }
 

@@ -3,7 +3,7 @@
 //! DataFusion believes every bound and null count. All its ways of skipping data start from the footer, so
 //! what is removed here can mislead none of them.
 
-use std::sync::Arc;
+use std::{iter, sync::Arc};
 
 use parquet::{
     basic::{ColumnOrder, LogicalType, SortOrder, Type},
@@ -11,8 +11,9 @@ use parquet::{
     file::{
         metadata::{ColumnChunkMetaData, FileMetaData, ParquetMetaData},
         page_index::column_index::ColumnIndexMetaData,
-        statistics::Statistics,
+        statistics::{Statistics, ValueStatistics},
     },
+    schema::types::ColumnDescriptor,
 };
 
 use super::origin;
@@ -22,9 +23,12 @@ pub fn vetted(footer: Arc<ParquetMetaData>) -> Result<Arc<ParquetMetaData>> {
     let file = footer.file_metadata();
     let mut doubtful = Vec::new();
     for (group, chunks) in footer.row_groups().iter().enumerate() {
-        let columns =
-            (0..chunks.num_columns()).filter(|column| !is_sound(file, *column, chunks.column(*column)));
-        doubtful.extend(columns.map(|column| (group, column)));
+        for (column, chunk) in chunks.columns().iter().enumerate() {
+            let pages = footer.column_index().and_then(|index| index.get(group)?.get(column));
+            if !is_sound(file, column, chunk) || is_inverted(chunk, pages) {
+                doubtful.push((group, column));
+            }
+        }
     }
     if doubtful.is_empty() {
         return Ok(footer);
@@ -42,7 +46,8 @@ pub fn vetted(footer: Arc<ParquetMetaData>) -> Result<Arc<ParquetMetaData>> {
 }
 
 fn is_sound(file: &FileMetaData, column: usize, chunk: &ColumnChunkMetaData) -> bool {
-    // Writers leave NaN out of the bounds, while here it sorts beyond all numbers.
+    // Writers leave NaN out of the bounds, while here it is greater than all numbers. A bound of zero may have
+    // either sign, except in our files, which have the sign that makes it wider.
     if is_float(chunk) && (!origin::states(file, origin::NO_NAN) || chunk.bloom_filter_offset().is_some()) {
         return false;
     }
@@ -76,6 +81,70 @@ fn is_ordered_by_type(
         }
         (Type::BOOLEAN, _) | (_, SortOrder::SIGNED) => true,
         (_, SortOrder::UNSIGNED) => is_modern,
+    }
+}
+
+/// Returns whether a minimum of the chunk or of one of its pages exceeds its maximum. Polars has compared
+/// unsigned integers as signed, and large decimals as unsigned.
+fn is_inverted(chunk: &ColumnChunkMetaData, pages: Option<&ColumnIndexMetaData>) -> bool {
+    fn both<T>(bounds: &ValueStatistics<T>) -> Option<(&T, &T)> {
+        bounds.min_opt().zip(bounds.max_opt())
+    }
+    let order = Order::of(chunk.column_descr());
+    let in_chunk = match chunk.statistics() {
+        Some(Statistics::Boolean(bounds)) => both(bounds).is_some_and(|(min, max)| min > max),
+        Some(Statistics::Int32(bounds)) => both(bounds).is_some_and(|bounds| order.exceeds(bounds)),
+        Some(Statistics::Int64(bounds)) => both(bounds).is_some_and(|bounds| order.exceeds(bounds)),
+        Some(bounds @ (Statistics::ByteArray(_) | Statistics::FixedLenByteArray(_))) => bounds
+            .min_bytes_opt()
+            .zip(bounds.max_bytes_opt())
+            .is_some_and(|bounds| order.bytes_exceed(bounds)),
+        _ => false,
+    };
+    in_chunk
+        || match pages {
+            Some(ColumnIndexMetaData::INT32(pages)) => {
+                let (min, max) = (pages.min_values_iter().flatten(), pages.max_values_iter().flatten());
+                min.zip(max).any(|bounds| order.exceeds(bounds))
+            }
+            Some(ColumnIndexMetaData::INT64(pages)) => {
+                let (min, max) = (pages.min_values_iter().flatten(), pages.max_values_iter().flatten());
+                min.zip(max).any(|bounds| order.exceeds(bounds))
+            }
+            Some(
+                ColumnIndexMetaData::BYTE_ARRAY(pages) | ColumnIndexMetaData::FIXED_LEN_BYTE_ARRAY(pages),
+            ) => {
+                let (min, max) = (pages.min_values_iter().flatten(), pages.max_values_iter().flatten());
+                min.zip(max).any(|bounds| order.bytes_exceed(bounds))
+            }
+            _ => false,
+        }
+}
+
+/// The order of a column's stored values.
+#[derive(Clone, Copy)]
+struct Order {
+    is_signed: bool,
+}
+
+impl Order {
+    fn of(column: &ColumnDescriptor) -> Self {
+        Self { is_signed: column.sort_order() == SortOrder::SIGNED }
+    }
+
+    fn exceeds<T: Copy + Into<i64>>(self, (min, max): (&T, &T)) -> bool {
+        let (min, max): (i64, i64) = ((*min).into(), (*max).into());
+        if self.is_signed { min > max } else { min.cast_unsigned() > max.cast_unsigned() }
+    }
+
+    /// Signed bytes are a decimal in two's complement, the highest byte first.
+    fn bytes_exceed(self, (min, max): (&[u8], &[u8])) -> bool {
+        fn extended(bytes: &[u8], width: usize) -> impl Iterator<Item = u8> {
+            let sign = if bytes.first().is_some_and(|high| *high >= 0x80) { 0xff } else { 0 };
+            iter::once(!sign).chain(iter::repeat_n(sign, width - bytes.len())).chain(bytes.iter().copied())
+        }
+        let width = min.len().max(max.len());
+        if self.is_signed { extended(min, width).gt(extended(max, width)) } else { min > max }
     }
 }
 

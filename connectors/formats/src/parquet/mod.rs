@@ -1,14 +1,19 @@
-//! Parquet files. `decoding` reads flat columns, and DataFusion's scan all others. Both see a footer that this
-//! module has vetted, and expressions that it has adapted to each file.
+//! Parquet files. `decoding` reads flat columns, and DataFusion's scan all others. Both see a footer and pages
+//! that this module has vetted, and expressions that it has adapted to each file.
 
 mod origin;
 mod bounds;
+mod offsets;
 mod amend;
+mod text_columns;
+pub(crate) mod delta_strings;
+mod page_header;
+mod fetched_pages;
 pub mod int96;
 mod calendar;
 pub mod time;
 mod adapter;
-mod nested_views;
+mod read_types;
 mod statistics;
 mod footer;
 mod cached;

@@ -1,5 +1,5 @@
-//! Sets up DataFusion's Parquet scan, so that it checks each file's schema, sees only vetted footers and
-//! adapts columns by our rules.
+//! Sets up DataFusion's Parquet scan, so that it checks each file's schema, sees only vetted footers and pages,
+//! and adapts columns by our rules.
 
 use std::{collections::HashSet, ops::Range, sync::Arc};
 
@@ -24,15 +24,18 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parquet::{
     arrow::{arrow_reader::ArrowReaderOptions, async_reader::AsyncFileReader, parquet_to_arrow_schema},
     errors::ParquetError,
-    file::metadata::ParquetMetaData,
+    file::metadata::{PageIndexPolicy, ParquetMetaData},
 };
+use thalweg_connector_core::error::Error;
 
 use super::{
     adapter::{self, Adapters},
-    bounds,
+    amend, bounds,
     cached::CachedFile,
+    delta_strings,
+    fetched_pages::Chunks,
     footer::{Columns, read_options},
-    int96, nested_views,
+    int96, offsets, read_types, text_columns,
     time::ReadTime,
 };
 use crate::schema;
@@ -60,13 +63,8 @@ pub fn prepare(config: FileScanConfig, runtime: &RuntimeEnv) -> Result<FileScanC
         _ => ReadTime::default(),
     };
     let adapters = Arc::new(Adapters(time.zone()));
-    let store = runtime.object_store(&config.object_store_url)?;
     let table = Arc::clone(source.table_schema().file_schema());
-    let readers = Readers {
-        inner: CachedParquetFileReaderFactory::new(store, runtime.cache_manager.get_file_metadata_cache()),
-        root: config.object_store_url.as_str().to_owned(),
-        columns: Arc::new(Columns { wanted: wanted(source, &table), table, time }),
-    };
+    let readers = Readers::new(&config, runtime, Columns { wanted: wanted(source, &table), table, time })?;
     let source = Arc::new(source.clone().with_parquet_file_reader_factory(Arc::new(readers)));
     Ok(FileScanConfigBuilder::from(config).with_source(source).with_expr_adapter(Some(adapters)).build())
 }
@@ -81,11 +79,26 @@ fn wanted(source: &ParquetSource, table: &Schema) -> Schema {
     )
 }
 
+/// Opens the files of one scan.
 #[derive(Debug)]
-struct Readers {
+pub(crate) struct Readers {
     inner: CachedParquetFileReaderFactory,
     root: String,
     columns: Arc<Columns>,
+}
+
+impl Readers {
+    pub(crate) fn new(scan: &FileScanConfig, runtime: &RuntimeEnv, columns: Columns) -> Result<Self> {
+        let store = runtime.object_store(&scan.object_store_url)?;
+        Ok(Self {
+            inner: CachedParquetFileReaderFactory::new(
+                store,
+                runtime.cache_manager.get_file_metadata_cache(),
+            ),
+            root: scan.object_store_url.as_str().to_owned(),
+            columns: Arc::new(columns),
+        })
+    }
 }
 
 impl ParquetFileReaderFactory for Readers {
@@ -110,7 +123,14 @@ impl ParquetFileReaderFactory for Readers {
             metrics.register(Arc::clone(metric));
         }
         let cached = self.root.starts_with("file:").then(|| (CachedFile::new(location), bytes_read));
-        Ok(Box::new(Reader { inner, cached, url, file_bytes, columns: Arc::clone(&self.columns) }))
+        Ok(Box::new(Reader {
+            inner,
+            cached,
+            url,
+            file_bytes,
+            columns: Arc::clone(&self.columns),
+            chunks: None,
+        }))
     }
 }
 
@@ -121,9 +141,22 @@ struct Reader {
     url: String,
     file_bytes: u64,
     columns: Arc<Columns>,
+    /// Known once the footer has been read.
+    chunks: Option<Chunks>,
 }
 
 impl Reader {
+    async fn fetch(&mut self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, ParquetError> {
+        ranges.iter().try_for_each(|range| self.check(range))?;
+        if let Some((file, bytes_read)) = &mut self.cached
+            && let Some(parts) = file.read(ranges).await
+        {
+            bytes_read.add(parts.iter().map(Bytes::len).sum());
+            return Ok(parts);
+        }
+        self.inner.get_byte_ranges(ranges.to_vec()).await
+    }
+
     /// A corrupt footer may point outside the file. The store's refusal would pass for a failed read.
     fn check(&self, range: &Range<u64>) -> Result<(), ParquetError> {
         match range.start <= range.end && range.end <= self.file_bytes {
@@ -142,19 +175,27 @@ impl AsyncFileReader for Reader {
         .boxed()
     }
 
+    /// Only pages are fetched this way. Indexes and bloom filters come through `get_bytes`.
     fn get_byte_ranges(
         &mut self,
         ranges: Vec<Range<u64>>,
     ) -> BoxFuture<'_, Result<Vec<Bytes>, ParquetError>> {
         async move {
-            ranges.iter().try_for_each(|range| self.check(range))?;
-            if let Some((file, bytes_read)) = &mut self.cached
-                && let Some(parts) = file.read(&ranges).await
-            {
-                bytes_read.add(parts.iter().map(Bytes::len).sum());
-                return Ok(parts);
+            // After it has read bloom filters, DataFusion goes on with a new reader.
+            if self.chunks.is_none() {
+                let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Skip);
+                self.get_metadata(Some(&options)).await?;
             }
-            self.inner.get_byte_ranges(ranges).await
+            let parts = self.fetch(&ranges).await?;
+            let Some(chunks) = &self.chunks else { return Ok(parts) };
+            let damaged = |fault: String| {
+                ParquetError::External(Error::damaged(&self.url, "Parquet", fault.into()).into())
+            };
+            ranges
+                .iter()
+                .zip(parts)
+                .map(|(range, pages)| chunks.check(range.start, pages).map_err(damaged))
+                .collect()
         }
         .boxed()
     }
@@ -171,9 +212,16 @@ impl AsyncFileReader for Reader {
             // Planning checks only a sample of the files.
             schema::check_columns(&self.url, &stored, table, wanted)
                 .map_err(|error| ParquetError::External(error.into()))?;
-            let views = nested_views::footer_key(&footer, &stored, wanted);
-            let keys = adapter::footer_key(time.of_file(&footer)).into_iter().chain(views).collect();
-            Ok(int96::as_bytes(bounds::vetted(footer)?, keys))
+            let keys = [
+                adapter::footer_key(time.of_file(&footer)),
+                delta_strings::footer_key(&footer),
+                read_types::footer_key(&footer, &stored, wanted),
+            ];
+            let annotated = text_columns::annotated(file.schema_descr(), table)?;
+            let footer = amend::footer(offsets::vetted(bounds::vetted(footer)?)?, annotated, Vec::new());
+            let footer = int96::as_bytes(footer, keys.into_iter().flatten().collect());
+            self.chunks = Some(Chunks::new(Arc::clone(&footer)));
+            Ok(footer)
         }
         .boxed()
     }

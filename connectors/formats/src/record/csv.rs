@@ -25,7 +25,10 @@ impl CsvRecords {
     /// Creates a decoder for records with the schema `file`, projected to the columns in `wanted`.
     pub fn new(options: TableOptions<'_>, file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         check_columns(file)?;
-        Ok(Self { decoder: CsvDecoder::of(options, file, wanted)? })
+        // This option only tells where the records of a file end.
+        let mut options = options.0.clone();
+        options.remove("csv.multi-line");
+        Ok(Self { decoder: CsvDecoder::of(TableOptions(&options), file, wanted)? })
     }
 }
 

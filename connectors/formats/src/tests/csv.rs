@@ -80,6 +80,23 @@ fn ignoring_errors_makes_fields_null_and_skips_broken_lines() {
 }
 
 #[test]
+fn without_multi_line_an_open_quote_costs_only_its_line() {
+    let t = || table(Csv, "a INT, b STRING").with("multi-line", "false");
+    let line = |n: usize| format!("{n},{}\n", if n % 50 == 7 { "\"open" } else { "some text" });
+    let file: String = (0..200).map(line).collect();
+    let good: Vec<_> = (0..200).filter(|n| n % 50 != 7).map(|n| format!("{n}|some text")).collect();
+    let (tolerant, end) = (t().with("ignore-parse-errors", "true"), file.len() as u64);
+    for cut in [1, 90, 700, end - 1] {
+        assert_eq!([0..cut, cut..end].map(|range| tolerant.read_range(&file, range)).concat(), good);
+    }
+    t().refuses(&file, "line 8: a quote is not closed in its line");
+    t().refuses("1,\"first line\n7,second\"\n", "`csv.multi-line`");
+    assert_eq!(t().with("escape-character", "\\").read("1,a\\\n2,b\n"), ["1|a\\", "2|b"]);
+    let inferring = tolerant.with("header", "true");
+    assert_eq!(inferring.infer(&["a,b\n1,2\n2,\"3\n1.5,4\n"]), "a DOUBLE, b BIGINT");
+}
+
+#[test]
 fn inference_loses_no_digits_and_no_columns() {
     let infer = |files: &[&str]| people().with("null-literal", "NA").infer(files);
     assert_eq!(

@@ -3,6 +3,7 @@
 mod avro;
 mod csv;
 mod files;
+mod inferred;
 mod json;
 mod written;
 

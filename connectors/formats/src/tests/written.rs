@@ -30,6 +30,21 @@ fn bytes_and_infinities_are_spelled_as_in_flink() {
 }
 
 #[test]
+fn the_null_literal_is_quoted_only_if_it_would_break_the_line() {
+    let columns = "s STRING, i INT";
+    let nulls = table(Json, columns).batch("{}");
+    for (literal, line) in [("\\N", "\\N,\\N\n"), ("a,b", "\"a,b\",\"a,b\"\n"), ("\\", "\"\\\\\",\"\\\\\"\n")]
+    {
+        let t = table(Csv, columns).with("escape-character", "\\").with("null-literal", literal);
+        assert_eq!(written(&t, &nulls), line);
+        assert_eq!(t.read(line), ["NULL|NULL"]);
+    }
+    // Earlier releases wrote the literal like a string.
+    let t = table(Csv, columns).with("escape-character", "\\").with("null-literal", "\\N");
+    assert_eq!(t.read("\"\\\\N\",\"\\\\N\"\n"), ["NULL|NULL"]);
+}
+
+#[test]
 fn a_map_keeps_all_its_entries() {
     let t = table(Json, "a INT, m MAP<INT, BYTES>").with("encode.ignore-null-fields", "true");
     let text = "{\"m\":{\"1\":null,\"2\":\"AP8=\"}}\n";

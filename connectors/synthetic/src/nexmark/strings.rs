@@ -60,7 +60,7 @@ impl StringColumn {
         // SAFETY: `StringColumnBuilder` and `Letters` create only views into their own buffer, which holds
         // only ASCII. Rows of other event kinds have the empty view. Validation is too slow at millions of
         // rows per second.
-        unsafe { StringViewArray::new_unchecked(views, [self.buffer], nulls) }
+        unsafe { thalweg_plan::unchecked::views(views, vec![self.buffer], nulls) }
     }
 }
 

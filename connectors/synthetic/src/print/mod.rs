@@ -5,7 +5,10 @@
 
 mod value;
 
-use std::io::{self, Write};
+use std::{
+    borrow::Cow,
+    io::{self, Write},
+};
 
 use arrow::{
     array::{AsArray as _, RecordBatch},
@@ -22,6 +25,7 @@ use thalweg_connector_core::{
 use thalweg_graph::{
     CheckpointId,
     change_kind::{ChangeKind, changes},
+    escape,
     table::{Committable, SinkDescriptor, TableDescriptor},
 };
 use thalweg_plan::{changelog_mode::ChangelogMode, stream::changelog::is_updating};
@@ -118,11 +122,16 @@ fn line(
     text.push_str(prefix);
     text.push_str(kind.short());
     text.push('[');
+    let start = text.len();
     for (position, column) in columns.iter().enumerate() {
         if position > 0 {
             text.push_str(", ");
         }
         column.write(row, text).map_err(|_| Error::Internal("cannot format a value".to_owned()))?;
+    }
+    // The row goes to a terminal or to a worker's log.
+    if let Cow::Owned(escaped) = escape::line(&text[start..]) {
+        text.replace_range(start.., &escaped);
     }
     text.push_str("]\n");
     Ok(())

@@ -20,9 +20,17 @@ pub fn write(folder: &Path) -> io::Result<()> {
     let (scripts, tables) = sql::seeds()?;
     for (target, inputs) in [
         ("arrow_blocks", blocks::seeds()),
+        #[cfg(feature = "formats")]
+        ("csv_files", thalweg_formats::fuzzing::csv_seeds()),
         ("data_frames", frames::seeds()),
         ("hadoop_wire", hadoop::seeds()),
+        #[cfg(feature = "formats")]
+        ("json_files", thalweg_formats::fuzzing::json_seeds()),
+        #[cfg(feature = "formats")]
+        ("parquet_pages", thalweg_formats::fuzzing::parquet_pages_seeds()),
         ("quorum_log", quorum::seeds()),
+        #[cfg(feature = "formats")]
+        ("snappy_pages", thalweg_formats::fuzzing::snappy_seeds()),
         ("sql_scripts", scripts),
         ("sql_tables", tables),
         ("worker_session", messages::seeds()),

@@ -206,7 +206,7 @@ impl World {
                 self.summary.failed_jobs += u64::from(has_failed);
                 self.ledger.end(turn, !has_failed);
                 let status = if has_failed { JobStatus::Failed } else { JobStatus::Finished };
-                let changed = self.schedules.job_ended(job, &JobEnd { status, failure: None }, wall);
+                let changed = self.schedules.job_ended(job, &JobEnd { status, failure: None }, None, wall);
                 self.committed(changed.context("the job has no run")?)?;
             }
             Event::Answer { term, look } => {

@@ -1,5 +1,5 @@
 //! Every acknowledged job is still known at the end of the run, and has finished unless the client cancelled
-//! it.
+//! it, or two leaders were lost while they planned it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ impl Invariant for NoSubmissionLost {
     fn end(&mut self) -> Result<(), String> {
         let may_fail = |job: &JobId| self.may_fail.contains(job);
         let is_expected = |job: &JobId, status: &Option<String>| match status.as_deref() {
-            Some("FINISHED") => true,
+            Some("FINISHED" | "FAILED WITH ITS LEADERS") => true,
             Some("CANCELED" | "FAILED") => may_fail(job),
             _ => false,
         };

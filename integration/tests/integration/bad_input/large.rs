@@ -83,12 +83,14 @@ async fn plans_500_operators_deep_run() {
         nested = format!("SELECT id FROM ({nested}) AS t{level}");
     }
     let union = vec!["SELECT id FROM good"; 500].join(" UNION ALL ");
+    let pairs: String = (1..200).map(|n| format!(" UNION SELECT {n}, {n}")).collect();
     let sum = format!("SELECT id{} FROM good WHERE id = 1", " + 1".repeat(200));
     for deployment in DEPLOYMENTS {
         let (mut client, _folder) = session(deployment).await;
         for (sql, answer) in [
             (format!("SELECT count(*) FROM ({union}) AS t"), "1500"),
             (format!("SELECT count(*) FROM ({nested}) AS t WHERE id > 1"), "2"),
+            (format!("SELECT sum(a * b) FROM (SELECT 0 AS a, 1.5 AS b {pairs}) AS t"), "2646700.0"),
             (sum.clone(), "201"),
         ] {
             let rows = client
@@ -118,5 +120,15 @@ async fn joins_run_or_are_refused() {
         assert_fails(&mut client, deployment, &self_joins(500), &["the query has 500 joins, at most 200"])
             .await;
         assert_eq!(text(&client.sql("SELECT 1").await.unwrap()), "1", "{deployment}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_type_that_doubles_in_each_subquery_is_rejected() {
+    let (mut client, _folder) = session(DEPLOYMENTS[0]).await;
+    for doubled in ["ROW(a, a)", "MAP[a, a]"] {
+        let query = (0..40)
+            .fold("SELECT 1 AS a".to_owned(), |inner, _| format!("SELECT {doubled} AS a FROM ({inner})"));
+        assert_fails(&mut client, DEPLOYMENTS[0], &query, &["more than 10000 fields"]).await;
     }
 }

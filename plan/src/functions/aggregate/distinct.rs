@@ -20,6 +20,7 @@ use datafusion::{
 };
 
 use super::array_of;
+use crate::canonical_floats::canonical_keys;
 
 /// Returns the aggregate that collects the distinct values of its first argument. It ignores any others.
 pub fn distinct_values() -> Arc<AggregateUDF> {
@@ -85,7 +86,8 @@ impl Arrivals {
 
 impl Accumulator for Arrivals {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        for (row, value) in self.converter.convert_columns(&values[..1])?.iter().enumerate() {
+        for (row, value) in self.converter.convert_columns(&canonical_keys(&values[..1])?)?.iter().enumerate()
+        {
             match self.positions.get_mut(value.data()) {
                 Some(positions) if self.slides => positions.push_back(self.next_position),
                 Some(_) => continue,
@@ -102,7 +104,7 @@ impl Accumulator for Arrivals {
     }
 
     fn retract_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        for value in &self.converter.convert_columns(&values[..1])? {
+        for value in &self.converter.convert_columns(&canonical_keys(&values[..1])?)? {
             let Some(positions) = self.positions.get_mut(value.data()) else { continue };
             positions.pop_front();
             self.bytes -= size_of::<u64>();

@@ -18,7 +18,10 @@ use datafusion::{
 };
 
 use super::{distinct::distinct_values, finish, functions, tuple::PACKED_TUPLE};
-use crate::functions::{builtin::Builtin, collection, conversion::cast_expr, math, window};
+use crate::{
+    canonical_floats::Canonical,
+    functions::{builtin::Builtin, canonical::canonical, collection, conversion::cast_expr, math, window},
+};
 
 /// An aggregate call, either in a group aggregation or with an `OVER` clause.
 pub enum Call<'a> {
@@ -147,8 +150,10 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
             None => return Ok(None),
         },
         "approx_count_distinct" => {
-            let argument =
-                if input_type.is_floating() { cast(argument, DataType::Utf8View) } else { argument };
+            let argument = match input_type.is_floating() {
+                true => cast(canonical(Canonical::Key, argument), DataType::Utf8View),
+                false => argument,
+            };
             cast(
                 call.with_function(approx_distinct::approx_distinct_udaf(), vec![argument], None),
                 DataType::Int64,

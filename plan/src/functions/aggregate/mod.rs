@@ -11,6 +11,7 @@
 //! Modules are listed lowest first; a module uses only those above it.
 
 mod sum;
+pub mod min_max;
 mod sliding_distinct;
 mod declared;
 mod percentile;
@@ -88,10 +89,11 @@ pub fn functions() -> Vec<Declared> {
     [numbers(), collections()].concat()
 }
 
-/// Returns the aggregates that only the planner calls.
+/// Returns the aggregates that only the planner calls, and those that replace DataFusion's.
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
     let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
-    of_frames.into_iter().chain([distinct::distinct_values(), quartiles::quartiles()]).collect()
+    let others = [distinct::distinct_values(), quartiles::quartiles(), min_max::min(), min_max::max()];
+    of_frames.into_iter().chain(others).collect()
 }
 
 fn numbers() -> Vec<Declared> {

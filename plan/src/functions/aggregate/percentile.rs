@@ -11,7 +11,10 @@ use arrow::{
 use datafusion::common::{Result, exec_err, plan_err};
 
 use super::array_of;
-use crate::functions::argument::{Call, numbers};
+use crate::{
+    canonical_floats::Canonical,
+    functions::argument::{Call, numbers},
+};
 
 /// Coerces the argument types: a number, a fraction or an array of fractions, and an optional integer
 /// frequency.
@@ -74,8 +77,9 @@ pub fn of(call: &Call) -> Result<ArrayRef> {
     let lists = call.column(0)?;
     let lists = lists.as_list::<i32>();
     let entries = lists.values().as_struct();
+    let values = Canonical::NanLast.column(entries.column(0))?;
     let (values, counts) =
-        (entries.column(0).as_primitive::<Float64Type>(), entries.column(1).as_primitive::<Int64Type>());
+        (values.as_primitive::<Float64Type>(), entries.column(1).as_primitive::<Int64Type>());
     let collected = |row: usize| {
         let offsets = lists.value_offsets();
         let range = offsets[row] as usize..offsets[row + 1] as usize;

@@ -20,6 +20,7 @@ use datafusion::{
 };
 
 use super::{array_of, percentile::Sorted};
+use crate::canonical_floats::Canonical;
 
 /// The name of the aggregate. It takes a `DOUBLE` and returns an array of three.
 pub const QUARTILES: &str = "summary_quartiles";
@@ -104,7 +105,8 @@ impl Sketch {
 
 impl Accumulator for Sketch {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
-        values[0].as_primitive::<Float64Type>().iter().flatten().for_each(|number| self.add(number, 0));
+        let values = Canonical::NanLast.column(&values[0])?;
+        values.as_primitive::<Float64Type>().iter().flatten().for_each(|number| self.add(number, 0));
         Ok(())
     }
 

@@ -10,7 +10,10 @@ use arrow::{
 };
 use datafusion::common::Result;
 
-use crate::functions::{argument::Kind, builtin::Builtin};
+use crate::{
+    canonical_floats::canonical_keys,
+    functions::{argument::Kind, builtin::Builtin},
+};
 
 /// The name of the function that packs its arguments into bytes. It returns NULL if any of them is NULL.
 pub const PACKED_TUPLE: &str = "packed_tuple";
@@ -27,7 +30,7 @@ pub fn function() -> Builtin {
 
 fn pack(columns: &[ArrayRef]) -> Result<BinaryArray> {
     let fields = columns.iter().map(|column| SortField::new(column.data_type().clone()));
-    let rows = RowConverter::new(fields.collect())?.convert_columns(columns)?;
+    let rows = RowConverter::new(fields.collect())?.convert_columns(&canonical_keys(columns)?)?;
     let (offsets, bytes, mut nulls) = rows.try_into_binary()?.into_parts();
     for column in columns {
         nulls = NullBuffer::union(nulls.as_ref(), column.logical_nulls().as_ref());

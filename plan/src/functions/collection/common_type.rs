@@ -12,6 +12,7 @@ use datafusion::{common::Result, logical_expr::type_coercion::binary::type_union
 use crate::functions::{
     argument::Call,
     conversion::{self, Session},
+    date_time::common_time,
     zone::Zone,
 };
 
@@ -33,7 +34,10 @@ fn wider(left: &DataType, right: &DataType) -> Option<DataType> {
             left.iter().zip(right).map(field).collect::<Option<_>>().map(Struct)
         }
         (float, decimal) | (decimal, float) if float.is_floating() && decimal.is_decimal() => Some(Float64),
-        _ => type_union_resolution(&[left.clone(), right.clone()]),
+        _ => {
+            let both = [left.clone(), right.clone()];
+            common_time(&both).or_else(|| type_union_resolution(&both))
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use arrow::{
 use datafusion::common::Result;
 
 use super::map_order::sorted;
+use crate::canonical_floats::Canonical;
 
 /// Encodes values of any type as comparable bytes. NULL equals NULL and sorts first. The order of a map's
 /// entries does not count.
@@ -26,7 +27,7 @@ impl Comparable {
 
     /// Encodes each value of a column.
     pub fn rows(&self, column: &ArrayRef) -> Result<Rows> {
-        Ok(self.converter.convert_columns(&[sorted(column)?])?)
+        Ok(self.converter.convert_columns(&[sorted(&Canonical::Key.column(column)?)?])?)
     }
 }
 

@@ -2,6 +2,7 @@
 //! comparisons.
 
 mod common_type;
+mod type_size;
 mod typing;
 mod map_order;
 mod keys;
@@ -32,6 +33,7 @@ pub use keys::Comparable;
 pub(crate) use planner::NestedSyntax;
 pub use rewrite::{MapEquality, NestedRewrite};
 pub use row::{field_of, with_names_of};
+pub use type_size::with_limited_type;
 pub use typing::entry_of;
 
 /// Returns DataFusion's collection functions that already behave like Flink's.

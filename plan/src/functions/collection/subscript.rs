@@ -15,9 +15,12 @@ use super::{
     lists::range,
     typing,
 };
-use crate::functions::{
-    argument::{Call, Kind, type_name},
-    builtin::Builtin,
+use crate::{
+    canonical_floats::Canonical,
+    functions::{
+        argument::{Call, Kind, type_name},
+        builtin::Builtin,
+    },
 };
 
 /// `array_item(array, index)`. DataFusion's version would count a negative index from the end.
@@ -48,8 +51,8 @@ fn value(call: &Call) -> Result<ArrayRef> {
     let (maps, mut wanted) = (Operand::of(&call.arguments[0])?, Operand::of(&call.arguments[1])?);
     let map = maps.values.as_map();
     let common = comparison_type(map.key_type(), wanted.values.data_type())?;
-    let keys = converted(map.keys(), &common, call)?;
-    wanted.values = converted(&wanted.values, &common, call)?;
+    let keys = Canonical::Key.column(&converted(map.keys(), &common, call)?)?;
+    wanted.values = Canonical::Key.column(&converted(&wanted.values, &common, call)?)?;
     let picked = if wanted.is_constant && !common.is_nested() {
         let matches = eq(&keys, &Scalar::new(&wanted.values))?;
         find_entries(&maps, &wanted, call.rows, |entry, _| matches.value(entry))

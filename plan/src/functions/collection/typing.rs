@@ -43,7 +43,8 @@ pub fn entry_of(map: &DataType) -> Result<(&FieldRef, &FieldRef)> {
 pub(super) fn map(arrays: &[DataType]) -> Result<DataType> {
     let [keys, values] = arrays else { return plan_err!("two arrays are needed") };
     let entry = vec![Field::new("key", item_of(keys)?, false), Field::new("value", item_of(values)?, true)];
-    Ok(DataType::Map(Arc::new(Field::new_struct("entries", entry, false)), false))
+    let map = DataType::Map(Arc::new(Field::new_struct("entries", entry, false)), false);
+    super::type_size::check(&map).map(|()| map)
 }
 
 pub(super) fn keys_and_values(given: &[DataType]) -> Result<Vec<DataType>> {

@@ -1,6 +1,6 @@
 //! Conditional functions, which choose one of their arguments: `IF`, `COALESCE`, `GREATEST` and others.
 
-mod if_null;
+mod coalesce;
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use datafusion::{
     },
 };
 
-use super::{argument::type_name, reuse::Reused};
+use super::{argument::type_name, date_time::common_time, reuse::Reused};
 
 /// Returns the conditional functions that DataFusion computes.
 pub fn reused() -> Vec<Reused> {
@@ -38,12 +38,17 @@ pub fn reused() -> Vec<Reused> {
             "NULL if the values are equal, otherwise the first.",
             df::nullif(),
         ),
-        Reused::new("coalesce", "COALESCE(value, ...)", "The first value that is not NULL.", df::coalesce()),
+        Reused::new(
+            "coalesce",
+            "COALESCE(value, ...)",
+            "The first value that is not NULL.",
+            coalesce::function("coalesce"),
+        ),
         Reused::new(
             "ifnull",
             "IFNULL(value, replacement)",
             "The value, or the replacement if it is NULL.",
-            Arc::new(ScalarUDF::new_from_impl(if_null::IfNull { coalesce: df::coalesce() })),
+            coalesce::function("ifnull"),
         ),
     ]
 }
@@ -122,7 +127,7 @@ impl ScalarUDFImpl for Choice {
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
         let branches = self.branches(given);
         let arity_matches = if self.kind == Kind::If { given.len() == 3 } else { !given.is_empty() };
-        let common = type_union_resolution(branches);
+        let common = common_time(branches).or_else(|| type_union_resolution(branches));
         let condition = (self.kind == Kind::If).then_some(DataType::Boolean);
         match common {
             Some(common) if arity_matches => {

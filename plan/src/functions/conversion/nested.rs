@@ -11,7 +11,7 @@ use arrow::{
 };
 use datafusion::common::{Result, exec_datafusion_err, plan_err};
 
-use crate::functions::argument::type_name;
+use crate::{canonical_floats::Canonical, functions::argument::type_name};
 
 /// Converts the child at a position, as counted by `SqlType::children`, to a type.
 type Convert<'a> = &'a dyn Fn(usize, &ArrayRef, &DataType) -> Result<ArrayRef>;
@@ -83,7 +83,7 @@ fn map_entries(maps: &MapArray, entry: &Arc<Field>, convert: Convert) -> Result<
 /// Marks the entries that remain if a conversion has made keys of one map equal.
 fn last_of_each_key(keys: &ArrayRef, offsets: &[i32]) -> Result<BooleanArray> {
     let converter = RowConverter::new(vec![SortField::new(keys.data_type().clone())])?;
-    let keys = converter.convert_columns(std::slice::from_ref(keys))?;
+    let keys = converter.convert_columns(&[Canonical::Key.column(keys)?])?;
     let (mut kept, mut seen) = (vec![false; keys.num_rows()], HashSet::new());
     for map in offsets.windows(2) {
         seen.clear();

@@ -125,6 +125,8 @@ pub fn needs_own(source: &DataType, target: &DataType) -> bool {
         (Decimal128(precision, 1..), Float64) => u32::from(*precision) > f64::DIGITS,
         // Arrow's cast to a coarser unit rounds up before 1970.
         (Timestamp(fine, from), Timestamp(coarse, to)) => from.is_some() != to.is_some() || coarse < fine,
+        // DataFusion takes the time of day for monotonic, and so omits sorts and prunes files.
+        (Timestamp(..), Time32(_) | Time64(_)) => true,
         (Timestamp(_, Some(_)), _)
         | (Time32(_) | Time64(_), Timestamp(..))
         | (Date32, Timestamp(_, Some(_))) => true,

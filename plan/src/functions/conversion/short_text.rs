@@ -38,7 +38,7 @@ pub fn dates(values: &Date32Array) -> Option<StringViewArray> {
     let pairs: Vec<u32> = all_fit.then(|| days.iter().map(|day| digit_pairs(*day)).collect())?;
     let views = pairs.iter().map(|pairs| date_view(*pairs)).collect();
     // SAFETY: each view holds ten ASCII characters inline, with zeros after them.
-    Some(unsafe { StringViewArray::new_unchecked(views, Vec::new(), values.nulls().cloned()) })
+    Some(unsafe { crate::unchecked::views(views, Vec::new(), values.nulls().cloned()) })
 }
 
 /// Returns the century, the year in it, the month and the day, in one byte each.

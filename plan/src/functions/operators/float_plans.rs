@@ -18,7 +18,7 @@ use datafusion::{
     optimizer::analyzer::type_coercion::coerce_union_schema,
 };
 
-use super::floats::{FloatRules, cast_columns, common_float, type_of, unify};
+use super::floats::{FloatRules, cast_columns, type_of, unify, widened_type};
 
 impl FloatRules {
     /// Rewrites a plan that has not been analyzed yet.
@@ -109,7 +109,7 @@ fn unify_inputs(union: Union) -> Result<Transformed<LogicalPlan>> {
     let common = union.schema.fields().iter().enumerate().map(|(position, field)| {
         let inputs = union.inputs.iter().map(|input| input.schema().field(position));
         // The union's own field counts, because its inputs may have changed their types.
-        common_float(&inputs.chain([field]).map(|field| field.data_type().clone()).collect::<Vec<_>>())
+        widened_type(&inputs.chain([field]).map(|field| field.data_type().clone()).collect::<Vec<_>>())
     });
     let common: Vec<Option<DataType>> = common.collect();
     let has_floats = common.iter().any(Option::is_some);
@@ -137,7 +137,7 @@ fn widen_set_operation(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     };
     let wider = left.schema().fields().iter().zip(right.schema().fields()).map(|(left, right)| {
         let (left, right) = (left.data_type(), right.data_type());
-        let common = common_float(&[left.clone(), right.clone()]);
+        let common = widened_type(&[left.clone(), right.clone()]);
         common.or_else(|| binary_numeric_coercion(left, right)).filter(|common| common != left)
     });
     let wider: Vec<Option<DataType>> = wider.collect();

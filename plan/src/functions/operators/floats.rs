@@ -1,7 +1,8 @@
 //! Makes a floating-point number win where it meets a decimal, and makes NaN fail `<` and `>`, as in Flink.
 //!
 //! DataFusion would convert the number to a decimal with 15 digits on either side of the point, which loses
-//! large and small values. So this pass adds the casts before DataFusion's type coercion runs.
+//! large and small values. So this pass adds the casts before DataFusion's type coercion runs. It does the same
+//! for times of different precisions, which DataFusion cannot compare.
 
 use std::sync::Arc;
 
@@ -18,7 +19,14 @@ use datafusion::{
     },
 };
 
-use crate::functions::conversion::guarded_cast;
+use crate::{
+    canonical_floats::Canonical,
+    functions::{
+        canonical::{canonical, canonical_argument},
+        conversion::guarded_cast,
+        date_time::common_time,
+    },
+};
 
 /// The functions that return one of their numeric arguments.
 const CHOICES: [&str; 6] = ["coalesce", "ifnull", "nullif", "if", "greatest", "least"];
@@ -45,8 +53,9 @@ impl FloatRules {
                 let above = Expr::gt(*value.clone(), *high.clone());
                 return Ok(Transformed::yes(self.rewrite(below.or(above), schema)?.data));
             }
-            let changed =
-                unify_compared(&mut expr, schema)? | (self.retypes && unify_results(&mut expr, schema));
+            let changed = unify_compared(&mut expr, schema)?
+                | (self.retypes && unify_results(&mut expr, schema))
+                | order_untested_nans(&mut expr, schema);
             Ok(match nan {
                 Some(nan) => Transformed::yes(expr.and(!nan)),
                 None => Transformed::new_transformed(expr, changed),
@@ -81,7 +90,7 @@ fn unify_compared(expr: &mut Expr, schema: &DFSchema) -> Result<bool> {
             return Ok(true);
         }
         Expr::InList(test) => {
-            // A long list is searched by bits, in which the two zeros differ.
+            // `CanonicalFloats` makes this needless, but the text of a filter is part of stored state.
             let is_zero =
                 |item: &Expr| matches!(item, Expr::Literal(ScalarValue::Decimal128(Some(0), ..), _));
             if type_of(&test.expr, schema).is_floating() && test.list.iter().any(is_zero) {
@@ -120,7 +129,7 @@ fn unify_results(expr: &mut Expr, schema: &DFSchema) -> bool {
 /// Until the analyzer runs, a `CASE` has the type of its first typed branch. So that one gets the common type.
 fn unify_branches(branches: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let types: Vec<DataType> = branches.iter().map(|branch| type_of(branch, schema)).collect();
-    if common_float(&types).is_some() {
+    if widened_type(&types).is_some() {
         return unify(branches, schema);
     }
     if let Some((first, found)) = branches.into_iter().zip(&types).find(|(_, found)| !found.is_null())
@@ -149,12 +158,12 @@ fn float_arithmetic(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
     has_float.then(|| binary_expr(double(0), operator, double(1)))
 }
 
-/// Casts the numbers among `operands` to their common floating-point type, and returns whether they need one.
+/// Casts the numbers or times among `operands` to their [`widened_type`], and returns whether they need one.
 pub(super) fn unify(operands: Vec<&mut Expr>, schema: &DFSchema) -> bool {
     let types: Vec<DataType> = operands.iter().map(|operand| type_of(operand, schema)).collect();
-    let Some(common) = common_float(&types) else { return false };
+    let Some(common) = widened_type(&types) else { return false };
     for (operand, found) in operands.into_iter().zip(types) {
-        if found.is_numeric() && found != common {
+        if (found.is_numeric() || found.is_temporal() && common.is_temporal()) && found != common {
             *operand = cast(std::mem::take(operand), common.clone());
         }
     }
@@ -163,7 +172,7 @@ pub(super) fn unify(operands: Vec<&mut Expr>, schema: &DFSchema) -> bool {
 
 fn unify_with_rows(value: &mut Expr, rows: &mut Arc<LogicalPlan>, schema: &DFSchema) -> Result<bool> {
     let [column] = &rows.schema().fields()[..] else { return Ok(false) };
-    let Some(common) = common_float(&[type_of(value, schema), column.data_type().clone()]) else {
+    let Some(common) = widened_type(&[type_of(value, schema), column.data_type().clone()]) else {
         return Ok(false);
     };
     *value = std::mem::take(value).cast_to(&common, schema)?;
@@ -182,9 +191,9 @@ pub(super) fn cast_columns(plan: &Arc<LogicalPlan>, types: &[Option<DataType>]) 
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(exprs.collect(), Arc::clone(plan))?)))
 }
 
-/// Returns the common type of numbers, if they differ and one of them is a floating-point number.
-pub(super) fn common_float(types: &[DataType]) -> Option<DataType> {
-    let float = types.iter().find(|found| found.is_floating())?;
+/// Returns the common type of values that differ, if one is a floating-point number or all are times.
+pub(super) fn widened_type(types: &[DataType]) -> Option<DataType> {
+    let Some(float) = types.iter().find(|found| found.is_floating()) else { return common_time(types) };
     let needs_double = types.iter().any(|found| *found == DataType::Float64 || found.is_decimal());
     let differ = types.iter().any(|found| found.is_numeric() && found != float);
     differ.then_some(if needs_double { DataType::Float64 } else { DataType::Float32 })
@@ -198,22 +207,43 @@ fn nan_test(expr: &Expr, schema: &DFSchema) -> Option<Expr> {
         Expr::Between(between) => vec![&between.expr, &between.low, &between.high],
         _ => return None,
     };
-    // The test evaluates the operand a second time, and would add a condition to a correlation.
-    let can_repeat = |operand: &Expr| {
-        let is_remote = |part: &Expr| {
-            Ok(matches!(
-                part,
-                Expr::ScalarSubquery(_)
-                    | Expr::InSubquery(_)
-                    | Expr::Exists(_)
-                    | Expr::OuterReferenceColumn(..)
-            ))
-        };
-        !operand.is_volatile() && !operand.exists(is_remote).unwrap_or(true)
-    };
     let floats =
         operands.into_iter().filter(|operand| type_of(operand, schema).is_floating() && can_repeat(operand));
     floats.map(|operand| isnan(operand.clone())).reduce(Expr::or)
+}
+
+/// [`nan_test`] evaluates an operand a second time, and would add a condition to a correlation.
+fn can_repeat(operand: &Expr) -> bool {
+    let is_remote = |part: &Expr| {
+        Ok(matches!(
+            part,
+            Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) | Expr::OuterReferenceColumn(..)
+        ))
+    };
+    !operand.is_volatile() && !operand.exists(is_remote).unwrap_or(true)
+}
+
+/// Makes an inequality false for a NaN in an operand that cannot be repeated: that NaN becomes the largest value
+/// on the smaller side, and the smallest value on the larger side.
+fn order_untested_nans(expr: &mut Expr, schema: &DFSchema) -> bool {
+    use Operator::{Gt, GtEq, Lt, LtEq};
+    let (smaller, larger) = match expr {
+        Expr::BinaryExpr(BinaryExpr { left, op: Lt | LtEq, right }) => (left, right),
+        Expr::BinaryExpr(BinaryExpr { left, op: Gt | GtEq, right }) => (right, left),
+        Expr::Between(Between { negated: false, low, high, .. }) => (low, high),
+        _ => return false,
+    };
+    let mut changed = false;
+    for (operand, form) in [(smaller, Canonical::NanLast), (larger, Canonical::NanFirst)] {
+        if type_of(operand, schema).is_floating()
+            && !can_repeat(operand)
+            && canonical_argument(operand).is_none()
+        {
+            **operand = canonical(form, std::mem::take(operand));
+            changed = true;
+        }
+    }
+    changed
 }
 
 fn is_decimal_literal(expr: &Expr) -> bool {

@@ -7,6 +7,7 @@ mod unscaled;
 mod decimal;
 mod floats;
 mod float_plans;
+mod products;
 mod comparisons;
 mod interval;
 mod timestamps;
@@ -15,7 +16,7 @@ use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
     common::{DFSchema, Result},
     logical_expr::{
-        Expr, ExprSchemable,
+        Expr, ExprSchemable, Operator, binary_expr,
         expr::ScalarFunction,
         planner::{ExprPlanner, PlannerResult, RawBinaryExpr},
     },
@@ -26,6 +27,7 @@ use super::{argument::Kind, builtin::Builtin, temporal};
 
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
+pub use products::{CHECKED_MULTIPLY, CheckedProducts};
 pub(super) use timestamps::FinerConstants;
 
 /// Returns the internal functions that replace operators.
@@ -36,6 +38,7 @@ pub fn functions() -> Vec<Builtin> {
         Builtin::internal("decimal_multiply", decimal::multiply)
             .takes(&two)
             .returns_by(decimal::product_type),
+        products::function(),
         Builtin::internal("interval_times", interval::times)
             .takes(&[Kind::Any, Kind::Integer])
             .returns(interval::INTERVAL),
@@ -50,10 +53,24 @@ pub fn functions() -> Vec<Builtin> {
 pub struct FlinkOperators;
 
 impl ExprPlanner for FlinkOperators {
-    fn plan_binary_op(&self, expr: RawBinaryExpr, schema: &DFSchema) -> Result<PlannerResult<RawBinaryExpr>> {
+    fn plan_binary_op(
+        &self,
+        mut expr: RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> Result<PlannerResult<RawBinaryExpr>> {
         use BinaryOperator::{Divide, Minus, Multiply, Plus};
         if !matches!(expr.op, Divide | Multiply | Plus | Minus) {
-            return Ok(PlannerResult::Original(expr));
+            unify_times(&mut expr, schema);
+            let operator = match &expr.op {
+                BinaryOperator::Custom(name) if name == super::syntax::IS_DISTINCT => {
+                    Operator::IsDistinctFrom
+                }
+                BinaryOperator::Custom(name) if name == super::syntax::IS_NOT_DISTINCT => {
+                    Operator::IsNotDistinctFrom
+                }
+                _ => return Ok(PlannerResult::Original(expr)),
+            };
+            return Ok(PlannerResult::Planned(binary_expr(expr.left, operator, expr.right)));
         }
         let types = [expr.left.get_type(schema)?, expr.right.get_type(schema)?];
         let function = match (&expr.op, &types) {
@@ -80,6 +97,16 @@ impl ExprPlanner for FlinkOperators {
             }
             None => PlannerResult::Original(expr),
         })
+    }
+}
+
+/// DataFusion's planner needs the type of a comparison before [`FloatRules`] runs.
+fn unify_times(expr: &mut RawBinaryExpr, schema: &DFSchema) {
+    // A long chain of `AND` would be typed again at each link.
+    if !matches!(expr.op, BinaryOperator::And | BinaryOperator::Or)
+        && is_time(&floats::type_of(&expr.left, schema))
+    {
+        floats::unify(vec![&mut expr.left, &mut expr.right], schema);
     }
 }
 

@@ -25,6 +25,10 @@ pub use rewrite::{
 };
 pub use rows::{row, row_fields};
 
+/// The names that these two have as custom operators, once a query is rewritten.
+pub(super) const IS_DISTINCT: &str = "IS DISTINCT FROM";
+pub(super) const IS_NOT_DISTINCT: &str = "IS NOT DISTINCT FROM";
+
 /// Builds a function call with positional arguments.
 fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
     let args = arguments.into_iter().map(|argument| FunctionArg::Unnamed(FunctionArgExpr::Expr(argument)));

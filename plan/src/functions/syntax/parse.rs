@@ -1,6 +1,8 @@
 //! Parses the Flink expressions that `sqlparser` does not support. The dialect tries these parsers first, and
 //! falls back to `sqlparser` if they return `None`.
 
+use std::ops::ControlFlow;
+
 use sqlparser::{
     ast::{BinaryOperator, CaseWhen, Expr, UnaryOperator, helpers::attached_token::AttachedToken},
     dialect::{Dialect, GenericDialect, Precedence},
@@ -10,7 +12,7 @@ use sqlparser::{
 };
 
 use super::{call, json, literal, text};
-use crate::words::take_words;
+use crate::{walk, words::take_words};
 
 const JSON_FUNCTIONS: [&str; 7] = [
     "JSON_EXISTS",
@@ -72,7 +74,18 @@ fn between(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError
         return None;
     }
     (0..2 + usize::from(negated)).for_each(|_| parser.advance_token());
-    Some(bounds(parser).map(|(low, high)| {
+    let checked = bounds(parser).and_then(|(low, high)| {
+        if symmetric
+            && [value, &low, &high].into_iter().map(count_betweens).sum::<usize>() > INNER_BETWEENS_MAX
+        {
+            return Err(ParserError::ParserError(format!(
+                "the operands of `BETWEEN SYMMETRIC` contain more than {INNER_BETWEENS_MAX} range tests: \
+                 compute them in a subquery"
+            )));
+        }
+        Ok((low, high))
+    });
+    Some(checked.map(|(low, high)| {
         let from_to = |low: &Expr, high: &Expr| Expr::Between {
             expr: Box::new(value.clone()),
             negated: false,
@@ -90,6 +103,18 @@ fn between(parser: &mut Parser, value: &Expr) -> Option<Result<Expr, ParserError
         let test = Expr::Nested(Box::new(test));
         if negated { Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(test) } } else { test }
     }))
+}
+
+/// `SYMMETRIC` copies its operands, so each level of nesting doubles the expression.
+const INNER_BETWEENS_MAX: usize = 8;
+
+fn count_betweens(operand: &Expr) -> usize {
+    let mut count = 0;
+    let _: ControlFlow<()> = walk::expressions(operand, |expr| {
+        count += usize::from(matches!(expr, Expr::Between { .. }));
+        ControlFlow::Continue(())
+    });
+    count
 }
 
 /// Parses `low AND high`.

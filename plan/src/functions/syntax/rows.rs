@@ -1,14 +1,17 @@
 //! The AST pass for rows: `(a, b)` as a constructor, comparisons of two constructors, and `.field` after any
 //! expression.
 
-use std::{mem::take, ops::ControlFlow};
+use std::{
+    mem::{replace, take},
+    ops::ControlFlow,
+};
 
 use sqlparser::ast::{
     AccessExpr, BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Query,
     SetExpr, UnaryOperator, Value, VisitorMut,
 };
 
-use super::{call, text};
+use super::{IS_DISTINCT, IS_NOT_DISTINCT, call, text};
 use crate::walk;
 
 /// The DataFusion function that builds a row from alternating names and values.
@@ -56,6 +59,8 @@ impl VisitorMut for RowRewriter {
         let replacement = match expr {
             Expr::Tuple(fields) if !fields.is_empty() => Some(row(take(fields))),
             Expr::BinaryOp { left, op, right } => compare(left, op, right),
+            Expr::IsDistinctFrom(left, right) => Some(operator(left, IS_DISTINCT, right)),
+            Expr::IsNotDistinctFrom(left, right) => Some(operator(left, IS_NOT_DISTINCT, right)),
             Expr::InList { expr, list, negated } => is_in(expr, list, *negated),
             Expr::CompoundFieldAccess { root, access_chain } => {
                 quote_fields(root, access_chain);
@@ -68,6 +73,12 @@ impl VisitorMut for RowRewriter {
         }
         ControlFlow::Continue(())
     }
+}
+
+/// DataFusion lets our planners see only what the syntax tree has as a binary operator.
+fn operator(left: &mut Expr, name: &str, right: &mut Expr) -> Expr {
+    let taken = |operand: &mut Expr| Box::new(replace(operand, Expr::value(Value::Null)));
+    Expr::BinaryOp { left: taken(left), op: BinaryOperator::Custom(name.to_owned()), right: taken(right) }
 }
 
 /// Gives the rows in a column of `VALUES` the field names of the first, because DataFusion refuses to mix

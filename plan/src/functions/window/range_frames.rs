@@ -1,5 +1,5 @@
 //! Lets `OVER` order by any type. The default frame is a `RANGE`, which DataFusion rejects for times, bytes,
-//! intervals and rows even if it has no offset.
+//! intervals and rows even if it has no offset. It finds no peers among arrays.
 
 use arrow::datatypes::DataType;
 use datafusion::{
@@ -71,7 +71,7 @@ pub fn has_offset(frame: &WindowFrame) -> bool {
 fn lacks_ranges(data_type: &DataType) -> bool {
     use DataType::*;
     data_type.is_binary()
-        || matches!(data_type, Time32(_) | Time64(_) | Duration(_) | Interval(_) | Struct(_))
+        || matches!(data_type, Time32(_) | Time64(_) | Duration(_) | Interval(_) | Struct(_) | List(_))
 }
 
 /// Without offsets, `GROUPS` means the same as `RANGE`.

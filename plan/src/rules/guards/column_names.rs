@@ -17,8 +17,10 @@ use datafusion::{
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
+        aggregates::AggregateExec,
         filter_pushdown::{ChildFilterDescription, FilterDescription, FilterPushdownPhase},
         joins::HashJoinExec,
+        union::UnionExec,
     },
 };
 
@@ -53,6 +55,7 @@ fn add_guard(node: Plan) -> Transformed<Plan> {
     if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         ambiguous.extend(unpaired_semi_join_keys(join));
     }
+    ambiguous.extend(reused_names(&node));
     if ambiguous.is_empty() {
         return Transformed::no(node);
     }
@@ -71,6 +74,27 @@ fn remove_guard(node: Plan) -> Transformed<Plan> {
 fn repeated_names(schema: &Schema) -> HashSet<String> {
     let mut seen = HashSet::new();
     schema.fields().iter().map(|field| field.name()).filter(|name| !seen.insert(*name)).cloned().collect()
+}
+
+/// Returns the outputs of a union or an aggregation whose name means another column in an input.
+fn reused_names(node: &Plan) -> Vec<String> {
+    let means_other = |input: &Plan, name: &str, source: Option<usize>| {
+        input.schema().index_of(name).is_ok_and(|found| Some(found) != source)
+    };
+    if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
+        let keys = aggregate.group_expr().expr().iter().filter(|(key, name)| {
+            means_other(aggregate.input(), name, key.downcast_ref::<Column>().map(Column::index))
+        });
+        return keys.map(|(_, name)| name.clone()).collect();
+    }
+    if !node.is::<UnionExec>() {
+        return Vec::new();
+    }
+    let (schema, inputs) = (node.schema(), node.children());
+    let names = schema.fields().iter().map(|field| field.name()).enumerate();
+    let reused =
+        names.filter(|(index, name)| inputs.iter().any(|input| means_other(input, name, Some(*index))));
+    reused.map(|(_, name)| name.clone()).collect()
 }
 
 /// A semi join copies a filter on its key to the column of that name in the other input. Returns the keys for

@@ -1,11 +1,16 @@
 //! Guards filter pushdown, which moves some conditions too far and merges some comparisons wrongly.
 
+use std::sync::Arc;
+
 use datafusion::{
     common::{
         Result, ScalarValue,
         tree_node::{Transformed, TreeNode as _},
     },
-    logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, binary_expr, lit},
+    logical_expr::{
+        BinaryExpr, Expr, Filter, LogicalPlan, Operator, binary_expr, lit,
+        utils::{conjunction, split_conjunction},
+    },
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule, push_down_filter::PushDownFilter},
 };
 
@@ -24,21 +29,52 @@ impl OptimizerRule for GuardedPushDownFilter {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         if stops_filters(&plan) {
-            return Ok(Transformed::no(plan));
+            return separate_random_conditions(plan);
         }
         normalize_filters(plan)?.transform_data(|plan| self.0.rewrite(plan, config))
     }
 }
 
 /// DataFusion pushes a condition without columns below any node. But a total has a row even for an empty
-/// input, and a lookup or temporal join needs its table.
+/// input, and a lookup or temporal join needs its table. A random key would be drawn a second time.
 fn stops_filters(plan: &LogicalPlan) -> bool {
     match plan {
-        LogicalPlan::Filter(filter) => stops_filters(&filter.input),
-        LogicalPlan::Aggregate(aggregate) => matches!(aggregate.group_expr[..], [] | [Expr::GroupingSet(_)]),
+        LogicalPlan::Filter(filter) => {
+            stops_filters(&filter.input) || filter.predicate.is_volatile() && combines_rows(&filter.input)
+        }
+        LogicalPlan::Aggregate(aggregate) => {
+            matches!(aggregate.group_expr[..], [] | [Expr::GroupingSet(_)])
+                || aggregate.group_expr.iter().any(Expr::is_volatile)
+        }
         LogicalPlan::Extension(extension) => extension.node.name() == "AsOf",
         _ => false,
     }
+}
+
+/// Below such a node, a random condition would sample the input instead of the result.
+fn combines_rows(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::Filter(filter) => combines_rows(&filter.input),
+        other => matches!(
+            other,
+            LogicalPlan::Aggregate(_)
+                | LogicalPlan::Window(_)
+                | LogicalPlan::Join(_)
+                | LogicalPlan::Unnest(_)
+        ),
+    }
+}
+
+/// Puts the other conditions into a filter of their own, which may still move down.
+fn separate_random_conditions(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Filter(filter) = &plan else { return Ok(Transformed::no(plan)) };
+    let (random, others): (Vec<Expr>, Vec<Expr>) =
+        split_conjunction(&filter.predicate).into_iter().cloned().partition(Expr::is_volatile);
+    let (Some(random), Some(others)) = (conjunction(random), conjunction(others)) else {
+        return Ok(Transformed::no(plan));
+    };
+    let below = LogicalPlan::Filter(Filter::try_new(others, Arc::clone(&filter.input))?);
+    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(random, Arc::new(below))?)))
 }
 
 /// Normalizes the adjacent filters at the top of the plan, which are about to be merged.

@@ -4,17 +4,24 @@
 //! - `Unnest` repeats rows, but keeps the keys of its input.
 //! - A key of one side of a join becomes a key of any aggregation that groups by it, whatever else that
 //!   groups by.
+//! - A cast has the name of its column, and so passes for a key even if it merges values.
 
 use std::sync::Arc;
 
 use datafusion::{
+    arrow::datatypes::DataType,
     common::{
         Column, DFSchemaRef, Dependency, FunctionalDependence, FunctionalDependencies, Result,
-        get_target_functional_dependencies, tree_node::Transformed,
+        get_target_functional_dependencies,
+        tree_node::{Transformed, TreeNode as _},
     },
-    logical_expr::{Aggregate, Expr, LogicalPlan, utils::grouping_set_to_exprlist},
+    logical_expr::{
+        Aggregate, Cast, Expr, LogicalPlan, Projection, TryCast, utils::grouping_set_to_exprlist,
+    },
     optimizer::{OptimizerConfig, OptimizerRule},
 };
+
+use crate::bare_expr::unaliased;
 
 /// Runs before each rule that reads keys, because any rule that rebuilds a node restores the false ones.
 #[derive(Debug)]
@@ -35,6 +42,13 @@ pub fn remove_false_keys(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
     let mut is_changed = false;
     plan.transform_up_with_subqueries(|node| {
         let mut node = if is_changed { node.recompute_schema()? } else { node };
+        if merges_values_of_a_key(&node) {
+            node = node
+                .map_children(|input| without_keys(input).map(Transformed::yes))?
+                .data
+                .recompute_schema()?;
+            is_changed = true;
+        }
         match &mut node {
             LogicalPlan::Unnest(unnest) if !unnest.input.schema().functional_dependencies().is_empty() => {
                 unnest.schema = with_keys(&unnest.schema, Vec::new())?;
@@ -53,6 +67,36 @@ pub fn remove_false_keys(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
         }
         Ok(Transformed::new_transformed(node, is_changed))
     })
+}
+
+/// Returns whether the node groups or sorts by an expression that only has the name of a key column.
+fn merges_values_of_a_key(node: &LogicalPlan) -> bool {
+    let (keys, input): (Vec<&Expr>, _) = match node {
+        LogicalPlan::Aggregate(aggregate) => {
+            (aggregate.group_expr.iter().collect(), aggregate.input.schema())
+        }
+        LogicalPlan::Sort(sort) => (sort.expr.iter().map(|key| &key.expr).collect(), sort.input.schema()),
+        _ => return false,
+    };
+    let may_merge = |key: &&Expr| match unaliased(key) {
+        Expr::Column(_) => false,
+        // The other casts that merge values are function calls by now.
+        Expr::Cast(Cast { field, .. }) | Expr::TryCast(TryCast { field, .. }) => {
+            field.data_type().is_floating()
+                || matches!(field.data_type(), DataType::Date32 | DataType::Boolean)
+        }
+        _ => true,
+    };
+    let mut sources = input.functional_dependencies().iter().flat_map(|key| &key.source_indices);
+    sources.any(|&source| {
+        let name = Column::from(input.qualified_field(source)).flat_name();
+        keys.iter().copied().filter(may_merge).any(|key| key.schema_name().to_string() == name)
+    })
+}
+
+fn without_keys(input: LogicalPlan) -> Result<LogicalPlan> {
+    let schema = with_keys(input.schema(), Vec::new())?;
+    Ok(LogicalPlan::Projection(Projection::new_from_schema(Arc::new(input), schema)))
 }
 
 /// Returns whether the grouping expressions at the positions `key` determine all the others.

@@ -1,23 +1,31 @@
 //! Rules that keep DataFusion's optimizer from rewrites that change a result. Each has a query in
-//! `integration/sql/sets/optimizer.slt` or `integration/sql/columnar/pushdown.slt`, which shows whether a
+//! `integration/sql` (`sets/optimizer.slt`, `columnar/pushdown.slt` or `optimizer`), which shows whether a
 //! newer DataFusion still needs it.
 
 mod column_names;
+mod empty_unions;
 mod filters;
+mod floats;
 mod in_lists;
 mod keys;
 mod not_in;
+mod null_peers;
 mod null_safe_keys;
 mod padded_columns;
 mod orderings;
+mod simplifications;
 mod statistics;
 
 pub use column_names::GuardedFilterPushdown;
+pub use empty_unions::GuardedEmptyRelations;
 pub use filters::GuardedPushDownFilter;
+pub use floats::{CanonicalFloats, canonical_operands};
 pub use in_lists::SeparateInLists;
 pub use keys::{RemoveFalseKeys, remove_false_keys};
 pub use not_in::NotInWithoutNulls;
+pub use null_peers::NullPeers;
 pub use null_safe_keys::NullSafeKeys;
 pub use orderings::SoundOrderings;
 pub use padded_columns::PaddedColumns;
+pub use simplifications::SoundSimplifications;
 pub use statistics::GuardedAggregateStatistics;

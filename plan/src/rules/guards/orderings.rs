@@ -1,17 +1,23 @@
-//! Keeps DataFusion from dropping or moving the sorts around limits and hash joins, where that is wrong.
+//! Keeps DataFusion from dropping or moving the sorts around limits, unions, hash joins and computed keys,
+//! where that is wrong.
 
 use std::sync::Arc;
 
 use datafusion::{
     common::{
         JoinType, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
     config::ConfigOptions,
+    logical_expr::Operator,
+    physical_expr::{
+        PhysicalExprRef,
+        expressions::{BinaryExpr, NegativeExpr},
+    },
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
-        ExecutionPlan, joins::HashJoinExec, limit::GlobalLimitExec, projection::ProjectionExec,
-        sorts::sort::SortExec,
+        ExecutionPlan, aggregates::AggregateExec, filter::FilterExec, joins::HashJoinExec,
+        limit::GlobalLimitExec, projection::ProjectionExec, sorts::sort::SortExec, union::UnionExec,
     },
 };
 
@@ -25,7 +31,8 @@ pub struct SoundOrderings;
 
 impl PhysicalOptimizerRule for SoundOrderings {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-        hide_orders(plan.transform_down(lift_projection).data()?, false).data()
+        let plan = plan.transform_down(lift_projection).data()?.transform_up(hide_sorted_input).data()?;
+        hide_orders(plan, false).data()
     }
 
     fn name(&self) -> &str {
@@ -56,6 +63,34 @@ fn is_full_sort(plan: &Plan) -> bool {
         Some(projection) => is_full_sort(projection.input()),
         None => plan.is::<SortExec>() && plan.fetch().is_none(),
     }
+}
+
+/// Hides the order of its input from a node that would draw a false conclusion from it.
+fn hide_sorted_input(node: Plan) -> Result<Transformed<Plan>> {
+    let [input] = node.children()[..] else { return Ok(Transformed::no(node)) };
+    // The limit of a sort would move down to an earlier sort, past the nodes that drop or merge rows.
+    let is_top_n = node.is::<SortExec>() && node.fetch().is_some();
+    // A `DISTINCT` with a limit fails on sorted input.
+    let mut is_misled = is_top_n
+        || node.downcast_ref::<AggregateExec>().is_some_and(|groups| groups.limit_options().is_some());
+    if !node.is::<FilterExec>() {
+        node.apply_expressions(&mut |expression| {
+            is_misled |= expression.exists(|part| Ok(only_seems_monotonic(part)))?;
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+    }
+    // Each input of a union would omit its own constant keys. Their merge and their shared threshold need all.
+    let sorts_union = node.is::<SortExec>() && input.exists(|below| Ok(below.is::<UnionExec>()))?;
+    if sorts_union || is_misled && input.exists(|below| Ok(sorts(below)))? {
+        return node.map_children(|input| hide_properties(input).map(Transformed::yes));
+    }
+    Ok(Transformed::no(node))
+}
+
+/// NaN stays last if negated, and `AND` and `OR` move NULLs.
+fn only_seems_monotonic(expression: &PhysicalExprRef) -> bool {
+    let is_logical = |binary: &BinaryExpr| matches!(binary.op(), Operator::And | Operator::Or);
+    expression.is::<NegativeExpr>() || expression.downcast_ref().is_some_and(is_logical)
 }
 
 /// Hides the nodes whose order DataFusion misjudges. `is_sorted_later` says that a sort above could be pushed

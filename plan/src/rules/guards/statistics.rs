@@ -1,27 +1,39 @@
-//! Keeps DataFusion from answering a total with `FILTER` from statistics. It would give the result of another
-//! total further down.
+//! Lets DataFusion answer a total from statistics only if the total reads whole tables.
+//!
+//! Above a filter, a join, a limit or a cast, DataFusion marks some estimates as exact. For a total with
+//! `FILTER`, it gives the result of another total further down.
 
 use std::sync::Arc;
 
 use datafusion::{
-    common::{Result, tree_node::TreeNode as _},
+    common::{
+        Result,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
     config::ConfigOptions,
+    physical_expr::expressions::Column,
     physical_optimizer::{PhysicalOptimizerRule, aggregate_statistics::AggregateStatistics},
-    physical_plan::{ExecutionPlan, aggregates::AggregateExec},
+    physical_plan::{
+        ExecutionPlan,
+        aggregates::{AggregateExec, AggregateInputMode},
+        projection::ProjectionExec,
+        union::UnionExec,
+    },
 };
+
+type Plan = Arc<dyn ExecutionPlan>;
 
 /// Takes the place of DataFusion's `aggregate_statistics`.
 #[derive(Debug, Default)]
 pub struct GuardedAggregateStatistics(AggregateStatistics);
 
 impl PhysicalOptimizerRule for GuardedAggregateStatistics {
-    fn optimize(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-        config: &ConfigOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let is_unsafe = plan.exists(|node| Ok(node.downcast_ref().is_some_and(is_filtered_total)))?;
-        if is_unsafe { Ok(plan) } else { self.0.optimize(plan, config) }
+    fn optimize(&self, plan: Plan, config: &ConfigOptions) -> Result<Plan> {
+        plan.transform_down(|node| match aggregates_whole_tables(&node) {
+            true => self.0.optimize(node, config).map(Transformed::yes),
+            false => Ok(Transformed::no(node)),
+        })
+        .data()
     }
 
     fn name(&self) -> &str {
@@ -33,6 +45,17 @@ impl PhysicalOptimizerRule for GuardedAggregateStatistics {
     }
 }
 
-fn is_filtered_total(aggregate: &AggregateExec) -> bool {
-    aggregate.group_expr().is_empty() && aggregate.filter_expr().iter().any(Option::is_some)
+fn aggregates_whole_tables(plan: &Plan) -> bool {
+    plan.downcast_ref::<AggregateExec>().is_some_and(|aggregate| match aggregate.mode().input_mode() {
+        AggregateInputMode::Partial => aggregates_whole_tables(aggregate.input()),
+        AggregateInputMode::Raw => is_whole_tables(aggregate.input()),
+    })
+}
+
+fn is_whole_tables(plan: &Plan) -> bool {
+    let only_renames =
+        |projection: &ProjectionExec| projection.expr().iter().all(|column| column.expr.is::<Column>());
+    let inputs = plan.children();
+    let keeps_rows = plan.is::<UnionExec>() || plan.downcast_ref().is_some_and(only_renames);
+    (inputs.is_empty() && plan.fetch().is_none() || keeps_rows) && inputs.into_iter().all(is_whole_tables)
 }

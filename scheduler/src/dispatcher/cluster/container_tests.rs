@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use thalweg_deploy::{
     fleet::{Change, Phase},
+    local::Workers,
     scaler::Policy,
     system::{Cause, ContainerId, Event, Grant, Report},
 };
@@ -97,4 +98,23 @@ fn a_new_leader_waits_for_a_worker_until_its_container_ends() {
         Event::Ended { container: ContainerId("a".into()), cause: Cause::Failed, reason: String::new() },
     );
     assert!(!cluster.is_reconciling() && cluster.state.workers().is_empty());
+}
+
+#[test]
+fn a_new_leader_replaces_a_local_worker_that_left_before_its_end_was_recorded() {
+    let options = Options::default();
+    let local = Workers { min: 1, max: 2 }.policy(&options).unwrap();
+    let reporting = Policy { slots_min: 1, ..Policy::from_options(&options).unwrap() };
+    for (policy, phase, asks) in [(local, Phase::Releasing, 1), (reporting, Phase::Running, 0)] {
+        let mut cluster = leader();
+        report(&mut cluster, Event::Started(ContainerId("a".into())));
+        cluster.apply(Command::WorkerLeft { worker: WorkerId("a".into()) }, Term(1), START).unwrap();
+        cluster.step_down();
+        cluster.manage_containers("fake", policy);
+        elect(&mut cluster, Term(2));
+        cluster.scale(START);
+        apply_proposals(&mut cluster);
+        let fleet = cluster.state.fleet();
+        assert_eq!((fleet.containers()[&ContainerId("a".into())].phase, fleet.asks().len()), (phase, asks));
+    }
 }

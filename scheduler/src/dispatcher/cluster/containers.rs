@@ -181,9 +181,10 @@ impl Cluster {
         let fleet = self.state.fleet();
         let containers: Vec<_> = fleet.containers().values().map(|held| held.grant.clone()).collect();
         let mut scaler = Scaler::new(policy.clone(), fleet, elapsed(now));
-        let registered =
-            containers.iter().filter(|grant| self.state.workers().contains(&grant.container.worker()));
-        registered.for_each(|grant| scaler.registered(grant, elapsed(now)));
+        let has_had_its_start = |grant: &&Grant| {
+            !policy.awaits_inherited_workers || self.state.workers().contains(&grant.container.worker())
+        };
+        containers.iter().filter(has_had_its_start).for_each(|grant| scaler.registered(grant, elapsed(now)));
         self.containers.scaling =
             Some(Scaling { scaler, last_round: Timestamp(0), next_round: now, wait_reason: None });
         let (tenure, notes) = (fleet.tenure(), fleet.notes().clone());

@@ -107,7 +107,7 @@ mod tests {
 
     fn end(state: &mut State, status: JobStatus) {
         let end = JobEnd { status, failure: None };
-        apply(state, Command::EndJob { job: JOB, end, at: Timestamp(2), ended_max: 9 });
+        apply(state, Command::EndJob { job: JOB, end, at: Timestamp(2), ended_max: 9, files: None });
     }
 
     #[test]

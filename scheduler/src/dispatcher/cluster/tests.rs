@@ -640,6 +640,7 @@ fn accept(world: &mut World, job: u128) {
         name: None,
         options: Options::default(),
         skipped: 0,
+        kept: Vec::new(),
     };
     let (script, jobs, at) = (Box::new(script), vec![later], world.now);
     world.decide(Command::AcceptScript { key: None, script, jobs, at }).unwrap();

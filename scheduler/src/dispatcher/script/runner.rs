@@ -11,7 +11,10 @@ use thalweg_graph::{
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::super::{DispatcherHandle, Error, input::Input};
+use super::{
+    super::{DispatcherHandle, Error, input::Input},
+    resumption::Resumption,
+};
 use crate::{
     blocking::run_blocking,
     catalogs::Author,
@@ -28,7 +31,12 @@ pub(in crate::dispatcher) struct Runner {
     pub planning: Arc<Semaphore>,
     /// The number of slots to plan for.
     pub slots: u32,
+    /// Set while a script that an earlier leader accepted has not caught up.
+    pub resumption: Option<Resumption>,
 }
+
+/// The limit on the jobs of one script. The quorum accepts them all in one log entry.
+const JOBS_MAX: usize = 10_000;
 
 /// Parses a script on a blocking thread, because a large one is slow. A parser panic becomes an error.
 pub(in crate::dispatcher) async fn open(
@@ -38,9 +46,15 @@ pub(in crate::dispatcher) async fn open(
     slots: u32,
 ) -> Result<Box<dyn Script>, SqlError> {
     let opening = run_blocking(move || planner.open(&text, &options, slots));
-    opening.await.unwrap_or_else(|error| {
+    let script = opening.await.unwrap_or_else(|error| {
         Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
-    })
+    })?;
+    let jobs = script.statements().iter().filter(|statement| statement.makes_job).count();
+    if jobs > JOBS_MAX {
+        let message = format!("the script has {jobs} jobs, at most {JOBS_MAX} are allowed: split it");
+        return Err(SqlError::new(SqlErrorCode::Invalid, message));
+    }
+    Ok(script)
 }
 
 /// This JobManager lost leadership or is stopping. The next leader resumes the script.
@@ -72,20 +86,31 @@ impl Runner {
     }
 
     async fn run(
-        self,
+        mut self,
         accepted: AcceptedScript,
         opened: Option<Box<dyn Script>>,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<(), Abandoned> {
         let AcceptedScript { script: record, jobs } = accepted;
-        let mut permit = match permit {
+        let mut permit = permit.filter(|_| self.resumption.is_none());
+        if let Some(resumption) = &mut self.resumption {
+            if let Some(failure) = resumption.failure() {
+                fail_all(&self.dispatcher, jobs.into_iter().map(|entry| entry.job), failure).await;
+                return Ok(());
+            }
+            resumption.wait_for_turn().await;
+        }
+        permit = match permit {
             Some(permit) => Some(permit),
             None => self.acquire_permit().await,
         };
         if self.is_fully_planned(&jobs).await? {
             return Ok(());
         }
-        let ScriptRecord { text, name, options, mut skipped } = *record;
+        if let Some(resumption) = &mut self.resumption {
+            resumption.begin(&self.dispatcher).await.map_err(|_| Abandoned)?;
+        }
+        let ScriptRecord { text, name, options, mut skipped, kept } = *record;
         let opened = match opened {
             Some(script) => Ok(script),
             None => open(self.planner.clone(), text, options, self.slots).await,
@@ -118,7 +143,8 @@ impl Runner {
                 Some(permit) => Some(permit),
                 None => self.acquire_permit().await,
             };
-            let outcome = match planned {
+            let is_kept = job.is_some_and(|job| kept.contains(&job));
+            let outcome = match planned || is_kept {
                 true => opened.replay(index, job.unwrap_or(JobId(0))).await,
                 false => opened.run(index, job.unwrap_or(JobId(0))).await,
             };
@@ -126,17 +152,23 @@ impl Runner {
                 return Err(Abandoned);
             }
             let counting = opened.plan_statistics(index).await;
-            drop(held);
+            let awaits_job = |open| job == Some(open) || matches!(counting, Ok(Some(_)));
+            if let Some(caught_up) = self.resumption.take_if(|resumption| awaits_job(resumption.open)) {
+                caught_up.finish(&self.dispatcher).await.map_err(|_| Abandoned)?;
+            }
+            // While its attempt is counted, a script does not wait for others to be planned.
+            permit = held.filter(|_| self.resumption.is_some());
             if let Err(error) = self.gather_statistics(opened.as_mut(), index, counting).await {
                 tracing::warn!(line, %error, "cannot gather statistics; the script goes on without them");
             }
+            if let Some(error) = outcome.as_ref().err().filter(|_| is_skipped || is_kept) {
+                tracing::warn!(line, %error, "cannot replay a statement that an earlier run has finished");
+            }
             if is_skipped {
                 skipped -= 1;
-                if let Err(error) = outcome {
-                    tracing::warn!(line, %error, "cannot replay a statement that an earlier run has finished");
-                }
                 continue;
             }
+            let outcome = if is_kept { Ok(StatementOutcome::Done { message: None }) } else { outcome };
             if makes_job && jobs.len() == 1 {
                 // Free the session before waiting for the last job, which may run indefinitely.
                 script = None;

@@ -10,21 +10,22 @@ use thalweg_graph::{
     Attempt, Failure, FailureKind, JobId, Options, SqlError, TaskDescriptor, TaskMetrics,
     checkpoint::Manifest,
     sql_error::{Position, SqlErrorCode},
-    table::{Committable, SinkDescriptor},
+    table::{Committable, SinkDescriptor, SinkOutput},
 };
 use thalweg_rpc::{Session, TaskUpdate, ToLeader, ToWorker};
 
 use crate::{
     CheckpointStorage, Committer, JobManager, JobManagerConfig, Planner, Script, ScriptStatement,
     StatementOutcome,
+    catalogs::CatalogAccess,
     testing::{graph, query, registration},
 };
 
 /// Size in bytes of a plan that is too large for the quorum's log.
 pub(super) const LARGE_PLAN: usize = 100_000;
 
-/// Treats each line as a statement. `insert`, `large` and `query` produce jobs, `broken` fails to plan, and
-/// other words do nothing. A script that contains `syntax` is rejected.
+/// Treats each line as a statement. `insert`, `large` and `query` produce jobs, `broken` fails to plan,
+/// `endless` is never planned, and other words do nothing. A script that contains `syntax` is rejected.
 pub(super) struct FakePlanner;
 
 pub(super) struct FakeScript {
@@ -65,6 +66,7 @@ impl Script for FakeScript {
                 graph.vertices[0].fragment.plan = Bytes::from(vec![1; LARGE_PLAN]);
                 StatementOutcome::Job(Box::new(graph))
             }
+            "endless" => std::future::pending().await,
             "query" => StatementOutcome::Job(Box::new(query(job.0))),
             "broken" => return Err(SqlError::new(SqlErrorCode::UnknownTable, "there is no table `t`")),
             _ => StatementOutcome::Done { message: None },
@@ -84,12 +86,21 @@ pub(super) struct Recorder {
 
 #[async_trait]
 impl Committer for Recorder {
-    async fn commit(&self, job: JobId, _: &SinkDescriptor, staged: &[Committable]) -> Result<(), Failure> {
+    async fn commit(
+        &self,
+        job: JobId,
+        outputs: &[SinkOutput],
+        _: Arc<dyn CatalogAccess>,
+    ) -> Result<(), Failure> {
         if let Some(kind) = self.failures.lock().pop() {
             return Err(Failure::new(kind, "the name node says no"));
         }
-        self.committed.lock().push((job, staged.len()));
+        self.committed.lock().extend(outputs.iter().map(|output| (job, output.committables.len())));
         Ok(())
+    }
+
+    async fn undo(&self, _: JobId, _: &SinkDescriptor) -> Result<(), Failure> {
+        self.failures.lock().pop().map_or(Ok(()), |kind| Err(Failure::new(kind, "some files are visible")))
     }
 
     async fn commit_checkpoint(

@@ -125,6 +125,18 @@ async fn a_commit_is_retried_and_a_permanent_error_fails_the_job() {
 }
 
 #[tokio::test]
+async fn the_failure_of_a_commit_says_what_could_not_be_undone() {
+    let (manager, recorder) = manager(&[]).await;
+    let mut worker = FakeWorker::attach(&manager, "a", 1).await;
+    *recorder.failures.lock() = vec![FailureKind::Deterministic; 2];
+    let job = manager.dispatcher().submit(graph(1, &[1], &[], &[])).await.unwrap();
+    let attempt = worker.deployed().await[0];
+    worker.finish(attempt).await;
+    let failure = manager.dispatcher().wait(job).await.unwrap().failure.unwrap();
+    assert!(failure.message.ends_with("the name node says no; some files are visible"), "{failure}");
+}
+
+#[tokio::test]
 async fn a_retried_query_shows_the_rows_of_its_finished_attempt_only() {
     let (manager, _) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 1).await;
@@ -225,6 +237,42 @@ async fn cancelling_a_job_fails_the_rest_of_its_script() {
     let end = manager.dispatcher().wait(second).await.unwrap();
     assert_eq!(end.status, JobStatus::Failed);
     assert!(end.failure.unwrap().message.contains("CANCELED"));
+}
+
+#[tokio::test]
+async fn the_id_of_a_script_fails_with_any_statement() {
+    let (manager, _) = manager(&[]).await;
+    for text in ["nothing\nbroken", "broken\nnothing", "nothing\nbroken\nnothing"] {
+        let job = manager.dispatcher().submit_script(script(text)).await.unwrap().jobid.unwrap();
+        let failure = manager.dispatcher().wait(job).await.unwrap().failure.unwrap();
+        assert!(failure.message.ends_with("there is no table `t`"), "{failure}");
+    }
+}
+
+#[tokio::test]
+async fn cancelling_the_id_of_a_script_cancels_all_its_jobs() {
+    let (manager, _) = manager(&[]).await;
+    let accepted = manager.dispatcher().submit_script(script("insert\ninsert\ninsert")).await.unwrap();
+    manager.dispatcher().cancel(accepted.jobid.unwrap()).await.unwrap();
+    for job in accepted.jobs {
+        assert_eq!(manager.dispatcher().wait(job.jobid).await.unwrap().status, JobStatus::Canceled);
+    }
+}
+
+#[tokio::test]
+async fn oversized_requests_are_refused() {
+    let (manager, _) = manager(&[]).await;
+    let long = || Some("x".repeat(1_025));
+    let configuration = [("pipeline.name", "x".repeat(1 << 20).as_str())].into_iter().collect();
+    for (request, expected) in [
+        (ScriptRequest { name: long(), ..script("insert") }, "`name` is 1025 bytes long, at most 1024"),
+        (ScriptRequest { idempotency_key: long(), ..script("insert") }, "`idempotencyKey` is 1025 bytes"),
+        (ScriptRequest { configuration, ..script("insert") }, "at most 1048576"),
+        (script(&"insert\n".repeat(10_001)), "10001 jobs, at most 10000"),
+    ] {
+        let error = manager.dispatcher().submit_script(request).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
 }
 
 #[tokio::test]

@@ -19,9 +19,9 @@ use crate::{
     SharedArtifacts,
     access::{TokenDigest, TokenRecord, token},
     clock::Timestamp,
-    dispatcher::Error,
+    dispatcher::{Error, input::Input},
     history::testing::FolderInMemory,
-    quorum::{LogLimits, MemberAddress, MemberConfig},
+    quorum::{LogLimits, MemberAddress, MemberConfig, ToState},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -205,6 +205,46 @@ async fn the_next_leader_resumes_a_script_and_knows_its_key() {
     let jobs = dispatcher.jobs().await.unwrap();
     assert!(jobs.iter().all(|job| job.status == JobStatus::Finished) && jobs.len() == 2, "{jobs:?}");
     second.crash().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_script_fails_once_two_leaders_were_lost_while_planning_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut members = start_quorum(&folder).await;
+    let (first, waiting) = submit(&mut members, "insert\ninsert").await;
+    let dispatcher = first.manager.dispatcher();
+    while dispatcher.status(waiting.jobs[0].jobid).await.unwrap() == Some(JobStatus::Initializing) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    let endless = ScriptRequest { script: "endless\ninsert".to_owned(), ..ScriptRequest::default() };
+    let endless = dispatcher.submit_script(endless).await.unwrap();
+    drop(dispatcher);
+    let config = first.crash().await;
+    members.push(Member::restart(config).await);
+
+    let second = take_leader(&mut members).await;
+    let plannings = async |job| {
+        let (reply, state) = tokio::sync::oneshot::channel();
+        let copy = Input::Quorum(ToState::Copy(reply));
+        assert!(second.manager.dispatcher().inputs.send(copy).await.is_ok());
+        state.await.unwrap().job(job).unwrap().plannings
+    };
+    while plannings(endless.jobs[0].jobid).await != Some(2) {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    second.crash().await;
+
+    let third = take_leader(&mut members).await;
+    let dispatcher = third.manager.dispatcher();
+    let failure = dispatcher.wait(endless.jobid.unwrap()).await.unwrap().failure.unwrap();
+    assert!(failure.message.starts_with("2 leaders were lost"), "{failure}");
+    let mut worker = FakeWorker::attach(&third.manager, "a", 1).await;
+    for _ in &waiting.jobs {
+        let attempt = worker.deployed().await[0];
+        worker.finish(attempt).await;
+    }
+    assert_eq!(dispatcher.wait(waiting.jobid.unwrap()).await.unwrap().status, JobStatus::Finished);
+    third.crash().await;
 }
 
 /// Collects the dispatcher's views of a job for comparison.

@@ -77,7 +77,8 @@ async fn every_response_matches_its_openapi_schema() {
             }
             let path = path.replace("{jobid}", &job.to_string()).replace("{taskmanagerid}", "a");
             let path = path.replace("{subtaskindex}", "0").replace("{attempt}", "0");
-            let path = path.replace("{schedule}", "nightly").replace("{catalog}", "thalweg");
+            let path =
+                path.replace("{schedule}", "nightly").replace("{run}", "1").replace("{catalog}", "thalweg");
             let path = path.replace("{vertexid}", &format!("{:032x}", 1))
                 + if path.ends_with("/wait") { "?timeout=0" } else { "" };
             for prefix in ["", "/v1"] {

@@ -40,7 +40,7 @@ pub(super) fn with_unknown_ids(path: &str) -> String {
     let filled = path.split('/').map(|part| match part {
         "{jobid}" | "{triggerid}" => "f".repeat(32),
         "{vertexid}" => format!("{:032x}", 7),
-        "{subtaskindex}" | "{attempt}" | "{checkpointid}" | "{member}" => "7".to_owned(),
+        "{subtaskindex}" | "{attempt}" | "{checkpointid}" | "{member}" | "{run}" => "7".to_owned(),
         "{jarid}" => format!("{}_x.sql", "f".repeat(32)),
         part if part.starts_with('{') => "unknown".to_owned(),
         part => part.to_owned(),

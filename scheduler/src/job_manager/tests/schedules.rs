@@ -89,6 +89,20 @@ async fn a_failed_run_is_retried_and_reports_its_failure() {
 }
 
 #[tokio::test]
+async fn a_trigger_returns_its_run_and_a_key_fits_one_request() {
+    let server = Server::start().await;
+    create(&server, json!({ "cron": "0 2 29 2 *" })).await;
+    let trigger = |body: Value| server.json(Method::POST, "/schedules/etl/trigger", body.to_string());
+    let first = trigger(json!({ "idempotencyKey": "k" })).await;
+    assert_eq!(trigger(json!({ "idempotencyKey": "k", "time": null })).await, first);
+    let (_, run) = server.get(&format!("/schedules/etl/runs/{}", first.1["run"])).await;
+    assert_eq!((&run["cause"], &run["scheduledTime"]), (&json!("trigger"), &first.1["scheduledTime"]));
+    let (status, refused) = trigger(json!({ "idempotencyKey": "k", "time": "2024-02-29" })).await;
+    assert_eq!((status, &refused["code"]), (409, &json!("idempotency-key-reused")));
+    assert_eq!(server.get("/schedules/etl/runs/2").await.1["code"], "unknown-run");
+}
+
+#[tokio::test]
 async fn a_backfill_runs_every_time_in_its_range() {
     let server = Server::start().await;
     let mut worker = FakeWorker::attach(&server.manager, "a", 4).await;

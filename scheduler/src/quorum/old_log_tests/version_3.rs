@@ -12,12 +12,12 @@ use crate::schedules::{self, RunStatus, Schedule};
 /// `THALWEG_UPDATE_OLD_LOG=1` writes the file if it is missing.
 const VERSION_3: &str = "src/quorum/old_log_v3.hex";
 
-fn change(command: Value) -> Command {
+pub(super) fn change(command: Value) -> Command {
     Command::Schedule(serde_json::from_value(command).unwrap())
 }
 
 /// Returns the start of an attempt with one job for each of `statements`, and the ends of those jobs.
-fn attempt(number: u64, skipped: u32, statements: &[(&str, JobStatus)]) -> Vec<Command> {
+pub(super) fn attempt(number: u64, skipped: u32, statements: &[(&str, JobStatus)]) -> Vec<Command> {
     let (at, job) = (Timestamp(60_010), |index: usize| JobId(u128::from(number) * 10 + index as u128));
     let jobs = statements.iter().enumerate().map(|(index, (text, _))| UnplannedJob {
         job: job(index),
@@ -26,12 +26,25 @@ fn attempt(number: u64, skipped: u32, statements: &[(&str, JobStatus)]) -> Vec<C
         line: 1,
         is_query: false,
     });
-    let script = ScriptRecord { text: "a;b".to_owned(), name: None, options: Default::default(), skipped };
+    let script = ScriptRecord {
+        text: "a;b".to_owned(),
+        name: None,
+        options: Default::default(),
+        skipped,
+        kept: Vec::new(),
+    };
     let run = schedules::RunId { schedule: "orders".to_owned(), number };
-    let start = Command::StartRun { run, attempt: 0, script: Box::new(script), jobs: jobs.collect(), at };
+    let start = Command::StartRun {
+        definitions: Vec::new(),
+        run,
+        attempt: 0,
+        script: Box::new(script),
+        jobs: jobs.collect(),
+        at,
+    };
     let ends = statements.iter().enumerate().map(|(index, (_, status))| {
         let end = JobEnd { status: *status, failure: None };
-        Command::EndJob { job: job(index), end, at, ended_max: 10 }
+        Command::EndJob { job: job(index), end, at, ended_max: 10, files: None }
     });
     [start].into_iter().chain(ends).collect()
 }
@@ -85,17 +98,17 @@ fn commands() -> Vec<Command> {
     [before.map(change).into(), failed, between.map(change).into(), mended, after.map(change).into()].concat()
 }
 
-#[test]
-fn the_waiting_schedules_of_an_earlier_build_are_read() {
-    let (commands, mut state) = (commands(), State::default());
+/// Checks that `file` holds the commands and then their snapshot, and returns the state that they lead to.
+pub(super) fn check_log(file: &str, commands: Vec<Command>, format: Format) -> State {
+    let mut state = State::default();
     commands.iter().for_each(|command| drop(state.apply(command.clone(), Term(1)).unwrap()));
-    if std::env::var_os("THALWEG_UPDATE_OLD_LOG").is_some() && !in_crate(VERSION_3).exists() {
+    if std::env::var_os("THALWEG_UPDATE_OLD_LOG").is_some() && !in_crate(file).exists() {
         let log = commands.iter().map(|command| encoding::encode_as(Format::of_command(command), command));
         let all = log.chain([encoding::encode_as(Format::of_state(&state), &state)]);
-        std::fs::write(in_crate(VERSION_3), all.map(|bytes| hex(&bytes.unwrap()) + "\n").collect::<String>())
+        std::fs::write(in_crate(file), all.map(|bytes| hex(&bytes.unwrap()) + "\n").collect::<String>())
             .unwrap();
     }
-    let kept = std::fs::read_to_string(in_crate(VERSION_3)).unwrap();
+    let kept = std::fs::read_to_string(in_crate(file)).unwrap();
     let mut kept = kept.lines().map(bytes);
     for command in commands {
         let bytes = kept.next().unwrap();
@@ -105,8 +118,14 @@ fn the_waiting_schedules_of_an_earlier_build_are_read() {
     let snapshot = kept.next().unwrap();
     assert_eq!(
         (snapshot[0], encoding::decode::<State>(&snapshot).unwrap().schedules()),
-        (3, state.schedules())
+        (format as u8, state.schedules())
     );
+    state
+}
+
+#[test]
+fn the_waiting_schedules_of_an_earlier_build_are_read() {
+    let state = check_log(VERSION_3, commands(), Format::Extended);
     let ends = [(RunStatus::Finished, 1), (RunStatus::Failed, 1)].into();
     assert!(["orders", "report"].iter().all(|name| state.schedules().get(name).unwrap().ends == ends));
 }

@@ -35,6 +35,10 @@ pub struct JobRecord {
     /// The script's idempotency key.
     #[serde(default)]
     pub key: Option<String>,
+    /// How many leaders have begun to plan the script up to this job, and have not finished. Only a leader
+    /// that resumes the script records it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plannings: Option<u32>,
     /// The graph or its topology. `None` before planning and after the job has ended.
     pub graph: Option<Arc<JobGraph>>,
     /// Set if `graph` is only a topology.
@@ -69,6 +73,10 @@ pub struct JobRecord {
     pub savepoints: BTreeMap<String, SavepointRecord>,
     /// The output of completed checkpoints that may not be committed yet.
     pub open_commits: BTreeMap<CheckpointId, Vec<SinkOutput>>,
+    /// The output of the checkpoints and savepoints since the oldest retained checkpoint. It lets the job fall
+    /// back from one whose manifest is unreadable.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub committed: BTreeMap<CheckpointId, Vec<SinkOutput>>,
     /// A corrupt checkpoint whose output may not be rolled back yet.
     #[serde(default, rename = "withdrawing")]
     pub rolling_back: Option<CompletedCheckpoint>,
@@ -94,6 +102,13 @@ pub struct SavepointRecord {
 const SAVEPOINTS_MAX: usize = 64;
 
 impl JobRecord {
+    /// Returns what has been committed since the newest retained checkpoint, newest first.
+    pub fn output_since_checkpoint(&self) -> Vec<SinkOutput> {
+        let newest = self.checkpoints.back().map(|kept| kept.checkpoint);
+        let since = self.committed.iter().rev().take_while(|(checkpoint, _)| Some(**checkpoint) > newest);
+        since.flat_map(|(_, sinks)| sinks.clone()).collect()
+    }
+
     pub(super) fn request_savepoint(&mut self, request: &SavepointRequest) {
         let number = self.savepoints.values().map(|savepoint| savepoint.number + 1).max().unwrap_or(0);
         let record = SavepointRecord { number, request: request.clone(), outcome: None };

@@ -28,6 +28,7 @@ impl State {
             submitted,
             script: None,
             key: None,
+            plannings: None,
             graph: None,
             stored: None,
             cancel_requested: false,
@@ -42,6 +43,7 @@ impl State {
             restored: None,
             savepoints: BTreeMap::new(),
             open_commits: BTreeMap::new(),
+            committed: BTreeMap::new(),
             rolling_back: None,
             end: None,
             removable: None,
@@ -126,6 +128,9 @@ impl State {
                 record.checkpoints.pop_front();
             }
         }
+        record.committed.insert(checkpoint, sinks.clone());
+        let oldest = record.checkpoints.front().map(|kept| kept.checkpoint);
+        record.committed.retain(|checkpoint, _| oldest.is_some_and(|oldest| *checkpoint > oldest));
         Ok(vec![Effect::CommitCheckpoint(job, checkpoint, sinks)])
     }
 
@@ -133,6 +138,7 @@ impl State {
         &mut self,
         job: JobId,
         end: JobEnd,
+        files: Option<crate::schedules::WrittenFiles>,
         at: Timestamp,
         ended_max: usize,
     ) -> Result<Vec<Effect>, Refusal> {
@@ -143,18 +149,19 @@ impl State {
         record.commit = None;
         record.ending = None;
         record.open_commits.clear();
+        record.committed.clear();
         let (script, graph) = (record.script, record.stored.take());
         self.ended.push_back(job);
         self.drop_script(script);
         let mut effects = vec![Effect::Ended(job)];
-        let of_run = self.schedules.job_ended(job, &end, at);
+        let of_run = self.schedules.job_ended(job, &end, files, at);
         effects.extend(self.schedule_changed(of_run.unwrap_or_default()));
         effects.extend(graph.map(|graph| Effect::DropGraph(job, graph)));
         while self.ended.len() > ended_max {
             let oldest =
                 self.ended.pop_front().expect("the queue is longer than `ended_max`, so it is not empty");
             let forgotten = self.jobs.remove(&oldest);
-            self.drop_key(forgotten.and_then(|record| record.key));
+            self.evict_key(forgotten.and_then(|record| Some((record.key?, record.submitted))), at);
             effects.push(Effect::Forgotten(oldest));
         }
         Ok(effects)

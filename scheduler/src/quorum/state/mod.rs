@@ -8,6 +8,7 @@ mod outcome;
 mod job_record;
 mod jobs;
 mod scripts;
+mod evicted_keys;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -21,6 +22,7 @@ use thalweg_deploy::{
 };
 use thalweg_graph::{JobId, Term, WorkerId};
 
+use self::evicted_keys::EvictedKeys;
 pub use self::{
     job_record::JobRecord,
     outcome::{Effect, Refusal},
@@ -30,6 +32,7 @@ use super::command::Command;
 use crate::{
     access::{TokenRecord, Tokens, token::TOKENS_MAX},
     catalogs::Catalogs,
+    clock::Timestamp,
     schedules::{Changed, Schedules},
     view::JobEnd,
 };
@@ -42,6 +45,8 @@ pub struct State {
     jobs: BTreeMap<JobId, JobRecord>,
     jobs_accepted: u64,
     keys: BTreeMap<String, KeyRecord>,
+    #[serde(default, skip_serializing_if = "EvictedKeys::is_empty")]
+    evicted_keys: EvictedKeys,
     /// Scripts with at least one open job, keyed by the id of their first job.
     scripts: BTreeMap<JobId, AcceptedScript>,
     ended: VecDeque<JobId>,
@@ -76,7 +81,11 @@ impl State {
             Command::SubmitJob { graph, at } => self.submit(graph, None, at),
             Command::SubmitLargeJob { topology, stored, at } => self.submit(topology, Some(stored), at),
             Command::CancelJob { job } => self.cancel(job),
-            Command::RestartJob { job, generation, restarts, restored } => {
+            Command::RestartJob { job, plannings: Some(count), .. } => {
+                self.open_job_mut(job)?.plannings = Some(count).filter(|count| *count > 0);
+                Ok(Vec::new())
+            }
+            Command::RestartJob { job, generation, restarts, restored, plannings: None } => {
                 let record = self.open_job_mut(job)?;
                 record.generation = record.generation.max(generation);
                 record.restarts = record.restarts.max(restarts);
@@ -117,14 +126,20 @@ impl State {
             }
             Command::OutputRolledBack { job, checkpoint } => {
                 let record = self.open_job_mut(job)?;
-                record.rolling_back.take_if(|rolling_back| rolling_back.checkpoint == checkpoint);
+                if record.rolling_back.take_if(|rolling_back| rolling_back.checkpoint == checkpoint).is_some()
+                {
+                    let newest = record.checkpoints.back().map(|kept| kept.checkpoint);
+                    record.committed.retain(|checkpoint, _| Some(*checkpoint) <= newest);
+                }
                 Ok(Vec::new())
             }
             Command::CheckpointVisible { job, checkpoint } => {
                 self.open_job_mut(job)?.open_commits.remove(&checkpoint);
                 Ok(Vec::new())
             }
-            Command::EndJob { job, end, at, ended_max } => self.end(job, end, at, ended_max as usize),
+            Command::EndJob { job, end, at, ended_max, files } => {
+                self.end(job, end, files, at, ended_max as usize)
+            }
             Command::CreateToken { token } => self.create_token(token),
             Command::RevokeToken { name } => match Arc::make_mut(&mut self.tokens).remove(&name) {
                 Some(_) => Ok(Vec::new()),
@@ -134,8 +149,8 @@ impl State {
                 let changed = self.schedules.apply(command)?;
                 Ok(self.schedule_changed(changed))
             }
-            Command::StartRun { run, attempt, script, jobs, at } => {
-                self.start_run(run, attempt, script, jobs, at)
+            Command::StartRun { run, attempt, script, jobs, definitions, at } => {
+                self.start_run(run, attempt, script, jobs, definitions, at)
             }
             Command::Fleet { tenure, change } => self.change_fleet(tenure, change),
             Command::Catalog(command) => {
@@ -224,8 +239,8 @@ impl State {
     }
 
     /// Returns the submission that used this idempotency key, if any.
-    pub fn key(&self, key: &str) -> Option<&KeyRecord> {
-        self.keys.get(key)
+    pub fn key(&self, key: &str, now: Timestamp) -> Option<&KeyRecord> {
+        self.keys.get(key).or_else(|| self.evicted_keys.get(key, now))
     }
 }
 

@@ -7,7 +7,7 @@ use super::{Effect, Refusal, State};
 use crate::{
     clock::Timestamp,
     quorum::command::{ScriptRecord, UnplannedJob},
-    schedules::RunId,
+    schedules::{Fingerprint, RunId, StatementRecord},
 };
 
 /// The submission that used an idempotency key.
@@ -27,6 +27,18 @@ pub struct AcceptedScript {
 }
 
 impl State {
+    /// Returns the jobs that a request to cancel `job` ends, in the order in which they run, and with `job`
+    /// last. The last job of a script stands for all its open jobs.
+    pub fn cancelled_with(&self, job: JobId) -> Vec<JobId> {
+        let script = self.jobs.get(&job).and_then(|record| self.scripts.get(&record.script?));
+        let earlier = match script.and_then(|script| script.jobs.split_last()) {
+            Some((last, earlier)) if last.job == job => earlier,
+            _ => &[],
+        };
+        let is_open = |job: &JobId| self.jobs.get(job).is_some_and(|record| record.end.is_none());
+        earlier.iter().map(|entry| entry.job).filter(is_open).chain([job]).collect()
+    }
+
     pub(super) fn accept_script(
         &mut self,
         key: Option<(String, u64)>,
@@ -65,12 +77,18 @@ impl State {
         attempt: u32,
         script: Box<ScriptRecord>,
         jobs: Vec<UnplannedJob>,
+        definitions: Vec<StatementRecord>,
         at: Timestamp,
     ) -> Result<Vec<Effect>, Refusal> {
         self.schedules.check_awaited(&run, attempt)?;
         let skipped = script.skipped;
         let mut effects = self.accept_script(None, script, jobs.clone(), at)?;
-        self.schedules.note_statements(&run, skipped, jobs.iter().map(|job| job.statement.as_str()));
+        // An older leader sends no definitions.
+        let texts = jobs
+            .iter()
+            .skip(definitions.len())
+            .map(|job| StatementRecord::Plain(Fingerprint::of(&job.statement)));
+        self.schedules.note_statements(&run, skipped, definitions.into_iter().chain(texts));
         let changed = self.schedules.accepted(run, jobs.iter().map(|job| job.job), at);
         effects.extend(self.schedule_changed(changed.unwrap_or_default()));
         Ok(effects)
@@ -93,12 +111,16 @@ impl State {
         }
     }
 
-    /// Drops an idempotency key once all its jobs have been evicted.
-    pub(super) fn drop_key(&mut self, key: Option<String>) {
+    /// Evicts an idempotency key once all its jobs have been evicted. `key` comes with the time of its request.
+    pub(super) fn evict_key(&mut self, key: Option<(String, Timestamp)>, now: Timestamp) {
         let jobs = &self.jobs;
         let is_used = |key: &KeyRecord| key.jobs.iter().any(|job| jobs.contains_key(&job.job));
         match key {
-            Some(key) if self.keys.get(&key).is_some_and(|key| !is_used(key)) => drop(self.keys.remove(&key)),
+            Some((key, requested)) if self.keys.get(&key).is_some_and(|key| !is_used(key)) => {
+                if let Some(record) = self.keys.remove(&key) {
+                    self.evicted_keys.insert(key, requested, record, now);
+                }
+            }
             Some(_) => {}
             // An older build may not have recorded the job's key. More keys than jobs means that some are
             // stale.

@@ -18,28 +18,35 @@ fn script_job(job: u128) -> UnplannedJob {
 
 fn accept(state: &mut State, key: &str, job: u128) -> Result<Vec<Effect>, Refusal> {
     let (key, jobs) = (Some((key.to_owned(), 7)), vec![script_job(job)]);
-    let script =
-        ScriptRecord { text: "INSERT".to_owned(), name: None, options: Default::default(), skipped: 0 };
+    let script = ScriptRecord {
+        text: "INSERT".to_owned(),
+        name: None,
+        options: Default::default(),
+        skipped: 0,
+        kept: Vec::new(),
+    };
     state.apply(Command::AcceptScript { key, script: Box::new(script), jobs, at: Timestamp(1) }, TERM)
 }
 
 fn end(state: &mut State, job: u128, ended_max: u32) -> Result<Vec<Effect>, Refusal> {
     let end = JobEnd { status: JobStatus::Canceled, failure: None };
-    state.apply(Command::EndJob { job: JobId(job), end, at: Timestamp(2), ended_max }, TERM)
+    state.apply(Command::EndJob { job: JobId(job), end, at: Timestamp(2), ended_max, files: None }, TERM)
 }
 
 #[test]
-fn old_jobs_are_forgotten_with_their_keys_and_scripts() {
+fn old_jobs_are_forgotten_with_their_scripts_and_their_keys_last_a_day() {
     let mut state = State::default();
     accept(&mut state, "a", 1).unwrap();
     accept(&mut state, "b", 2).unwrap();
     assert_eq!(state.scripts().count(), 2);
     assert_eq!(end(&mut state, 1, 1), Ok(vec![Effect::Ended(JobId(1))]));
-    assert!(state.key("a").is_some());
+    let next_day = Timestamp(2 + 86_400_000);
+    assert!(state.key("a", next_day).is_some());
     assert_eq!(state.scripts().count(), 1, "a finished script is dropped");
     assert_eq!(end(&mut state, 2, 1), Ok(vec![Effect::Ended(JobId(2)), Effect::Forgotten(JobId(1))]));
-    assert!(state.job(JobId(1)).is_none() && state.key("a").is_none());
-    assert_eq!(state.key("b").map(|key| key.fingerprint), Some(7));
+    assert!(state.job(JobId(1)).is_none() && state.key("a", next_day).is_none());
+    assert_eq!(state.key("a", Timestamp(86_000_000)).map(|key| key.jobs[0].job), Some(JobId(1)));
+    assert_eq!(state.key("b", next_day).map(|key| key.fingerprint), Some(7));
 }
 
 #[test]
@@ -72,7 +79,8 @@ fn rescaling_starts_a_generation_and_is_rejected_once_the_job_is_ending() {
     let mut state = State::default();
     let plan = |parallelism| Arc::new(crate::testing::graph(1, &[parallelism], &[], &[]));
     state.apply(Command::SubmitJob { graph: plan(2), at: Timestamp(1) }, TERM).unwrap();
-    let restart = Command::RestartJob { job: JobId(1), generation: 1, restarts: 1, restored: None };
+    let restart =
+        Command::RestartJob { job: JobId(1), generation: 1, restarts: 1, restored: None, plannings: None };
     state.apply(restart, TERM).unwrap();
     let effects = state.apply(Command::RescaleJob { graph: plan(3) }, TERM);
     assert_eq!(effects, Ok(vec![Effect::Rescale(plan(3), 2)]));
@@ -111,7 +119,13 @@ fn an_ended_job_keeps_its_restore_point_unless_it_has_read_all_its_input() {
         for command in [
             Command::RequestSavepoint { job, request },
             Command::CompleteCheckpoint { job, completed, sinks: Vec::new(), trigger: Some(trigger) },
-            Command::EndJob { job, end: JobEnd { status, failure: None }, at: Timestamp(2), ended_max: 9 },
+            Command::EndJob {
+                job,
+                end: JobEnd { status, failure: None },
+                at: Timestamp(2),
+                ended_max: 9,
+                files: None,
+            },
         ] {
             state.apply(command, TERM).unwrap();
         }

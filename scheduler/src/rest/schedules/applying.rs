@@ -25,7 +25,7 @@ use crate::{
         error::ApiError,
         parameters::{self, DryRun},
     },
-    schedules::{self, Command, Schedule},
+    schedules::{self, Command, Schedule, ScheduleRecord},
 };
 
 #[derive(Deserialize)]
@@ -61,7 +61,8 @@ pub async fn apply(
         _ => {}
     }
     let wanted = schedules.into_iter().map(parse).collect::<Result<Vec<_>, _>>()?;
-    let stored = concerned(&api, &wanted, group.clone()).await?;
+    let records = concerned(&api, &wanted, group.clone()).await?;
+    let stored = records.iter().map(|(name, record)| (name.clone(), record.schedule.clone())).collect();
     let changes = plan(wanted, &stored, &Scope { group, prune, adopt, require_overlap })?;
     let removed = changes.iter().filter(|(_, change)| matches!(change, Change::Remove(_)));
     let draft = Draft {
@@ -71,15 +72,18 @@ pub async fn apply(
         paused,
         at: (api.wall_clock)(),
     };
-    draft.check(&api).await.map_err(Fault::named)?;
+    let warnings = draft.warnings(&api, draft.check(&api).await.map_err(Fault::named)?).await?;
     if !dry_run && (!draft.save.is_empty() || !draft.remove.is_empty()) {
         let (save, remove, by) = (draft.save.clone(), draft.remove.clone(), draft.by.clone());
+        let revision = |name: &String| (name.clone(), records.get(name).map(|record| record.revision));
+        let based_on = save.iter().map(|saved| &saved.name).chain(&remove).map(revision).collect();
         // Validation takes a while, and the times during it were not missed.
-        let apply = Command::Apply { save, remove, by, paused, at: (api.wall_clock)() };
+        let command = Box::new(Command::Apply { save, remove, by, paused, at: (api.wall_clock)() });
+        let apply = Command::Checked { based_on, command };
         api.dispatcher.change_schedule(apply).await.map_err(|error| draft.fault_of(error).named())?;
     }
     let changes = changes.iter().map(|(name, change)| change_json(name, change));
-    Ok(Json(Value::from_iter([("changes", Value::from_iter(changes))])))
+    Ok(Json(Value::from_iter([("changes", Value::from_iter(changes)), ("warnings", json!(warnings))])))
 }
 
 fn parse(fields: Map<String, Value>) -> Result<Schedule, ApiError> {
@@ -89,18 +93,18 @@ fn parse(fields: Map<String, Value>) -> Result<Schedule, ApiError> {
     }
 }
 
-/// Returns the stored definitions that have a wanted name or are in the group.
+/// Returns the stored schedules that have a wanted name or are in the group.
 async fn concerned(
     api: &Api,
     wanted: &[Schedule],
     group: Option<String>,
-) -> Result<BTreeMap<String, Arc<Schedule>>, ApiError> {
+) -> Result<BTreeMap<String, Arc<ScheduleRecord>>, ApiError> {
     let names: BTreeSet<String> = wanted.iter().map(|schedule| schedule.name.clone()).collect();
     let reading = api.dispatcher.read_schedules(move |all| {
         let named = names.iter().filter_map(|name| all.get(name));
         let members =
             group.iter().flat_map(|_| all.page(None).filter(|record| record.schedule.group == group));
-        named.chain(members).map(|record| (record.schedule.name.clone(), record.schedule.clone())).collect()
+        named.chain(members).map(|record| (record.schedule.name.clone(), record.clone())).collect()
     });
     Ok(reading.await?)
 }

@@ -2,13 +2,19 @@
 //! and restored when a client sends them back.
 
 use serde_json::{Map, Value, json};
-use thalweg_graph::secret::{MASK, is_plain_secret, is_secret};
+use thalweg_graph::{
+    parameters::Parameters,
+    secret::{MASK, is_secret, masked_sql},
+};
 
 use crate::{
     access::Role,
     rest::error::ApiError,
-    schedules::{Schedule, Target},
+    schedules::{Schedule, Target, leftover_template},
 };
+
+/// The limit on the values of one trigger. The quorum keeps them for each of a schedule's failed times.
+const OVERRIDE_BYTES_MAX: usize = 4 << 10;
 
 /// Builds the response to a body that has the wrong shape.
 pub fn malformed(found: &str) -> ApiError {
@@ -49,6 +55,7 @@ pub fn shown_to(role: Role, schedule: &Schedule) -> Schedule {
         // The script's table options may contain passwords.
         MASK.clone_into(&mut shown.script);
         mask_targets(&mut shown);
+        shown.configuration = shown.configuration.masked();
     }
     shown
 }
@@ -57,25 +64,9 @@ pub fn shown_to(role: Role, schedule: &Schedule) -> Schedule {
 pub fn shown_in_difference(schedule: &Schedule) -> Schedule {
     let mut shown = shown_to(Role::Submit, schedule);
     mask_targets(&mut shown);
-    shown.script = without_secrets(&shown.script);
+    shown.script = masked_sql(&shown.script).into_owned();
+    shown.configuration = shown.configuration.masked();
     shown
-}
-
-/// Masks the value in each `'name' = 'value'` of a script that gives a secret. It does not track which quotes
-/// open a string, so an apostrophe in a comment cannot mislead it.
-fn without_secrets(script: &str) -> String {
-    let parts: Vec<&str> = script.split('\'').collect();
-    let (mut shown, mut rest) = (Vec::new(), parts.as_slice());
-    while let [part, after @ ..] = rest {
-        let is_hidden = matches!(shown[..], [.., name, equals] if str::trim(equals) == "=" && is_plain_secret(name, part));
-        shown.push(if is_hidden { MASK } else { *part });
-        rest = after;
-        // A doubled quote continues the value.
-        while is_hidden && matches!(rest, ["", _, ..]) {
-            rest = &rest[2..];
-        }
-    }
-    shown.join("'")
 }
 
 fn mask_targets(schedule: &mut Schedule) {
@@ -99,6 +90,46 @@ pub fn refuse_masks(schedule: &Schedule) -> Result<(), ApiError> {
     let Some((option, _)) = options.find(|(name, value)| is_masked(name, value)) else { return Ok(()) };
     let text = format!("`{option}` is masked, and this cluster does not have its value: give the value");
     Err(ApiError::bad_request("masked-secret", text).in_field(format!("configuration[{option}]")))
+}
+
+/// Fails if the script or a condition still has a template of Airflow. Schedules that are stored already run on.
+pub fn refuse_templates(schedule: &Schedule) -> Result<(), ApiError> {
+    if let Some((line, why)) = leftover_template(&schedule.script) {
+        let text = format!("line {line} of the script: {why}");
+        return Err(ApiError::bad_request("unknown-variable", text).at_line(line as u64));
+    }
+    for (index, condition) in schedule.when.iter().enumerate() {
+        // Hyphens in a path start no comment.
+        if let Some((_, why)) = leftover_template(&json!(condition).to_string().replace("--", "")) {
+            return Err(ApiError::bad_request("unknown-variable", why).in_field(format!("when[{index}]")));
+        }
+    }
+    Ok(())
+}
+
+/// Checks a trigger's parameters. With a mistyped name, the run would silently use the schedule's own value.
+pub fn check_overrides(schedule: &Schedule, given: &Parameters) -> Result<(), ApiError> {
+    let (known, bytes) =
+        (Parameters::of(&schedule.configuration).0, given.0.values().map(String::len).sum::<usize>());
+    let text = match given.0.keys().find(|name| !known.contains_key(*name)) {
+        Some(name) => format!(
+            "schedule `{}` has no parameter `{name}`; it has {}",
+            schedule.name,
+            known
+                .keys()
+                .map(|name| format!("`{name}`"))
+                .reduce(|all, name| format!("{all}, {name}"))
+                .as_deref()
+                .unwrap_or("none")
+        ),
+        None if bytes > OVERRIDE_BYTES_MAX => {
+            format!(
+                "the values take {bytes} bytes, more than the limit of {OVERRIDE_BYTES_MAX} for a trigger"
+            )
+        }
+        None => return Ok(()),
+    };
+    Err(ApiError::bad_request("invalid-parameter", text).in_field("parameters".to_owned()))
 }
 
 fn is_masked(name: &str, value: &str) -> bool {
@@ -126,7 +157,10 @@ mod tests {
             ("-- Ada's\n('password' = 'x', 'user' = 'y')", "-- Ada's\n('password' = '******', 'user' = 'y')"),
             ("SET 'a.token'\n=\n'x'", "SET 'a.token'\n=\n'******'"),
             ("('password'='''x''y''', 'a'='')", "('password'='******', 'a'='')"),
-            ("('url' = 'jdbc:postgresql://db/a?password=x')", "('url' = '******')"),
+            (
+                "('url' = 'jdbc:postgresql://db/a?password=x')",
+                "('url' = 'jdbc:postgresql://db/a?password=******')",
+            ),
             ("SELECT 'password', 'x'", "SELECT 'password', 'x'"),
         ] {
             let schedule = serde_json::from_value(json!({ "name": "a", "script": script })).unwrap();

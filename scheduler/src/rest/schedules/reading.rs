@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc};
 use axum::{
     Json,
     extract::{Extension, Query, State, rejection::QueryRejection},
+    http::StatusCode,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,7 +15,12 @@ use crate::{
     access::Caller,
     blocking::run_blocking,
     dispatcher::Error,
-    rest::{api::Api, error::ApiError, ids::SchedulePath, parameters},
+    rest::{
+        api::Api,
+        error::ApiError,
+        ids::{RunPath, SchedulePath},
+        parameters,
+    },
     schedules::{Refusal, ScheduleRecord, Schedules},
 };
 
@@ -103,4 +109,14 @@ pub async fn runs(State(api): State<Api>, SchedulePath(name): SchedulePath) -> R
     let runs: Vec<_> =
         record.runs.iter().rev().map(|(number, run)| view::run(&record, *number, run)).collect();
     Ok(Json(json!({ "runs": runs })))
+}
+
+/// Returns one of a schedule's open and recent runs.
+pub async fn run(State(api): State<Api>, RunPath(name, number): RunPath) -> Result<Json<Value>, ApiError> {
+    let record = api.dispatcher.schedule(&name).await?;
+    let run = record.runs.get(&number).ok_or_else(|| {
+        let text = format!("schedule `{name}` has no run {number} among its open and recent runs");
+        ApiError::new(StatusCode::NOT_FOUND, "unknown-run", text)
+    })?;
+    Ok(Json(view::run(&record, number, run)))
 }

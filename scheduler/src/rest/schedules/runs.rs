@@ -1,5 +1,7 @@
 //! The routes that start, hold and stop the runs of a schedule.
 
+use std::collections::BTreeMap;
+
 use axum::{
     Json,
     body::Bytes,
@@ -8,8 +10,12 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use thalweg_graph::parameters::Parameters;
 
-use super::{definition::malformed, view};
+use super::{
+    definition::{check_overrides, malformed},
+    view,
+};
 use crate::{
     clock::Timestamp,
     dispatcher::Error,
@@ -19,7 +25,7 @@ use crate::{
         ids::SchedulePath,
         parameters::{self, DryRun},
     },
-    schedules::{self, Command, Moment, Refusal, RerunRequest},
+    schedules::{self, Command, KeyReused, Moment, Refusal, RequestKey, RerunRequest, Started},
 };
 
 /// Maximum number of concurrent runs of a backfill or a rerun.
@@ -50,24 +56,94 @@ async fn change(api: &Api, command: Command) -> Result<Json<Value>, ApiError> {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct TriggerBody {
     time: Option<Moment>,
+    #[serde(default)]
+    parameters: Parameters,
     idempotency_key: Option<String>,
 }
 
-/// Starts a run at once.
+/// Starts a run at once, and returns its number and its scheduled time.
 pub async fn trigger(
     State(api): State<Api>,
     SchedulePath(name): SchedulePath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let TriggerBody { time, idempotency_key: key } = parameters::optional_body(&body)?;
+    let TriggerBody { time, parameters, idempotency_key: key } = parameters::optional_body(&body)?;
+    let request = KeyedRequest::new(&api, &name, key, "trigger", &body);
     let record = api.dispatcher.schedule(&name).await?;
-    let at = (api.wall_clock)();
-    let time = match time {
-        Some(time) => record.timing()?.time(&time)?,
-        None => at,
-    };
-    api.dispatcher.change_schedule(Command::Trigger { schedule: name, time, key, at }).await?;
-    Ok((StatusCode::ACCEPTED, Json(json!({ "scheduledTime": time }))))
+    check_overrides(&record.schedule, &parameters)?;
+    let (timing, at) = (record.timing()?, request.at);
+    let time = time.unwrap_or(Moment::Ms(at.0));
+    let asked = time.first("time", timing.zone())?;
+    // A waiting run may have a time that the schedule no longer has.
+    let is_awaited = record.open_runs().any(|(_, run)| run.time == asked && run.wait.is_some());
+    let time = if is_awaited { asked } else { timing.time(&time)? };
+    let trigger =
+        Command::Trigger { schedule: name.clone(), time, key: Some(request.key.label()), parameters, at };
+    let Started { times, run } = request.start(vec![trigger]).await?;
+    let time = times.get(&name).and_then(|times| times.first());
+    let previous = time.and_then(|time| timing.previous_ever(*time));
+    let zone = timing.zone().name();
+    let response = json!({ "run": run, "scheduledTime": time, "previousTime": previous, "timeZone": zone });
+    Ok((StatusCode::ACCEPTED, Json(response)))
+}
+
+/// A request that starts runs at most once for its idempotency key.
+struct KeyedRequest<'a> {
+    api: &'a Api,
+    schedule: &'a str,
+    given_key: String,
+    key: RequestKey,
+    at: Timestamp,
+}
+
+impl<'a> KeyedRequest<'a> {
+    fn new(api: &'a Api, schedule: &'a str, key: Option<String>, operation: &str, body: &[u8]) -> Self {
+        let given_key = key.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+        // The order and spacing of the fields make no other request.
+        let mut fields: BTreeMap<String, Value> = serde_json::from_slice(body).unwrap_or_default();
+        fields.retain(|_, value| !value.is_null());
+        let key = RequestKey::new(&given_key, &json!([operation, fields]).to_string());
+        Self { api, schedule, given_key, key, at: (api.wall_clock)() }
+    }
+
+    /// Returns what these commands have started, or those of an earlier request with the same key.
+    async fn start(&self, commands: Vec<Command>) -> Result<Started, ApiError> {
+        let (schedule, key, at) = (self.schedule.to_owned(), self.key, self.at);
+        self.api.dispatcher.change_schedule(Command::Once { schedule, key, commands, at }).await?;
+        match self.api.dispatcher.schedule(self.schedule).await?.keys.get(key, at) {
+            Ok(Some(started)) => Ok(started.clone()),
+            Ok(None) => Err(Error::from(Refusal::Unknown(self.schedule.to_owned())).into()),
+            Err(KeyReused) => {
+                let text = format!("the idempotency key `{}` was used for another request", self.given_key);
+                Err(ApiError::new(StatusCode::CONFLICT, "idempotency-key-reused", text))
+            }
+        }
+    }
+
+    /// Starts the commands unless this is a dry run, and lists their times.
+    async fn listed(
+        &self,
+        commands: Vec<Command>,
+        dry_run: bool,
+    ) -> Result<(StatusCode, Vec<Value>), ApiError> {
+        let (status, times) = match dry_run {
+            true => (StatusCode::OK, commands.iter().flat_map(Command::times).collect()),
+            false => (StatusCode::ACCEPTED, self.start(commands).await?.times),
+        };
+        let reading = self.api.dispatcher.read_schedules(|all| {
+            let selected =
+                times.into_iter().filter_map(|(name, times)| Some((all.get(&name)?.clone(), times)));
+            selected.collect::<Vec<_>>()
+        });
+        let mut runs = Vec::new();
+        for (record, times) in reading.await? {
+            let (name, zone) = (&record.schedule.name, view::zone(&record, record.timing().ok().as_ref()));
+            runs.extend(
+                times.iter().map(|time| json!({ "schedule": name, "scheduledTime": time, "timeZone": zone })),
+            );
+        }
+        Ok((status, runs))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -75,17 +151,23 @@ pub async fn trigger(
 struct BackfillBody {
     from: Option<Moment>,
     to: Option<Moment>,
+    #[serde(default)]
+    downstream: bool,
     concurrency: Option<u32>,
     idempotency_key: Option<String>,
 }
 
-/// Starts a run for each past time in a range.
+/// Starts a run for each past time in a range, and optionally for the times that depend on those.
 pub async fn backfill(
     State(api): State<Api>,
     SchedulePath(name): SchedulePath,
+    query: Result<Query<DryRun>, QueryRejection>,
     body: Bytes,
 ) -> Result<(StatusCode, Json<Value>), ApiError> {
-    let BackfillBody { from, to, concurrency, idempotency_key: key } = parameters::optional_body(&body)?;
+    let DryRun { dry_run } = parameters::query(query)?;
+    let BackfillBody { from, to, downstream, concurrency, idempotency_key: key } =
+        parameters::optional_body(&body)?;
+    let request = KeyedRequest::new(&api, &name, key, "backfill", &body);
     let record = api.dispatcher.schedule(&name).await?;
     let (Some(from), Some(to)) = (from, to) else {
         return Err(malformed("`from` and `to` are required"));
@@ -93,12 +175,20 @@ pub async fn backfill(
     let at_once = at_once(concurrency)?;
     let timing = record.timing()?;
     let (from, to) = timing.range(&from, &to)?;
-    let at = (api.wall_clock)();
+    let (at, root) = (request.at, name.clone());
     // The range includes `from`. It stops at the present, because future times will fire normally.
     let times = timing.between(Timestamp(from.0.saturating_sub(1)), to.min(at))?;
-    let count = times.len();
-    api.dispatcher.change_schedule(Command::Backfill { schedule: name, times, at_once, key, at }).await?;
-    Ok((StatusCode::ACCEPTED, Json(json!({ "runs": count }))))
+    let selected = match downstream {
+        true => api.dispatcher.read_schedules(move |all| all.with_downstream(&root, times, at)).await??,
+        false => [(root, times)].into(),
+    };
+    let backfill = |(schedule, times)| Command::Backfill { schedule, times, at_once, key: None, at };
+    let (status, times) = request.listed(selected.into_iter().map(backfill).collect(), dry_run).await?;
+    let mut response = json!({ "runs": times.len() });
+    if downstream || dry_run {
+        response["times"] = times.into();
+    }
+    Ok((status, Json(response)))
 }
 
 fn at_once(concurrency: Option<u32>) -> Result<u32, schedules::Error> {
@@ -135,26 +225,12 @@ pub async fn rerun(
     if to < from {
         return Err(ApiError::bad_request("invalid-range", "`to` is before `from`"));
     }
-    let (request, at) =
-        (RerunRequest { from, to, downstream, at_once: at_once(concurrency)?, key }, (api.wall_clock)());
-    let planning = api.dispatcher.read_schedules(move |all| {
-        let rerun = all.plan_rerun(&name, &request, at)?;
-        let selected =
-            rerun.times().into_iter().filter_map(|(name, times)| Some((all.get(&name)?.clone(), times)));
-        Ok::<_, Refusal>((selected.collect::<Vec<_>>(), rerun))
-    });
-    let (selected, rerun) = planning.await?.map_err(Error::from)?;
-    if !dry_run && !rerun.is_empty() {
-        api.dispatcher.change_schedule(Command::Rerun(rerun)).await?;
-    }
-    let mut runs = Vec::new();
-    for (record, times) in selected {
-        let (name, zone) = (&record.schedule.name, view::zone(&record, record.timing().ok().as_ref()));
-        runs.extend(
-            times.iter().map(|time| json!({ "schedule": name, "scheduledTime": time, "timeZone": zone })),
-        );
-    }
-    Ok((if dry_run { StatusCode::OK } else { StatusCode::ACCEPTED }, Json(json!({ "runs": runs }))))
+    let request = KeyedRequest::new(&api, &name, key, "rerun", &body);
+    let which = RerunRequest { from, to, downstream, at_once: at_once(concurrency)?, key: None };
+    let (at, root) = (request.at, name.clone());
+    let rerun = api.dispatcher.read_schedules(move |all| all.plan_rerun(&root, &which, at)).await?;
+    let (status, runs) = request.listed(vec![Command::Rerun(rerun.map_err(Error::from)?)], dry_run).await?;
+    Ok((status, Json(json!({ "runs": runs }))))
 }
 
 #[derive(Default, Deserialize)]

@@ -6,6 +6,7 @@ use axum::{
     extract::{Extension, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -44,8 +45,19 @@ pub async fn create(
         return Ok((StatusCode::OK, preview));
     }
     let (name, by, at) = (schedule.name.clone(), caller.who.to_string(), (api.wall_clock)());
-    api.dispatcher.change_schedule(Command::Create { schedule: Box::new(schedule), by, paused, at }).await?;
-    Ok((StatusCode::CREATED, stored(&api, &caller, &name).await?))
+    let command = Box::new(Command::Create { schedule: Box::new(schedule), by, paused, at });
+    // The wrapper turns on the rules of the quorum's format 4.
+    api.dispatcher.change_schedule(Command::Checked { based_on: Default::default(), command }).await?;
+    Ok((StatusCode::CREATED, stored(&api, &caller, &name, preview).await?))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplaceQuery {
+    #[serde(default)]
+    dry_run: bool,
+    /// The revision from which the client has derived the new definition.
+    based_on: Option<u64>,
 }
 
 /// Replaces a definition. It keeps its name, its masked secrets, and its group unless it names one.
@@ -53,10 +65,10 @@ pub async fn replace(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     SchedulePath(name): SchedulePath,
-    query: Result<Query<DryRun>, QueryRejection>,
+    query: Result<Query<ReplaceQuery>, QueryRejection>,
     body: Bytes,
 ) -> Result<Json<Value>, ApiError> {
-    let DryRun { dry_run } = parameters::query(query)?;
+    let ReplaceQuery { dry_run, based_on } = parameters::query(query)?;
     let mut body: Map<String, Value> = parameters::optional_body(&body)?;
     let schedule = match body.is_empty() {
         true => None,
@@ -79,8 +91,10 @@ pub async fn replace(
         return Ok(preview);
     }
     let (by, at) = (caller.who.to_string(), (api.wall_clock)());
-    api.dispatcher.change_schedule(Command::Replace { schedule: Box::new(schedule), by, at }).await?;
-    stored(&api, &caller, &name).await
+    let command = Box::new(Command::Replace { schedule: Box::new(schedule), by, at });
+    let based_on = [(name.clone(), based_on.or(Some(record.revision)))].into();
+    api.dispatcher.change_schedule(Command::Checked { based_on, command }).await?;
+    stored(&api, &caller, &name, preview).await
 }
 
 /// Removes a schedule, unless another waits for it.
@@ -102,10 +116,19 @@ async fn check(
     let (by, at) = (caller.who.to_string(), (api.wall_clock)());
     let draft = Draft { save: vec![schedule.clone()], remove: Vec::new(), by, paused, at };
     let records = draft.check(api).await.map_err(|fault| fault.error)?;
-    Ok(Json(view::details(&records[0], caller.role, at)))
+    let mut details = view::details(&records[0], caller.role, at);
+    details["warnings"] = json!(draft.warnings(api, records).await?);
+    Ok(Json(details))
 }
 
-async fn stored(api: &Api, caller: &Caller, name: &str) -> Result<Json<Value>, ApiError> {
+async fn stored(
+    api: &Api,
+    caller: &Caller,
+    name: &str,
+    mut preview: Json<Value>,
+) -> Result<Json<Value>, ApiError> {
     let record = api.dispatcher.schedule(name).await?;
-    Ok(Json(view::details(&record, caller.role, (api.wall_clock)())))
+    let mut details = view::details(&record, caller.role, (api.wall_clock)());
+    details["warnings"] = preview["warnings"].take();
+    Ok(Json(details))
 }

@@ -14,7 +14,8 @@ use crate::{
     notifier,
     rest::{api::Api, error::ApiError, sql},
     schedules::{
-        self, Notify, Probe, Refusal, Refused, Schedule, ScheduleRecord, place_in_script, substitute,
+        self, Notify, Probe, Refusal, Refused, Schedule, ScheduleRecord, Schedules, place_in_script,
+        substitute,
     },
 };
 
@@ -62,6 +63,15 @@ impl Draft {
         let trying = stream::iter(conditions).buffered(CONDITIONS_AT_ONCE).try_collect::<()>();
         tokio::time::timeout(CONDITIONS_TIMEOUT, trying).await.unwrap_or(Ok(()))?;
         Ok(records)
+    }
+
+    /// Returns what the caller should know about the `records` that [`check`](Self::check) has returned.
+    pub async fn warnings(&self, api: &Api, mut records: Vec<ScheduleRecord>) -> Result<Vec<String>, Error> {
+        records.sort_by(|a, b| a.schedule.name.cmp(&b.schedule.name));
+        let now = (api.wall_clock)();
+        let of_all =
+            move |all: &Schedules| records.iter().flat_map(|new| all.warnings(new, &records, now)).collect();
+        api.dispatcher.read_schedules(of_all).await
     }
 
     /// Asks the state machine about upstreams, cycles and limits.
@@ -130,6 +140,7 @@ async fn blame(
 /// Checks what needs neither other schedules nor I/O.
 fn check_definition(api: &Api, schedule: &Schedule, now: Timestamp) -> Result<(), ApiError> {
     definition::refuse_masks(schedule)?;
+    definition::refuse_templates(schedule)?;
     schedule.check(now).map_err(|error| placed(error, schedule))?;
     for (index, notify) in schedule.notify.iter().enumerate() {
         notifier::admit(api.notifier.as_ref(), std::slice::from_ref(notify)).map_err(|why| {

@@ -16,8 +16,11 @@ const NEXT_SHOWN: usize = 5;
 pub fn summary(record: &ScheduleRecord, now: Timestamp) -> Value {
     let Schedule { name, group, cron, every, after, .. } = record.schedule.as_ref();
     let timing = record.timing().ok();
+    let failed = record.failed_times();
     json!({
         "name": name,
+        "failed": failed.len(),
+        "oldestFailed": failed.first(),
         "group": group,
         "cron": cron,
         "every": every,
@@ -37,6 +40,7 @@ pub fn details(record: &ScheduleRecord, role: Role, now: Timestamp) -> Value {
         "schedule": definition::shown_to(role, &record.schedule),
         "paused": record.paused,
         "created": record.created,
+        "revision": record.revision,
         "by": record.by,
         "timeZone": zone(record, timing.as_ref()),
         "next": next(record, timing.as_ref(), now, NEXT_SHOWN),

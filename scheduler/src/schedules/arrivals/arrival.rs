@@ -179,6 +179,10 @@ fn check_value(value: &str) -> Result<(), String> {
         Some(c) => Err(format!(
             "`{shown}` contains {c:?}, but a variable can hold only letters, digits and `{PUNCTUATION}`; rename it"
         )),
+        // A table's path is trimmed, so such a name would load another file.
+        None if value.split('/').any(|name| name.ends_with(' ')) => {
+            Err(format!("a name in `{shown}` ends in a space; rename it"))
+        }
         None => Ok(()),
     }
 }

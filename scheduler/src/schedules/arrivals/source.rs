@@ -107,13 +107,19 @@ impl Source {
         }
         unknown.sort_by(|a, b| (a.modified, &a.path).cmp(&(b.modified, &b.path)));
         let mut new: Vec<Dated> = Vec::new();
+        let mut refused = Vec::new();
         for found in unknown {
             match self.time_of(&found) {
                 Ok(time) if time.is_none_or(|time| self.covers(time)) => new.push((time, found)),
                 Ok(_) => {}
-                Err(why) => drop(report.problem.get_or_insert_with(|| format!("a match gets no run: {why}"))),
+                Err(why) => refused.push(why),
             }
         }
+        // Each further match changes the text, and so sends a notice.
+        report.problem = refused.pop().map(|why| match refused.len() {
+            0 => format!("a match gets no run: {why}"),
+            older => format!("a match gets no run, like {older} before it: {why}"),
+        });
         new.sort_by_key(|(time, _)| *time);
         let arrivals = self.group(new, listed).into_iter().take(room);
         report.new = arrivals.map(|(time, arrival)| (time, Arc::new(arrival))).collect();

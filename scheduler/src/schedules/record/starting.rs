@@ -1,11 +1,13 @@
 //! Makes runs of a schedule's queued times, as many at once as its policies allow, and of triggers.
 
+use thalweg_graph::parameters::Parameters;
+
 use super::{Backfill, OPEN_MAX, ScheduleRecord, Step};
 use crate::{
     clock::Timestamp,
     schedules::{
         refusal::Refusal,
-        run::{Cause, Progress, RunRecord},
+        run::{Cause, Progress, RunRecord, Stage, Wait},
         schedule::Overlap,
     },
 };
@@ -14,28 +16,41 @@ use crate::{
 const TRIGGERED_MAX: usize = 100;
 
 impl ScheduleRecord {
-    /// Starts a run that waits for nothing. If the schedule's own run for `time` is waiting, releases that
+    /// Starts a run that waits for nothing. If a run for `time` is waiting or queued, starts that
     /// one instead, so that the time does not run twice.
     pub(in crate::schedules) fn trigger(
         &mut self,
         time: Timestamp,
         key: Option<String>,
+        parameters: Parameters,
         step: &mut Step,
     ) -> Result<(), Refusal> {
-        if key.is_some() && self.runs.values().any(|run| run.cause != Cause::Backfill && run.key == key) {
+        if !step.is_format_4
+            && key.is_some()
+            && self.runs.values().any(|run| run.cause != Cause::Backfill && run.key == key)
+        {
             return Ok(());
         }
-        let is_held =
-            |run: &RunRecord| run.time == time && run.wait.is_some() && run.cause != Cause::Backfill;
+        let is_held = |run: &RunRecord| {
+            run.time == time && run.wait.is_some() && (step.is_format_4 || run.cause != Cause::Backfill)
+        };
         if let Some(run) = self.runs.values_mut().find(|run| is_held(run)) {
             (run.wait, run.released, run.key) = (None, Some(step.at), key);
+            run.parameters = parameters;
             return Ok(());
         }
         let active = self.open_runs().filter(|(_, run)| run.cause == Cause::Trigger).count();
         if active >= TRIGGERED_MAX {
             return Err(Refusal::TooManyTriggered { schedule: self.schedule.name.clone(), count: active });
         }
-        self.insert(RunRecord { key, ..RunRecord::new(time, Cause::Trigger, step.at) }, step);
+        if step.is_format_4 {
+            let of_backfill = self.backfill.as_mut().map(|backfill| &mut backfill.times);
+            for queue in [&mut self.missed, &mut self.waiting].into_iter().chain(of_backfill) {
+                queue.retain(|queued| *queued != time);
+            }
+            self.reruns.queue.retain(|again| again.time != time);
+        }
+        self.insert(RunRecord { key, parameters, ..RunRecord::new(time, Cause::Trigger, step.at) }, step);
         Ok(())
     }
 
@@ -56,7 +71,7 @@ impl ScheduleRecord {
 
     /// Starts as many queued runs as the limits allow. A backfill and reruns go on even during a pause.
     pub(in crate::schedules) fn advance(&mut self, step: &mut Step) {
-        self.take_turns(step.at);
+        self.take_turns(step);
         while !self.paused
             && let Some((time, cause)) = self.next_queued().filter(|(time, _)| !self.is_busy(*time))
         {
@@ -102,11 +117,14 @@ impl ScheduleRecord {
             let (inherited, finished) = (again.finished.clone(), again.finished);
             let run = RunRecord {
                 arrival: again.arrival,
+                parameters: again.parameters,
                 progress: Some(Box::new(Progress { inherited, finished, ..Progress::default() })),
                 ..RunRecord::new(again.time, Cause::Rerun, step.at)
             };
             match again.manual {
-                true => _ = self.insert(run, step),
+                true => {
+                    _ = self.insert(RunRecord { wait: self.wait_for_turn(Cause::Rerun, step), ..run }, step)
+                }
                 false => self.begin(run, step),
             }
         }
@@ -148,7 +166,13 @@ impl ScheduleRecord {
 
     /// Adds a run that first waits for what the schedule names. The leader submits its jobs later.
     pub(super) fn begin(&mut self, run: RunRecord, step: &mut Step) {
-        self.insert(RunRecord { wait: self.first_wait(), ..run }, step);
+        let wait = self.first_wait().or_else(|| self.wait_for_turn(run.cause, step));
+        self.insert(RunRecord { wait, ..run }, step);
+    }
+
+    fn wait_for_turn(&self, cause: Cause, step: &Step) -> Option<Box<Wait>> {
+        self.overlap(cause, step)
+            .map(|why| Box::new(Wait { stage: Stage::Turn, reason: Some(why.to_owned()) }))
     }
 
     /// Adds a run as it is, and returns its number.

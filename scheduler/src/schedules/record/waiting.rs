@@ -2,14 +2,11 @@
 //! there. Whose turn it is follows from the record alone.
 
 use super::{ScheduleRecord, Step};
-use crate::{
-    clock::Timestamp,
-    schedules::{
-        outcomes::Blocker,
-        refusal::Refusal,
-        run::{RunRecord, RunStatus, Stage, Wait, truncated},
-        schedule::Overlap,
-    },
+use crate::schedules::{
+    outcomes::Blocker,
+    refusal::Refusal,
+    run::{Cause, RunRecord, RunStatus, Stage, Wait, truncated},
+    schedule::Overlap,
 };
 
 impl ScheduleRecord {
@@ -46,11 +43,11 @@ impl ScheduleRecord {
         &mut self,
         number: u64,
         stage: Stage,
-        at: Timestamp,
+        step: &Step,
     ) -> Result<(), Refusal> {
         let next = if stage == Stage::Upstream { self.stage_after_upstream() } else { Stage::Turn };
         *self.wait_mut(number, stage)? = Wait { stage: next, reason: None };
-        self.take_turns(at);
+        self.take_turns(step);
         Ok(())
     }
 
@@ -81,17 +78,30 @@ impl ScheduleRecord {
     }
 
     /// Releases the runs that wait only for their turn, oldest time first, and tells the others why not.
-    pub(super) fn take_turns(&mut self, at: Timestamp) {
+    pub(super) fn take_turns(&mut self, step: &Step) {
         let ready = self.open_runs().filter(|(_, run)| run.waits_for() == Some(Stage::Turn));
         let mut ready: Vec<_> = ready.map(|(number, run)| (run.time, number, run.cause)).collect();
-        ready.sort();
+        ready.sort_by_key(|(time, number, cause)| (step.is_format_4 && !cause.is_regular(), *time, *number));
         for (_, number, cause) in ready {
-            let obstacle = self.obstacle().filter(|_| cause.is_regular());
+            let obstacle = self.obstacle().filter(|_| cause.is_regular()).or(self.overlap(cause, step));
             let Some(run) = self.runs.get_mut(&number) else { continue };
-            run.released = obstacle.is_none().then_some(at);
+            run.released = obstacle.is_none().then_some(step.at);
             run.wait =
                 obstacle.map(|why| Box::new(Wait { stage: Stage::Turn, reason: Some(why.to_owned()) }));
         }
+    }
+
+    /// Returns why a run must wait for runs with another cause. The schedule's own runs, a backfill and reruns
+    /// take turns, and the own ones go first. A backfill or a rerun has its own limit of concurrent runs.
+    pub(super) fn overlap(&self, cause: Cause, step: &Step) -> Option<&'static str> {
+        let is_ahead = |(_, other): (u64, &RunRecord)| match (cause.is_regular(), other.waits_for()) {
+            (true, None) => matches!(other.cause, Cause::Backfill | Cause::Rerun),
+            (false, None) => other.cause != cause,
+            (false, Some(Stage::Turn)) => other.cause.is_regular() && !self.paused,
+            _ => false,
+        };
+        let applies = step.is_format_4 && self.schedule.overlap != Overlap::Allow;
+        (applies && self.open_runs().any(is_ahead)).then_some("waits for another run of the schedule to end")
     }
 
     /// Returns what keeps one of the schedule's own runs from being released now.

@@ -7,7 +7,7 @@ use crate::{
     clock::Timestamp,
     schedules::{
         refusal::Refusal,
-        run::{Cause, Fingerprint, RunId, RunStatus, truncated},
+        run::{Cause, RunId, RunStatus, StatementRecord, WrittenFiles, truncated},
     },
     view::JobEnd,
 };
@@ -45,16 +45,16 @@ impl Schedules {
 
     /// Records the statements of the jobs that were just accepted, and how many the attempt has left out
     /// before them. A rerun compares them with its script.
-    pub fn note_statements<'a>(
+    pub fn note_statements(
         &mut self,
         run: &RunId,
         skipped: u32,
-        statements: impl Iterator<Item = &'a str>,
+        statements: impl Iterator<Item = StatementRecord>,
     ) {
         // A run that does not exist has nothing to note.
         let _ = self.change(&run.schedule, TIMELESS, |record, _| {
             if let Some(run) = record.runs.get_mut(&run.number) {
-                run.begin_statements(skipped, statements.map(Fingerprint::of).collect());
+                run.begin_statements(skipped, statements.collect());
             }
         });
     }
@@ -65,12 +65,22 @@ impl Schedules {
     }
 
     /// Records the end of a job. Returns `None` if the job belongs to no existing schedule.
-    pub fn job_ended(&mut self, job: JobId, end: &JobEnd, at: Timestamp) -> Option<Changed> {
+    pub fn job_ended(
+        &mut self,
+        job: JobId,
+        end: &JobEnd,
+        files: Option<WrittenFiles>,
+        at: Timestamp,
+    ) -> Option<Changed> {
         let run = self.of_job.remove(&job)?;
         let failure = end.failure.as_ref().map(ToString::to_string);
         let changed = self.change(&run.schedule, at, |record, step| {
-            let ended =
-                record.runs.get_mut(&run.number).and_then(|run| run.job_ended(job, end.status, failure));
+            // An older build could not read a snapshot that has the files.
+            let files = files.filter(|_| step.is_format_4);
+            let ended = record
+                .runs
+                .get_mut(&run.number)
+                .and_then(|run| run.job_ended(job, end.status, failure, files));
             if let Some(status) = ended {
                 record.attempt_ended(run.number, status, step);
             }

@@ -120,8 +120,13 @@ impl Schedules {
     /// Creates a record or replaces its definition. Returns the definition, unless it was there already.
     fn store(&mut self, schedule: Schedule, by: &str, paused: bool, at: Timestamp) -> Option<Arc<Schedule>> {
         let name = schedule.name.clone();
+        let revision = self.revision.as_mut().map_or(0, |revision| {
+            *revision += 1;
+            *revision
+        });
         let Some(before) = self.get(&name).map(|record| record.schedule.clone()) else {
             let mut record = ScheduleRecord::new(schedule, by.to_owned(), paused, at);
+            record.revision = revision;
             if record.schedule.runs_on_arrival() {
                 record.arrivals.restart(at);
             }
@@ -133,7 +138,7 @@ impl Schedules {
         self.unlink(&before);
         let after = Arc::new(schedule);
         let replaced = self.change(&name, at, |record, step| {
-            (record.schedule, record.by) = (after.clone(), by.to_owned());
+            (record.schedule, record.by, record.revision) = (after.clone(), by.to_owned(), revision);
             let has_same_source = before.runs_on_arrival() && before.when.first() == after.when.first();
             if after.runs_on_arrival() && !has_same_source {
                 record.arrivals.restart(at);
@@ -143,7 +148,7 @@ impl Schedules {
             }
             // A build that reads only format 2 starts nothing here, so neither may this one for its
             // schedules.
-            if before.is_extended() || after.is_extended() {
+            if step.is_format_4 || before.is_extended() || after.is_extended() {
                 record.advance(step);
             }
         });

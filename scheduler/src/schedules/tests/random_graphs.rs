@@ -124,7 +124,8 @@ fn check_order(site: &Site) {
     for statement in &site.written {
         let words: Vec<_> = statement.split(' ').collect();
         let (record, time) = (site.record(words[0]), Timestamp(words[1].parse().unwrap()));
-        for After { schedule, offset } in record.schedule.after.iter().map(|text| After::parse(text).unwrap())
+        for After { schedule, offset, .. } in
+            record.schedule.after.iter().map(|text| After::parse(text).unwrap())
         {
             let target = offset.added_to(time, chrono_tz::UTC).unwrap();
             let needed = site.record(&schedule).timing().unwrap().at_or_before(target).unwrap();

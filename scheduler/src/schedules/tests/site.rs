@@ -95,7 +95,9 @@ impl Site {
         let (schedule, timing) = (&start.schedule, start.timing().unwrap());
         let script =
             expand(&schedule.script, schedule, &timing, start.time, start.arrival.as_deref()).unwrap();
-        let skipped = start.skips(script.split(';'));
+        let statements = statements::tests::statements(&script);
+        let crate::schedules::Repetition { skipped, rest } =
+            start.repetition(&statements, &vec![0; start.finished.len()]).unwrap();
         let ids = (self.jobs + 1..).map(JobId);
         let jobs: Vec<_> = ids.zip(script.split(';').skip(skipped).map(str::to_owned)).collect();
         if jobs.is_empty() {
@@ -103,7 +105,7 @@ impl Site {
             return self.commit(complete).unwrap();
         }
         self.jobs += jobs.len() as u128;
-        self.state.note_statements(&start.run, skipped as u32, jobs.iter().map(|(_, text)| text.as_str()));
+        self.state.note_statements(&start.run, skipped as u32, rest.into_iter().map(|(record, _)| record));
         self.state.accepted(start.run.clone(), jobs.iter().map(|(job, _)| *job), self.now);
         self.due_queue.look_at(&schedule.name);
         self.started.push((schedule.name.clone(), start.time));
@@ -112,7 +114,8 @@ impl Site {
 
     fn end_job(&mut self, job: JobId, status: JobStatus) {
         let failure = (status == JobStatus::Failed).then(|| Failure::new(FailureKind::Io, "it broke"));
-        let changed = self.state.job_ended(job, &JobEnd { status, failure }, self.now).unwrap_or_default();
+        let changed =
+            self.state.job_ended(job, &JobEnd { status, failure }, None, self.now).unwrap_or_default();
         changed.schedules.iter().for_each(|name| self.due_queue.look_at(name));
     }
 
@@ -189,8 +192,14 @@ impl Site {
     }
 
     pub fn trigger(&mut self, name: &str, at: &str) {
-        self.request(Command::Trigger { schedule: name.to_owned(), time: time(at), key: None, at: self.now })
-            .unwrap();
+        self.request(Command::Trigger {
+            schedule: name.to_owned(),
+            time: time(at),
+            key: None,
+            parameters: Default::default(),
+            at: self.now,
+        })
+        .unwrap();
     }
 
     /// Returns how many runs of each schedule are repeated.

@@ -213,7 +213,14 @@ fn a_trigger_waits_for_nothing_and_does_not_double_a_waiting_run() {
     site.until("01-01 03:00");
     for _ in 0..2 {
         let (schedule, key) = ("etl".to_owned(), Some("k".to_owned()));
-        site.request(Command::Trigger { schedule, time: time("01-01 02:00"), key, at: site.now }).unwrap();
+        site.request(Command::Trigger {
+            schedule,
+            time: time("01-01 02:00"),
+            key,
+            parameters: Default::default(),
+            at: site.now,
+        })
+        .unwrap();
     }
     site.trigger("etl", "01-01 03:00");
     assert_eq!(site.runs("etl"), ["01-01 02:00 RUNNING", "01-01 03:00 RUNNING"]);

@@ -9,7 +9,7 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
     execution::SessionState,
-    functions_aggregate::expr_fn::{count, max},
+    functions_aggregate::expr_fn::count,
     logical_expr::{
         Expr, Join, LogicalPlan, LogicalPlanBuilder, Sort, Subquery, check_subquery_expr,
         expr_rewriter::strip_outer_reference,
@@ -18,7 +18,7 @@ use datafusion::{
     },
 };
 use thalweg_graph::RuntimeMode;
-use thalweg_plan::functions::relational::single_value;
+use thalweg_plan::functions::{aggregate::min_max, relational::single_value};
 
 use super::{
     domain::{self, same, unsupported},
@@ -187,7 +187,7 @@ impl Rewriter<'_> {
         let (value, rows) =
             (Expr::Column(rows.schema().qualified_field(0).into()), LogicalPlanBuilder::from(rows));
         let (rows, result) = if may_have_many_rows(subquery) {
-            let calls = [max(value).alias(&name), count(lit(1_i64)).alias(&size)];
+            let calls = [min_max::max().call(vec![value]).alias(&name), count(lit(1_i64)).alias(&size)];
             (rows.aggregate(keys.clone(), calls)?, single_value(column(&name), column(&size)))
         } else {
             (rows.project(keys.iter().cloned().chain([value.alias(&name)]))?, column(&name))

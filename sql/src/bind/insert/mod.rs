@@ -61,7 +61,9 @@ impl Binder<'_> {
     /// Binds an `INSERT` statement and validates its sink.
     pub(crate) async fn bind_insert(&self, insert: &Insert) -> Result<InsertInto, PlanError> {
         let (path, table) = self.catalogs.get_table(&insert.target)?;
-        let plan = self.bind_query(&insert.query).await?;
+        let mut reader = *self;
+        reader.name_scope.written = Some(&path).filter(|_| !insert.hint.contains_key("path"));
+        let plan = reader.bind_query(&insert.query).await?;
         let partition = static_partition(&path, &table, &insert.partition)?;
         let given = match &insert.columns {
             Some(columns) => by_name(&path, &table, columns, &partition)?,

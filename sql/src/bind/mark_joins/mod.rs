@@ -30,8 +30,7 @@ use crate::error::PlanError;
 /// The kind of job, which decides what is left to DataFusion's semi and anti joins.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum JobKind {
-    Batch,
-    Stream,
+    Current,
     /// A stream with `table.exec.legacy-state`, whose checkpoints have no state for further joins.
     LegacyStream,
 }
@@ -163,24 +162,17 @@ fn needs_no_mark_join(condition: &Expr, filter: &Filter, job: JobKind) -> bool {
     match condition {
         Expr::Exists(_) => true,
         Expr::InSubquery(test) if test.negated == is_negated => !has_in_or_exists(&test.expr),
-        // `NOT IN` must be null-aware. Only the batch anti join is, and only on a single column.
+        // `NOT IN` must be null-aware. DataFusion's null-aware anti join is quadratic in repeated keys.
         Expr::InSubquery(test) if !has_in_or_exists(&test.expr) => {
             let may_be_null = test.expr.nullable(filter.input.schema()).unwrap_or(true)
                 || test.subquery.subquery.schema().field(0).is_nullable();
             match test.subquery.outer_ref_columns.is_empty() {
-                true => !may_be_null || job == JobKind::Batch && is_column(&test.expr),
+                true => !may_be_null,
                 false if job == JobKind::LegacyStream => !may_be_null,
                 false => !may_be_null && !has_nullable_correlation(&test.subquery.subquery),
             }
         }
         other => !has_in_or_exists(other),
-    }
-}
-
-fn is_column(expr: &Expr) -> bool {
-    match expr {
-        Expr::Cast(cast) => is_column(&cast.expr),
-        other => matches!(other, Expr::Column(_)),
     }
 }
 

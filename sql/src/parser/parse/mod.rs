@@ -30,6 +30,8 @@ use super::{
     command::{Command, StopMode},
     dialect::FlinkDialect,
     hint::Hints,
+    limits,
+    parameters::with_literals,
     source::{Source, position, position_of},
     split, tokens,
 };
@@ -50,9 +52,9 @@ pub fn parse(source: Source<'_>) -> Result<Command, SqlError> {
 /// Removes the unexpected token from a message if it is a secret. Messages are stored and sent in alerts.
 fn without_secret(mut error: SqlError, source: Source<'_>) -> SqlError {
     if let Some((expected, _)) = error.message.split_once(", found `")
-        && error.position.is_some_and(|position| source.has_secret_at(position))
+        && let Some(secret) = error.position.and_then(|position| source.secret_at(position))
     {
-        error.message = format!("{expected}, found the value of a secret option");
+        error.message = format!("{expected}, found {secret}");
     }
     error
 }
@@ -308,16 +310,16 @@ impl StatementParser<'_> {
     fn text_with_hints_since(&self, start: Location) -> String {
         let Position { line, column } = self.source.end();
         let is_at_end = self.parser.peek_token_ref().token == Token::EOF;
-        self.source
-            .between(start, if is_at_end { Location::new(line, column) } else { self.here() })
-            .to_owned()
+        let text =
+            self.source.between(start, if is_at_end { Location::new(line, column) } else { self.here() });
+        with_literals(Source { text, ..self.source })
     }
 
     /// Parses an expression and returns its source text.
     fn expression_text(&mut self) -> Parsed<String> {
         let start = self.here();
-        self.parser.parse_expr()?;
-        Ok(self.text_since(start))
+        limits::check_tree(&self.parser.parse_expr()?)?;
+        Ok(with_literals(Source { text: &self.text_since(start), ..self.source }))
     }
 
     fn execute(&mut self) -> Parsed<Command> {

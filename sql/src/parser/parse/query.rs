@@ -13,7 +13,7 @@ use super::{Parsed, StatementParser};
 use crate::parser::{
     command::{Command, Query},
     hint::{self, Hints},
-    refuse,
+    limits, refuse,
 };
 
 impl StatementParser<'_> {
@@ -25,6 +25,7 @@ impl StatementParser<'_> {
     pub(super) fn query(&mut self) -> Parsed<Query> {
         let start = self.here();
         let mut ast = self.parser.parse_query()?;
+        limits::check_tree(&ast)?;
         let end = self.parser.get_current_token().span.end;
         let _: ControlFlow<()> = walk::nodes_mut(&mut ast, &mut FetchAsLimit);
         let table_locations = refuse::unsupported_parts(&ast)?;

@@ -24,7 +24,7 @@ pub(super) fn create(source: Source<'_>, body: Body) -> Result<Command, SqlError
 }
 
 fn single(rest: Source<'_>) -> ScheduleBody {
-    let Source { text, start } = trimmed(rest);
+    let Source { text, start, .. } = trimmed(rest);
     ScheduleBody { text: format!("{text};\n"), start }
 }
 
@@ -36,7 +36,7 @@ fn block(rest: Source<'_>) -> Result<ScheduleBody, SqlError> {
             "the schedule's `BEGIN` has no `END`: end each statement with `;`, and the block with `END`";
         return Err(SqlError::new(SqlErrorCode::Syntax, message).at(rest.end()));
     };
-    let Source { text, start } = trimmed(rest.slice(0..end.range.start));
+    let Source { text, start, .. } = trimmed(rest.slice(0..end.range.start));
     Ok(ScheduleBody { text: format!("{text}\n"), start })
 }
 
@@ -50,7 +50,7 @@ fn trimmed(source: Source<'_>) -> Source<'_> {
 /// Checks the syntax of the body's statements. One with a variable may only parse once that has its value,
 /// so its errors are left to the cluster.
 fn check_body(body: &ScheduleBody) -> Result<(), SqlError> {
-    let mut statements = statements(Source { text: &body.text, start: body.start }).peekable();
+    let mut statements = statements(Source { start: body.start, ..Source::unbound(&body.text) }).peekable();
     if statements.peek().is_none() {
         let message = "a schedule needs a statement to run after `AS`";
         return Err(SqlError::new(SqlErrorCode::Syntax, message).at(body.start));

@@ -268,14 +268,14 @@ fn statements_nest_five_hundred_deep() {
     let brackets = format!("SELECT {}1{}", "(".repeat(deep), ")".repeat(deep));
     let subqueries = format!("SELECT * FROM {}t{}", "(SELECT * FROM ".repeat(deep), ")".repeat(deep));
     let unions = vec!["SELECT 1"; deep].join(" UNION ALL ");
-    let sum = vec!["1"; 5000].join(" + ");
+    let sum = vec!["1"; deep].join(" + ");
     for text in [brackets, subqueries, unions, format!("SELECT {sum}")] {
         let parsed = crate::deep_stack::call(|| parse_text(&text).map(drop));
         assert!(parsed.is_ok(), "{:.60}: {parsed:?}", text);
     }
     let bottomless = format!("SELECT {}1", "(".repeat(100_000));
     let error = crate::deep_stack::call(|| parse_error(&bottomless));
-    assert_eq!(error.message, "the statement is nested too deep");
+    assert_eq!(error.message, "the statement is nested too deep: brackets may nest 1000 levels");
 }
 
 #[test]

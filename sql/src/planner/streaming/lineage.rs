@@ -17,7 +17,11 @@ use datafusion::{
     },
 };
 use sha2::{Digest as _, Sha256};
-use thalweg_plan::{sql_type::SqlType, versions::AsOf};
+use thalweg_plan::{
+    functions::{canonical::canonical_argument, operators::CHECKED_MULTIPLY},
+    sql_type::SqlType,
+    versions::AsOf,
+};
 
 use crate::window::{WindowKind, WindowTableFunction};
 
@@ -235,6 +239,11 @@ fn render(expr: &Expr, column: impl Fn(&Column) -> String) -> Result<String> {
             Expr::Literal(value, _) => shortened(literal(&value)),
             Expr::Cast(cast) => conversion("CAST", &cast.expr, cast.field.data_type()),
             Expr::TryCast(cast) => conversion("TRY_CAST", &cast.expr, cast.field.data_type()),
+            // These calls correct a result, and state from without them has the same meaning.
+            Expr::ScalarFunction(_) if let Some(value) = canonical_argument(&expr) => value.to_string(),
+            Expr::ScalarFunction(call) if call.name() == CHECKED_MULTIPLY => {
+                format!("({})", shortened(format!("{} * {}", call.args[0], call.args[1])))
+            }
             Expr::ScalarFunction(_)
             | Expr::AggregateFunction(_)
             | Expr::WindowFunction(_)

@@ -17,8 +17,14 @@ use super::source_reuse::SharedSources;
 use crate::planner::read_fields;
 
 /// The optimizer rules that streaming skips. The first splits an aggregation in two, and the inner one would
-/// never finish. The second relies on ordered or bounded input.
-const BATCH_ONLY: &[&str] = &["single_distinct_aggregation_to_group_by", "push_down_limit"];
+/// never finish. The second relies on ordered or bounded input. The third would hide the keys by which Top-N
+/// and windows are recognized. The fourth would change what stored state means.
+const BATCH_ONLY: &[&str] = &[
+    "single_distinct_aggregation_to_group_by",
+    "push_down_limit",
+    "canonical_floats",
+    "sound_batch_simplifications",
+];
 
 /// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
 /// joins, window joins and Top-N are recognized.
@@ -82,6 +88,7 @@ impl Optimization<'_> {
         let analyzed = analyzed.and_then(read_clock_for_each_batch)?;
         let rules = rules::logical_rules().into_iter().filter(|rule| self.applies(rule.name())).collect();
         let optimized = Optimizer::with_rules(rules).optimize(analyzed, &state, |_, _| {})?;
+        let optimized = rules::canonical_operands(optimized)?;
         if !self.whole_rows {
             return Ok(optimized);
         }

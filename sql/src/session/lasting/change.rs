@@ -1,4 +1,5 @@
 //! Runs DDL that addresses a lasting catalog: on a draft of the session, whose difference is then committed.
+//! For a bounded `CREATE TABLE AS`, the commit of its job does that.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -8,6 +9,7 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
     table::TablePath,
 };
+use thalweg_plan::table_as::PendingDefinition;
 
 use super::{
     codec::{self, check_edit, invalid},
@@ -22,7 +24,7 @@ use crate::{
         Command, Statement,
         command::{AlterView, AlterViewAction, CreateTable},
     },
-    session::{Outcome, Prepared, Session},
+    session::{Outcome, Prepared, Session, create_table::mark_sink},
 };
 
 /// How often a statement runs before it gives up. It only runs again if another one has succeeded meanwhile.
@@ -60,10 +62,22 @@ impl Session {
             let command = statement.command()?;
             self.check_lasting(&command).map_err(at)?;
             let mut draft = self.clone();
-            let outcome = draft.run_for_state(statement, command, job).await?;
+            let mut outcome = draft.run_for_state(statement, command, job).await?;
             let edits = draft.edits_since(self, catalog).map_err(at)?;
             if self.lasting.is_rehearsal {
                 self.keep_draft(draft, catalog);
+                return Ok(outcome);
+            }
+            if let Outcome::Job(graph) = &mut outcome
+                && let Some(address) = attached.store.address()
+                && let Command::CreateTable(create) = statement.command()?
+                && self.is_bounded_table_as(statement)
+            {
+                let table = self.catalogs.resolve(&create.name)?;
+                // An equal definition is stored too, because another statement may change it meanwhile.
+                let definition = draft.definition_of(&table).map_err(at)?;
+                let pending = PendingDefinition { catalog: address, table, definition };
+                mark_sink(graph, &pending.table, Some(&pending))?;
                 return Ok(outcome);
             }
             let based_on = self.lasting.attached[catalog].contents.version;
@@ -89,10 +103,14 @@ impl Session {
         if self.lasting.is_rehearsal {
             self.keep_draft(draft, catalog);
         }
-        Ok(match prepared {
-            Prepared::Job { .. } => Prepared::Job { declared: None },
-            Prepared::Nothing => Prepared::Nothing,
-        })
+        Ok(prepared)
+    }
+
+    fn definition_of(&self, path: &TablePath) -> Result<Definition, SqlError> {
+        match self.catalogs.stored(path, false) {
+            Some(Entry::Table(table)) => Ok(codec::write_table(path, table)),
+            _ => Err(SqlError::new(SqlErrorCode::Internal, format!("table `{path}` was not declared"))),
+        }
     }
 
     fn check_lasting(&self, command: &Command) -> Result<(), SqlError> {

@@ -23,7 +23,7 @@ async fn five_hundred_deep_is_planned() {
 async fn excessive_nesting_is_rejected() {
     let script = format!("SELECT {}1", "(".repeat(1_000_000));
     let error = error_of(&mut session(), &script).await;
-    assert_eq!(error.message, "the statement is nested too deep");
+    assert_eq!(error.message, "the statement is nested too deep: brackets may nest 1000 levels");
 }
 
 #[test]
@@ -43,4 +43,23 @@ fn a_huge_statement_is_refused_before_it_is_read() {
     let error = Session::parse(&script).unwrap_err();
     assert!(error.message.contains("put its data into a file"), "{error}");
     assert_eq!(error.position.map(|at| at.line), Some(2));
+}
+
+#[tokio::test]
+async fn views_do_not_add_up_to_more_than_the_limits() {
+    let wide = |from: &str| vec![format!("SELECT x FROM {from}"); 200].join(" UNION ALL ");
+    let deep = format!("{}x{}", "ARRAY[".repeat(60), "]".repeat(60));
+    let script = format!(
+        "CREATE TABLE t (x INT) WITH ('connector' = 'print'); CREATE VIEW wide AS {};
+         CREATE VIEW deep AS SELECT {deep} AS x FROM t",
+        wide("t")
+    );
+    let mut session = session_after(&script).await;
+    for (query, expected) in [
+        (wide("wide"), "more than 50000 operators"),
+        (format!("SELECT {deep} AS x FROM deep"), "`x` nests more than 100 levels"),
+    ] {
+        let error = error_of(&mut session, &query).await;
+        assert!(error.message.contains(expected), "{error:.300}");
+    }
 }

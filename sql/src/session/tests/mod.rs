@@ -9,6 +9,7 @@ mod late_rows;
 mod mini_batch;
 mod errors;
 mod mode;
+mod parameters;
 mod query;
 mod schedule;
 mod subplan_reuse;

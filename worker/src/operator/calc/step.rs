@@ -13,10 +13,7 @@ use datafusion::{
     physical_expr::{PhysicalExprRef, expressions::Column},
 };
 
-use crate::{
-    evaluate::{keys::evaluated, predicate::mask},
-    expressions::lower,
-};
+use crate::{evaluate::predicate::mask, expressions::lower};
 
 /// Keeps the rows for which the predicate is true, or computes new columns.
 pub enum Step {
@@ -97,7 +94,11 @@ impl Projection {
 
     fn apply(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        let columns = evaluated(&self.exprs, batch)?;
+        let columns = self
+            .exprs
+            .iter()
+            .map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows()))
+            .collect::<Result<Vec<_>>>()?;
         Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)
     }
 }

@@ -49,8 +49,7 @@ impl SpilledRows {
             })
             .collect();
         Ok(Self {
-            table: LsmTable::create(disk, Arc::new(Schema::new(fields)), keys.len(), false)?
-                .telling_zeros_apart(),
+            table: LsmTable::create(disk, Arc::new(Schema::new(fields)), keys.len(), false)?,
             unflushed: IdSet::default(),
             deleted: HashMap::new(),
             live: 0,

@@ -16,7 +16,10 @@ use arrow::{
     row::{RowConverter, SortField},
 };
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
-use thalweg_plan::stream::changelog::{with_weight, without_weight};
+use thalweg_plan::{
+    canonical_floats::canonical_keys,
+    stream::changelog::{with_weight, without_weight},
+};
 
 use super::disk_state::SpilledRows;
 use crate::{
@@ -95,7 +98,7 @@ impl ChangelogNormalize {
     fn apply(&mut self, batch: &RecordBatch) -> Result<Vec<(Option<u32>, Option<u32>)>> {
         let (rows, weights) = changelog::split(batch)?;
         let keys: Vec<ArrayRef> = self.keys.iter().map(|key| Arc::clone(rows.column(*key))).collect();
-        let converted = self.converter.convert_columns(&keys)?;
+        let converted = self.converter.convert_columns(&canonical_keys(&keys)?)?;
         self.load(&keys, &converted)?;
         let first = self.rows.count() as u32;
         self.rows.push(rows.columns().to_vec(), rows.num_rows())?;

@@ -8,6 +8,7 @@ use datafusion::{
         order::GroupOrdering,
     },
 };
+use thalweg_plan::canonical_floats::canonical_keys;
 
 /// Maps keys to dense ids that start at zero. Without key columns, all rows have id 0.
 pub struct Keys {
@@ -29,7 +30,7 @@ impl Keys {
     pub fn number(&mut self, keys: &[ArrayRef], rows: usize) -> Result<Vec<usize>> {
         let mut numbers = Vec::with_capacity(rows);
         match &mut self.values {
-            Some(values) if rows > 0 => values.intern(keys, &mut numbers)?,
+            Some(values) if rows > 0 => values.intern(&canonical_keys(keys)?, &mut numbers)?,
             _ => numbers.resize(rows, 0),
         }
         Ok(numbers)

@@ -75,8 +75,7 @@ impl Versions {
     }
 
     fn open_table(&mut self, disk: &LocalDisk) -> Result<()> {
-        let mut rows =
-            DiskMultimap::create(disk, &self.key_schema()?, self.rows.schema(), false)?.telling_zeros_apart();
+        let mut rows = DiskMultimap::create(disk, &self.key_schema()?, self.rows.schema(), false)?;
         rows.all_wanted = !self.log.release();
         let budget = EvictionPolicy::new(disk);
         self.spilled = Some(SpilledVersions { rows, budget, on_disk: HashMap::new(), disk_only_rows: 0 });

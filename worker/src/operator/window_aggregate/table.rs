@@ -9,6 +9,7 @@ use datafusion::{
         order::GroupOrdering,
     },
 };
+use thalweg_plan::canonical_floats::canonical_keys;
 
 use super::kernel::{Input, Kernel};
 
@@ -50,7 +51,7 @@ impl Table {
         }
         self.groups.clear();
         match &mut self.values {
-            Some(values) => values.intern(&input.keys, &mut self.groups)?,
+            Some(values) => values.intern(&canonical_keys(&input.keys)?, &mut self.groups)?,
             None => {
                 self.groups.resize(input.rows, 0);
                 self.keyless_groups = 1;

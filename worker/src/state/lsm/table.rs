@@ -9,7 +9,8 @@ use arrow::{
     datatypes::{DataType, FieldRef, Int64Type, SchemaRef},
     row::{RowConverter, Rows, SortField},
 };
-use datafusion::{common::utils::normalize_float_zero, error::Result};
+use datafusion::error::Result;
+use thalweg_plan::canonical_floats::canonical_keys;
 
 use super::{
     block::Entry,
@@ -41,7 +42,6 @@ pub struct LsmTable {
     keys: RowConverter,
     values: RowConverter,
     layout: Layout,
-    tells_zeros_apart: bool,
 }
 
 /// How a table's columns divide into key and value.
@@ -113,20 +113,11 @@ impl LsmTable {
 
     fn of(tree: Tree, layout: Layout) -> Result<Self> {
         let (keys, values) = layout.converters()?;
-        Ok(Self { tree, keys, values, layout, tells_zeros_apart: false })
-    }
-
-    /// Makes `-0.0` and `0.0` two keys, for an operator that compares keys in the row format. Otherwise they
-    /// are one, as in a hash table of keys.
-    pub fn telling_zeros_apart(self) -> Self {
-        Self { tells_zeros_apart: true, ..self }
+        Ok(Self { tree, keys, values, layout })
     }
 
     fn key_rows(&self, converter: &RowConverter, keys: &[ArrayRef]) -> Result<Rows> {
-        Ok(match self.tells_zeros_apart {
-            true => converter.convert_columns(keys)?,
-            false => converter.convert_columns(&keys.iter().map(normalize_float_zero).collect::<Vec<_>>())?,
-        })
+        Ok(converter.convert_columns(&canonical_keys(keys)?)?)
     }
 
     /// Looks up a batch of keys. The results are in no particular order.

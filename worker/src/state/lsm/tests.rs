@@ -199,16 +199,16 @@ fn a_scan_returns_the_rows_of_a_key_by_number() {
 }
 
 #[test]
-fn both_zeros_are_one_key_unless_told_apart() {
+fn equal_floats_are_one_key() {
     let folder = tempfile::tempdir().unwrap();
     let disk = disk(folder.path(), 1 << 20);
     let schema = Arc::new(Schema::new(
         ["key", "value"].map(|name| Field::new(name, DataType::Float64, true)).to_vec(),
     ));
-    let table = || LsmTable::create(&disk, Arc::clone(&schema), 1, false).unwrap();
+    let mut table = LsmTable::create(&disk, Arc::clone(&schema), 1, false).unwrap();
     let column = |value: f64| vec![Arc::new(Float64Array::from(vec![value])) as ArrayRef];
-    for (mut table, expected) in [(table(), [1, 1]), (table().telling_zeros_apart(), [1, 0])] {
-        table.put(&column(-0.0), |_| Ok(Updates { values: column(1.0), gone: vec![false] })).unwrap();
-        assert_eq!([-0.0, 0.0].map(|key| table.get(&column(key)).unwrap().positions.len()), expected);
+    for key in [0.0, f64::NAN] {
+        table.put(&column(-key), |_| Ok(Updates { values: column(1.0), gone: vec![false] })).unwrap();
+        assert_eq!([-key, key].map(|key| table.get(&column(key)).unwrap().positions.len()), [1, 1]);
     }
 }

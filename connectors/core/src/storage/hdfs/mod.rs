@@ -29,7 +29,7 @@ use self::{
     retry::{Call, Timeouts, final_error, retry},
     store::HdfsStore,
 };
-use super::{BlockHosts, Contents, FileStatus, FileSystem, FileWriter};
+use super::{BlockHosts, Contents, FileStatus, FileSystem, FileWriter, STICKY_BIT};
 use crate::error::{Error, Result};
 
 /// `hdfs-native` cannot ask for a block on other DataNodes, and its errors do not say which server failed.
@@ -266,13 +266,46 @@ impl FileSystem for Hdfs {
         }
     }
 
-    async fn exchange(&self, _one: &str, _other: &str) -> Result<bool> {
-        Ok(false)
-    }
-
     async fn delete(&self, path: &str) -> Result<()> {
         let delete = on_client!(client, [path], client.delete(&path, true));
         self.connection.run("delete", path, delete).await.map(|_existed| ())
+    }
+
+    async fn delete_if_empty(&self, folder: &str) -> Result<()> {
+        let delete = on_client!(client, [folder], client.delete(&folder, false));
+        match self.connection.run("delete", folder, delete).await {
+            Err(_) if self.entries(folder, 1).await.is_ok_and(|entries| !entries.is_empty()) => Ok(()),
+            deleted => deleted.map(|_existed| ()),
+        }
+    }
+
+    /// `hdfs-native` has no `checkAccess`. But the NameNode checks permissions before it finds out that there
+    /// is nothing to delete, or that a path would be renamed to itself.
+    async fn check_writable(&self, folder: &str, leaving: &[String]) -> Result<()> {
+        let absent = format!("{}/.{}", folder.trim_end_matches('/'), uuid::Uuid::new_v4().simple());
+        let delete = on_client!(client, [absent], client.delete(&absent, false));
+        self.connection.run("write to", folder, delete).await?;
+        let is_sticky = |status: client::FileStatus| u32::from(status.permission) & STICKY_BIT != 0;
+        if leaving.is_empty() || !self.connection.status(folder).await?.is_some_and(is_sticky) {
+            return Ok(());
+        }
+        for path in leaving {
+            let rename = on_client!(client, [path], client.rename(&path, &path, false));
+            match self.connection.run("replace", path, rename).await {
+                Err(Error::AlreadyExists { .. } | Error::NotFound { .. }) => {}
+                checked => checked?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn exceeds_quota(&self, folder: &str) -> bool {
+        let summary = on_client!(client, [folder], client.get_content_summary(&folder));
+        // Without a quota the NameNode sends -1, which arrives as the largest number.
+        let summary = self.connection.run("look at", folder, summary).await;
+        summary.is_ok_and(|used| {
+            used.space_consumed > used.space_quota || used.file_count + used.directory_count > used.quota
+        })
     }
 
     async fn read(&self, path: &str) -> Result<Bytes> {

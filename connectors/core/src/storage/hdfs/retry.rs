@@ -150,6 +150,9 @@ pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
         "DSQuotaExceededException" | "NSQuotaExceededException" | "QuotaExceededException" => {
             Error::DiskFull { path, source: first_line(error).into() }
         }
+        "PathComponentTooLongException" | "MaxDirectoryItemsExceededException" => {
+            Error::Invalid(format!("cannot {} `{path}`: {}", call.action, first_line(error)))
+        }
         _ => Error::Io { action: call.action, path, source: first_line(error).into() },
     }
 }

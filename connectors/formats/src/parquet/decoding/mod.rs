@@ -14,6 +14,7 @@ mod selection;
 mod column;
 mod check;
 mod rows;
+pub(crate) mod fuzzing;
 #[cfg(test)]
 mod tests;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
 use parquet::{
-    basic::{Compression, Encoding},
+    basic::{Compression, Encoding, Type},
     column::page::{Page, PageReader as _},
     errors::Result,
     file::{metadata::ColumnChunkMetaData, serialized_reader::SerializedPageReader},
@@ -20,16 +20,12 @@ use super::{
 /// Returns whether the chunk has a value for each row, and only encodings that are read here.
 pub fn is_readable(chunk: &ColumnChunkMetaData, rows: i64) -> bool {
     #[expect(deprecated, reason = "Hive and Spark list it for the levels that a flat column does not have")]
-    const KNOWN: [Encoding; 5] = [
-        Encoding::PLAIN,
-        Encoding::PLAIN_DICTIONARY,
-        Encoding::RLE_DICTIONARY,
-        Encoding::RLE,
-        Encoding::BIT_PACKED,
-    ];
-    chunk.num_values() == rows
-        && chunk.encodings().next().is_some()
-        && chunk.encodings().all(|encoding| KNOWN.contains(&encoding))
+    const KNOWN: [Encoding; 3] = [Encoding::PLAIN, Encoding::RLE, Encoding::BIT_PACKED];
+    let is_known = |encoding| match encoding {
+        Encoding::PLAIN_DICTIONARY | Encoding::RLE_DICTIONARY => chunk.column_type() != Type::BOOLEAN,
+        _ => KNOWN.contains(&encoding),
+    };
+    chunk.num_values() == rows && chunk.encodings().next().is_some() && chunk.encodings().all(is_known)
 }
 
 /// The pages of a chunk that have not been opened yet.
@@ -123,6 +119,7 @@ impl Pages {
                 let levels = match def_level_encoding {
                     _ if !self.is_optional => None,
                     Encoding::RLE => Some(sized_runs(&mut bytes)?),
+                    // `fetched_pages` has put the lowest bit first.
                     _ => Some(Hybrid::bits(split(&mut bytes, rows.div_ceil(8))?)),
                 };
                 (levels, bytes)

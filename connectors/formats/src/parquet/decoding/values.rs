@@ -3,16 +3,13 @@
 use std::{ops::Range, sync::Arc};
 
 use arrow::{
-    array::{
-        ArrayData, ArrayRef, BinaryViewArray, BooleanArray, MAX_INLINE_VIEW_LEN, StringViewArray, make_array,
-        new_null_array,
-    },
+    array::{ArrayData, ArrayRef, BooleanArray, MAX_INLINE_VIEW_LEN, make_array, new_null_array},
     buffer::{BooleanBuffer, Buffer, NullBuffer},
-    datatypes::{ArrowNativeType, DataType},
+    datatypes::{ArrowNativeType, BinaryViewType, DataType, StringViewType},
 };
 use bytes::Bytes;
 use parquet::{basic::Type, errors::Result, schema::types::ColumnDescriptor};
-use thalweg_plan::lanes::first;
+use thalweg_plan::{lanes::first, unchecked};
 
 use super::corrupt;
 
@@ -221,8 +218,8 @@ impl Values {
         // offset in the only buffer for a longer one. It has checked that text is UTF-8.
         unsafe {
             match layout.data_type {
-                DataType::Utf8View => Arc::new(StringViewArray::new_unchecked(views, buffers, nulls)),
-                _ => Arc::new(BinaryViewArray::new_unchecked(views, buffers, nulls)),
+                DataType::Utf8View => Arc::new(unchecked::views::<StringViewType>(views, buffers, nulls)),
+                _ => Arc::new(unchecked::views::<BinaryViewType>(views, buffers, nulls)),
             }
         }
     }

@@ -1,4 +1,5 @@
-//! `IFNULL`. DataFusion's function of that name turns a decimal into a DOUBLE, and a date into a string.
+//! `COALESCE` and `IFNULL`. DataFusion's `COALESCE` has no common type for times of different precisions. Its
+//! `IFNULL` turns a decimal into a DOUBLE, and a date into a string.
 
 use std::sync::Arc;
 
@@ -11,15 +12,22 @@ use datafusion::{
     },
 };
 
-/// `COALESCE` of two values, which become strings if one is a string or they have no common type.
-#[derive(Debug, PartialEq, Eq, Hash)]
-pub struct IfNull {
-    pub coalesce: Arc<ScalarUDF>,
+use crate::functions::date_time::common_time;
+
+/// Returns the function `coalesce` or `ifnull`.
+pub fn function(name: &'static str) -> Arc<ScalarUDF> {
+    Arc::new(ScalarUDF::new_from_impl(Coalesce { name, coalesce: datafusion::functions::core::coalesce() }))
 }
 
-impl ScalarUDFImpl for IfNull {
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Coalesce {
+    name: &'static str,
+    coalesce: Arc<ScalarUDF>,
+}
+
+impl ScalarUDFImpl for Coalesce {
     fn name(&self) -> &str {
-        "ifnull"
+        self.name
     }
 
     fn signature(&self) -> &Signature {
@@ -28,6 +36,9 @@ impl ScalarUDFImpl for IfNull {
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
         match given {
+            _ if let Some(time) = common_time(given) => Ok(vec![time; given.len()]),
+            _ if self.name == "coalesce" => self.coalesce.coerce_types(given),
+            // The values of `IFNULL` become strings if one is a string or they have no common type.
             [value, other] if value.is_string() != other.is_string() => Ok(vec![DataType::Utf8View; 2]),
             [_, _] => self.coalesce.coerce_types(given).or_else(|_| Ok(vec![DataType::Utf8View; 2])),
             _ => plan_err!("it is called as IFNULL(value, replacement)"),

@@ -1,8 +1,11 @@
-//! Makes the library read the strings in arrays, maps and rows as views of their dictionary.
+//! Chooses the Arrow types that the library reads, where those of the footer's Arrow schema do not suit.
 //!
-//! DataFusion asks for views only at the top level. A nested string is copied out of the dictionary and then
-//! cast to a view, which takes as long as the rest of the scan. Strings without a dictionary are still copied:
-//! views would save little, and keep whole pages in memory.
+//! - Dictionaries are read as their values. The library cannot read Polars' dictionaries of views, and our
+//!   decoder reads no dictionary type.
+//! - The strings in arrays, maps and rows are read as views of their dictionary page. DataFusion asks for views
+//!   only at the top level, and copying and casting a nested string takes as long as the rest of the scan.
+//!   Strings without a dictionary are still copied: views would save little, and keep whole pages in memory.
+//! - [Delta-encoded strings](super::delta_strings) are read as views, which are then checked.
 
 use std::{cell::Cell, sync::Arc};
 
@@ -13,22 +16,28 @@ use parquet::{
     file::metadata::{ColumnChunkMetaData, KeyValue, ParquetMetaData},
 };
 
+use super::delta_strings::has_delta;
 use crate::schema;
 
-/// Returns the footer key that tells the library which types to read, if the scan can gain from it. `stored` is
-/// the file's Arrow schema.
+/// Returns the footer key that tells the library which types to read, if they are not those of `stored`, the
+/// file's Arrow schema.
 pub fn footer_key(footer: &ParquetMetaData, stored: &Schema, wanted: &Schema) -> Option<KeyValue> {
-    if !wanted.fields().iter().any(|field| has_nested_strings(field)) {
-        return None;
-    }
-    let hint = with_views(stored, |column| {
-        footer.row_groups().iter().all(|group| group.columns().get(column).is_some_and(has_dictionary))
+    let wants_views = wanted.fields().iter().any(|field| has_nested_strings(field));
+    let hint = with_leaves(stored, |leaf, column, is_nested| {
+        let chunks = || footer.row_groups().iter().filter_map(|group| group.columns().get(column));
+        let values = if let DataType::Dictionary(_, values) = leaf { values.as_ref() } else { leaf };
+        match values {
+            _ if !values.is_string() => values.clone(),
+            _ if chunks().any(has_delta) => DataType::Utf8View,
+            _ if is_nested && wants_views && chunks().all(has_dictionary) => DataType::Utf8View,
+            _ => values.clone(),
+        }
     });
     if hint.fields() == stored.fields() {
         return None;
     }
     let mut keys = vec![KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), encode_arrow_schema(&hint))];
-    // If the library cannot match the hint with the file's layout, the strings are copied.
+    // If the library cannot match the hint with the file's layout, it reads the stored types.
     parquet_to_arrow_schema(footer.file_metadata().schema_descr(), Some(&keys)).ok()?;
     keys.pop()
 }
@@ -44,17 +53,20 @@ fn has_dictionary(chunk: &ColumnChunkMetaData) -> bool {
         .any(|encoding| matches!(encoding, Encoding::RLE_DICTIONARY | Encoding::PLAIN_DICTIONARY))
 }
 
-/// Turns nested strings into views. `is_chosen` gets the number of each one's column in the file.
-fn with_views(stored: &Schema, is_chosen: impl Fn(usize) -> bool) -> Schema {
+/// Replaces the types that are not nested. `choose` also gets the number of each one's column in the file, and
+/// whether it lies within a nested type.
+fn with_leaves(stored: &Schema, choose: impl Fn(&DataType, usize, bool) -> DataType) -> Schema {
     let next_column = Cell::new(0);
-    let leaf = |leaf: &DataType| {
-        let column = next_column.replace(next_column.get() + 1);
-        if leaf.is_string() && is_chosen(column) { DataType::Utf8View } else { leaf.clone() }
-    };
     let field = |field: &FieldRef| {
-        // This also counts the columns of a field that stays as it is.
-        let viewed = schema::map_leaves(field, &leaf);
-        if has_nested_strings(field) { viewed } else { Arc::clone(field) }
+        let is_changed = Cell::new(false);
+        let changed = schema::map_leaves(field, &|leaf| {
+            let column = next_column.replace(next_column.get() + 1);
+            let chosen = choose(leaf, column, field.data_type().is_nested());
+            is_changed.set(is_changed.get() || chosen != *leaf);
+            chosen
+        });
+        // `map_leaves` also changes the kind of a list.
+        if is_changed.get() { changed } else { Arc::clone(field) }
     };
     Schema::new(stored.fields().iter().map(field).collect::<Vec<_>>())
 }

@@ -1,0 +1,56 @@
+//! The renames that commits are made of. Each can be repeated, also by two leaders at once.
+
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    storage::{FileSystem, RefusedMove},
+};
+
+/// The maximum number of partitions or files that are worked on at once.
+const CONCURRENCY: usize = 16;
+
+/// Returns the results of the steps, in any order. After a failure, starts no more steps but lets the others
+/// end, so that none changes the table during an undo.
+pub async fn concurrently<T>(steps: Vec<impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
+    let mut waiting = steps.into_iter();
+    let mut running: FuturesUnordered<_> = waiting.by_ref().take(CONCURRENCY).collect();
+    let (mut results, mut failure) = (Vec::new(), None);
+    while let Some(ended) = running.next().await {
+        match ended {
+            Ok(result) => results.push(result),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+        running.extend(waiting.next().filter(|_| failure.is_none()));
+    }
+    failure.map_or(Ok(results), Err)
+}
+
+/// Renames files, each from the first path to the second. Succeeds if an earlier call already did.
+pub async fn move_once(file_system: &dyn FileSystem, moves: Vec<(String, String)>) -> Result<()> {
+    let check = |RefusedMove { from, to, error }| async move {
+        match (file_system.status(&from).await?.is_some(), file_system.status(&to).await?.is_some()) {
+            (false, true) => Ok(()),
+            (false, false) => Err(missing_staged_file(file_system, &from)),
+            _ => Err(error),
+        }
+    };
+    concurrently(file_system.rename_all(moves).await?.into_iter().map(check).collect()).await.map(drop)
+}
+
+/// Moves an entry unless it is gone or `to` exists. Creates no directory, so it does nothing once the job's
+/// staging directory is renamed.
+pub async fn move_away(file_system: &dyn FileSystem, from: &str, to: &str) -> Result<()> {
+    match file_system.rename(from, to).await {
+        Err(Error::NotFound { .. } | Error::AlreadyExists { .. }) => Ok(()),
+        outcome => outcome,
+    }
+}
+
+/// Returns the error for a staged file that is neither staged nor in the table.
+pub fn missing_staged_file(file_system: &dyn FileSystem, staged: &str) -> Error {
+    Error::Invalid(format!(
+        "the staged file `{}` is gone and was not moved into the table; did something else delete it? Nothing can be \
+         committed without it: run the statement again",
+        file_system.url(staged)
+    ))
+}

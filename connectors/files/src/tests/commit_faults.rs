@@ -1,0 +1,279 @@
+//! Injects a fault at every call that a commit makes to the file system, for every kind of commit, and compares
+//! the tables with what they were.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use arrow::array::{ArrayRef, RecordBatch, StringArray};
+use thalweg_connector_core::{ConnectorRegistry, ConnectorsConfig, commit, error::Result};
+use thalweg_graph::{
+    Attempt, SubtaskId, VertexId,
+    table::{SinkDescriptor, SinkOutput},
+};
+use thalweg_plan::{
+    mutation::{ID_COLUMN, Mutation},
+    table_as,
+};
+
+use super::{
+    faulty::{Fault, Faulty},
+    harness::{CONNECTORS, Fixture, fixture, job},
+    write::batch,
+};
+use crate::undo_and_abort;
+
+/// Returns the sinks of a statement on the table, each with its input.
+type Statement = fn(&Fixture) -> Vec<(SinkDescriptor, Vec<RecordBatch>)>;
+
+/// The content of each file, and `None` for each directory.
+type Snapshot = BTreeMap<PathBuf, Option<String>>;
+
+/// A job whose output is staged, with the tables `t` and `u`.
+struct Staged {
+    t: Fixture,
+    disk: Arc<Faulty>,
+    outputs: Vec<SinkOutput>,
+    before: Snapshot,
+}
+
+impl Staged {
+    async fn new(statement: Statement) -> Self {
+        let options = [("format", "csv"), ("sink.partition-commit.policy.kind", "success-file")];
+        let (mut t, disk) = (fixture(&["a INT", "b STRING"], &["b"], &options), Arc::new(Faulty::default()));
+        let config = ConnectorsConfig { local_file_system: Some(disk.clone()), ..Default::default() };
+        t.connectors = ConnectorRegistry::new(CONNECTORS, config).unwrap();
+        for name in ["b=x/1", "b=x/2", "b=x/_SUCCESS", "b=y/3", "../u/4", "../u/_SUCCESS"] {
+            t.file(name, name);
+        }
+        let mut staged = Self { t, disk, outputs: Vec::new(), before: Snapshot::new() };
+        staged.before = staged.snapshot();
+        for ((sink, rows), vertex) in statement(&staged.t).into_iter().zip(0..) {
+            let subtask = SubtaskId { vertex: VertexId(vertex), index: 0 };
+            let committable = staged.t.stage(&sink, Attempt { job: job(1), subtask, number: 0 }, &rows).await;
+            staged
+                .outputs
+                .push(SinkOutput { sink: Box::new(sink), committables: vec![committable.unwrap()] });
+        }
+        staged
+    }
+
+    /// Returns all that the tables hold, including hidden entries.
+    fn snapshot(&self) -> Snapshot {
+        let root = self.t.path().parent().unwrap();
+        let (mut snapshot, mut folders) = (Snapshot::new(), vec![root.to_owned()]);
+        while let Some(folder) = folders.pop() {
+            for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+                snapshot.insert(path.strip_prefix(root).unwrap().to_owned(), fs::read_to_string(&path).ok());
+                folders.extend(path.is_dir().then_some(path));
+            }
+        }
+        snapshot
+    }
+
+    fn visible(&self) -> Snapshot {
+        let is_hidden = |path: &Path| path.to_str().unwrap().contains("/.");
+        self.snapshot().into_iter().filter(|(path, _)| !is_hidden(path)).collect()
+    }
+
+    async fn commit(&self) -> Result<()> {
+        let committed = commit::commit_all(&self.t.connectors, job(1), &self.outputs).await;
+        committed.map_err(|failed| failed.error)?.clean_up().await;
+        Ok(())
+    }
+
+    /// Returns the messages of the undos that have failed.
+    async fn undo(&self) -> Vec<String> {
+        let mut messages = Vec::new();
+        for SinkOutput { sink, .. } in &self.outputs {
+            messages.extend(
+                commit::undo(&self.t.connectors, job(1), sink).await.err().map(|error| error.chain()),
+            );
+        }
+        messages
+    }
+
+    async fn run_undo_command(&self) {
+        for SinkOutput { sink, .. } in &self.outputs {
+            let table = self.t.connectors.file_systems().locate(&sink.table.options["path"]).unwrap();
+            undo_and_abort(&table, job(1)).await.unwrap();
+        }
+    }
+}
+
+/// Checks a statement, after which the tables have these files besides success files. A new file is given as
+/// `directory: rows`.
+async fn check(statement: Statement, files: &[&str]) {
+    let reference = Staged::new(statement).await;
+    reference.commit().await.unwrap();
+    let after = reference.snapshot();
+    assert_ne!(after, reference.before);
+    let data = after.iter().filter(|(path, _)| !path.ends_with("_SUCCESS")).filter_map(|(path, content)| {
+        let is_new = !reference.before.contains_key(path);
+        let new = format!("{}: {}", path.parent()?.display(), content.as_ref()?.trim());
+        Some(if is_new { new } else { path.display().to_string() })
+    });
+    assert_eq!(data.collect::<Vec<_>>(), files);
+    for fault in [Fault::Refused, Fault::AnswerLost, Fault::RefusedForGood, Fault::Outage] {
+        let mut step = 0;
+        while is_all_or_nothing(statement, fault, step, &after).await {
+            step += 1;
+        }
+        assert!(step > 20, "only {step} calls");
+    }
+    let mut step = 0;
+    while a_new_leader_finishes(statement, step, &after).await {
+        step += 1;
+    }
+}
+
+/// Returns `false` if the commit has no such step.
+async fn is_all_or_nothing(statement: Statement, fault: Fault, step: usize, after: &Snapshot) -> bool {
+    let staged = Staged::new(statement).await;
+    staged.disk.inject(fault, step);
+    let committed = staged.commit().await;
+    let left = if committed.is_err() { staged.undo().await } else { Vec::new() };
+    let Some(call) = staged.disk.heal() else { return false };
+    let case = format!("{fault:?} at step {step}, {call:?}: {committed:?}, {left:?}");
+    if committed.is_ok() {
+        assert_eq!(&staged.visible(), after, "{case}");
+        return true;
+    }
+    if left.is_empty() {
+        assert_eq!(staged.visible(), staged.before, "{case}");
+        assert!(staged.commit().await.is_err(), "a new leader must not report success after {case}");
+        for SinkOutput { sink, .. } in &staged.outputs {
+            commit::abort(&staged.t.connectors, job(1), sink).await.unwrap();
+        }
+    } else {
+        assert!(matches!(fault, Fault::RefusedForGood | Fault::Outage), "{case}");
+        let is_helpful =
+            |text: &String| text.contains("/replaced`") && text.contains("thalweg transactions undo");
+        assert!(left.iter().all(is_helpful), "{case}");
+        staged.run_undo_command().await;
+    }
+    assert_eq!(staged.snapshot(), staged.before, "{case}");
+    true
+}
+
+async fn a_new_leader_finishes(statement: Statement, step: usize, after: &Snapshot) -> bool {
+    let staged = Staged::new(statement).await;
+    staged.disk.inject(Fault::Outage, step);
+    drop(staged.commit().await);
+    let Some(call) = staged.disk.heal() else { return false };
+    staged.commit().await.unwrap_or_else(|error| panic!("after step {step}, {call:?}: {error}"));
+    assert_eq!(&staged.visible(), after, "after step {step}, {call:?}");
+    true
+}
+
+fn rows() -> Vec<RecordBatch> {
+    vec![batch(&[(7, Some("x")), (8, Some("z"))])]
+}
+
+/// Returns an overwrite of the table `u`, which has no partitions.
+fn overwrite_u(t: &Fixture) -> (SinkDescriptor, Vec<RecordBatch>) {
+    let mut sink = t.overwrite();
+    sink.table.partition_keys.clear();
+    sink.table.options.insert("path".to_owned(), t.path().with_file_name("u").display().to_string());
+    (sink, vec![batch(&[(9, Some("u"))])])
+}
+
+fn mutation(t: &Fixture, mutation: Mutation, texts: Vec<&str>) -> Vec<(SinkDescriptor, Vec<RecordBatch>)> {
+    let column: ArrayRef = Arc::new(StringArray::from(texts));
+    vec![(mutation.sink(t.table.clone()), vec![RecordBatch::try_from_iter([(ID_COLUMN, column)]).unwrap()])]
+}
+
+#[tokio::test]
+async fn insert_into() {
+    check(|t| vec![(t.sink(), rows())], &["t/b=x/1", "t/b=x/2", "t/b=x: 7", "t/b=y/3", "t/b=z: 8", "u/4"])
+        .await;
+}
+
+#[tokio::test]
+async fn overwrite_of_partitions() {
+    check(|t| vec![(t.overwrite(), rows())], &["t/b=x: 7", "t/b=y/3", "t/b=z: 8", "u/4"]).await;
+}
+
+#[tokio::test]
+async fn overwrite_of_a_static_partition_without_rows() {
+    let statement: Statement = |t| {
+        let static_partition = [("b".to_owned(), Some("x".to_owned()))].into();
+        vec![(SinkDescriptor { static_partition, ..t.overwrite() }, Vec::new())]
+    };
+    check(statement, &["t/b=y/3", "u/4"]).await;
+}
+
+#[tokio::test]
+async fn replace_of_a_table() {
+    let statement: Statement = |t| {
+        let mut sink = t.overwrite();
+        table_as::mark(&mut sink, None).unwrap();
+        vec![(sink, rows())]
+    };
+    check(statement, &["t/b=x: 7", "t/b=z: 8", "u/4"]).await;
+}
+
+#[tokio::test]
+async fn statement_set_on_two_tables() {
+    let statement: Statement = |t| vec![overwrite_u(t), (t.sink(), vec![batch(&[(7, Some("y"))])])];
+    check(statement, &["t/b=x/1", "t/b=x/2", "t/b=y/3", "t/b=y: 7", "u: 9,u"]).await;
+}
+
+#[tokio::test]
+async fn statement_set_on_one_table() {
+    let statement: Statement = |t| vec![(t.overwrite(), rows()), (t.sink(), vec![batch(&[(9, Some("x"))])])];
+    check(statement, &["t/b=x: 7", "t/b=x: 9", "t/b=y/3", "t/b=z: 8", "u/4"]).await;
+}
+
+#[tokio::test]
+async fn a_later_overwrite_in_a_statement_set_wins() {
+    let staged =
+        Staged::new(|t| vec![(t.sink(), rows()), (t.overwrite(), vec![batch(&[(9, Some("x"))])])]).await;
+    staged.commit().await.unwrap();
+    assert_eq!(staged.t.query("SELECT a FROM t WHERE b <> 'y' ORDER BY a").await.unwrap(), ["8", "9"]);
+}
+
+#[tokio::test]
+async fn truncate() {
+    check(|t| mutation(t, Mutation::Truncate, Vec::new()), &["u/4"]).await;
+}
+
+#[tokio::test]
+async fn drop_partitions() {
+    check(|t| mutation(t, Mutation::Delete, vec!["b=x", "b=y"]), &["u/4"]).await;
+}
+
+#[tokio::test]
+async fn add_partitions() {
+    let files = ["t/b=x/1", "t/b=x/2", "t/b=y/3", "u/4"];
+    check(|t| mutation(t, Mutation::AddPartitions, vec!["v", "w", "x"]), &files).await;
+}
+
+#[tokio::test]
+async fn the_commit_and_the_rollback_of_a_checkpoint_are_finished_by_a_retry() {
+    for step in 0.. {
+        let staged = Staged::new(|t| vec![(t.sink(), vec![batch(&[(7, Some("x")), (8, Some("y"))])])]).await;
+        let (connectors, SinkOutput { sink, committables }) = (&staged.t.connectors, &staged.outputs[0]);
+        staged.disk.inject(Fault::Outage, step);
+        let committed = commit::commit_checkpoint(connectors, sink, committables).await;
+        assert_eq!(committed.is_err(), staged.disk.heal().is_some());
+        commit::commit_checkpoint(connectors, sink, committables).await.unwrap();
+        assert_eq!(staged.visible().len(), staged.before.len() + 2);
+
+        staged.disk.inject(Fault::Outage, step);
+        let error = commit::roll_back(connectors, sink, committables).await.err();
+        assert_eq!(error.is_some(), staged.disk.heal().is_some());
+        let message = error.map(|error| error.chain()).unwrap_or_default();
+        for left in staged.visible().keys().filter(|path| !staged.before.contains_key(*path)) {
+            assert!(message.contains(left.to_str().unwrap()), "{message}");
+        }
+        commit::roll_back(connectors, sink, committables).await.unwrap();
+        assert_eq!(staged.visible(), staged.before);
+        if committed.is_ok() {
+            break;
+        }
+    }
+}

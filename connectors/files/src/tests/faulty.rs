@@ -1,0 +1,130 @@
+//! A local file system whose calls fail on demand.
+
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use object_store::ObjectStore;
+use thalweg_connector_core::{
+    error::{Error, Result},
+    storage::{BlockHosts, FileStatus, FileSystem, FileWriter, local::Local},
+};
+
+/// How the chosen call fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// It has no effect.
+    Refused,
+    /// It has its effect, and fails all the same.
+    AnswerLost,
+    /// It is refused, and so is every later call of its kind for its path.
+    RefusedForGood,
+    /// It is refused, and so are all later calls, as if the process had died.
+    Outage,
+}
+
+#[derive(Debug)]
+struct Injection {
+    fault: Fault,
+    calls_before: usize,
+    /// The kind and the path of the call that has failed.
+    failed: Option<(&'static str, String)>,
+}
+
+/// Like HDFS, it moves and writes many files with one call each.
+#[derive(Debug, Default)]
+pub struct Faulty {
+    local: Local,
+    injection: Mutex<Option<Injection>>,
+}
+
+impl Faulty {
+    /// Lets so many calls succeed, and the next one fail.
+    pub fn inject(&self, fault: Fault, calls_before: usize) {
+        *self.injection.lock().unwrap() = Some(Injection { fault, calls_before, failed: None });
+    }
+
+    /// Ends the fault. Returns the call that has failed first, if there were enough calls.
+    pub fn heal(&self) -> Option<(&'static str, String)> {
+        self.injection.lock().unwrap().take()?.failed
+    }
+
+    fn fault_of(&self, kind: &'static str, path: &str) -> Option<Fault> {
+        let mut injection = self.injection.lock().unwrap();
+        let Injection { fault, calls_before, failed } = injection.as_mut()?;
+        let call = (kind, path.to_owned());
+        let fails = match failed {
+            Some(first) => *fault == Fault::Outage || (*fault == Fault::RefusedForGood && *first == call),
+            None if *calls_before == 0 => failed.replace(call).is_none(),
+            None => {
+                *calls_before -= 1;
+                false
+            }
+        };
+        fails.then_some(*fault)
+    }
+
+    async fn call<T>(
+        &self,
+        kind: &'static str,
+        path: &str,
+        call: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let Some(fault) = self.fault_of(kind, path) else { return call.await };
+        if fault == Fault::AnswerLost {
+            drop(call.await);
+        }
+        Err(Error::Invalid(format!("injected fault in `{kind}`")))
+    }
+}
+
+#[async_trait]
+impl FileSystem for Faulty {
+    fn root(&self) -> &str {
+        self.local.root()
+    }
+
+    fn object_store(&self) -> Arc<dyn ObjectStore> {
+        self.local.object_store()
+    }
+
+    async fn status(&self, path: &str) -> Result<Option<FileStatus>> {
+        self.call("status", path, self.local.status(path)).await
+    }
+
+    async fn list(&self, folder: &str) -> Result<Vec<FileStatus>> {
+        self.call("list", folder, self.local.list(folder)).await
+    }
+
+    async fn create(&self, path: &str) -> Result<Box<dyn FileWriter>> {
+        self.call("create", path, self.local.create(path)).await
+    }
+
+    async fn create_dirs(&self, path: &str) -> Result<()> {
+        self.call("create_dirs", path, self.local.create_dirs(path)).await
+    }
+
+    async fn rename(&self, from: &str, to: &str) -> Result<()> {
+        self.call("rename", to, self.local.rename(from, to)).await
+    }
+
+    async fn delete(&self, path: &str) -> Result<()> {
+        self.call("delete", path, self.local.delete(path)).await
+    }
+
+    async fn delete_if_empty(&self, folder: &str) -> Result<()> {
+        self.call("delete_if_empty", folder, self.local.delete_if_empty(folder)).await
+    }
+
+    async fn check_writable(&self, folder: &str, leaving: &[String]) -> Result<()> {
+        self.call("check_writable", folder, self.local.check_writable(folder, leaving)).await
+    }
+
+    async fn read(&self, path: &str) -> Result<Bytes> {
+        self.call("read", path, self.local.read(path)).await
+    }
+
+    async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>> {
+        self.call("block_hosts", path, self.local.block_hosts(path)).await
+    }
+}

@@ -1,0 +1,195 @@
+//! Decides which of the statements that a failed run has finished its rerun repeats.
+//!
+//! A statement whose definition has changed runs again, with all that follow, because they may read its output.
+//! Of the statements before it, those run again that wrote to a table which has lost their output.
+
+use std::collections::BTreeSet;
+
+use super::{
+    run::{Fingerprint, StatementRecord},
+    statements::{JobStatement, Write},
+};
+
+/// What an attempt does with the job statements of its script.
+#[derive(Debug)]
+pub struct Repetition {
+    /// How many leading statements get no job.
+    pub skipped: usize,
+    /// The other statements, and whether each keeps its earlier output. The job of such a one has no tasks.
+    pub rest: Vec<(StatementRecord, bool)>,
+}
+
+/// A statement that the failed run has finished, and whose definition is the same.
+struct Finished<'a> {
+    statement: &'a JobStatement,
+    /// How many files it has written, and how many of them still exist.
+    files: Option<(u64, u64)>,
+}
+
+impl Repetition {
+    /// `existing` has, for each of `finished`, how many of its files still exist. `is_overtaken` is whether
+    /// another run of the schedule has executed since.
+    pub(super) fn of(
+        finished: &[StatementRecord],
+        existing: &[u64],
+        statements: &[JobStatement],
+        is_overtaken: bool,
+    ) -> Result<Repetition, String> {
+        // Older builds have kept the fingerprint of the text alone, or none.
+        let is_same = |(record, statement): &(&StatementRecord, &JobStatement)| {
+            [statement.definition, statement.text, Fingerprint::UNKNOWN].contains(&record.definition())
+        };
+        let unchanged = finished.iter().zip(statements).take_while(is_same).zip(existing);
+        let unchanged = Vec::from_iter(unchanged.map(|((record, statement), existing)| Finished {
+            statement,
+            files: record.files().map(|files| (files.count, *existing)),
+        }));
+        let repeated = repeated(&unchanged, &statements[unchanged.len()..], is_overtaken);
+        check_appends(&unchanged, &repeated)?;
+        let skipped = repeated.iter().take_while(|is_repeated| !**is_repeated).count();
+        let record = |(index, statement): (usize, &JobStatement)| match repeated.get(index) {
+            Some(false) => (finished[index].clone(), true),
+            _ => (StatementRecord::Plain(statement.definition), false),
+        };
+        Ok(Repetition { skipped, rest: statements.iter().enumerate().skip(skipped).map(record).collect() })
+    }
+}
+
+impl Finished<'_> {
+    fn write_to(&self, table: &str) -> Option<Write> {
+        self.statement.writes.iter().find(|(name, _)| name == table).map(|(_, write)| *write)
+    }
+
+    fn has_lost_files(&self) -> bool {
+        self.files.is_some_and(|(written, existing)| existing < written)
+    }
+}
+
+fn repeated(finished: &[Finished], remaining: &[JobStatement], is_overtaken: bool) -> Vec<bool> {
+    let mut repeated = vec![false; finished.len()];
+    let mut tables: BTreeSet<_> =
+        finished.iter().flat_map(|it| &it.statement.writes).map(|it| &it.0).collect();
+    loop {
+        let again = finished.iter().zip(&repeated).filter(|(_, is_repeated)| **is_repeated);
+        let running = Vec::from_iter(again.map(|(it, _)| it.statement).chain(remaining));
+        let first_repeated = repeated.iter().position(|is_repeated| *is_repeated).unwrap_or(usize::MAX);
+        let is_stale = |table: &&String| {
+            let writers =
+                finished.iter().enumerate().filter_map(|(index, it)| Some((index, it, it.write_to(table)?)));
+            let writers: Vec<_> = writers.collect();
+            let replaces = |write: Write| matches!(write, Write::Replace | Write::Recreate);
+            // Unless the script fills the table anew, only the statements since its last rewrite have files left.
+            let since = match replaces(writers[0].2) {
+                true => 0,
+                false => writers.iter().rposition(|(.., write)| *write != Write::Append).unwrap_or(0),
+            };
+            // The rows of a database cannot be checked, but the other run has replaced those of a staging table.
+            let was_staged_again = is_overtaken
+                && writers.iter().all(|(_, it, _)| it.files.is_none())
+                && writers.iter().any(|(.., write)| replaces(*write))
+                && running.iter().any(|statement| statement.names.contains(*table));
+            was_staged_again
+                || writers[since..].iter().any(|(_, it, _)| it.has_lost_files())
+                // A statement set writes several tables, and the DDL behind a repeated job may drop a table.
+                || writers.iter().any(|(index, _, write)| {
+                    repeated[*index] || (*write == Write::Recreate && *index > first_repeated)
+                })
+        };
+        let stale: Vec<_> = tables.iter().copied().filter(is_stale).collect();
+        if stale.is_empty() {
+            return repeated;
+        }
+        for (it, is_repeated) in finished.iter().zip(&mut repeated) {
+            *is_repeated |= stale.iter().any(|table| it.write_to(table).is_some());
+        }
+        tables.retain(|table| !stale.contains(table));
+    }
+}
+
+/// Fails if a statement would append rows beside those that remain of its first execution.
+fn check_appends(finished: &[Finished], repeated: &[bool]) -> Result<(), String> {
+    let mut replaced = BTreeSet::new();
+    for (it, _) in finished.iter().zip(repeated).filter(|(_, is_repeated)| **is_repeated) {
+        for (table, write) in &it.statement.writes {
+            match (write, it.files) {
+                (Write::Replace | Write::Recreate, _) => drop(replaced.insert(table)),
+                (Write::Append, Some((written, existing @ 1..))) if !replaced.contains(table) => {
+                    return Err(format!(
+                        "the failed run's output is incomplete, but repeating the statement on line {} would double \
+                         rows of `{table}`, because {existing} of its {written} files still exist: restore the \
+                         missing files, or delete that run's other rows from the table",
+                        it.statement.line
+                    ));
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schedules::{WrittenFiles, statements::tests::statements};
+
+    /// Returns the lines that a rerun executes after the last has failed. `files` has a character for each
+    /// other line: how many of its two files exist, or `-` if it wrote none.
+    fn lines(script: &str, files: &str, is_overtaken: bool) -> Result<Vec<u64>, String> {
+        let statements = statements(script);
+        let existing = Vec::from_iter(files.chars().map(|it| it.to_digit(10).map(u64::from)));
+        let record = |(statement, existing): (&JobStatement, &Option<u64>)| {
+            let files = existing.map(|_| WrittenFiles { job: String::new(), paths: Vec::new(), count: 2 });
+            StatementRecord::Plain(statement.definition).with(files)
+        };
+        let finished = Vec::from_iter(statements.iter().zip(&existing).map(record));
+        let existing = Vec::from_iter(existing.iter().map(|it| it.unwrap_or(0)));
+        let Repetition { skipped, rest } = Repetition::of(&finished, &existing, &statements, is_overtaken)?;
+        let executed = statements[skipped..].iter().zip(rest).filter(|(_, (_, is_kept))| !is_kept);
+        Ok(executed.map(|(statement, _)| statement.line).collect())
+    }
+
+    #[test]
+    fn a_table_that_has_lost_files_is_written_again_and_no_other_is() {
+        for (writes, files, expected) in [
+            ("INSERT OVERWRITE s SELECT 1;INSERT INTO log SELECT * FROM s", "22", &[3][..]),
+            ("INSERT OVERWRITE s SELECT 1;INSERT INTO log SELECT * FROM s", "12", &[1, 3]),
+            ("INSERT OVERWRITE s SELECT 1;INSERT INTO log SELECT * FROM s", "20", &[2, 3]),
+            ("TRUNCATE TABLE s;INSERT INTO s SELECT 1", "-2", &[3]),
+            ("TRUNCATE TABLE s;INSERT INTO s SELECT 1", "-1", &[1, 2, 3]),
+            ("INSERT INTO s SELECT 1;UPDATE s SET n = n + 1", "02", &[3]),
+            ("INSERT INTO s SELECT 1;UPDATE s SET n = n + 1", "00", &[1, 2, 3]),
+            ("INSERT OVERWRITE s SELECT 1;CREATE OR REPLACE TABLE u AS SELECT 1", "02", &[1, 2, 3]),
+            (
+                "BEGIN INSERT OVERWRITE s SELECT 1 INSERT OVERWRITE u SELECT 1 END;INSERT INTO u SELECT 2",
+                "12",
+                &[1, 2, 3],
+            ),
+        ] {
+            let script = format!("{writes};INSERT INTO t SELECT * FROM s");
+            assert_eq!(lines(&script, files, true).unwrap(), expected, "{writes} with {files}");
+        }
+    }
+
+    #[test]
+    fn a_staging_table_without_files_is_written_again_after_another_run() {
+        for (stage, files, overtaken) in [
+            ("INSERT OVERWRITE staged SELECT 1", "--", &[2, 4][..]),
+            ("TRUNCATE TABLE staged;INSERT INTO staged SELECT 1", "---", &[2, 3, 5]),
+            ("INSERT INTO other SELECT REPLACE(staged, 'a', 'b')", "--", &[4]),
+            ("INSERT OVERWRITE other SELECT 'staged'", "--", &[4]),
+        ] {
+            let script = format!(
+                "CREATE VIEW v AS SELECT * FROM staged;{stage};INSERT INTO log SELECT 1;INSERT INTO t SELECT * FROM v"
+            );
+            assert_eq!(lines(&script, files, true).unwrap(), overtaken, "{stage}");
+            assert_eq!(lines(&script, files, false).unwrap(), overtaken[overtaken.len() - 1..], "{stage}");
+        }
+    }
+
+    #[test]
+    fn an_append_whose_files_partly_exist_is_refused() {
+        let error = lines("INSERT INTO log SELECT 1;INSERT INTO t SELECT 1", "1", false).unwrap_err();
+        assert!(error.contains("line 1 would double rows of `log`, because 1 of its 2 files"), "{error}");
+    }
+}
