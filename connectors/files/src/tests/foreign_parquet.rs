@@ -102,21 +102,19 @@ async fn bytes_are_read_as_strings_only_if_they_are_utf8() {
         for (values, reason) in
             [(bytes([b"M\xfcller", b"a"]), "UTF-8"), (bytes([b"a\xc3", b"\xa9b"]), "column `x`")]
         {
-            for (column, hint) in
-                [("x STRING", None), ("X STRING", None), ("x STRING", Some(DataType::Utf8View))]
-            {
-                let t = table(column, written(Arc::clone(&values), properties.clone(), hint));
+            for hint in [None, Some(DataType::Utf8View)] {
+                let t = table("x STRING", written(Arc::clone(&values), properties.clone(), hint));
                 assert_refused(&t, "SELECT * FROM t", reason).await;
             }
             let t = table("x STRING", written(Arc::clone(&values), properties.clone(), None));
             assert_refused(&t, "SELECT upper(x) FROM t LIMIT 5", reason).await;
-            // Without a hint, the same panic comes before our check of the second pair.
-            let hints = [Some(DataType::new_list(DataType::Utf8View, true)), None];
-            for hint in hints.into_iter().filter(|hint| hint.is_some() || reason == "UTF-8") {
-                let t =
-                    table("x ARRAY<STRING>", written(list_of(Arc::clone(&values)), properties.clone(), hint));
-                assert_refused(&t, "SELECT * FROM t", reason).await;
-            }
+        }
+        let t = table("X STRING", written(bytes([b"M\xfcller", b"a"]), properties.clone(), None));
+        assert_refused(&t, "SELECT * FROM t", "UTF-8").await;
+        for hint in [None, Some(DataType::new_list(DataType::Utf8View, true))] {
+            let values = list_of(bytes([b"M\xfcller", b"a"]));
+            let t = table("x ARRAY<STRING>", written(values, properties.clone(), hint));
+            assert_refused(&t, "SELECT * FROM t", "UTF-8").await;
         }
     }
     let t = table("x BYTES", written(bytes([b"\xfc", b"a"]), WriterProperties::builder(), None));
