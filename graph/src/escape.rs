@@ -8,12 +8,12 @@ pub fn line(text: &str) -> Cow<'_, str> {
     escape(text, |_| false)
 }
 
-/// Like [`line`], but keeps line breaks.
+/// Like [`line()`], but keeps line breaks.
 pub fn lines(text: &str) -> Cow<'_, str> {
     escape(text, |rest| rest.starts_with('\n') || rest.starts_with("\r\n"))
 }
 
-/// Like [`line`], but keeps a line break before an indented line or the headline of a failed check. Such a line
+/// Like [`line()`], but keeps a line break before an indented line or the headline of a failed check. Such a line
 /// continues the message, and cannot be taken for another message.
 pub fn message(text: &str) -> Cow<'_, str> {
     escape(text, |rest| rest.starts_with("\n  ") || rest.starts_with("\ncheck `"))
