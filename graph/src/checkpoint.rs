@@ -189,8 +189,8 @@ pub struct Manifest {
 
 impl Manifest {
     /// The format version that this build writes. Version 1 lacks `sinks`; version 2 lacks sink state;
-    /// version 4 lacks `meanings`.
-    pub const VERSION: u32 = 5;
+    /// version 4 lacks `meanings`; version 5 has less state for sums of floats.
+    pub const VERSION: u32 = 6;
 
     /// The last version whose state needs `table.exec.legacy-state`. Jobs with that option still write it.
     pub const LEGACY_STATE_VERSION: u32 = 3;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use datafusion::{
     arrow::{compute::SortOptions, datatypes::Schema},
     common::{
-        JoinSide, NullEquality, Result,
+        JoinSide, JoinType, NullEquality, Result,
         tree_node::{Transformed, TransformedResult, TreeNode},
     },
     config::ConfigOptions,
@@ -26,7 +26,7 @@ use datafusion::{
     },
 };
 
-use super::unmatched_build_rows::emits_unmatched_build_rows;
+use super::{guards::hide_properties, unmatched_build_rows::emits_unmatched_build_rows};
 use crate::hinted::{HintedExec, JoinStrategy, JoinStrategyHint};
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -126,15 +126,22 @@ fn apply_to_hash_join(join: &HashJoinExec, side: JoinSide, strategy: JoinStrateg
 
 /// Builds a sort-merge join with the same condition and output as `join`.
 fn sort_merge(join: &HashJoinExec) -> Result<Plan> {
-    let merged: Plan = Arc::new(SortMergeJoinExec::try_new(
+    let mut merged: Plan = Arc::new(SortMergeJoinExec::try_new(
         Arc::clone(join.left()),
         Arc::clone(join.right()),
         join.on().to_vec(),
-        join.filter().cloned(),
+        join.filter().map(left_columns_first).transpose()?,
         *join.join_type(),
         vec![SortOptions::default(); join.on().len()],
         join.null_equality(),
     )?);
+    // DataFusion pushes a projection below a merge without renumbering the columns of the join's condition,
+    // and as if the output had the columns of both inputs.
+    let has_both_inputs =
+        matches!(join.join_type(), JoinType::Inner | JoinType::Left | JoinType::Right | JoinType::Full);
+    if join.filter().is_some() || !has_both_inputs {
+        merged = hide_properties(merged)?;
+    }
     let Some(kept) = &join.projection else { return Ok(merged) };
     let schema = merged.schema();
     let columns = kept.iter().map(|position| {
@@ -142,6 +149,17 @@ fn sort_merge(join: &HashJoinExec) -> Result<Plan> {
         (Arc::new(Column::new(name, *position)) as _, name.clone())
     });
     Ok(Arc::new(ProjectionExec::try_new(columns.collect::<Vec<_>>(), merged)?))
+}
+
+/// DataFusion's merge gives a condition the left input's columns first, whichever order the condition has.
+fn left_columns_first(filter: &JoinFilter) -> Result<JoinFilter> {
+    let columns = filter.column_indices();
+    let mut order: Vec<usize> = (0..columns.len()).collect();
+    order.sort_by_key(|at| columns[*at].side != JoinSide::Left);
+    let condition =
+        remap_columns(filter.expression(), |old| order.iter().position(|at| *at == old).unwrap_or(old))?;
+    let columns = order.iter().map(|at| columns[*at].clone()).collect();
+    Ok(JoinFilter::new(condition, columns, Arc::new(filter.schema().project(&order)?)))
 }
 
 fn with_build_side(join: &HashJoinExec, swap: bool, mode: PartitionMode) -> Result<Plan> {

@@ -48,6 +48,10 @@ pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<Schem
         }
         let own = match (function.fun().name(), argument) {
             ("count", _) => vec![DataType::Int64],
+            // The sum, the count, the rounding error, and the counts of the two infinities.
+            ("sum", Some(DataType::Float64)) if updating => {
+                vec![DataType::Float64, DataType::Int64, DataType::Float64, DataType::Int64, DataType::Int64]
+            }
             ("sum", Some(argument @ (DataType::Int64 | DataType::Float64))) => {
                 vec![argument, DataType::Int64]
             }

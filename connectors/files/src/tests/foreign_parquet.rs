@@ -98,23 +98,20 @@ async fn bytes_are_read_as_strings_only_if_they_are_utf8() {
         let t = table("x STRING", written(bytes(["é".as_bytes(), b"a"]), properties.clone(), None));
         assert_rows(&t, "SELECT upper(x) FROM t WHERE x > 'b'", "É").await;
         // The second pair is valid if it is joined.
-        // Its error gives no reason in a debug build, where the library panics while the damage is located.
-        for (values, reason) in
-            [(bytes([b"M\xfcller", b"a"]), "UTF-8"), (bytes([b"a\xc3", b"\xa9b"]), "column `x`")]
-        {
-            for hint in [None, Some(DataType::Utf8View)] {
-                let t = table("x STRING", written(Arc::clone(&values), properties.clone(), hint));
-                assert_refused(&t, "SELECT * FROM t", reason).await;
+        for values in [bytes([b"M\xfcller", b"a"]), bytes([b"a\xc3", b"\xa9b"])] {
+            for (column, hint) in
+                [("x STRING", None), ("X STRING", None), ("x STRING", Some(DataType::Utf8View))]
+            {
+                let t = table(column, written(Arc::clone(&values), properties.clone(), hint));
+                assert_refused(&t, "SELECT * FROM t", "UTF-8").await;
             }
             let t = table("x STRING", written(Arc::clone(&values), properties.clone(), None));
-            assert_refused(&t, "SELECT upper(x) FROM t LIMIT 5", reason).await;
-        }
-        let t = table("X STRING", written(bytes([b"M\xfcller", b"a"]), properties.clone(), None));
-        assert_refused(&t, "SELECT * FROM t", "UTF-8").await;
-        for hint in [None, Some(DataType::new_list(DataType::Utf8View, true))] {
-            let values = list_of(bytes([b"M\xfcller", b"a"]));
-            let t = table("x ARRAY<STRING>", written(values, properties.clone(), hint));
-            assert_refused(&t, "SELECT * FROM t", "UTF-8").await;
+            assert_refused(&t, "SELECT upper(x) FROM t LIMIT 5", "UTF-8").await;
+            for hint in [Some(DataType::new_list(DataType::Utf8View, true)), None] {
+                let t =
+                    table("x ARRAY<STRING>", written(list_of(Arc::clone(&values)), properties.clone(), hint));
+                assert_refused(&t, "SELECT * FROM t", "UTF-8").await;
+            }
         }
     }
     let t = table("x BYTES", written(bytes([b"\xfc", b"a"]), WriterProperties::builder(), None));

@@ -212,12 +212,16 @@ impl AsyncFileReader for Reader {
             // Planning checks only a sample of the files.
             schema::check_columns(&self.url, &stored, table, wanted)
                 .map_err(|error| ParquetError::External(error.into()))?;
+            let annotated = text_columns::annotated(file.schema_descr(), table)?;
+            let stored = match &annotated {
+                Some(annotated) => parquet_to_arrow_schema(annotated, file.key_value_metadata())?,
+                None => stored,
+            };
             let keys = [
                 adapter::footer_key(time.of_file(&footer)),
                 delta_strings::footer_key(&footer),
                 read_types::footer_key(&footer, &stored, wanted),
             ];
-            let annotated = text_columns::annotated(file.schema_descr(), table)?;
             let footer = amend::footer(offsets::vetted(bounds::vetted(footer)?)?, annotated, Vec::new());
             let footer = int96::as_bytes(footer, keys.into_iter().flatten().collect());
             self.chunks = Some(Chunks::new(Arc::clone(&footer)));

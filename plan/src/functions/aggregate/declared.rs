@@ -17,7 +17,7 @@ use datafusion::{
     },
 };
 
-use super::sliding_distinct::SlidingDistinct;
+use super::{float_frame, sliding_distinct::SlidingDistinct};
 use crate::functions::{argument::type_name, builtin::Typing};
 
 /// An aggregate function with Flink's typing rules. It either delegates to another aggregate (see `run_by`)
@@ -160,8 +160,13 @@ impl AggregateUDFImpl for Declared {
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         let is_distinct = args.is_distinct;
-        let all =
-            self.delegate()?.create_sliding_accumulator(AccumulatorArgs { is_distinct: false, ..args })?;
+        let takes_floats = args.expr_fields.first().is_some_and(|it| *it.data_type() == DataType::Float64);
+        let all = match float_frame::accumulator(self.name) {
+            Some(of_floats) if takes_floats => of_floats,
+            _ => {
+                self.delegate()?.create_sliding_accumulator(AccumulatorArgs { is_distinct: false, ..args })?
+            }
+        };
         Ok(if is_distinct { Box::new(SlidingDistinct::new(all)) } else { all })
     }
 

@@ -13,6 +13,7 @@
 mod sum;
 pub mod min_max;
 mod sliding_distinct;
+mod float_frame;
 mod declared;
 mod percentile;
 mod quartiles;
@@ -36,6 +37,7 @@ use datafusion::{
 
 pub use declared::Declared;
 pub use finish::functions as finishing_functions;
+pub use float_frame::FloatFrame;
 pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;

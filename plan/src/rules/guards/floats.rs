@@ -47,6 +47,11 @@ pub fn canonical_operands(plan: LogicalPlan) -> Result<LogicalPlan> {
     plan.transform_up(|node| convert(node, CanonicalFloats::Operands)).data()
 }
 
+/// Converts the keys of a window, sort or join that a streaming operator runs as a DataFusion plan.
+pub fn canonical_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
+    convert(plan, CanonicalFloats::All).data()
+}
+
 fn convert(plan: LogicalPlan, scope: CanonicalFloats) -> Result<Transformed<LogicalPlan>> {
     let schema = match &plan {
         LogicalPlan::TableScan(scan) => {

@@ -115,7 +115,9 @@ fn is_misjudged(node: &Plan, is_sorted_later: bool) -> bool {
         return appends_order || is_sorted_later && has_constant(join.right());
     }
     // A sort below an `OFFSET` would fetch too few rows.
-    is_sorted_later && node.downcast_ref::<GlobalLimitExec>().is_some_and(|limit| limit.skip() > 0)
+    let has_offset = node.downcast_ref::<GlobalLimitExec>().is_some_and(|limit| limit.skip() > 0);
+    // A sort below a union omits keys that repeat another, but the union forgets that they are equal.
+    is_sorted_later && (has_offset || node.is::<UnionExec>())
 }
 
 /// The sorts that operators require are not in the plan yet, so its properties cannot tell.

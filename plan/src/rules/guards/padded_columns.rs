@@ -51,7 +51,7 @@ impl PhysicalOptimizerRule for PaddedColumns {
 }
 
 /// Wraps a plan in a union of one, which passes batches through and claims nothing about them.
-pub(super) fn hide_properties(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn hide_properties(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let schema = plan.schema();
     Ok(Arc::new(PartitionwiseUnionExec::try_new(vec![plan], schema)?))
 }

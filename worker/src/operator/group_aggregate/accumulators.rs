@@ -81,6 +81,11 @@ pub trait Accumulators: Send {
     /// Returns the types of the state columns.
     fn state_types(&self) -> Vec<DataType>;
 
+    /// Returns how many of the last state columns checkpoints of version 5 and lower lack. These start at zero.
+    fn added_state_columns(&self) -> usize {
+        0
+    }
+
     /// Returns the state columns of `groups`, leaving the state intact.
     fn states(&mut self, groups: &[u32]) -> Result<Vec<ArrayRef>>;
 
@@ -132,4 +137,9 @@ pub fn gather<T: Copy>(values: &[T], positions: &[u32]) -> Vec<T> {
 /// Iterates over the per-value counts of the aggregates that have them.
 pub fn entries_of(values: &mut [Box<dyn Accumulators>]) -> impl Iterator<Item = &mut Entries> {
     values.iter_mut().filter_map(|values| values.entries())
+}
+
+/// Returns the number of state columns of all `aggregates`.
+pub fn state_columns(aggregates: &[Box<dyn Accumulators>]) -> usize {
+    aggregates.iter().map(|aggregate| aggregate.state_types().len()).sum()
 }

@@ -10,30 +10,51 @@ use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr}
 
 use super::{
     accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
-    extreme::MinMax, extreme_text::TextMinMax, ordered::RetractableMinMax, replayed::ReplayedAggregate,
-    sum::Sum,
+    extreme::MinMax, extreme_text::TextMinMax, float_sum::FloatSum, ordered::RetractableMinMax,
+    replayed::ReplayedAggregate, sum::Sum,
 };
+use crate::operator::window_aggregate::Kernel;
 
-/// Creates the accumulators for the operator's aggregate at index `at`. `types` are the argument types, and
-/// `updating` is true if the input has retractions.
-pub fn create_accumulators(
+/// Which rows an aggregation's input can retract.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retractions {
+    None,
+    /// Those that the accumulators have seen.
+    OfOwnRows,
+    /// Also those of earlier mini-batches.
+    OfAnyRows,
+}
+
+/// Creates the accumulators of each of the kernel's aggregates.
+pub fn create_accumulators(kernel: &Kernel, retractions: Retractions) -> Result<Vec<Box<dyn Accumulators>>> {
+    let functions = kernel.functions().iter().enumerate();
+    functions
+        .map(|(at, function)| {
+            create(function, &kernel.argument_types(at)?, at, kernel.key_schema(), retractions)
+        })
+        .collect()
+}
+
+fn create(
     function: &Arc<AggregateFunctionExpr>,
     types: &[DataType],
     at: usize,
     keys: &Schema,
-    updating: bool,
+    retractions: Retractions,
 ) -> Result<Box<dyn Accumulators>> {
+    let updating = retractions != Retractions::None;
     // State table 0 holds the groups.
     let entries = || Entries::new(at as u16 + 1, keys, types);
     let name = function.fun().name();
     let columnar: Option<Box<dyn Accumulators>> = match (name, types.first()) {
         ("count", _) => Some(Box::new(Count::default())),
-        ("sum", Some(DataType::Int64)) => Some(Box::new(Sum::<Int64Type>::new(DataType::Int64, updating))),
-        ("sum", Some(DataType::Float64)) => {
-            Some(Box::new(Sum::<Float64Type>::new(DataType::Float64, updating)))
+        ("sum", Some(DataType::Int64)) => Some(Box::new(Sum::<Int64Type>::new(DataType::Int64))),
+        ("sum", Some(DataType::Float64)) if updating => {
+            Some(Box::new(FloatSum::new(retractions == Retractions::OfOwnRows)))
         }
+        ("sum", Some(DataType::Float64)) => Some(Box::new(Sum::<Float64Type>::new(DataType::Float64))),
         ("sum", Some(DataType::Decimal128(..))) => {
-            Some(Box::new(Sum::<Decimal128Type>::new(function.field().data_type().clone(), updating)))
+            Some(Box::new(Sum::<Decimal128Type>::new(function.field().data_type().clone())))
         }
         ("min" | "max", Some(data_type)) if updating => {
             Some(Box::new(RetractableMinMax::new(entries()?, data_type.clone(), name == "max")?))

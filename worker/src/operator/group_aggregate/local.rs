@@ -11,8 +11,8 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use thalweg_plan::stream::MiniBatch;
 
 use super::{
-    accumulators::{Accumulators, Rows, gather},
-    factory::create_accumulators,
+    accumulators::{Accumulators, Rows, gather, state_columns},
+    factory::{Retractions, create_accumulators},
 };
 use crate::{
     operator::{
@@ -52,17 +52,10 @@ impl LocalGroupAggregate {
         memory: MemoryReservation,
     ) -> Result<Self> {
         let key_schema = Arc::clone(kernel.key_schema());
-        let mut aggregates = Vec::with_capacity(kernel.functions().len());
-        for (at, function) in kernel.functions().iter().enumerate() {
-            // `updating` is false because a mini-batch can retract rows of an earlier one. A sum must then
-            // survive a count of zero: retracting 3 and inserting 5 leaves 2.
-            aggregates.push(create_accumulators(
-                function,
-                &kernel.argument_types(at)?,
-                at,
-                &key_schema,
-                false,
-            )?);
+        let mut aggregates = create_accumulators(&kernel, Retractions::None)?;
+        // Only sums of floats have other state with retractions, and only if the plan has columns for that state.
+        if key_schema.fields().len() + 1 + state_columns(&aggregates) < schema.fields().len() {
+            aggregates = create_accumulators(&kernel, Retractions::OfAnyRows)?;
         }
         Ok(Self {
             kernel,

@@ -8,10 +8,12 @@
 //!   and `factory` chooses among them.
 //! - `entries` counts individual values, for `DISTINCT` and for `MIN` and `MAX` with retractions.
 //! - `spill` moves groups between memory and `disk_state`, and their entries to `spilled_entries`.
+//! - `upgrade` reads the state of earlier releases.
 
 mod accumulators;
 mod count;
 mod sum;
+mod float_sum;
 mod extreme;
 mod extreme_text;
 mod spilled_entries;
@@ -25,6 +27,7 @@ mod disk_state;
 mod local;
 mod operator;
 mod spill;
+mod upgrade;
 #[cfg(test)]
 mod tests;
 

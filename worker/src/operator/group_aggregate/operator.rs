@@ -16,7 +16,7 @@ use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 use super::{
     accumulators::{Accumulators, Rows, entries_of},
     disk_state::SpilledGroups,
-    factory::create_accumulators,
+    factory::{Retractions, create_accumulators},
 };
 use crate::{
     operator::{
@@ -25,8 +25,8 @@ use crate::{
         window_aggregate::Kernel,
     },
     state::{
-        Restored, Snapshot, check_schema, id_set::IdSet, key_table::KeyTable, overflow::Overflow,
-        state_log::StateLog, ttl::StateTtl,
+        Restored, Snapshot, id_set::IdSet, key_table::KeyTable, overflow::Overflow, state_log::StateLog,
+        ttl::StateTtl,
     },
     watermark::Watermark,
 };
@@ -110,10 +110,8 @@ impl GroupAggregate {
     ) -> Result<Self> {
         let keys = Arc::clone(kernel.key_schema());
         let (InputKind::Rows { updating } | InputKind::Partials { updating }) = arriving;
-        let mut aggregates = Vec::with_capacity(kernel.functions().len());
-        for (at, function) in kernel.functions().iter().enumerate() {
-            aggregates.push(create_accumulators(function, &kernel.argument_types(at)?, at, &keys, updating)?);
-        }
+        let retractions = if updating { Retractions::OfOwnRows } else { Retractions::None };
+        let mut aggregates = create_accumulators(&kernel, retractions)?;
         let has_entries = entries_of(&mut aggregates).next().is_some();
         let mut fields: Vec<Arc<Field>> = keys.fields().to_vec();
         let types = [DataType::Int64]
@@ -184,7 +182,7 @@ impl GroupAggregate {
                 filters: input.filters,
             });
         }
-        let rows = check_schema(batch, &self.state_schema)?;
+        let rows = self.upgraded(batch)?;
         let (keys, states) = rows.columns().split_at(self.kernel.key_schema().fields().len());
         let mut at = 1;
         let columns = self.aggregates.iter().map(|aggregate| {
@@ -481,7 +479,7 @@ impl Operator for GroupAggregate {
         let (groups, entries): (Vec<_>, Vec<_>) =
             restored.chunks.into_iter().partition(|chunk| chunk.table == GROUPS);
         for chunk in groups {
-            let rows = check_schema(&chunk.rows, &self.state_schema)?;
+            let rows = self.upgraded(&chunk.rows)?;
             let (keys, states) = rows.columns().split_at(self.kernel.key_schema().fields().len());
             let groups = self.restore_groups(keys, states, rows.num_rows())?;
             self.started = true;

@@ -102,27 +102,19 @@ type Total<T> = <<T as Summand>::Total as ArrowPrimitiveType>::Native;
 pub struct Sum<T: Summand> {
     /// The type of the result.
     data_type: DataType,
-    /// Whether to reset a total when all its values have been retracted.
-    retracts: bool,
     totals: Vec<Total<T>>,
     counts: Vec<i64>,
 }
 
 impl<T: Summand> Sum<T> {
-    /// Creates empty state. Set `retracts` if the input retracts values that this accumulator has seen.
-    pub fn new(data_type: DataType, retracts: bool) -> Self {
-        Self { data_type, retracts, totals: Vec::new(), counts: Vec::new() }
+    /// Creates empty state for results of `data_type`.
+    pub fn new(data_type: DataType) -> Self {
+        Self { data_type, totals: Vec::new(), counts: Vec::new() }
     }
-}
 
-impl<T: Summand> Sum<T> {
     fn add(&mut self, group: usize, total: Total<T>, count: i64) {
         self.totals[group] = T::plus(self.totals[group], total);
         self.counts[group] += count;
-        if self.retracts && self.counts[group] == 0 {
-            // Discard the floating-point error left by the retracted values.
-            self.totals[group] = Total::<T>::default();
-        }
     }
 }
 

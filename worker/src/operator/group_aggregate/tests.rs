@@ -3,8 +3,8 @@
 use std::{cell::Cell, collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use arrow::{
-    array::AsArray as _,
-    datatypes::{DataType, Field, Int64Type, Schema},
+    array::{ArrayRef, AsArray as _, Float64Array, Int64Array, RecordBatch},
+    datatypes::{DataType, Field, Float64Type, Int64Type, Schema, SchemaRef},
 };
 use datafusion::{
     execution::memory_pool::{MemoryPool, MemoryReservation},
@@ -39,7 +39,7 @@ use crate::{
         traits::{Element, Next, Operator, Side},
         window_aggregate::Kernel,
     },
-    state::{Snapshot, ttl::StateTtl},
+    state::{Restored, Snapshot, StateChunk, ttl::StateTtl},
     watermark::Watermark,
 };
 
@@ -421,4 +421,54 @@ fn idle_groups_expire() {
         expected.extend(second);
         assert_eq!(run.total, expected, "overflow: {checks:?}, changed at {changes_ms}");
     }
+}
+
+/// Creates `SUM(v), COUNT(v)` of floats by `k`.
+fn float_sum(updating: bool) -> GroupAggregate {
+    let rows = float_schema(&["k", "v"], false);
+    let function = |udaf, name| {
+        let builder = AggregateExprBuilder::new(udaf, vec![col("v", &rows).unwrap()]);
+        Arc::new(builder.schema(rows.clone()).alias(name).build().unwrap())
+    };
+    let plan = AggregateExec::try_new(
+        AggregateMode::Single,
+        PhysicalGroupBy::new_single(vec![(col("k", &rows).unwrap(), "k".to_owned())]),
+        vec![function(sum_udaf(), "sum"), function(count_udaf(), "count")],
+        vec![None; 2],
+        Arc::new(EmptyExec::new(rows.clone())),
+        rows.clone(),
+    );
+    let kernel = Kernel::of(&(Arc::new(plan.unwrap()) as Arc<dyn ExecutionPlan>)).unwrap();
+    let output = float_schema(&["k", "v", "count"], true);
+    GroupAggregate::new(kernel, InputKind::Rows { updating }, output, KEY_GROUPS, memory()).unwrap()
+}
+
+/// Returns a schema in which `v` is a float.
+fn float_schema(names: &[&str], updating: bool) -> SchemaRef {
+    let integers = schema(names, updating);
+    let mut fields = integers.fields().to_vec();
+    fields[1] = Arc::new(Field::new("v", DataType::Float64, true));
+    Arc::new(Schema::new(fields))
+}
+
+#[test]
+fn a_sum_of_floats_restores_the_state_of_checkpoint_version_5() {
+    let (mut old, mut new) = (float_sum(false), float_sum(true));
+    // Without retractions, the state still has the columns of that version.
+    let columns: Vec<ArrayRef> = vec![
+        Arc::new(Int64Array::from(vec![7])),
+        Arc::new(Int64Array::from(vec![3])),
+        Arc::new(Float64Array::from(vec![2.5])),
+        Arc::new(Int64Array::from(vec![2])),
+        Arc::new(Int64Array::from(vec![2])),
+    ];
+    let rows = RecordBatch::try_new(Arc::clone(&old.state_schema), columns).unwrap();
+    for aggregate in [&mut old, &mut new] {
+        let chunks = vec![StateChunk::new(0, rows.clone(), vec![Default::default()])];
+        aggregate.restore(Restored { chunks, ..Restored::default() }).unwrap();
+        let results: Vec<_> = aggregate.aggregates.iter_mut().map(|it| it.results(&[0]).unwrap()).collect();
+        assert_eq!(results[0].as_primitive::<Float64Type>().values(), &[2.5]);
+        assert_eq!(results[1].as_primitive::<Int64Type>().values(), &[2]);
+    }
+    assert_eq!(new.state_schema.fields().len(), 8);
 }

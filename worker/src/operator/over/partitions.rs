@@ -18,7 +18,7 @@ use super::{
     frame_rows::{Dropped, FrameRows},
     picks::{Pick, Picks},
     running::{Accumulators, Running, Slide},
-    totals::{Counts, Sums},
+    totals::{Counts, FloatSums, Sums},
 };
 use crate::{evaluate::times::times, operator::session::Keys};
 
@@ -183,6 +183,7 @@ fn running(function: &Function, arguments: &[FieldRef]) -> Result<Box<dyn Runnin
         _ if function.aggregate.is_distinct() => Box::new(Accumulators::new(function)),
         ("count", [_], _) => Box::new(Counts::default()),
         ("sum", [DataType::Int64], _) => Box::new(Sums::<Int64Type>::new(result)),
+        ("sum", [DataType::Float64], frame) if frame.is_bounded() => Box::new(FloatSums::default()),
         ("sum", [DataType::Float64], _) => Box::new(Sums::<Float64Type>::new(result)),
         ("sum", [DataType::Decimal128(..=SAFE_PRECISION, _)], _) => {
             Box::new(Sums::<Decimal128Type>::new(result))

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use arrow::{
     array::{
-        Array as _, ArrayRef, ArrowNativeTypeOp as _, ArrowPrimitiveType, AsArray as _, Int64Array,
-        PrimitiveArray,
+        Array as _, ArrayRef, ArrowNativeTypeOp as _, ArrowPrimitiveType, AsArray as _, Float64Array,
+        Int64Array, PrimitiveArray,
     },
     buffer::NullBuffer,
-    datatypes::{DataType, Int64Type},
+    datatypes::{DataType, Float64Type, Int64Type},
 };
-use datafusion::error::Result;
+use datafusion::{common::internal_err, error::Result};
+use thalweg_plan::functions::aggregate::FloatFrame;
 
 use super::running::{Running, Slide};
 
@@ -75,7 +76,6 @@ impl<T: ArrowPrimitiveType> Running for Sums<T> {
                 (*sum, *count) = (sum.sub_wrapping(dropped.value(row)), *count - 1);
             }
             if let Some(added) = added {
-                // Starting afresh discards the rounding errors of the values that dropped out.
                 *sum = if *count == 0 { added } else { sum.add_wrapping(added) };
                 *count += 1;
             }
@@ -94,5 +94,36 @@ impl<T: ArrowPrimitiveType> Running for Sums<T> {
             self.keys[*key] = sum.map(|sum| (sum, 1)).unwrap_or_default();
         }
         Ok(())
+    }
+}
+
+/// The sum of the floats in each key's bounded frame.
+#[derive(Default)]
+pub struct FloatSums(Vec<FloatFrame<f64>>);
+
+impl Running for FloatSums {
+    fn resize(&mut self, keys: usize) {
+        self.0.resize_with(keys, FloatFrame::default);
+    }
+
+    fn slide(&mut self, slide: &Slide<'_>) -> Result<ArrayRef> {
+        let dropped = slide.dropped[0].as_primitive::<Float64Type>();
+        let sums = slide.added[0].as_primitive::<Float64Type>().iter().enumerate().map(|(row, added)| {
+            let frame = &mut self.0[slide.keys[row]];
+            for row in slide.dropped_by(row).filter(|row| dropped.is_valid(*row)) {
+                frame.remove(dropped.value(row));
+            }
+            added.into_iter().for_each(|value| frame.push(value));
+            frame.aggregate()
+        });
+        Ok(Arc::new(sums.collect::<Float64Array>()))
+    }
+
+    fn state(&mut self, _: &[usize]) -> Result<Vec<ArrayRef>> {
+        internal_err!("a bounded frame is rebuilt from its rows")
+    }
+
+    fn restore(&mut self, _: &[usize], _: &[ArrayRef]) -> Result<()> {
+        internal_err!("a bounded frame is rebuilt from its rows")
     }
 }
