@@ -37,6 +37,8 @@ pub mod versions {
 pub mod mutation;
 #[path = "../../../plan/src/check.rs"]
 pub mod check;
+#[path = "../../../plan/src/table_as.rs"]
+pub mod table_as;
 #[path = "../../../sql/src/catalog/mod.rs"]
 pub mod catalog;
 #[path = "../../../sql/src/parser/mod.rs"]
@@ -87,6 +89,8 @@ pub mod job_master {
 }
 #[path = "../../../scheduler/src/catalogs/mod.rs"]
 pub mod catalogs;
+#[path = "../../../scheduler/src/planner.rs"]
+pub mod planner;
 #[path = "../../../scheduler/src/schedules/mod.rs"]
 pub mod schedules;
 #[path = "../../../scheduler/src/quorum"]
