@@ -4,9 +4,10 @@ use std::{borrow::Cow, ops::Range};
 
 /// An option is secret if its name contains one of these.
 #[rustfmt::skip]
-const WORDS: [&str; 16] = [
+const WORDS: [&str; 20] = [
     "password", "passwd", "passphrase", "secret", "token", "credential", "jaas", "apikey", "api-key", "api.key",
-    "api_key", "access-key", "access.key", "account.key", "user-info", "user.info",
+    "api_key", "access-key", "access.key", "account.key", "user-info", "user.info", "keystore.key", "private-key",
+    "private.key", "private_key",
 ];
 
 /// Returns whether an option's value must not be shown, or stored where others can read it.
@@ -237,6 +238,7 @@ mod tests {
     fn secrets_are_found_in_malformed_sql() {
         for (sql, secret) in [
             ("WITH ('password' = 'it''s, é', 'a' = 'b')", "it''s, é"),
+            ("('properties.ssl.keystore.key' = 'MIIE')", "MIIE"),
             ("-- don't\nSET 'x.secret' = /* new */ 'hunter2';", "hunter2"),
             ("('a' = 'b' 'password' 'hunter2' 'c' = 'd')", "hunter2"),
             ("('password' = 'hun'ter2', 'a' = 'b')", "hun'ter2"),

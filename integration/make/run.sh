@@ -170,6 +170,7 @@ run_changed() {
 
 list() {
   local name state
+  printf '%-17s %-9s %6s  %-8s %s\n' suite tier time sources needs
   for name in "${names[@]}"; do
     state=
     if [ -n "${inputs[$name]}" ]; then has_passed "$name" && state=passed || state=changed; fi

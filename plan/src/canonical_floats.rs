@@ -1,15 +1,21 @@
-//! Gives floats that SQL counts as one value the same bits.
+//! Gives floats and intervals that SQL counts as one value the same bits.
 //!
 //! Arrow compares, sorts and hashes floats by their bits. A NaN with the sign bit, which `0E0 / 0E0` returns on
 //! x86, would then be the smallest value and differ from other NaNs, and `-0.0` would differ from `0.0`.
+//! Intervals are compared field by field, so that 25 hours would be less than one day.
 
 use std::sync::Arc;
 
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, make_array},
-    datatypes::{ArrowPrimitiveType, DataType, Float32Type, Float64Type},
+    datatypes::{
+        ArrowPrimitiveType, DataType, Float32Type, Float64Type, IntervalMonthDayNano,
+        IntervalMonthDayNanoType, IntervalUnit,
+    },
 };
 use datafusion::common::Result;
+
+const DAY_NANOS: i128 = 86_400_000_000_000;
 
 /// The form that a use of floats needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -23,7 +29,7 @@ pub enum Canonical {
 }
 
 impl Canonical {
-    /// Converts the floats of a column, also in arrays, maps and rows. Copies nothing if none changes.
+    /// Converts the floats and intervals of a column, also in arrays, maps and rows. Copies nothing if none changes.
     pub fn column(self, column: &ArrayRef) -> Result<ArrayRef> {
         macro_rules! converted {
             ($arrow:ty, $float:ty) => {{
@@ -37,7 +43,10 @@ impl Canonical {
         Ok(match column.data_type() {
             DataType::Float32 => converted!(Float32Type, f32),
             DataType::Float64 => converted!(Float64Type, f64),
-            nested if has_floats(nested) => {
+            DataType::Interval(IntervalUnit::MonthDayNano) => {
+                replace::<IntervalMonthDayNanoType>(column, in_days, |value| in_days(value) != value)
+            }
+            nested if has_several_forms(nested) => {
                 let data = column.to_data();
                 let convert = |child: &_| Ok(self.column(&make_array(Clone::clone(child)))?.to_data());
                 let children = data.child_data().iter().map(convert).collect::<Result<_>>()?;
@@ -53,13 +62,25 @@ pub fn canonical_keys(columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
     columns.iter().map(|column| Canonical::Key.column(column)).collect()
 }
 
-/// Returns whether values of this type can contain a float.
-pub fn has_floats(data_type: &DataType) -> bool {
+/// Returns whether values of this type can contain a float or an interval.
+pub fn has_several_forms(data_type: &DataType) -> bool {
     match data_type {
-        DataType::List(child) | DataType::Map(child, _) => has_floats(child.data_type()),
-        DataType::Struct(fields) => fields.iter().any(|field| has_floats(field.data_type())),
-        other => matches!(other, DataType::Float32 | DataType::Float64),
+        DataType::List(child) | DataType::Map(child, _) => has_several_forms(child.data_type()),
+        DataType::Struct(fields) => fields.iter().any(|field| has_several_forms(field.data_type())),
+        DataType::Float32 | DataType::Float64 | DataType::Interval(IntervalUnit::MonthDayNano) => true,
+        _ => false,
     }
+}
+
+/// Leaves less than a day in the nanoseconds of an interval, with the sign of its days.
+pub fn in_days(interval: IntervalMonthDayNano) -> IntervalMonthDayNano {
+    with_length(interval.months, i128::from(interval.days) * DAY_NANOS + i128::from(interval.nanoseconds))
+}
+
+/// Builds an interval in the form of [`in_days`].
+pub fn with_length(months: i32, nanos: i128) -> IntervalMonthDayNano {
+    let days = (nanos / DAY_NANOS).clamp(i32::MIN.into(), i32::MAX.into());
+    IntervalMonthDayNano::new(months, days as i32, (nanos % DAY_NANOS) as i64)
 }
 
 fn replace<T: ArrowPrimitiveType>(

@@ -14,7 +14,7 @@ const ORDINARY_WORDS: [&str; 3] = ["Null", "Boolean", "Binary"];
 /// the string of a failed cast come from the user, and stay as they are.
 pub fn reworded(message: &str) -> String {
     let mut out = String::with_capacity(message.len());
-    let mut rest = message;
+    let mut rest = reason_of_function(message).unwrap_or(message);
     while let Some(first) = rest.chars().next() {
         let word = rest.find(|next: char| !next.is_alphanumeric() && next != '_').unwrap_or(rest.len());
         let mut length = word.max(first.len_utf8());
@@ -35,6 +35,12 @@ pub fn reworded(message: &str) -> String {
         rest = &rest[length..];
     }
     out
+}
+
+/// Returns only a function's own reason, if DataFusion has wrapped that in its list of signatures.
+fn reason_of_function(message: &str) -> Option<&str> {
+    let (_, reason) = message.split_once("user-defined coercion failed with: Error during planning: ")?;
+    Some(reason.split_once(". No function matches the given name")?.0)
 }
 
 /// Reads a type such as `Decimal128(5, 2)` or a literal such as `Int64(1)`, whose name has `word` bytes.
@@ -76,6 +82,11 @@ mod tests {
             (
                 "Cannot cast string 'Int8' to value of Int8 type",
                 "Cannot cast string 'Int8' to value of TINYINT type",
+            ),
+            (
+                "Function 'sum' user-defined coercion failed with: Error during planning: SUM was given (Utf8). No \
+                 function matches the given name and argument types 'sum(Utf8)'.\n\tsum(UserDefined)",
+                "SUM was given (STRING)",
             ),
             ("Binary column `Int32` of MyInt32 (", "Binary column `Int32` of MyInt32 ("),
         ] {

@@ -50,12 +50,13 @@ pub trait Script: Send {
         self.run(index, job).await
     }
 
-    /// Returns whether a statement writes rows under a `CHECK`.
+    /// Returns whether [`verify_checks`](Self::verify_checks) has anything to look at.
     fn has_checks(&self) -> bool {
         false
     }
 
-    /// Fails if a `CHECK` of the script is certain not to be planned. Runs nothing.
+    /// Fails if a `CHECK` of the script is certain not to be planned, or a statement behind its last job is
+    /// wrong. Runs nothing.
     async fn verify_checks(&mut self) -> Result<(), SqlError> {
         Ok(())
     }

@@ -107,6 +107,12 @@ impl SessionScript {
         Ok(is_lasting && catalogs.has_run().await?)
     }
 
+    /// Returns the index behind the last job. Only a script without jobs runs to its end.
+    fn first_unreached(&self) -> usize {
+        let last_job = self.statements.iter().rposition(|statement| statement.makes_job);
+        last_job.map_or(self.statements.len(), |index| index + 1)
+    }
+
     /// Rejects checkpoint and savepoint paths outside the allowlist before the job starts.
     fn check_state_paths(&self, options: &Options) -> Result<(), SqlError> {
         for key in [&options::CHECKPOINT_DIR, &options::SAVEPOINT_DIR, &options::RECOVERY_PATH] {
@@ -139,11 +145,11 @@ impl Script for SessionScript {
     }
 
     fn has_checks(&self) -> bool {
-        self.parsed.iter().any(Statement::has_checks)
+        self.parsed.iter().any(Statement::has_checks) || self.first_unreached() < self.parsed.len()
     }
 
     async fn verify_checks(&mut self) -> Result<(), SqlError> {
-        self.session.verify_checks(&self.parsed).await
+        self.session.verify(&self.parsed, self.first_unreached()).await
     }
 
     async fn plan_statistics(&mut self, index: usize) -> Result<Option<Box<JobGraph>>, SqlError> {

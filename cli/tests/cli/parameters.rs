@@ -63,4 +63,8 @@ fn a_schedule_with_a_template_of_airflow_is_refused() {
         let refused = site.run(&[&["schedule", "add", "a", "--cron", "@daily"], more].concat());
         assert!(refused.code == 1 && refused.stderr.contains("`{{ ds }}` is a Jinja"), "{}", refused.stderr);
     }
+    for value in ["day={{ ds }}", "day=${previous.date}"] {
+        let refused = site.run(&["schedule", "add", "a", "plain.sql", "--cron", "@daily", "-P", value]);
+        assert!(refused.code == 1 && refused.stderr.contains("`day` holds a variable"), "{}", refused.stderr);
+    }
 }

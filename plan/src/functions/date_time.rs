@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::{
     array::{Array, ArrayRef, AsArray, Int64Array, make_array},
     compute::cast,
-    datatypes::{DataType, Date32Type, Int64Type, TimeUnit},
+    datatypes::{DataType, Date32Type, Int64Type, IntervalMonthDayNanoType, TimeUnit},
 };
 use chrono::{DateTime, Datelike, NaiveDateTime, Timelike};
 use datafusion::common::{Result, exec_datafusion_err, plan_err};
@@ -15,6 +15,7 @@ use super::{
     numerals::push_padded,
     zone::Zone,
 };
+use crate::canonical_floats::with_length;
 
 /// Reads a date, time or timestamp column as wall-clock values. A `TIMESTAMP_LTZ` is converted to local time,
 /// and a `TIME` gets the date 1970-01-01.
@@ -172,4 +173,11 @@ pub fn common_time(types: &[DataType]) -> Option<DataType> {
     let known = || types.iter().filter(|given| !given.is_null());
     let finest = known().max_by_key(|time| unit(time))?;
     (known().all(|time| unit(time).is_some()) && known().any(|time| time != finest)).then(|| finest.clone())
+}
+
+/// Converts the difference of two timestamps, which Arrow gives a type of its own, to an interval.
+pub fn duration_as_interval(column: &ArrayRef, unit: TimeUnit) -> Result<ArrayRef> {
+    let (counts, nanos) = (cast(column, &DataType::Int64)?, i128::from(1_000_000_000 / per_second(unit)));
+    let interval = |count: i64| with_length(0, i128::from(count) * nanos);
+    Ok(Arc::new(counts.as_primitive::<Int64Type>().unary::<_, IntervalMonthDayNanoType>(interval)))
 }

@@ -121,7 +121,7 @@ impl<'a> Dependency<'a> {
         let (time, verdict, remark) = match found {
             Found::Nothing => return None,
             // Else a schedule that runs after its own past could never have a first run.
-            Found::Absent(time) if self.is_own && time <= self.upstream.created => return None,
+            Found::Absent(time) if self.is_own && self.precedes_all_runs(time) => return None,
             Found::Absent(time) => (time, failed, "has no run that is remembered: backfill or trigger it"),
             Found::Future(time) if self.upstream.paused => (time, None, ", which is paused"),
             Found::Future(time) => (time, None, ""),
@@ -139,6 +139,10 @@ impl<'a> Dependency<'a> {
             Some(_) => format!("its upstream `{schedule}` of {shown} {remark}"),
         };
         Some(BlockingUpstream { blocker: Blocker { schedule, time }, verdict, why })
+    }
+
+    fn precedes_all_runs(&self, time: Timestamp) -> bool {
+        time <= self.upstream.created && self.upstream.standings(Timestamp(0)..=time).next().is_none()
     }
 
     /// The upstream's runs may have got their times under other zone rules or another cron expression, so the

@@ -5,7 +5,7 @@ use std::any::TypeId;
 use sqlparser::{
     ast::{
         CastKind, CharacterLength, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-        FunctionArgumentList, FunctionArguments, Ident, ObjectName,
+        FunctionArgumentList, FunctionArguments, Ident, Interval, ObjectName,
     },
     dialect::{Dialect, GenericDialect, Precedence},
     keywords::Keyword,
@@ -149,9 +149,7 @@ impl Dialect for FlinkDialect {
         } else if let Some(parsed) = syntax::parse_prefix(parser) {
             Some(parsed)
         } else if is_interval {
-            // `sqlparser` would first try `INTERVAL` as a type name and then parse it a second time.
-            parser.next_token();
-            Some(parser.parse_interval())
+            Some(interval(parser))
         } else {
             None
         }
@@ -195,6 +193,26 @@ fn grouping_item(parser: &mut Parser<'_>) -> Result<Option<Expr>, ParserError> {
     });
     parser.expect_token(&Token::RParen)?;
     Ok(Some(item(lists.collect())))
+}
+
+/// Parses an interval. `sqlparser` would first try `INTERVAL` as a type name and then parse it a second time.
+fn interval(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
+    parser.next_token();
+    let value = parser.peek_token();
+    // `sqlparser` does not count this recursion against its limit.
+    if is_word(&value, "INTERVAL") {
+        return parser.expected("a value such as '1'", value);
+    }
+    let parsed = parser.parse_interval()?;
+    // DataFusion would append the unit to the text, and read `'1 year 2' DAY` as a year and two days.
+    if let (Expr::Interval(Interval { leading_field: Some(_), .. }), Token::SingleQuotedString(text)) =
+        (&parsed, &value.token)
+        && text.contains(char::is_alphabetic)
+        && text.trim().parse::<f64>().is_err()
+    {
+        return parser.expected("a number before the interval's unit", value);
+    }
+    Ok(parsed)
 }
 
 /// Parses the table function argument `TABLE t [PARTITION BY k, ...]`.

@@ -48,6 +48,7 @@ fn deeply_nested_statements_are_parsed_or_rejected_in_time() {
         ("SELECT ", "TRIM(", "a", ")"),
         ("SELECT ", "INTERVAL (", "1", ") DAY"),
         ("SELECT ", "INTERVAL - ", "1", " DAY"),
+        ("SELECT ", "INTERVAL ", "1", " DAY"),
         ("SELECT ", "DATE (", "1", ")"),
         ("SELECT ", "TIMESTAMP (", "1", ")"),
         ("SELECT ", "VARCHAR (", "1", ")"),
@@ -111,6 +112,7 @@ fn each_limit_is_named_while_parsing() {
         (nested("DELETE FROM t WHERE ", "", "a", " OR b", 1_000), "1000 levels"),
         (nested("SELECT ", "", "a", " IS DISTINCT FROM b", 50_000), "1000 levels"),
         (nested("SELECT ", "", "a", " BETWEEN SYMMETRIC 1 AND 2", 50), "8 range tests"),
+        (nested("SELECT ", "INTERVAL ", "'1'", " DAY", 50_000), "a value such as '1'"),
         (format!("CREATE DATABASE {}", "x".repeat(4_097)), "4096 bytes"),
     ] {
         let error = parse_script(&script).unwrap_err();

@@ -77,11 +77,20 @@ impl Session {
     ///
     /// Other errors are left to the run, because they may depend on what exists by then.
     pub async fn verify_checks(&self, statements: &[Statement]) -> Result<(), SqlError> {
-        let Some(last) = statements.iter().rposition(Statement::has_checks) else { return Ok(()) };
+        self.verify(statements, statements.len()).await
+    }
+
+    /// Like [`verify_checks`](Self::verify_checks), for a script that stops before the index `unreached`, as one on
+    /// a cluster does after its last job. Also returns the error that a statement from there on would have had.
+    #[doc(hidden)]
+    pub async fn verify(&self, statements: &[Statement], unreached: usize) -> Result<(), SqlError> {
+        let last_unreached = (unreached..statements.len()).next_back();
+        let last = last_unreached.or_else(|| statements.iter().rposition(Statement::has_checks));
+        let Some(last) = last else { return Ok(()) };
         let mut session = self.clone();
         session.rehearse();
         let mut knows_all_tables = true;
-        for statement in &statements[..=last] {
+        for (index, statement) in statements[..=last].iter().enumerate() {
             let followed = match deep_stack::call(|| statement.command().map(|command| Step::of(&command)))? {
                 Step::Skip => continue,
                 Step::Stop => return Ok(()),
@@ -97,6 +106,9 @@ impl Session {
                 Err(error) if error.code == SqlErrorCode::UnknownTable && !knows_all_tables => {}
                 Err(error) if PlanError::is_in_check(&error) && error.code != SqlErrorCode::Io => {
                     return if session.has_check_of_paths(statement) { Ok(()) } else { Err(error) };
+                }
+                Err(error) if index >= unreached && knows_all_tables && error.code != SqlErrorCode::Io => {
+                    return Err(error);
                 }
                 Err(_) => return Ok(()),
             }

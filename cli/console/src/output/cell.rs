@@ -45,9 +45,8 @@ impl<'a> Column<'a> {
                 let ticks = arrow::compute::cast(&array.slice(0, array.len()), &DataType::Int64)?;
                 Kind::LocalTimestamp(*unit, time_zone, ticks)
             }
-            DataType::Interval(IntervalUnit::YearMonth | IntervalUnit::MonthDayNano) => {
-                Kind::Interval(Writer::of(&array.slice(0, array.len()), time_zone)?)
-            }
+            DataType::Interval(IntervalUnit::YearMonth | IntervalUnit::MonthDayNano)
+            | DataType::Duration(_) => Kind::Interval(Writer::of(&array.slice(0, array.len()), time_zone)?),
             DataType::List(_) => {
                 Kind::List(Box::new(Column::new(array.as_list::<i32>().values().as_ref(), time_zone)?))
             }

@@ -42,7 +42,7 @@ impl EncoderFactory for Encoders {
         array: &'a dyn Array,
         options: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
-        if !matches!(array.data_type(), DataType::Interval(_)) {
+        if !matches!(array.data_type(), DataType::Interval(_) | DataType::Duration(_)) {
             return ResultEncoders.make_default_encoder(field, array, options);
         }
         let intervals = Column::new(array, Zone::UTC)?;

@@ -101,12 +101,18 @@ fn entries(
         };
         match metadata {
             Ok(metadata) => statuses.push(file_status(&path, &metadata)),
-            // The file was deleted during the listing.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            // The file was deleted during the listing, or is a broken link.
+            Err(error) if is_absent(&error) => {}
             Err(error) => return Err(Error::from_io("look at", &path, error)),
         }
     }
     Ok(statuses)
+}
+
+/// A link that leads to itself counts like one that leads nowhere.
+fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+        || Errno::from_io_error(error) == Some(Errno::LOOP)
 }
 
 fn file_status(path: &str, metadata: &std::fs::Metadata) -> FileStatus {
@@ -132,9 +138,7 @@ impl FileSystem for Local {
     async fn status(&self, path: &str) -> Result<Option<FileStatus>> {
         match fs::metadata(path).await {
             Ok(metadata) => Ok(Some(file_status(path, &metadata))),
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-                Ok(None)
-            }
+            Err(error) if is_absent(&error) => Ok(None),
             // A pattern that lists many alternatives is longer than any name.
             Err(error) if error.kind() == io::ErrorKind::InvalidFilename && is_glob(path) => Ok(None),
             Err(error) => Err(Error::from_io("look at", path, error)),
@@ -299,6 +303,8 @@ fn rename_error(from: &str, to: &str, error: io::Error) -> Error {
             Error::AlreadyExists { path: to.to_owned() }
         }
         io::ErrorKind::NotFound => Error::NotFound { path: from.to_owned() },
+        // The refusal may come from either directory.
+        io::ErrorKind::PermissionDenied => Error::from_io("move", &format!("{from}` to `{to}"), error),
         _ => Error::from_io("move a file to", to, error),
     }
 }
@@ -427,6 +433,19 @@ mod tests {
             matches!(&refused[..], [RefusedMove { error: Error::NotFound { path }, .. }] if *path == from(50))
         );
         (0..50).for_each(|n| assert_eq!(std::fs::read(to(n)).unwrap(), [n, b'!']));
+    }
+
+    #[tokio::test]
+    async fn broken_links_are_not_listed() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| format!("{}/{name}", folder.path().display());
+        let fs = Local::default();
+        write(&fs, &path("file"), "1").await;
+        for (link, target) in [("loop", "loop"), ("dangling", "missing"), ("below", "file/x")] {
+            std::os::unix::fs::symlink(target, path(link)).unwrap();
+            assert_eq!(fs.status(&path(link)).await.unwrap(), None);
+        }
+        assert_eq!(fs.list(&path("")).await.unwrap().len(), 1);
     }
 
     #[tokio::test]

@@ -31,6 +31,8 @@ pub struct CsvWriter {
     special: [u8; 5],
     /// Whether numbers and times never need quotes, as they do if the delimiter is a space or a colon.
     are_numbers_plain: bool,
+    /// The option with which a line end in a field would end the record, if there is one.
+    forbids_line_ends: Option<&'static str>,
 }
 
 /// One column of a batch.
@@ -61,6 +63,11 @@ impl CsvWriter {
         let csv = CsvOptions::of(options);
         let quoting @ Quoting { quote, escape, delimiter, comment } = csv.quoting();
         let special = [delimiter, b'\n', b'\r', quote.unwrap_or(delimiter), escape.unwrap_or(delimiter)];
+        let forbids_line_ends = match (csv.multi_line, quote.or(escape)) {
+            (false, _) => Some("csv.multi-line"),
+            (true, None) => Some("csv.disable-quote-character"),
+            (true, Some(_)) => None,
+        };
         let null_literal = csv.null_literal.unwrap_or_default();
         let null = null_literal.as_bytes();
         let is_null_plain = null.iter().all(|byte| !special.contains(byte) || Some(*byte) == escape)
@@ -72,6 +79,7 @@ impl CsvWriter {
             is_null_plain,
             bytes: BytesEncoding::of(options, "csv"),
             special,
+            forbids_line_ends,
             are_numbers_plain: !special.iter().chain(&comment).any(|byte| Numbers::ALPHABET.contains(byte)),
         }
     }
@@ -87,6 +95,7 @@ impl CsvWriter {
 
     /// Appends one line for each row.
     pub fn write(&self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<(), ArrowError> {
+        self.check_line_ends(batch)?;
         let columns = batch.columns().iter().map(|array| Column::of(array));
         let columns = columns.collect::<Result<Vec<_>, _>>()?;
         let (mut digits, mut text) = (Vec::new(), String::new());
@@ -112,6 +121,23 @@ impl CsvWriter {
                 self.write_field(field, start, out);
             }
             self.end_line(start, out);
+        }
+        Ok(())
+    }
+
+    fn check_line_ends(&self, batch: &RecordBatch) -> Result<(), ArrowError> {
+        let Some(option) = self.forbids_line_ends else { return Ok(()) };
+        for (field, array) in batch.schema_ref().fields().iter().zip(batch.columns()) {
+            let Some(strings) = Strings::of(array) else { continue };
+            let has_line_end =
+                |row| has_any(strings.value(row).as_bytes(), |byte| matches!(byte, b'\n' | b'\r'));
+            if (0..array.len()).any(|row| array.is_valid(row) && has_line_end(row)) {
+                return Err(ArrowError::CsvError(format!(
+                    "a value of column `{}` has a line end, which would split its row: replace the line end, or \
+                     remove the option `{option}`",
+                    field.name()
+                )));
+            }
         }
         Ok(())
     }

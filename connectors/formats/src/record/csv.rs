@@ -68,14 +68,7 @@ impl EncodeRecords for CsvRecordEncoder {
             records.push(text.slice(start..end - 1));
             start = end;
         }
-        match records.len() == rows.num_rows() {
-            true => Ok(records),
-            false => Err(Error::Invalid(
-                "a string with a newline cannot be written to a CSV record while \
-                 `csv.disable-quote-character` is set"
-                    .to_owned(),
-            )),
-        }
+        Ok(records)
     }
 }
 

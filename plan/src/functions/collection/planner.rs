@@ -15,7 +15,7 @@ use super::{
     row::field_of,
     subscript::{array_item, map_value},
 };
-use crate::functions::argument::type_name;
+use crate::functions::{argument::type_name, date_time::common_time};
 
 /// The expression planner for arrays, maps and rows.
 #[derive(Debug)]
@@ -24,8 +24,9 @@ pub struct NestedSyntax;
 impl ExprPlanner for NestedSyntax {
     fn plan_array_literal(&self, items: Vec<Expr>, schema: &DFSchema) -> Result<PlannerResult<Vec<Expr>>> {
         // DataFusion finds another common type for these.
-        let differs = |item: DataType| item.is_nested() || item.is_floating();
-        Ok(match items.iter().any(|item| item.get_type(schema).is_ok_and(differs)) {
+        let types: Vec<DataType> = items.iter().filter_map(|item| item.get_type(schema).ok()).collect();
+        let differs = types.iter().any(|item| item.is_nested() || item.is_floating());
+        Ok(match differs || common_time(&types).is_some() {
             true => PlannerResult::Planned(array_of().into_udf().call(items)),
             false => PlannerResult::Original(items),
         })

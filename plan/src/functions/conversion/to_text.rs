@@ -21,7 +21,7 @@ use crate::{
     functions::{
         argument::{Bytes, Text, texts, type_name},
         characters::push_lossy,
-        date_time::{DateTimes, write_date, write_time, write_timestamp},
+        date_time::{DateTimes, duration_as_interval, write_date, write_time, write_timestamp},
         exact::fits,
         numerals::{push_decimal, push_integer},
         shortest::push_real,
@@ -75,6 +75,7 @@ impl Writer {
             DataType::Date32 => Shape::Date(date_times()?),
             DataType::Time32(unit) | DataType::Time64(unit) => Shape::Time(date_times()?, digits(*unit)),
             DataType::Timestamp(unit, _) => Shape::Timestamp(date_times()?, digits(*unit)),
+            DataType::Duration(unit) => return Writer::of(&duration_as_interval(column, *unit)?, zone),
             DataType::Interval(IntervalUnit::YearMonth) => Shape::Months,
             DataType::Interval(IntervalUnit::MonthDayNano) => Shape::Interval,
             DataType::List(_) => Shape::List(Box::new(Writer::of(column.as_list::<i32>().values(), zone)?)),

@@ -1,8 +1,8 @@
 //! Chooses the type in which operands are compared, where DataFusion's common type cannot hold their values.
 
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 use datafusion::{
-    common::{DFSchema, Result, config::ConfigOptions, tree_node::Transformed},
+    common::{DFSchema, Result, ScalarValue, config::ConfigOptions, tree_node::Transformed},
     logical_expr::{BinaryExpr, Expr, Operator, expr_rewriter::FunctionRewrite},
 };
 
@@ -23,11 +23,11 @@ impl FunctionRewrite for ComparisonTypes {
 
     fn rewrite(&self, mut expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
         let is_like = matches!(expr, Expr::Like(_));
-        let operands = operands(&mut expr);
+        let mut operands = operands(&mut expr);
+        let mut changed = keep_digits(&mut operands, schema);
         let types: Vec<DataType> = operands.iter().map(|operand| type_of(operand, schema)).collect();
         let common = if is_like { Some(DataType::Utf8View) } else { common_type(&types) };
-        let Some(common) = common else { return Ok(Transformed::no(expr)) };
-        let mut changed = false;
+        let Some(common) = common else { return Ok(Transformed::new_transformed(expr, changed)) };
         for (operand, given) in operands.into_iter().zip(&types) {
             if needs_cast(given, &common) {
                 *operand = cast_expr(std::mem::take(operand), given, &common)?;
@@ -48,6 +48,39 @@ fn operands(expr: &mut Expr) -> Vec<&mut Expr> {
         Expr::Like(test) => vec![&mut test.expr],
         _ => Vec::new(),
     }
+}
+
+/// Makes a decimal of each string literal that would lose digits in the type of the number beside it. A script's
+/// parameters are such literals, and 5 would equal `'5.4'`.
+fn keep_digits(operands: &mut [&mut Expr], schema: &DFSchema) -> bool {
+    if !operands.iter().any(|operand| text(operand).is_some()) {
+        return false;
+    }
+    let scales = operands.iter().filter_map(|operand| match type_of(operand, schema) {
+        DataType::Decimal128(_, scale) => Some(scale),
+        other => other.is_integer().then_some(0),
+    });
+    let Some(scale) = scales.max() else { return false };
+    let mut changed = false;
+    for operand in operands {
+        if let Some(decimal) = text(operand).and_then(|text| finer_decimal(text, scale)) {
+            (**operand, changed) = (Expr::Literal(decimal, None), true);
+        }
+    }
+    changed
+}
+
+fn text(operand: &Expr) -> Option<&str> {
+    operand.as_literal()?.try_as_str()?
+}
+
+fn finer_decimal(text: &str, scale: i8) -> Option<ScalarValue> {
+    let (whole, fraction) = text.trim().split_once('.')?;
+    let fraction = fraction.trim_end_matches('0');
+    let unscaled: i128 = [whole, fraction].concat().parse().ok()?;
+    let digits = (unscaled.unsigned_abs().checked_ilog10()? as usize + 1).max(fraction.len());
+    let is_finer = digits <= usize::from(DECIMAL128_MAX_PRECISION) && fraction.len() as i8 > scale;
+    is_finer.then_some(ScalarValue::Decimal128(Some(unscaled), digits as u8, fraction.len() as i8))
 }
 
 /// Stored state holds join keys in DataFusion's common type.

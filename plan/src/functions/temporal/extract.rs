@@ -14,11 +14,14 @@ use chrono::{Datelike, NaiveDateTime, Timelike};
 use datafusion::common::{Result, exec_err};
 
 use super::unit::Unit;
-use crate::functions::{
-    argument::{Call, Text, numbers},
-    date_time::DateTimes,
-    ticks::{Ticks, civil, ordinal},
-    zone::Zone,
+use crate::{
+    canonical_floats::in_days,
+    functions::{
+        argument::{Call, Text, numbers},
+        date_time::{DateTimes, duration_as_interval},
+        ticks::{Ticks, civil, ordinal},
+        zone::Zone,
+    },
 };
 
 /// Implements the SQL function `EXTRACT(unit FROM temporal)`.
@@ -59,6 +62,7 @@ fn field(call: &Call, argument: usize, unit: Unit) -> Result<ArrayRef> {
     }
     match column.data_type() {
         DataType::Interval(_) => return interval_field(&column, unit),
+        DataType::Duration(step) => return interval_field(&duration_as_interval(&column, *step)?, unit),
         DataType::Null => return Ok(Arc::new(Int64Array::new_null(call.rows))),
         DataType::Date32 | DataType::Timestamp(_, None) => {
             if let Some(part) = arrow_date_part(unit) {
@@ -148,15 +152,14 @@ fn interval_field(column: &ArrayRef, unit: Unit) -> Result<ArrayRef> {
         if column.is_null(row) {
             return Ok(None);
         }
-        let interval = column.value(row);
-        let (days, nanos) =
-            (i64::from(interval.days) + interval.nanoseconds / 86_400_000_000_000, interval.nanoseconds);
+        let interval = in_days(column.value(row));
+        let nanos = interval.nanoseconds;
         Ok(Some(match unit {
             Unit::Year => (interval.months / 12).into(),
             Unit::Month => (interval.months % 12).into(),
             Unit::Quarter => (interval.months % 12 / 3 + 1).into(),
-            Unit::Day => days,
-            Unit::Hour => nanos / 3_600_000_000_000 % 24,
+            Unit::Day => interval.days.into(),
+            Unit::Hour => nanos / 3_600_000_000_000,
             Unit::Minute => nanos / 60_000_000_000 % 60,
             Unit::Second => nanos / 1_000_000_000 % 60,
             Unit::Millisecond => nanos / 1_000_000 % 1_000,

@@ -1,5 +1,6 @@
-//! Converts floats to a [`Canonical`] form wherever a plan compares, groups or sorts them.
+//! Converts floats and intervals to a [`Canonical`] form wherever a plan compares, groups or sorts them.
 
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         DFSchema, Result, ScalarValue,
@@ -13,14 +14,14 @@ use datafusion::{
 };
 
 use crate::{
-    canonical_floats::{Canonical, has_floats},
+    canonical_floats::{Canonical, has_several_forms},
     functions::canonical::{canonical, canonical_argument},
 };
 
 /// What the rule converts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CanonicalFloats {
-    /// Operands that are all constants, before the optimizer folds them.
+    /// Intervals, and operands that are all constants, before the optimizer compares or folds them.
     Constants,
     /// All operands. Streaming operators convert their keys themselves.
     Operands,
@@ -96,9 +97,15 @@ impl Converter {
             Expr::BinaryExpr(BinaryExpr { left, op, right }) if op.negate().is_some() => {
                 let is_equality = matches!(op, Eq | NotEq | IsDistinctFrom | IsNotDistinctFrom);
                 let is_nested = left.get_type(&self.schema).is_ok_and(|found| found.is_nested());
-                if is_nested || is_equality && number(left).is_none() && number(right).is_none() {
+                if is_nested
+                    || self.is_interval(left)
+                    || is_equality && number(left).is_none() && number(right).is_none()
+                {
                     self.keys([&mut **left, right]);
                 }
+            }
+            Expr::Between(test) if self.is_interval(&test.expr) => {
+                self.keys([&mut *test.expr, &mut test.low, &mut test.high]);
             }
             Expr::InList(test) if test.list.iter().any(|item| number(item).is_none_or(|n| n == 0.0)) => {
                 // A `-0.0` beside a `0.0` can stay, and the text of a filter is part of stored state.
@@ -170,7 +177,8 @@ impl Converter {
 
     fn convert<'a>(&mut self, form: Canonical, values: impl IntoIterator<Item = &'a mut Expr>) {
         let values: Vec<&mut Expr> = values.into_iter().collect();
-        let varies = |value: &Expr| value.any_column_refs() || value.contains_outer();
+        let varies =
+            |value: &Expr| (value.any_column_refs() || value.contains_outer()) && !self.is_interval(value);
         if self.scope == CanonicalFloats::Constants && values.iter().any(|value| varies(value)) {
             return;
         }
@@ -189,9 +197,13 @@ impl Converter {
         }
     }
 
+    fn is_interval(&self, value: &Expr) -> bool {
+        matches!(value.get_type(&self.schema), Ok(DataType::Interval(_)))
+    }
+
     fn needs_conversion(&self, value: &Expr) -> bool {
         canonical_argument(value).is_none()
-            && value.get_type(&self.schema).is_ok_and(|found| has_floats(&found))
+            && value.get_type(&self.schema).is_ok_and(|found| has_several_forms(&found))
     }
 }
 

@@ -3,13 +3,16 @@
 //! After a leader change, the script is replayed from the start to rebuild its session. Jobs that were
 //! already submitted are only awaited. A rerun replays in the same way what its failed run has finished.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use futures::TryStreamExt as _;
 use thalweg_graph::{
     Failure, FailureKind, JobGraph, JobId, JobStatus, Options, SqlError, sql_error::SqlErrorCode,
 };
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
 
 use super::{
     super::{DispatcherHandle, Error, input::Input},
@@ -37,6 +40,9 @@ pub(in crate::dispatcher) struct Runner {
 
 /// The limit on the jobs of one script. The quorum accepts them all in one log entry.
 const JOBS_MAX: usize = 10_000;
+
+/// Permits are there to limit the use of cores. A statement that waits for a store which is down uses none.
+const PERMIT_HELD_MAX: Duration = Duration::from_secs(1);
 
 /// Parses a script on a blocking thread, because a large one is slow. A parser panic becomes an error.
 pub(in crate::dispatcher) async fn open(
@@ -139,14 +145,18 @@ impl Runner {
             // If the next job has finished in an earlier run, or a previous leader has submitted it, then all
             // up to it has run before. That is only replayed, for its effect on the session.
             let planned = skipped > 0 || self.is_planned(jobs[0].job).await?;
-            let held = match permit.take() {
+            let mut held = match permit.take() {
                 Some(permit) => Some(permit),
                 None => self.acquire_permit().await,
             };
             let is_kept = job.is_some_and(|job| kept.contains(&job));
-            let outcome = match planned || is_kept {
-                true => opened.replay(index, job.unwrap_or(JobId(0))).await,
-                false => opened.run(index, job.unwrap_or(JobId(0))).await,
+            let running = match planned || is_kept {
+                true => opened.replay(index, job.unwrap_or(JobId(0))),
+                false => opened.run(index, job.unwrap_or(JobId(0))),
+            };
+            let outcome = match self.resumption {
+                Some(_) => running.await,
+                None => releasing_if_slow(running, &mut held).await,
             };
             if catalogs.is_cut() {
                 return Err(Abandoned);
@@ -252,6 +262,18 @@ impl Runner {
     }
 }
 
+/// Awaits a statement, and gives its permit to the next script once it has waited for long.
+async fn releasing_if_slow<T>(
+    mut running: impl Future<Output = T> + Unpin,
+    permit: &mut Option<OwnedSemaphorePermit>,
+) -> T {
+    if let Ok(outcome) = timeout(PERMIT_HELD_MAX, &mut running).await {
+        return outcome;
+    }
+    *permit = None;
+    running.await
+}
+
 /// Submits a planned job and waits for its end. Returns the failure that stops the script, if any.
 async fn run_job(
     handle: &DispatcherHandle,
@@ -319,4 +341,19 @@ fn planning_failure(error: &SqlError) -> Failure {
         _ => FailureKind::PlanRejected,
     };
     Failure::new(kind, error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_statement_that_waits_lets_others_be_planned() {
+        let planning = Arc::new(Semaphore::new(1));
+        let mut permit = planning.clone().try_acquire_owned().ok();
+        releasing_if_slow(Box::pin(async {}), &mut permit).await;
+        assert_eq!(planning.available_permits(), 0);
+        // This statement ends only when another could be planned.
+        assert!(releasing_if_slow(Box::pin(planning.acquire()), &mut permit).await.is_ok());
+    }
 }

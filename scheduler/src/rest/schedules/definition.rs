@@ -92,7 +92,8 @@ pub fn refuse_masks(schedule: &Schedule) -> Result<(), ApiError> {
     Err(ApiError::bad_request("masked-secret", text).in_field(format!("configuration[{option}]")))
 }
 
-/// Fails if the script or a condition still has a template of Airflow. Schedules that are stored already run on.
+/// Fails if the script, a condition or a parameter has a template that nothing fills in. Schedules that are
+/// stored already run on.
 pub fn refuse_templates(schedule: &Schedule) -> Result<(), ApiError> {
     if let Some((line, why)) = leftover_template(&schedule.script) {
         let text = format!("line {line} of the script: {why}");
@@ -104,11 +105,25 @@ pub fn refuse_templates(schedule: &Schedule) -> Result<(), ApiError> {
             return Err(ApiError::bad_request("unknown-variable", why).in_field(format!("when[{index}]")));
         }
     }
-    Ok(())
+    refuse_variables(&Parameters::of(&schedule.configuration))
+}
+
+fn refuse_variables(parameters: &Parameters) -> Result<(), ApiError> {
+    let has_variable = |value: &str| {
+        ["${scheduled", "${previous", "${next"].iter().any(|start| value.contains(start))
+            || leftover_template(value).is_some()
+    };
+    let Some((name, _)) = parameters.0.iter().find(|(_, value)| has_variable(value)) else { return Ok(()) };
+    let text = format!(
+        "parameter `{name}` holds a variable, but a parameter's value stays as it is: write a variable such as \
+         `${{scheduled.date}}` in the script"
+    );
+    Err(ApiError::bad_request("unknown-variable", text))
 }
 
 /// Checks a trigger's parameters. With a mistyped name, the run would silently use the schedule's own value.
 pub fn check_overrides(schedule: &Schedule, given: &Parameters) -> Result<(), ApiError> {
+    refuse_variables(given)?;
     let (known, bytes) =
         (Parameters::of(&schedule.configuration).0, given.0.values().map(String::len).sum::<usize>());
     let text = match given.0.keys().find(|name| !known.contains_key(*name)) {

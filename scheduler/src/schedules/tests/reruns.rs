@@ -163,6 +163,18 @@ fn a_schedule_that_runs_after_its_own_past_is_mended_day_by_day() {
 }
 
 #[test]
+fn only_the_earliest_run_may_lack_its_own_past() {
+    let fields = json!({ "cron": "0 2 * * *", "after": ["etl@-1d"], "script": "${scheduled.day}" });
+    let mut site = Site::at("01-20 12:00", json!([fields]));
+    for (from, to) in [("01-10 02:00", "01-11 02:00"), ("01-13 02:00", "01-13 02:00")] {
+        site.backfill("etl", from, to, 1);
+        site.finish_all();
+    }
+    assert_eq!(site.written, ["10", "11"]);
+    assert!(site.newest("etl").contains("backfill or trigger it"), "{}", site.newest("etl"));
+}
+
+#[test]
 fn a_mended_run_stays_mended_when_the_clock_was_set_back() {
     let mut site = failed_in_the_third_statement();
     site.jump("01-01 01:00");

@@ -173,3 +173,18 @@ async fn a_script_is_refused_only_for_a_check_that_is_certain_to_fail() {
         assert_eq!(verified.is_err(), is_refused, "{script}\n  {verified:?}");
     }
 }
+
+#[tokio::test]
+async fn a_wrong_statement_behind_the_last_job_refuses_the_script() {
+    for (last, is_refused) in [
+        ("DROP TABLE u", false),
+        ("DROP TABLE nope", true),
+        ("USE nope", true),
+        ("DESCRIBE 'later.csv'", false),
+    ] {
+        let script = format!("{TABLES} CREATE TABLE u WITH ('connector' = 'filesystem') AS TABLE s; {last}");
+        let statements = Session::parse(&script).unwrap();
+        let verified = session().verify(&statements, statements.len() - 1).await;
+        assert_eq!(verified.is_err(), is_refused, "{last}: {verified:?}");
+    }
+}
