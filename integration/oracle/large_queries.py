@@ -26,6 +26,10 @@ def _joins(source: str, aliases: str) -> list[Rule]:
     return [
         f"SELECT {hint}{first}.id, {columns[two]} {pair} {first}.{{key}} = {second}.id{tail}",
         f"SELECT {hint}{second}.id, {columns[two]} {pair} {first}.id = {second}.{{key}}{tail}",
+        (
+            f"SELECT {hint}{second}.id, {columns[two]} {pair} {first}.id = {second}.{{key}}"
+            f" AND {{int@{first}}} {{compare}} {{int@{second}}}"
+        ),
         *(
             f"SELECT {hint}{first}.id, {columns[aliases]} {pair} {first}.{{key}} = {second}.id"
             f" {{join}} {source} {third} ON {left}.{{key}} = {third}.id{{where@{aliases}}}"
