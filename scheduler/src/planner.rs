@@ -55,7 +55,7 @@ pub trait Script: Send {
         false
     }
 
-    /// Fails if a `CHECK` of the script is certain not to be planned, or a statement behind its last job is
+    /// Fails if a `CHECK` of the script is certain not to be planned, or a statement after its last job is
     /// wrong. Runs nothing.
     async fn verify_checks(&mut self) -> Result<(), SqlError> {
         Ok(())

@@ -107,7 +107,7 @@ impl SessionScript {
         Ok(is_lasting && catalogs.has_run().await?)
     }
 
-    /// Returns the index behind the last job. Only a script without jobs runs to its end.
+    /// Returns the index after the last job. Only a script without jobs runs to its end.
     fn first_unreached(&self) -> usize {
         let last_job = self.statements.iter().rposition(|statement| statement.makes_job);
         last_job.map_or(self.statements.len(), |index| index + 1)

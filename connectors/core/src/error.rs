@@ -224,9 +224,6 @@ impl Error {
                 advice: "change the file's permissions or run as another user",
                 source: error.into(),
             },
-            io::ErrorKind::NotADirectory => Error::Invalid(format!(
-                "cannot {action} `{path}`, because a part of that path is a file: name a directory"
-            )),
             _ => Error::Io { action, path, source: error.into() },
         }
     }

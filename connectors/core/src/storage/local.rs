@@ -53,21 +53,24 @@ impl Local {
         Self { allowed: Some(allowed), ..Self::default() }
     }
 
-    /// Reads a directory in one go. Without `stats_folders`, subdirectories have no modification time.
-    async fn entries(&self, folder: &str, stats_folders: bool, is_lossy: bool) -> Result<Vec<FileStatus>> {
+    /// Reads a directory in one go.
+    async fn entries(&self, folder: &str, listing: Listing) -> Result<Vec<FileStatus>> {
         let (owned, allowed) = (folder.to_owned(), self.allowed.clone());
-        let entries =
-            spawn_blocking(move || entries(&owned, allowed.as_deref(), stats_folders, is_lossy)).await;
+        let entries = spawn_blocking(move || entries(&owned, allowed.as_deref(), listing)).await;
         entries.map_err(|error| Error::from_io("list", folder, error.into()))?
     }
 }
 
-fn entries(
-    folder: &str,
-    allowed: Option<&Allowed>,
-    stats_folders: bool,
-    is_lossy: bool,
-) -> Result<Vec<FileStatus>> {
+/// Which of [`FileSystem`]'s listings is wanted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listing {
+    Strict,
+    Lossy,
+    /// Subdirectories have no modification time.
+    Contents,
+}
+
+fn entries(folder: &str, allowed: Option<&Allowed>, listing: Listing) -> Result<Vec<FileStatus>> {
     let failed = |error| Error::from_io("list", folder, error);
     let mut statuses = Vec::new();
     for entry in std::fs::read_dir(folder).map_err(failed)? {
@@ -75,7 +78,7 @@ fn entries(
         let name = entry.file_name();
         let path = [folder.trim_end_matches('/'), &name.to_string_lossy()].join("/");
         if name.to_str().is_none() {
-            if !is_lossy {
+            if listing == Listing::Strict {
                 let why = format!("the name {name:?} is not UTF-8");
                 return Err(failed(io::Error::new(io::ErrorKind::InvalidData, why)));
             }
@@ -84,7 +87,7 @@ fn entries(
             continue;
         }
         let metadata = match entry.file_type() {
-            Ok(kind) if kind.is_dir() && !stats_folders => {
+            Ok(kind) if kind.is_dir() && listing == Listing::Contents => {
                 statuses.push(FileStatus { path, is_dir: true, bytes: 0, modified_ms: 0 });
                 continue;
             }
@@ -101,18 +104,17 @@ fn entries(
         };
         match metadata {
             Ok(metadata) => statuses.push(file_status(&path, &metadata)),
-            // The file was deleted during the listing, or is a broken link.
-            Err(error) if is_absent(&error) => {}
+            // The file was deleted during the listing.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) if listing == Listing::Lossy && is_broken_link(&error) => {}
             Err(error) => return Err(Error::from_io("look at", &path, error)),
         }
     }
     Ok(statuses)
 }
 
-/// A link that leads to itself counts like one that leads nowhere.
-fn is_absent(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
-        || Errno::from_io_error(error) == Some(Errno::LOOP)
+fn is_broken_link(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::LOOP | Errno::NOTDIR))
 }
 
 fn file_status(path: &str, metadata: &std::fs::Metadata) -> FileStatus {
@@ -138,7 +140,9 @@ impl FileSystem for Local {
     async fn status(&self, path: &str) -> Result<Option<FileStatus>> {
         match fs::metadata(path).await {
             Ok(metadata) => Ok(Some(file_status(path, &metadata))),
-            Err(error) if is_absent(&error) => Ok(None),
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+                Ok(None)
+            }
             // A pattern that lists many alternatives is longer than any name.
             Err(error) if error.kind() == io::ErrorKind::InvalidFilename && is_glob(path) => Ok(None),
             Err(error) => Err(Error::from_io("look at", path, error)),
@@ -146,13 +150,13 @@ impl FileSystem for Local {
     }
 
     async fn list(&self, folder: &str) -> Result<Vec<FileStatus>> {
-        let mut statuses = self.entries(folder, true, false).await?;
+        let mut statuses = self.entries(folder, Listing::Strict).await?;
         statuses.sort();
         Ok(statuses)
     }
 
     async fn list_lossy(&self, folder: &str) -> Result<Vec<FileStatus>> {
-        let mut statuses = self.entries(folder, true, true).await?;
+        let mut statuses = self.entries(folder, Listing::Lossy).await?;
         statuses.sort();
         Ok(statuses)
     }
@@ -164,7 +168,12 @@ impl FileSystem for Local {
     async fn create_dirs(&self, path: &str) -> Result<()> {
         let owned = path.to_owned();
         let created = blocking(move || durable::create_dir_all(Path::new(&owned))).await;
-        created.map_err(|error| Error::from_io("create folder", path, error))
+        created.map_err(|error| match error.kind() {
+            io::ErrorKind::NotADirectory => Error::Invalid(format!(
+                "cannot create folder `{path}`, because a part of that path is a file: name a directory"
+            )),
+            _ => Error::from_io("create folder", path, error),
+        })
     }
 
     async fn rename(&self, from: &str, to: &str) -> Result<()> {
@@ -231,7 +240,7 @@ impl FileSystem for Local {
     }
 
     async fn contents(&self, folder: &str, _enough: usize) -> Result<Contents> {
-        Ok(self.entries(folder, false, true).await?.into_iter().collect())
+        Ok(self.entries(folder, Listing::Contents).await?.into_iter().collect())
     }
 
     async fn dates_changes(&self, folder: &str) -> bool {
@@ -436,16 +445,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn broken_links_are_not_listed() {
+    async fn a_lossy_listing_leaves_out_broken_links() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| format!("{}/{name}", folder.path().display());
         let fs = Local::default();
         write(&fs, &path("file"), "1").await;
         for (link, target) in [("loop", "loop"), ("dangling", "missing"), ("below", "file/x")] {
             std::os::unix::fs::symlink(target, path(link)).unwrap();
-            assert_eq!(fs.status(&path(link)).await.unwrap(), None);
         }
-        assert_eq!(fs.list(&path("")).await.unwrap().len(), 1);
+        assert_eq!(fs.list_lossy(&path("")).await.unwrap().len(), 1);
+        assert!(matches!(fs.create_dirs(&path("file/x")).await, Err(Error::Invalid(_))));
     }
 
     #[tokio::test]

@@ -142,7 +142,7 @@ pub trait FileSystem: Debug + Send + Sync {
     async fn block_hosts(&self, path: &str) -> Result<Vec<BlockHosts>>;
 
     /// Like [`list`](Self::list), but a name that is not UTF-8 does not fail the listing. Such an entry comes
-    /// as a file, with U+FFFD for the invalid bytes, and cannot be opened.
+    /// as a file, with U+FFFD for the invalid bytes, and cannot be opened. Broken links are left out.
     async fn list_lossy(&self, folder: &str) -> Result<Vec<FileStatus>> {
         self.list(folder).await
     }

@@ -17,6 +17,8 @@ pub fn can_read(file: &DataType, table: &DataType) -> bool {
         (Dictionary(_, value), table) => can_read(value, table),
         (Null, _) => true,
         (file, table) if is_text(file) && is_text(table) => true,
+        // Arrow has no such cast.
+        (FixedSizeBinary(_), table) if is_text(table) => false,
         (file, table) if is_binary(file) && (is_binary(table) || is_text(table)) => true,
         (Date32 | Date64, Date32 | Date64) => true,
         (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,

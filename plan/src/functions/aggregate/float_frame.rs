@@ -1,7 +1,7 @@
 //! Sums and variances of floats over a sliding frame.
 //!
-//! Subtracting the values that leave would keep their traces: an infinity or NaN for good, and the rounding
-//! error of a large value. So a frame is a queue of two stacks, which only adds, in constant amortized time.
+//! Subtracting a value that leaves would not remove an infinity, a NaN or the rounding error of a large value.
+//! So a frame is a queue of two stacks, which only adds, in constant amortized time.
 
 use std::{collections::VecDeque, fmt::Debug};
 

@@ -1,6 +1,7 @@
 //! Conditional functions, which choose one of their arguments: `IF`, `COALESCE`, `GREATEST` and others.
 
 mod coalesce;
+mod null_if;
 
 use std::sync::Arc;
 
@@ -19,7 +20,6 @@ use arrow::{
 };
 use datafusion::{
     common::{Result, exec_err, plan_err},
-    functions::core as df,
     logical_expr::{
         Case, ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
         simplify::{ExprSimplifyResult, SimplifyContext},
@@ -36,7 +36,7 @@ pub fn reused() -> Vec<Reused> {
             "nullif",
             "NULLIF(value1, value2)",
             "NULL if the values are equal, otherwise the first.",
-            df::nullif(),
+            null_if::function(),
         ),
         Reused::new(
             "coalesce",

@@ -3,7 +3,7 @@
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, config::ConfigOptions, tree_node::Transformed},
-    logical_expr::{BinaryExpr, Expr, Operator, expr_rewriter::FunctionRewrite},
+    logical_expr::{BinaryExpr, Case, Expr, Operator, expr_rewriter::FunctionRewrite},
 };
 
 use super::{decimal::common_type_overflows, floats::type_of};
@@ -23,6 +23,11 @@ impl FunctionRewrite for ComparisonTypes {
 
     fn rewrite(&self, mut expr: Expr, schema: &DFSchema, _: &ConfigOptions) -> Result<Transformed<Expr>> {
         let is_like = matches!(expr, Expr::Like(_));
+        if let Expr::Case(Case { expr: Some(value), when_then_expr, .. }) = &mut expr {
+            let whens = when_then_expr.iter_mut().map(|(when, _)| &mut **when);
+            let changed = keep_digits(&mut whens.chain([&mut **value]).collect::<Vec<_>>(), schema);
+            return Ok(Transformed::new_transformed(expr, changed));
+        }
         let mut operands = operands(&mut expr);
         let mut changed = keep_digits(&mut operands, schema);
         let types: Vec<DataType> = operands.iter().map(|operand| type_of(operand, schema)).collect();
@@ -76,7 +81,8 @@ fn text(operand: &Expr) -> Option<&str> {
 
 fn finer_decimal(text: &str, scale: i8) -> Option<ScalarValue> {
     let (whole, fraction) = text.trim().split_once('.')?;
-    let fraction = fraction.trim_end_matches('0');
+    let fraction =
+        Some(fraction.trim_end_matches('0')).filter(|it| it.bytes().all(|byte| byte.is_ascii_digit()))?;
     let unscaled: i128 = [whole, fraction].concat().parse().ok()?;
     let digits = (unscaled.unsigned_abs().checked_ilog10()? as usize + 1).max(fraction.len());
     let is_finer = digits <= usize::from(DECIMAL128_MAX_PRECISION) && fraction.len() as i8 > scale;

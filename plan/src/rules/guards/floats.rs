@@ -21,7 +21,7 @@ use crate::{
 /// What the rule converts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CanonicalFloats {
-    /// Intervals, and operands that are all constants, before the optimizer compares or folds them.
+    /// Constant operands, before the optimizer folds them or compares them with each other.
     Constants,
     /// All operands. Streaming operators convert their keys themselves.
     Operands,
@@ -177,19 +177,27 @@ impl Converter {
 
     fn convert<'a>(&mut self, form: Canonical, values: impl IntoIterator<Item = &'a mut Expr>) {
         let values: Vec<&mut Expr> = values.into_iter().collect();
-        let varies =
-            |value: &Expr| (value.any_column_refs() || value.contains_outer()) && !self.is_interval(value);
-        if self.scope == CanonicalFloats::Constants && values.iter().any(|value| varies(value)) {
+        let varies = |value: &Expr| value.any_column_refs() || value.contains_outer();
+        let is_early = self.scope == CanonicalFloats::Constants;
+        // The optimizer merges a column's bounds, and would take one day for more than 25 hours.
+        let must_wait =
+            |value: &Expr| varies(value) && !(value.try_as_col().is_some() && self.is_interval(value));
+        if is_early && values.iter().any(|value| must_wait(value)) {
             return;
         }
         for value in values {
-            if !self.needs_conversion(value) {
+            if !self.needs_conversion(value) || is_early && varies(value) {
                 continue;
             }
             let converted = match value.as_literal() {
                 Some(given) => match converted_literal(form, given) {
-                    Ok(converted) if converted != *given => Expr::Literal(converted, None),
-                    _ => continue,
+                    Ok(converted) if converted == *given => continue,
+                    // The text of a stream's filter is part of stored state, and leaves out this call.
+                    Ok(_) if self.scope == CanonicalFloats::Operands && self.is_interval(value) => {
+                        canonical(form, std::mem::take(value))
+                    }
+                    Ok(converted) => Expr::Literal(converted, None),
+                    Err(_) => continue,
                 },
                 None => canonical(form, std::mem::take(value)),
             };

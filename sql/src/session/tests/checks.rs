@@ -175,7 +175,7 @@ async fn a_script_is_refused_only_for_a_check_that_is_certain_to_fail() {
 }
 
 #[tokio::test]
-async fn a_wrong_statement_behind_the_last_job_refuses_the_script() {
+async fn a_wrong_statement_after_the_last_job_refuses_the_script() {
     for (last, is_refused) in [
         ("DROP TABLE u", false),
         ("DROP TABLE nope", true),

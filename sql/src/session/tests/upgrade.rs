@@ -68,6 +68,13 @@ async fn changes(before: &str, after: &str) -> Vec<String> {
     changed.map(line).collect()
 }
 
+#[tokio::test]
+async fn a_filter_keeps_the_text_of_its_interval() {
+    let query = "SELECT COUNT(*) FROM sales WHERE ts - TIMESTAMP '2020-01-01 00:00:00' > INTERVAL '24' HOUR";
+    let meanings = format!("{:?}", plan(query).await.state_meanings());
+    assert!(meanings.contains("> 24 hours"), "{meanings}");
+}
+
 fn edited(query: &str, from: &str, to: &str) -> String {
     assert!(query.contains(from), "`{from}` is not in `{query}`");
     query.replacen(from, to, 1)
