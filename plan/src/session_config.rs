@@ -91,6 +91,9 @@ fn session_config(options: &Options, target: Target, memory_bytes: u64) -> Sessi
     // The filter of a query with only MIN and MAX ignores the calls that have no bound yet or take an
     // expression or a FILTER, and skips the row groups that those calls need.
     settings.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    // This reorders an aggregation's keys to match those of a join above, and then finds them by name. Of
+    // `GROUP BY a.id, b.id`, it would return one key twice.
+    settings.optimizer.top_down_join_key_reordering = false;
     // Simplification can make an expression look nullable, such as `COALESCE(b, TRUE)`. The check would then
     // refuse the plan wherever a schema above is not derived again.
     settings.execution.skip_physical_aggregate_schema_check = true;
