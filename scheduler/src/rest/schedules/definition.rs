@@ -123,7 +123,6 @@ fn refuse_variables(parameters: &Parameters) -> Result<(), ApiError> {
 
 /// Checks a trigger's parameters. With a mistyped name, the run would silently use the schedule's own value.
 pub fn check_overrides(schedule: &Schedule, given: &Parameters) -> Result<(), ApiError> {
-    refuse_variables(given)?;
     let (known, bytes) =
         (Parameters::of(&schedule.configuration).0, given.0.values().map(String::len).sum::<usize>());
     let text = match given.0.keys().find(|name| !known.contains_key(*name)) {
