@@ -44,7 +44,9 @@ impl Canonical {
             DataType::Float32 => converted!(Float32Type, f32),
             DataType::Float64 => converted!(Float64Type, f64),
             DataType::Interval(IntervalUnit::MonthDayNano) => {
-                replace::<IntervalMonthDayNanoType>(column, in_days, |value| in_days(value) != value)
+                replace::<IntervalMonthDayNanoType>(column, normalized_interval, |value| {
+                    normalized_interval(value) != value
+                })
             }
             nested if has_several_forms(nested) => {
                 let data = column.to_data();
@@ -73,12 +75,12 @@ pub fn has_several_forms(data_type: &DataType) -> bool {
 }
 
 /// Leaves less than a day in the nanoseconds of an interval, with the sign of its days.
-pub fn in_days(interval: IntervalMonthDayNano) -> IntervalMonthDayNano {
-    with_length(interval.months, i128::from(interval.days) * DAY_NANOS + i128::from(interval.nanoseconds))
+pub fn normalized_interval(interval: IntervalMonthDayNano) -> IntervalMonthDayNano {
+    interval_of(interval.months, i128::from(interval.days) * DAY_NANOS + i128::from(interval.nanoseconds))
 }
 
-/// Builds an interval in the form of [`in_days`].
-pub fn with_length(months: i32, nanos: i128) -> IntervalMonthDayNano {
+/// Builds an interval in the form of [`normalized_interval`].
+pub fn interval_of(months: i32, nanos: i128) -> IntervalMonthDayNano {
     let days = (nanos / DAY_NANOS).clamp(i32::MIN.into(), i32::MAX.into());
     IntervalMonthDayNano::new(months, days as i32, (nanos % DAY_NANOS) as i64)
 }

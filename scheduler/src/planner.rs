@@ -51,7 +51,7 @@ pub trait Script: Send {
     }
 
     /// Returns whether [`verify_checks`](Self::verify_checks) has anything to look at.
-    fn has_checks(&self) -> bool {
+    fn needs_verification(&self) -> bool {
         false
     }
 

@@ -144,7 +144,7 @@ impl Script for SessionScript {
         self.session.set_parallelism(parallelism);
     }
 
-    fn has_checks(&self) -> bool {
+    fn needs_verification(&self) -> bool {
         self.parsed.iter().any(Statement::has_checks) || self.first_unreached() < self.parsed.len()
     }
 

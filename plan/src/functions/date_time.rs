@@ -15,7 +15,7 @@ use super::{
     numerals::push_padded,
     zone::Zone,
 };
-use crate::canonical_floats::with_length;
+use crate::canonical_floats::interval_of;
 
 /// Reads a date, time or timestamp column as wall-clock values. A `TIMESTAMP_LTZ` is converted to local time,
 /// and a `TIME` gets the date 1970-01-01.
@@ -178,6 +178,6 @@ pub fn common_time(types: &[DataType]) -> Option<DataType> {
 /// Converts the difference of two timestamps, which Arrow gives a type of its own, to an interval.
 pub fn duration_as_interval(column: &ArrayRef, unit: TimeUnit) -> Result<ArrayRef> {
     let (counts, nanos) = (cast(column, &DataType::Int64)?, i128::from(1_000_000_000 / per_second(unit)));
-    let interval = |count: i64| with_length(0, i128::from(count) * nanos);
+    let interval = |count: i64| interval_of(0, i128::from(count) * nanos);
     Ok(Arc::new(counts.as_primitive::<Int64Type>().unary::<_, IntervalMonthDayNanoType>(interval)))
 }

@@ -23,7 +23,7 @@ use guards::{
 };
 
 pub use filter_constants::FilterConstants;
-pub use guards::{canonical_keys, canonical_operands, remove_false_keys};
+pub use guards::{canonical_operands, remove_false_keys, with_canonical_keys};
 pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
 pub use partitionwise_union::PartitionwiseUnions;

@@ -52,7 +52,7 @@ pub(super) fn open(driver: &mut Driver, request: Box<ScriptRequest>, reply: Repl
         let open = || runner::open(planner.clone(), request.script.clone(), options.clone(), slots);
         let opened = match open().await {
             // The verification has a session of its own, so that it leaves no trace in the one that runs.
-            Ok(script) if script.has_checks() => open().and_then(verify).await.map(|()| script),
+            Ok(script) if script.needs_verification() => open().and_then(verify).await.map(|()| script),
             opened => opened,
         };
         match (opened, inbox.upgrade()) {

@@ -58,7 +58,7 @@ pub(super) async fn jobs_of(
         Err(SqlError::new(SqlErrorCode::Internal, format!("the script could not be parsed: {error}")))
     })?;
     let jobs = script.statements().iter().filter(|statement| statement.makes_job).cloned().collect();
-    if script.has_checks() && checks_until.is_none_or(|until| Instant::now() < until) {
+    if script.needs_verification() && checks_until.is_none_or(|until| Instant::now() < until) {
         verify_checks(script, api.dispatcher.rehearsal()).await?;
     }
     Ok(jobs)

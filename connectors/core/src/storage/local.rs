@@ -454,7 +454,13 @@ mod tests {
             std::os::unix::fs::symlink(target, path(link)).unwrap();
         }
         assert_eq!(fs.list_lossy(&path("")).await.unwrap().len(), 1);
-        assert!(matches!(fs.create_dirs(&path("file/x")).await, Err(Error::Invalid(_))));
+    }
+
+    #[tokio::test]
+    async fn a_directory_below_a_file_is_a_permanent_error() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let created = Local::default().create_dirs(&format!("{}/x", file.path().display())).await;
+        assert!(matches!(created, Err(Error::Invalid(_))));
     }
 
     #[tokio::test]

@@ -180,6 +180,7 @@ mod tests {
             (Decimal128(10, 4), Decimal128(20, 2)),
             (Utf8, Int32),
             (Int32, Utf8),
+            (FixedSizeBinary(2), Utf8View),
         ] {
             assert!(!can_read(&file, &table), "{file} as {table}");
         }

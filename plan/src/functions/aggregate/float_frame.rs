@@ -15,7 +15,7 @@ use datafusion::{
 };
 
 /// The partial aggregate of consecutive values.
-pub trait Partial: Copy + Debug + Send + Sync + 'static {
+pub trait PartialAggregate: Copy + Debug + Send + Sync + 'static {
     /// The aggregate of no values.
     const EMPTY: Self;
 
@@ -27,7 +27,7 @@ pub trait Partial: Copy + Debug + Send + Sync + 'static {
 }
 
 /// A sum.
-impl Partial for f64 {
+impl PartialAggregate for f64 {
     // `0.0 + -0.0` would lose the sign.
     const EMPTY: Self = -0.0;
 
@@ -49,7 +49,7 @@ struct Moments {
     squares: f64,
 }
 
-impl Partial for Moments {
+impl PartialAggregate for Moments {
     const EMPTY: Self = Self { count: 0.0, mean: 0.0, squares: 0.0 };
 
     fn of(value: f64) -> Self {
@@ -87,13 +87,13 @@ pub struct FloatFrame<P> {
     newer: P,
 }
 
-impl<P: Partial> Default for FloatFrame<P> {
+impl<P: PartialAggregate> Default for FloatFrame<P> {
     fn default() -> Self {
         Self { values: VecDeque::new(), older: Vec::new(), newer: P::EMPTY }
     }
 }
 
-impl<P: Partial> FloatFrame<P> {
+impl<P: PartialAggregate> FloatFrame<P> {
     /// Adds the newest value.
     pub fn push(&mut self, value: f64) {
         self.values.push_back(value);
@@ -126,7 +126,7 @@ impl<P: Partial> FloatFrame<P> {
 
 /// Returns the sliding accumulator of `function` for a DOUBLE argument, if it is a sum or a variance.
 pub(super) fn accumulator(function: &str) -> Option<Box<dyn Accumulator>> {
-    fn sliding<P: Partial>(result: fn(P) -> Option<f64>) -> Box<dyn Accumulator> {
+    fn sliding<P: PartialAggregate>(result: fn(P) -> Option<f64>) -> Box<dyn Accumulator> {
         Box::new(Sliding { frame: FloatFrame::default(), result })
     }
     Some(match function {
@@ -145,7 +145,7 @@ struct Sliding<P> {
     result: fn(P) -> Option<f64>,
 }
 
-impl<P: Partial> Accumulator for Sliding<P> {
+impl<P: PartialAggregate> Accumulator for Sliding<P> {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
         values[0].as_primitive::<Float64Type>().iter().flatten().for_each(|value| self.frame.push(value));
         Ok(())

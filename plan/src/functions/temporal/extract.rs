@@ -15,7 +15,7 @@ use datafusion::common::{Result, exec_err};
 
 use super::unit::Unit;
 use crate::{
-    canonical_floats::in_days,
+    canonical_floats::normalized_interval,
     functions::{
         argument::{Call, Text, numbers},
         date_time::{DateTimes, duration_as_interval},
@@ -152,7 +152,7 @@ fn interval_field(column: &ArrayRef, unit: Unit) -> Result<ArrayRef> {
         if column.is_null(row) {
             return Ok(None);
         }
-        let interval = in_days(column.value(row));
+        let interval = normalized_interval(column.value(row));
         let nanos = interval.nanoseconds;
         Ok(Some(match unit {
             Unit::Year => (interval.months / 12).into(),

@@ -49,7 +49,7 @@ pub fn canonical_operands(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// Converts the keys of a window, sort or join that a streaming operator runs as a DataFusion plan.
-pub fn canonical_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn with_canonical_keys(plan: LogicalPlan) -> Result<LogicalPlan> {
     convert(plan, CanonicalFloats::All).data()
 }
 
@@ -96,9 +96,9 @@ impl Converter {
             // DataFusion's comparison makes the zeros equal, but not inside arrays and rows.
             Expr::BinaryExpr(BinaryExpr { left, op, right }) if op.negate().is_some() => {
                 let is_equality = matches!(op, Eq | NotEq | IsDistinctFrom | IsNotDistinctFrom);
-                let is_nested = left.get_type(&self.schema).is_ok_and(|found| found.is_nested());
-                if is_nested
-                    || self.is_interval(left)
+                let has_fields =
+                    |found: DataType| found.is_nested() || matches!(found, DataType::Interval(_));
+                if left.get_type(&self.schema).is_ok_and(has_fields)
                     || is_equality && number(left).is_none() && number(right).is_none()
                 {
                     self.keys([&mut **left, right]);

@@ -19,7 +19,7 @@ mod statistics;
 pub use column_names::GuardedFilterPushdown;
 pub use empty_unions::GuardedEmptyRelations;
 pub use filters::GuardedPushDownFilter;
-pub use floats::{CanonicalFloats, canonical_keys, canonical_operands};
+pub use floats::{CanonicalFloats, canonical_operands, with_canonical_keys};
 pub use in_lists::SeparateInLists;
 pub use keys::{RemoveFalseKeys, remove_false_keys};
 pub use not_in::NotInWithoutNulls;

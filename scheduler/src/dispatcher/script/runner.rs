@@ -354,6 +354,7 @@ mod tests {
         releasing_if_slow(Box::pin(async {}), &mut permit).await;
         assert_eq!(planning.available_permits(), 0);
         // This statement ends only when another could be planned.
-        assert!(releasing_if_slow(Box::pin(planning.acquire()), &mut permit).await.is_ok());
+        let waiting = releasing_if_slow(Box::pin(planning.acquire()), &mut permit);
+        assert!(timeout(30 * PERMIT_HELD_MAX, waiting).await.unwrap().is_ok());
     }
 }

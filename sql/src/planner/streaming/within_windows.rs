@@ -17,7 +17,7 @@ use thalweg_plan::{
     bare_expr::unaliased,
     exec::codec,
     panes::WindowBound,
-    rules::canonical_keys,
+    rules::with_canonical_keys,
     stream::{OperatorKind, TimedRows, WithinWindowsSpec},
 };
 
@@ -98,7 +98,7 @@ impl Translator<'_> {
         part: &LogicalPlan,
     ) -> Result<Arc<dyn ExecutionPlan>, PlanError> {
         let state = single_threaded(self.state);
-        let part = canonical_keys(part.clone())?;
+        let part = with_canonical_keys(part.clone())?;
         let plan = DefaultPhysicalPlanner::default().create_physical_plan(&part, &state).await;
         plan.map_err(PlanError::from)
     }
