@@ -39,13 +39,17 @@ impl Repetition {
         let is_same = |(record, statement): &(&StatementRecord, &JobStatement)| {
             [statement.definition, statement.text, Fingerprint::UNKNOWN].contains(&record.definition())
         };
-        let unchanged = finished.iter().zip(statements).take_while(is_same).zip(existing);
-        let unchanged = Vec::from_iter(unchanged.map(|((record, statement), existing)| Finished {
-            statement,
-            files: record.files().map(|files| (files.count, *existing)),
-        }));
-        let repeated = repeated(&unchanged, &statements[unchanged.len()..], is_overtaken);
-        check_appends(&unchanged, &repeated)?;
+        let files = |index: usize| Some((finished[index].files()?.count, *existing.get(index)?));
+        let unchanged = finished.iter().zip(statements).take_while(is_same).enumerate();
+        let unchanged = Vec::from_iter(
+            unchanged.map(|(index, (_, statement))| Finished { statement, files: files(index) }),
+        );
+        let first = unchanged.len();
+        let repeated = repeated(&unchanged, &statements[first..], is_overtaken);
+        let again = unchanged.iter().zip(&repeated).filter(|(_, is_repeated)| **is_repeated);
+        let later = predecessors(&finished[first..], &statements[first..]).into_iter();
+        let later = statements[first..].iter().zip(later.map(|earlier| files(first + earlier?)));
+        check_appends(again.map(|(it, _)| (it.statement, it.files)).chain(later))?;
         let skipped = repeated.iter().take_while(|is_repeated| !**is_repeated).count();
         let record = |(index, statement): (usize, &JobStatement)| match repeated.get(index) {
             Some(false) => (finished[index].clone(), true),
@@ -106,19 +110,38 @@ fn repeated(finished: &[Finished], remaining: &[JobStatement], is_overtaken: boo
     }
 }
 
-/// Fails if a statement would append rows beside those that remain of its first execution.
-fn check_appends(finished: &[Finished], repeated: &[bool]) -> Result<(), String> {
+/// Returns the record of each statement's first execution: one with its definition, or else the one in its place
+/// that no statement has, since an edit has probably made the one from the other.
+fn predecessors(records: &[StatementRecord], statements: &[JobStatement]) -> Vec<Option<usize>> {
+    let mut free: BTreeSet<usize> = (0..records.len()).collect();
+    let same = statements.iter().map(|statement| {
+        let index = *free.iter().find(|index| records[**index].definition() == statement.definition)?;
+        free.take(&index)
+    });
+    let same = Vec::from_iter(same);
+    same.into_iter().enumerate().map(|(index, same)| same.or_else(|| free.take(&index))).collect()
+}
+
+/// Fails if a statement would append rows beside those that remain of its first execution. Each of the `executed`
+/// statements comes with the numbers of its written and its existing files.
+fn check_appends<'a>(
+    executed: impl Iterator<Item = (&'a JobStatement, Option<(u64, u64)>)>,
+) -> Result<(), String> {
     let mut replaced = BTreeSet::new();
-    for (it, _) in finished.iter().zip(repeated).filter(|(_, is_repeated)| **is_repeated) {
-        for (table, write) in &it.statement.writes {
-            match (write, it.files) {
+    for (statement, files) in executed {
+        for (table, write) in &statement.writes {
+            match (write, files) {
                 (Write::Replace | Write::Recreate, _) => drop(replaced.insert(table)),
                 (Write::Append, Some((written, existing @ 1..))) if !replaced.contains(table) => {
+                    let (cause, remedy) = match existing < written {
+                        true => ("the failed run's output is incomplete", "restore the missing files"),
+                        false => ("the script or what it uses has changed", "undo the change"),
+                    };
                     return Err(format!(
-                        "the failed run's output is incomplete, but repeating the statement on line {} would double \
-                         rows of `{table}`, because {existing} of its {written} files still exist: restore the \
-                         missing files, or delete that run's other rows from the table",
-                        it.statement.line
+                        "{cause}, but repeating the statement on line {} would double rows of `{table}`, because \
+                         {existing} of its {written} files still exist: {remedy}, or delete that run's files from \
+                         the table",
+                        statement.line
                     ));
                 }
                 _ => {}
@@ -136,13 +159,17 @@ mod tests {
     /// Returns the lines that a rerun executes after the last has failed. `files` has a character for each
     /// other line: how many of its two files exist, or `-` if it wrote none.
     fn lines(script: &str, files: &str, is_overtaken: bool) -> Result<Vec<u64>, String> {
-        let statements = statements(script);
+        lines_after_edit(script, script, files, is_overtaken)
+    }
+
+    fn lines_after_edit(old: &str, new: &str, files: &str, is_overtaken: bool) -> Result<Vec<u64>, String> {
+        let (old, statements) = (statements(old), statements(new));
         let existing = Vec::from_iter(files.chars().map(|it| it.to_digit(10).map(u64::from)));
         let record = |(statement, existing): (&JobStatement, &Option<u64>)| {
             let files = existing.map(|_| WrittenFiles { job: String::new(), paths: Vec::new(), count: 2 });
             StatementRecord::Plain(statement.definition).with(files)
         };
-        let finished = Vec::from_iter(statements.iter().zip(&existing).map(record));
+        let finished = Vec::from_iter(old.iter().zip(&existing).map(record));
         let existing = Vec::from_iter(existing.iter().map(|it| it.unwrap_or(0)));
         let Repetition { skipped, rest } = Repetition::of(&finished, &existing, &statements, is_overtaken)?;
         let executed = statements[skipped..].iter().zip(rest).filter(|(_, (_, is_kept))| !is_kept);
@@ -184,6 +211,29 @@ mod tests {
             );
             assert_eq!(lines(&script, files, true).unwrap(), overtaken, "{stage}");
             assert_eq!(lines(&script, files, false).unwrap(), overtaken[overtaken.len() - 1..], "{stage}");
+        }
+    }
+
+    #[test]
+    fn an_edit_does_not_make_an_append_double_its_rows() {
+        let old = "INSERT OVERWRITE s SELECT 1;INSERT INTO log SELECT 2;INSERT INTO t SELECT 3";
+        for (from, to, files, expected) in [
+            ("SELECT 2", "SELECT 4", "22", Err(2)),
+            ("SELECT 1", "SELECT 4", "22", Err(2)),
+            ("INSERT INTO log", "INSERT INTO u SELECT 4;INSERT INTO log", "22", Err(3)),
+            ("SELECT 2", "SELECT 4", "20", Ok(vec![2, 3])),
+            ("INTO log", "OVERWRITE log", "22", Ok(vec![2, 3])),
+            ("INSERT INTO log", "TRUNCATE TABLE log;INSERT INTO log", "22", Ok(vec![2, 3, 4])),
+            ("SELECT 3", "SELECT 4", "22", Ok(vec![3])),
+        ] {
+            match (lines_after_edit(old, &old.replace(from, to), files, false), expected) {
+                (Err(error), Err(line)) => {
+                    assert!(error.contains(&format!("line {line} would double rows of `log`")), "{error}")
+                }
+                (found, expected) => {
+                    assert_eq!(found, expected.map_err(|line: u64| line.to_string()), "{to}")
+                }
+            }
         }
     }
 
