@@ -131,7 +131,7 @@ fn in_set(set: &[char], c: char) -> bool {
 /// The maximum number of patterns that brace expansion produces. Further braces stay literal.
 const ALTERNATIVES_MAX: usize = 1000;
 
-fn expand_braces(pattern: &str) -> Vec<String> {
+pub(super) fn expand_braces(pattern: &str) -> Vec<String> {
     let mut open = vec![pattern.to_owned()];
     let mut done = Vec::new();
     while let Some(pattern) = open.pop() {

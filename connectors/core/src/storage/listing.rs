@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     Contents, FileStatus, FileSystem, Location, file_name,
-    glob::{Glob, is_glob},
+    glob::{Glob, expand_braces, is_glob},
 };
 use crate::error::{Error, Result};
 
@@ -49,11 +49,12 @@ pub struct Root {
 }
 
 impl Root {
-    /// Fails with `NotFound` if there is none. A path that exists literally is not treated as a pattern.
+    /// Fails with `NotFound` if there is none. A path that exists literally is not treated as a pattern, unless
+    /// it lists other paths that exist: whoever delivers a file `{a,b}` must not thereby replace `a` and `b`.
     pub async fn of(location: &Location) -> Result<Self> {
         let Location { file_system, path } = location;
         let (mut status, mut glob) = (file_system.status(path).await?, None);
-        if status.is_none() && is_glob(path) {
+        if is_glob(path) && (status.is_none() || lists_existing_paths(location).await?) {
             status = file_system.status(&glob.insert(Glob::new(path)).base).await?;
         }
         Ok(Self { status: status.ok_or_else(|| Error::NotFound { path: location.url() })?, glob })
@@ -163,6 +164,15 @@ async fn needed_contents(
     Ok(visible(file_system.contents(folder, usize::MAX).await?))
 }
 
+async fn lists_existing_paths(Location { file_system, path }: &Location) -> Result<bool> {
+    for listed in expand_braces(path).iter().filter(|listed| *listed != path) {
+        if file_system.status(listed).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 fn visible(mut contents: Contents) -> Contents {
     contents.files.retain(|file| !is_hidden(file.name()));
     contents.folders.retain(|folder| !is_hidden(file_name(folder)));
@@ -204,6 +214,14 @@ mod tests {
         assert_eq!(names(&folder, "{y=2,z}/*.csv").await.unwrap(), ["y=2/b.csv", "z/d.csv"]);
         assert_eq!(names(&folder, "**/d.csv").await.unwrap(), ["z/d.csv"]);
         assert!(matches!(names(&folder, "*.orc").await, Err(Error::NotFound { .. })));
+    }
+
+    #[tokio::test]
+    async fn a_file_that_is_named_like_a_list_does_not_replace_the_listed_files() {
+        let folder = folder_of(&["a", "b", "{a,b}", "{c,d}", "[a]"]);
+        assert_eq!(names(&folder, "{a,b}").await.unwrap(), ["a", "b"]);
+        assert_eq!(names(&folder, "{c,d}").await.unwrap(), ["{c,d}"]);
+        assert_eq!(names(&folder, "[a]").await.unwrap(), ["[a]"]);
     }
 
     #[tokio::test]
