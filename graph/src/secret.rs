@@ -95,10 +95,8 @@ fn url_secrets(text: &str, url_length: impl Fn(&str) -> usize) -> Vec<Range<usiz
             start..url_end
         };
         if !text[..at].ends_with(':') {
-            let name = leading_name(&text[at..]);
-            if text[at + name.len()..].starts_with('=')
-                && (is_secret(name) || name.eq_ignore_ascii_case("pwd"))
-            {
+            let name = text[at..].split(|next| !is_name_part(next) && next != '%').next().unwrap_or_default();
+            if text[at + name.len()..].starts_with('=') && is_secret_parameter(name) {
                 // A password may contain an `&` that should have been escaped.
                 let secret = rest_of_url(at + name.len() + 1);
                 at = secret.end;
@@ -113,6 +111,20 @@ fn url_secrets(text: &str, url_length: impl Fn(&str) -> usize) -> Vec<Range<usiz
         }
     }
     secrets
+}
+
+/// Drivers decode a parameter's name, so `%70assword` is a password too.
+fn is_secret_parameter(name: &str) -> bool {
+    let mut parts = name.split('%');
+    let mut decoded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)))
+        {
+            Some((byte, rest)) => decoded.extend([char::from(byte)].into_iter().chain(rest.chars())),
+            None => decoded.push_str(part),
+        }
+    }
+    is_secret(&decoded) || decoded.eq_ignore_ascii_case("pwd")
 }
 
 /// Returns the length of `//user:`, or of Oracle's `thin:user/`, if a password may follow.
@@ -250,6 +262,7 @@ mod tests {
             ),
             ("('password' = 'hunter2", "hunter2"),
             ("('url' = 'jdbc:postgresql://db/shop?user=u&password=hunter2')", "hunter2"),
+            ("('url' = 'jdbc:postgresql://db/shop?a%20b=c&p%61ssword=hunter2')", "hunter2"),
             ("('url' = 'jdbc:sqlserver://db:1433;user=u;PWD=hunter 2')", "hunter 2"),
             ("('url' = 'jdbc:postgresql://u:hun/t@r2@db:5432/shop', 'a' = 'b@c')", "hun/t@r2"),
             ("('url' = 'jdbc:oracle:thin:u/hunter2@db:1521/shop')", "hunter2"),
