@@ -3,6 +3,7 @@
 
 use std::{fs, time::Duration};
 
+use futures::StreamExt as _;
 use serde_json::Value;
 use tempfile::TempDir;
 use thalweg::{Client, Execution};
@@ -94,6 +95,27 @@ impl EmbeddedFixture {
 
 fn folder() -> TempDir {
     tempfile::tempdir().unwrap()
+}
+
+async fn start_job(client: &mut Client, insert: &str) -> JobId {
+    match client.execute(&Session::parse(insert).unwrap()[0]).await.unwrap() {
+        Execution::Job { job, .. } => job,
+        _ => panic!("an INSERT did not start a job"),
+    }
+}
+
+/// Waits until the job's temporal join has read this many rows from its two inputs.
+async fn wait_for_joined_rows(client: &Client, job: JobId, rows: u64) {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    loop {
+        let progress = client.jobs().watch(job).await.unwrap().next().await.unwrap().unwrap();
+        let join = progress.vertices.iter().find(|vertex| vertex.name.contains("TemporalJoin"));
+        if join.is_some_and(|join| join.metrics.records_in == rows) {
+            return;
+        }
+        assert!(tokio::time::Instant::now() < deadline, "{progress:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
 }
 
 /// Formats rows as sorted strings.
@@ -234,9 +256,27 @@ async fn a_temporal_join_joins_late_rows_and_records_those_whose_version_is_gone
         "k STRING, name STRING, since TIMESTAMP(3), WATERMARK FOR since AS since + INTERVAL '1' HOUR, PRIMARY KEY (k) NOT ENFORCED",
     )
     .await;
-    let (named, dropped) = late
-        .answer("SELECT b.v, n.name FROM bids b LEFT JOIN names FOR SYSTEM_TIME AS OF b.ts AS n ON b.k = n.k")
+    late.create("named", "v BIGINT, name STRING").await;
+    late.create("dropped", "operator STRING, event_time TIMESTAMP(3), reached TIMESTAMP(3), content STRING")
         .await;
+    // No row is late for the join until the join has the versions, so the bids arrive afterwards.
+    let folder = late.folder.path().to_owned();
+    fs::rename(folder.join("bids/rows.csv"), folder.join("bids/_rows.csv")).unwrap();
+    let settings = format!(
+        "SET 'table.exec.late-rows.table' = 'dropped'; SET 'execution.checkpointing.savepoint-dir' = '{}'",
+        folder.join("savepoints").display()
+    );
+    late.client.sql(&settings).await.unwrap();
+    let insert = "INSERT INTO named SELECT b.v, n.name FROM bids /*+ OPTIONS('source.monitor-interval' = '20 ms') */ b \
+                  LEFT JOIN names FOR SYSTEM_TIME AS OF b.ts AS n ON b.k = n.k";
+    let job = start_job(&mut late.client, insert).await;
+    wait_for_joined_rows(&late.client, job, 2).await;
+    fs::rename(folder.join("bids/_rows.csv"), folder.join("bids/rows.csv")).unwrap();
+    wait_for_joined_rows(&late.client, job, 11).await;
+    let stop = format!("STOP JOB '{job}' WITH SAVEPOINT WITH DRAIN; SET 'table.exec.late-rows.table' = ''");
+    late.client.sql(&stop).await.unwrap();
+    let named = rows(&late.client.sql("SELECT * FROM named").await.unwrap());
+    let dropped = rows(&late.client.sql("SELECT * FROM dropped").await.unwrap());
     assert_eq!(named, ["1|first", "2|", "3|second", "4|", "5|", "6|second", "7|", "8|", "9|second"]);
     assert_eq!(dropped, expected_late("TemporalJoin", &[(0, "03")]));
 }
@@ -284,10 +324,7 @@ async fn submit(client: &mut Client, folder: &TempDir, table: &str) -> JobId {
         "INSERT INTO {table}_counts SELECT window_end, COUNT(*) FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '5' SECOND)) \
          GROUP BY window_start, window_end"
     );
-    match client.execute(&Session::parse(&insert).unwrap()[0]).await.unwrap() {
-        Execution::Job { job, .. } => job,
-        _ => panic!("an INSERT did not start a job"),
-    }
+    start_job(client, &insert).await
 }
 
 struct ClusterFixture {
