@@ -17,7 +17,7 @@ use datafusion::{
 };
 
 use guards::{
-    CanonicalFloats, GuardedAggregateStatistics, GuardedEmptyRelations, GuardedFilterPushdown,
+    CanonicalFloats, ColumnsFirst, GuardedAggregateStatistics, GuardedEmptyRelations, GuardedFilterPushdown,
     GuardedPushDownFilter, NotInWithoutNulls, NullPeers, NullSafeKeys, PaddedColumns, RemoveFalseKeys,
     SeparateInLists, SoundOrderings, SoundSimplifications,
 };
@@ -51,6 +51,7 @@ pub(crate) const REQUIRED: &[&str] = &[
     "remove_false_keys",
     "optimize_projections",
     "canonical_floats",
+    "columns_first",
     "OutputRequirements",
     "join_selection",
     "join_hints",
@@ -103,6 +104,7 @@ pub fn physical_rules() -> Vec<Rule> {
 
 fn common_rules() -> Vec<Rule> {
     let mut rules = PhysicalOptimizer::new().rules;
+    rules.insert(0, Arc::new(ColumnsFirst));
     let join_selection =
         rules.iter().position(|rule| rule.name() == "join_selection").unwrap_or(rules.len() - 1);
     let ours: [Rule; 2] = [Arc::new(JoinOrder), Arc::new(JoinHints)];

@@ -4,6 +4,7 @@
 
 mod column_names;
 mod empty_unions;
+mod equalities;
 mod filters;
 mod floats;
 mod in_lists;
@@ -18,6 +19,7 @@ mod statistics;
 
 pub use column_names::GuardedFilterPushdown;
 pub use empty_unions::GuardedEmptyRelations;
+pub use equalities::ColumnsFirst;
 pub use filters::GuardedPushDownFilter;
 pub use floats::{CanonicalFloats, canonical_operands, with_canonical_keys};
 pub use in_lists::SeparateInLists;
