@@ -160,8 +160,8 @@ pub async fn run(
         let result = runner.stream(&format!("disturbed{number}"), &expected, inject_faults).await;
         let JobRun { total, job, longest_gap } =
             result.with_context(describe).with_context(|| cluster.logs())?;
-        let left: Vec<_> = std::fs::read_dir(&checkpoints)?.collect();
-        ensure!(left.is_empty(), "{} checkpoints were left behind: {left:?}", describe());
+        let deleted = stream_drill::wait_for_checkpoint_deletion(&checkpoints).await;
+        deleted.with_context(describe).with_context(|| cluster.logs())?;
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
         let outcome = JobReport {
             faults: fault_reports,

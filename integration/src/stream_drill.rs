@@ -19,7 +19,10 @@ use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
 use thalweg_sql::Session;
 
-use crate::processes::{Cluster, ClusterConfig};
+use crate::{
+    processes::{Cluster, ClusterConfig},
+    wait,
+};
 
 /// Two workers have enough slots for the job, so one is spare.
 pub const WORKERS: usize = 3;
@@ -106,8 +109,7 @@ pub async fn run(
         let result = runner.stream(&format!("disturbed{number}"), &expected, kill).await;
         let JobRun { total, job, longest_gap } =
             result.with_context(describe).with_context(|| cluster.logs())?;
-        let left: Vec<_> = std::fs::read_dir(&local)?.collect();
-        ensure!(left.is_empty(), "{} checkpoints were left behind: {left:?}", describe());
+        wait_for_checkpoint_deletion(&local).await.with_context(describe)?;
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
         let outcome = JobReport {
             kills_after_ms: moments.iter().map(|moment| moment.as_millis() as u64).collect(),
@@ -316,6 +318,17 @@ pub fn compare(expected: &RowCounts, found: &RowCounts) -> Result<()> {
         expected.values().sum::<usize>()
     );
     Ok(())
+}
+
+/// Checkpoints are deleted in the background. A paused leader may even finish a write after the job's end,
+/// and deletes that file once it has caught up.
+pub(crate) async fn wait_for_checkpoint_deletion(folder: &Path) -> Result<()> {
+    wait::until("the deletion of the checkpoints", async || {
+        let left: Vec<_> = std::fs::read_dir(folder)?.collect();
+        ensure!(left.is_empty(), "checkpoints were left behind: {left:?}");
+        Ok(true)
+    })
+    .await
 }
 
 /// Checks that a table's directory holds only Parquet files.
