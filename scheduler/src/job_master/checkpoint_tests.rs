@@ -220,11 +220,12 @@ fn a_restored_checkpoint_is_committed_before_tasks_start() {
     assert_eq!(stream.master.status().0, JobStatus::Failed);
 }
 
+fn aborts(stream: &mut StreamingJob) -> usize {
+    stream.take_actions(|action| matches!(action, Action::Abort(_)).then_some(())).len()
+}
+
 #[test]
 fn an_abort_waits_for_the_pending_commit() {
-    let aborts = |stream: &mut StreamingJob| {
-        stream.take_actions(|action| matches!(action, Action::Abort(_)).then_some(())).len()
-    };
     let mut stream = StreamingJob::start(&[]);
     stream.advance(INTERVAL_MS);
     stream.all_snapshots(1, Some("a"));
@@ -245,6 +246,41 @@ fn an_abort_waits_for_the_pending_commit() {
         stream.send(Event::CheckpointCommitted { checkpoint: CheckpointId(1), outcome });
         assert_eq!(aborts(&mut stream), expected, "{retention}");
     }
+}
+
+/// Returns a job that has failed for good while the manifest of checkpoint 1 is being written.
+fn failed_while_storing() -> StreamingJob {
+    let mut stream = StreamingJob::start(&[]);
+    stream.advance(INTERVAL_MS);
+    stream.all_snapshots(1, Some("a"));
+    stream.fail(stream.attempt(0, 0), FailureKind::Deterministic);
+    assert_eq!(stream.master.status, JobStatus::Failing);
+    assert_eq!(aborts(&mut stream), 0, "the manifest refers to the staged output");
+    stream
+}
+
+#[test]
+fn an_ending_job_completes_the_checkpoint_whose_manifest_is_being_written() {
+    let mut stream = failed_while_storing();
+    stream.store(1);
+    assert_eq!(stream.completed(), [(1, vec!["a".to_owned()])]);
+    assert_eq!(aborts(&mut stream), 0);
+    stream.commit(1);
+    assert_eq!(aborts(&mut stream), 1);
+}
+
+#[test]
+fn a_job_ends_although_its_last_manifest_cannot_be_written() {
+    let mut refused = failed_while_storing();
+    let outcome = Err(Failure::new(FailureKind::Io, "the disk is full"));
+    refused.send(Event::CheckpointStored { checkpoint: CheckpointId(1), outcome });
+    assert_eq!(aborts(&mut refused), 1);
+
+    let mut slow = failed_while_storing();
+    slow.advance(STOP_TIMEOUT.as_millis() as u64);
+    assert_eq!(aborts(&mut slow), 1);
+    slow.store(1);
+    assert_eq!(slow.completed(), [], "its output is discarded");
 }
 
 #[test]

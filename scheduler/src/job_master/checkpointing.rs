@@ -5,7 +5,8 @@
 //! 3. *Committing*: the Raft log records the checkpoint, and the sinks' prepared output is committed.
 //!
 //! A task failure in the first two steps aborts the checkpoint. In the third step the restart waits for the
-//! commit, because a new sink writer could discard the output that is being committed.
+//! commit, because a new sink writer could discard the output that is being committed. A job that fails or is
+//! cancelled in the second step completes the checkpoint first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -316,6 +317,10 @@ impl JobMaster {
             return;
         };
         if let Err(failure) = outcome {
+            if matches!(self.stage, Stage::Stopping { .. }) {
+                self.interrupt_checkpoint(&failure.message, now);
+                return self.end_if_stopped(now);
+            }
             return self.checkpoint_failed(failure.message, false, now);
         }
         pending.step = Step::Committing;

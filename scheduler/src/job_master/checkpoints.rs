@@ -271,6 +271,11 @@ impl Checkpoints {
         self.rolling_back.is_some() || self.is_committing()
     }
 
+    /// Returns whether the pending checkpoint's manifest is being written.
+    pub fn is_storing(&self) -> bool {
+        self.pending.as_ref().is_some_and(|pending| pending.step == Step::Storing)
+    }
+
     /// Returns whether the pending checkpoint is complete but not yet committed.
     pub fn is_committing(&self) -> bool {
         self.pending.as_ref().is_some_and(|pending| pending.step == Step::Committing)

@@ -127,7 +127,10 @@ impl JobMaster {
     }
 
     fn stop(&mut self, status: JobStatus, now: Timestamp) {
-        self.interrupt_checkpoint("the job is ending", now);
+        // An aborted checkpoint's manifest would look like the newest restore point, but lack its output.
+        if !self.checkpoints.as_ref().is_some_and(Checkpoints::is_storing) {
+            self.interrupt_checkpoint("the job is ending", now);
+        }
         self.fail_savepoints("the job is ending");
         self.set_status(status, now);
         self.stage = Stage::Stopping { until: now.after(STOP_TIMEOUT) };
@@ -173,11 +176,13 @@ impl JobMaster {
         if self.checkpoints.as_ref().is_some_and(Checkpoints::is_committing_or_rolling_back) {
             return;
         }
+        let is_storing = self.checkpoints.as_ref().is_some_and(Checkpoints::is_storing);
         match self.stage {
             Stage::Draining { until } if self.strays.is_empty() || until <= now => {
                 self.end(JobStatus::Finished, now);
             }
-            Stage::Stopping { until } if self.strays.is_empty() || until <= now => {
+            Stage::Stopping { until } if self.strays.is_empty() && !is_storing || until <= now => {
+                self.interrupt_checkpoint("the job is ending", now);
                 let sinks = self.sinks(false);
                 let keeps_staged =
                     self.checkpoints.as_ref().is_some_and(|checkpoints| checkpoints.keeps_staged);
