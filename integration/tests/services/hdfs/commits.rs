@@ -74,7 +74,10 @@ async fn an_overwrite_keeps_the_attributes_of_a_partition() {
 #[tokio::test]
 async fn a_partition_of_another_owner_is_found_before_any_file_is_visible() {
     let table = Table::new("/other-owner", BY_P, &["p=a/old", "p=b/old"]).await;
-    table.hdfs.client().set("/other-owner/p=b", "SETOWNER&owner=hive").await.unwrap();
+    // A directory that is created for a file inherits its parent's mode, which lets everyone write.
+    for change in ["SETOWNER&owner=hive", "SETPERMISSION&permission=755"] {
+        table.hdfs.client().set("/other-owner/p=b", change).await.unwrap();
+    }
     for verb in ["INTO", "OVERWRITE"] {
         let insert = format!("INSERT {verb} t VALUES (2, 'a'), (3, 'b'), (4, 'c')");
         table.assert_refused(&insert, "may not write to").await;
