@@ -37,6 +37,10 @@ impl LateManifests {
     /// Stops tracking the finished writes up to a completed checkpoint. The job was still running after they
     /// were written, so its normal cleanup finds them.
     pub fn completed(&mut self, job: JobId, upto: CheckpointId) {
+        // Another leader's checkpoint proves nothing: this member may learn of it long after the job's end.
+        if !self.0.contains_key(&(job, upto)) {
+            return;
+        }
         self.0.retain(|(owner, checkpoint), write| *owner != job || *checkpoint > upto || !write.has_ended);
     }
 
@@ -134,7 +138,18 @@ mod tests {
         let (state, mut manifests) = job_with_late_write("NO_EXTERNALIZED_CHECKPOINTS");
         manifests.write_ended(JOB, CheckpointId(2));
         assert_eq!(manifests.take_orphans(&state), []);
+        manifests.write_started(JOB, CheckpointId(3), manifest(3));
+        manifests.write_ended(JOB, CheckpointId(3));
         manifests.completed(JOB, CheckpointId(3));
         assert!(manifests.0.is_empty());
+    }
+
+    #[test]
+    fn a_late_manifest_is_deleted_although_its_writer_first_learns_of_a_newer_checkpoint() {
+        let (mut state, mut manifests) = job_with_late_write("NO_EXTERNALIZED_CHECKPOINTS");
+        manifests.write_ended(JOB, CheckpointId(2));
+        manifests.completed(JOB, CheckpointId(3));
+        end(&mut state, JobStatus::Finished);
+        assert_eq!(manifests.take_orphans(&state), [(JOB, format!("file:///c/{JOB}"))]);
     }
 }
