@@ -229,7 +229,7 @@ sim-schedules: ### Simulates two years of 1,000 schedules for SEEDS=200 (or FROM
 
 .PHONY: fuzz
 fuzz: ### Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...", FORMATS=1, SANITIZER=address).
-	@$(RUN) --command c++ fuzz $(or $(TIME),60) $(TARGETS)
+	@FORMATS=$(FORMATS) SANITIZER=$(SANITIZER) $(RUN) --command c++ fuzz $(or $(TIME),60) $(TARGETS)
 
 # Building the tests also builds the binary, so `dev` does not compile it a second time.
 .PHONY: tested-binary

@@ -3,6 +3,8 @@
 run 'CREATE TABLE orders'
 table 1,9.50,2026-01-31
 
+skip 'transactions undo' 'It needs an unfinished commit.'
+
 sql "CREATE TABLE arrivals (id BIGINT, amount DECIMAL(12, 2), at TIMESTAMP(3))
      WITH ('connector' = 'filesystem', 'path' = 'hdfs:///landing/orders', 'format' = 'json');
      INSERT INTO arrivals VALUES (1, 9.50, TIMESTAMP '2026-01-31 12:00:00');"
