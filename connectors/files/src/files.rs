@@ -4,7 +4,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use chrono::DateTime;
 use object_store::{ObjectMeta, ObjectStoreExt as _, path::Path};
-use thalweg_connector_core::storage::{concurrently, hdfs::warn_of_open_file};
+use thalweg_connector_core::storage::{
+    concurrently,
+    hdfs::{BLOCK_UNIT_BYTES, warn_of_open_file},
+};
 use thalweg_connector_core::{
     error::{Error, Result},
     storage::{
@@ -70,8 +73,6 @@ pub(super) async fn list_filtered(
     files.into_iter().filter(|file| file.bytes > 0).map(|file| TableFile::of(file, options, table)).collect()
 }
 
-/// The size of every HDFS block is a multiple of this.
-const BLOCK_UNIT_BYTES: u64 = 512;
 /// How far from its end an open file is searched for a line end.
 const TAIL_BYTES: u64 = 1 << 20;
 

@@ -1,18 +1,14 @@
 //! A connection to a DataNode, in version 28 of the data transfer protocol.
 //!
-//! Reading may be cancelled at any time. Writing may not.
+//! Receiving a message may be cancelled at any time. Receiving a packet and sending may not.
 
 use std::{io, time::Duration};
 
 use bytes::{Buf as _, BufMut as _, BytesMut};
 use prost::Message;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-    time::timeout,
-};
+use tokio::time::timeout;
 
-use super::cipher::Cipher;
+use super::{cipher::Cipher, socket::Socket};
 use crate::{
     proto::hdfs::{BlockOpResponseProto, PacketHeaderProto, Status},
     rpc::{Fault, SecurityLayer},
@@ -21,8 +17,6 @@ use crate::{
 const VERSION: u16 = 28;
 /// Hadoop's default for `dfs.data.transfer.max.packet.size`.
 const PACKET_BYTES_MAX: usize = 16 << 20;
-/// Lets one read bring the start of the next packet too.
-const READ_AHEAD_BYTES: usize = 256;
 
 #[derive(Clone, Copy)]
 pub(super) enum Operation {
@@ -39,7 +33,7 @@ pub(super) enum Security {
 }
 
 pub(super) struct Connection {
-    socket: TcpStream,
+    socket: Socket,
     /// The longest wait for the DataNode to take or send any bytes.
     pub timeout: Duration,
     pub security: Security,
@@ -51,13 +45,11 @@ pub(super) struct Connection {
 pub(super) struct Packet {
     pub header: PacketHeaderProto,
     pub checksums: BytesMut,
-    pub data: BytesMut,
 }
 
 impl Connection {
     pub async fn open(address: &str, limit: Duration) -> io::Result<Self> {
-        let socket = within(limit, TcpStream::connect(address)).await?;
-        socket.set_nodelay(true)?;
+        let socket = within(limit, Socket::connect(address)).await?;
         let (incoming, wrapped) = (BytesMut::new(), BytesMut::new());
         Ok(Self { socket, timeout: limit, security: Security::None, incoming, wrapped })
     }
@@ -86,20 +78,24 @@ impl Connection {
         self.send(bytes).await
     }
 
-    pub async fn receive_packet(&mut self) -> io::Result<Packet> {
-        self.fill(6).await?;
+    /// Appends the next packet's data to `data`. This packet and later ones must bring at least `expected` bytes
+    /// of data.
+    pub async fn receive_packet(&mut self, data: &mut BytesMut, expected: usize) -> io::Result<Packet> {
+        self.fill(6, expected).await?;
         let mut lengths = &self.incoming[..6];
         let (payload_bytes, header_bytes) = (lengths.get_u32() as usize, usize::from(lengths.get_u16()));
         if !(4..=PACKET_BYTES_MAX).contains(&payload_bytes) {
             return Err(invalid(format!("a packet has {payload_bytes} bytes")));
         }
-        self.fill(2 + header_bytes + payload_bytes).await?;
+        self.fill(6 + header_bytes, expected).await?;
         self.incoming.advance(6);
         let header = PacketHeaderProto::decode(self.incoming.split_to(header_bytes))?;
-        let mut checksums = self.incoming.split_to(payload_bytes - 4);
-        let data_start = usize::try_from(header.data_len).ok().and_then(|it| checksums.len().checked_sub(it));
-        let data = checksums.split_off(data_start.ok_or_else(|| invalid("a packet is cut off"))?);
-        Ok(Packet { header, checksums, data })
+        let data_bytes = usize::try_from(header.data_len).ok().filter(|bytes| *bytes <= payload_bytes - 4);
+        let data_bytes = data_bytes.ok_or_else(|| invalid("a packet is cut off"))?;
+        self.fill(payload_bytes - 4 - data_bytes, expected).await?;
+        let checksums = self.incoming.split_to(payload_bytes - 4 - data_bytes);
+        self.append(data, data_bytes, expected).await?;
+        Ok(Packet { header, checksums })
     }
 
     pub async fn send(&mut self, mut bytes: Vec<u8>) -> io::Result<()> {
@@ -121,30 +117,44 @@ impl Connection {
     pub async fn receive<M: Message + Default>(&mut self) -> io::Result<M> {
         // A length within the limit has at most four bytes, of which only the last lacks the top bit.
         while self.incoming.len() < 4 && self.incoming.iter().all(|byte| *byte >= 0x80) {
-            self.fill(self.incoming.len() + 1).await?;
+            self.fill(self.incoming.len() + 1, 0).await?;
         }
         let length = prost::decode_length_delimiter(&self.incoming[..])?;
         if length > PACKET_BYTES_MAX {
             return Err(invalid(format!("a message has {length} bytes")));
         }
         let length = prost::length_delimiter_len(length) + length;
-        self.fill(length).await?;
+        self.fill(length, 0).await?;
         Ok(M::decode_length_delimited(self.incoming.split_to(length))?)
     }
 
-    async fn fill(&mut self, bytes: usize) -> io::Result<()> {
+    /// Appends the next `bytes` to `data`. Most go there straight from the socket, which saves a copy.
+    async fn append(&mut self, data: &mut BytesMut, bytes: usize, expected: usize) -> io::Result<()> {
+        if matches!(self.security, Security::Sasl(_)) {
+            self.fill(bytes, expected).await?;
+        }
+        let (start, buffered) = (data.len(), bytes.min(self.incoming.len()));
+        data.extend_from_slice(&self.incoming.split_to(buffered));
+        while data.len() < start + bytes {
+            let (before, arrived) = (data.len(), data.len() - start);
+            let reading = self.socket.read(data, bytes - arrived, expected.saturating_sub(arrived));
+            within(self.timeout, reading).await?;
+            if let Security::Aes { receiving, .. } = &mut self.security {
+                receiving.apply(&mut data[before..]);
+            }
+        }
+        self.incoming.extend_from_slice(&data[start + bytes..]);
+        data.truncate(start + bytes);
+        Ok(())
+    }
+
+    /// Waits until `incoming` has `bytes`. At least `expected` bytes must come, counting those that it has.
+    async fn fill(&mut self, bytes: usize, expected: usize) -> io::Result<()> {
         while self.incoming.len() < bytes {
             let (start, is_wrapped) = (self.incoming.len(), matches!(self.security, Security::Sasl(_)));
+            let expected = expected.saturating_sub(start + self.wrapped.len());
             let buffer = if is_wrapped { &mut self.wrapped } else { &mut self.incoming };
-            if buffer.capacity() - buffer.len() < bytes - start {
-                buffer.reserve(bytes - start + READ_AHEAD_BYTES);
-            }
-            if within(self.timeout, self.socket.read_buf(buffer)).await? == 0 {
-                return Err(io::Error::new(
-                    io::ErrorKind::UnexpectedEof,
-                    "the DataNode closed the connection",
-                ));
-            }
+            within(self.timeout, self.socket.read(buffer, bytes - start, expected)).await?;
             match &mut self.security {
                 Security::None => {}
                 Security::Aes { receiving, .. } => receiving.apply(&mut self.incoming[start..]),

@@ -8,6 +8,7 @@ mod settings;
 mod mount_table;
 mod cipher;
 mod checksum;
+mod socket;
 mod data_node;
 mod sasl;
 mod client;

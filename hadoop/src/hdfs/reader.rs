@@ -17,11 +17,17 @@ use super::{
     cipher::{Cipher, FileKey},
     client::{Client, Shared, with_timeout},
     data_node::{Connection, Operation, Packet, invalid},
+    socket::READ_AHEAD_BYTES,
 };
 use crate::proto::hdfs::{
     ChecksumProto, ClientReadStatusProto, DatanodeInfoProto, GetBlockLocationsRequestProto,
     GetBlockLocationsResponseProto, LocatedBlockProto, LocatedBlocksProto, OpReadBlockProto, Status,
 };
+
+/// The size of the chunks of a stream, which should stay in the processor's cache.
+const CHUNK_BYTES: usize = 128 << 10;
+/// The size of a DataNode's packets, unless it is configured otherwise.
+const PACKET_BYTES: usize = 64 << 10;
 
 /// A file as it was when it was opened.
 pub struct FileReader {
@@ -78,12 +84,21 @@ impl FileReader {
 
     /// Reads the whole file into memory.
     pub async fn read_all(&self) -> Result<Bytes> {
-        let chunks: Vec<_> = self.read(0..self.bytes()).try_collect().await?;
-        Ok(chunks.concat().into())
+        self.read_range(0..self.bytes()).await
     }
 
-    /// Reads the part of a range that is within the file.
+    /// Reads the part of a range that is within the file into one buffer.
+    pub async fn read_range(&self, range: Range<u64>) -> Result<Bytes> {
+        let mut chunks: Vec<_> = self.read_in_chunks(range, usize::MAX).try_collect().await?;
+        Ok(if chunks.len() == 1 { chunks.swap_remove(0) } else { chunks.concat().into() })
+    }
+
+    /// Streams the part of a range that is within the file.
     pub fn read(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes>> {
+        self.read_in_chunks(range, CHUNK_BYTES)
+    }
+
+    fn read_in_chunks(&self, range: Range<u64>, chunk_bytes: usize) -> BoxStream<'static, Result<Bytes>> {
         let range = range.start.min(self.bytes())..range.end.min(self.bytes());
         let (client, length) = (Arc::clone(&self.client), range.end.saturating_sub(range.start));
         if let Some(file) = &self.striped {
@@ -103,9 +118,9 @@ impl FileReader {
             range,
             replica: None,
         };
-        let next = |mut reader: RangeReader| async move {
+        let next = move |mut reader: RangeReader| async move {
             let client = Arc::clone(&reader.client);
-            Ok(client.run(reader.next()).await?.map(|chunk| (chunk, reader)))
+            Ok(client.run(reader.next(chunk_bytes)).await?.map(|chunk| (chunk, reader)))
         };
         stream::try_unfold(reader, next).boxed()
     }
@@ -134,23 +149,17 @@ struct Replica {
 struct WrongChecksum(i64);
 
 impl RangeReader {
-    async fn next(&mut self) -> Result<Option<Bytes>> {
+    /// Returns the rest of the range, or the first packets that make up `chunk_bytes`.
+    async fn next(&mut self, chunk_bytes: usize) -> Result<Option<Bytes>> {
         if self.range.is_empty() {
             return Ok(None);
         }
-        let missing = || HdfsError::BlocksNotFound(self.path.to_string());
-        let block =
-            self.blocks.last().filter(|block| block.offset <= self.range.start).ok_or_else(missing)?;
-        let wanted = self.range.start - block.offset..self.range.end.min(end_of(block)) - block.offset;
-        let mut data = self.next_of_block(&wanted).await?;
-        self.range.start += data.len() as u64;
-        if data.len() as u64 == wanted.end - wanted.start {
-            self.blocks.pop();
-            if let Some(mut replica) = self.replica.take()
-                && replica.finish().await.is_ok()
-            {
-                self.client.release(replica.node, replica.connection);
-            }
+        let left = usize::try_from(self.range.end - self.range.start).unwrap_or(usize::MAX);
+        // The DataNode sends whole checksum chunks, and reads go ahead.
+        let spare = 2 * READ_AHEAD_BYTES;
+        let mut data = BytesMut::with_capacity(left.min(chunk_bytes.saturating_add(PACKET_BYTES)) + spare);
+        while !self.range.is_empty() && data.len() < chunk_bytes {
+            self.append_packet(&mut data).await?;
         }
         if let Some(cipher) = &mut self.cipher {
             cipher.apply(&mut data);
@@ -158,17 +167,35 @@ impl RangeReader {
         Ok(Some(data.freeze()))
     }
 
-    /// Returns the start of `wanted`, which counts from the start of the current block.
-    async fn next_of_block(&mut self, wanted: &Range<u64>) -> Result<BytesMut> {
-        let (client, current) = (&self.client, self.blocks.len() - 1);
+    async fn append_packet(&mut self, data: &mut BytesMut) -> Result<()> {
+        let missing = || HdfsError::BlocksNotFound(self.path.to_string());
+        let block =
+            self.blocks.last().filter(|block| block.offset <= self.range.start).ok_or_else(missing)?;
+        let wanted = self.range.start - block.offset..self.range.end.min(end_of(block)) - block.offset;
+        let before = data.len();
+        self.append_from_block(&wanted, data).await?;
+        let appended = (data.len() - before) as u64;
+        self.range.start += appended;
+        if appended == wanted.end - wanted.start {
+            self.blocks.pop();
+            if let Some(mut replica) = self.replica.take()
+                && replica.finish().await.is_ok()
+            {
+                self.client.release(replica.node, replica.connection);
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the start of `wanted`, which counts from the start of the current block.
+    async fn append_from_block(&mut self, wanted: &Range<u64>, data: &mut BytesMut) -> Result<()> {
+        let (client, current, before) = (&self.client, self.blocks.len() - 1, data.len());
         let (mut backoff, mut tried, mut failure) = (client.backoff(), Vec::new(), None);
         loop {
             let since = Instant::now();
             if let Some(replica) = &mut self.replica {
-                let reason = match replica.receive(wanted).await {
-                    Ok(data) => return Ok(data),
-                    Err(reason) => reason,
-                };
+                let Err(reason) = replica.receive(wanted, data).await else { return Ok(()) };
+                data.truncate(before);
                 if reason.get_ref().is_some_and(|cause| cause.is::<WrongChecksum>()) {
                     client.report_corrupt(&self.blocks[current], &replica.node);
                 }
@@ -239,21 +266,29 @@ impl Replica {
     }
 
     /// The DataNode sends whole chunks, so the first and last packet may hold more than is wanted.
-    async fn receive(&mut self, wanted: &Range<u64>) -> io::Result<BytesMut> {
-        let Packet { header, checksums, mut data } = self.connection.receive_packet().await?;
-        if self.checksum.compute(&data) != checksums {
+    async fn receive(&mut self, wanted: &Range<u64>, data: &mut BytesMut) -> io::Result<()> {
+        let (start, length) = (data.len(), (wanted.end - wanted.start) as usize);
+        let Packet { header, checksums } = self.connection.receive_packet(data, length).await?;
+        if self.checksum.compute(&data[start..]) != checksums {
             return Err(io::Error::other(WrongChecksum(header.offset_in_block)));
         }
         let skipped = wanted.start.checked_sub(header.offset_in_block.cast_unsigned());
-        let skipped = skipped.filter(|skipped| *skipped < data.len() as u64);
-        data.advance(skipped.ok_or_else(|| invalid("the replica ends early"))? as usize);
-        data.truncate((wanted.end - wanted.start) as usize);
-        Ok(data)
+        let skipped = skipped.filter(|skipped| *skipped < (data.len() - start) as u64);
+        match skipped.ok_or_else(|| invalid("the replica ends early"))? as usize {
+            0 => {}
+            skipped if start == 0 => data.advance(skipped),
+            skipped => {
+                data.copy_within(start + skipped.., start);
+                data.truncate(data.len() - skipped);
+            }
+        }
+        data.truncate(start + length);
+        Ok(())
     }
 
     /// Leaves the connection ready for another request.
     async fn finish(&mut self) -> io::Result<()> {
-        if !self.connection.receive_packet().await?.header.last_packet_in_block {
+        if !self.connection.receive_packet(&mut BytesMut::new(), 0).await?.header.last_packet_in_block {
             return Err(invalid("the DataNode sends more than was asked for"));
         }
         let status = ClientReadStatusProto { status: Status::ChecksumOk.into() };

@@ -20,7 +20,7 @@ use object_store::ObjectStore;
 use thalweg_hadoop::hdfs::{self, CreateOptions};
 use tokio::runtime::Handle;
 
-pub use self::store::warn_of_open_file;
+pub use self::store::{BLOCK_UNIT_BYTES, warn_of_open_file};
 use self::{
     conf::HadoopConf,
     connection::Connection,

@@ -27,6 +27,8 @@ use thalweg_hadoop::hdfs::FileReader;
 use super::{connection::Connection, mounts::Mounts, retry::final_error};
 use crate::error::Error;
 
+/// The usual block sizes are multiples of this, and so is the listed size of an open file.
+pub const BLOCK_UNIT_BYTES: u64 = 512;
 const CACHED_FILES_MAX: usize = 256;
 /// Ranges that are at most one packet apart are read with one request. The default of 1 MB suits object
 /// stores, and would read most of the columns that a query leaves out.
@@ -78,6 +80,12 @@ impl HdfsStore {
         };
         let file = Arc::new(OpenFile { connection: Arc::clone(connection), target, reader, meta });
         if file.reader.is_open() {
+            if status.blocksize.is_some_and(|bytes| !bytes.is_multiple_of(BLOCK_UNIT_BYTES)) {
+                return Err(Error::Invalid(format!(
+                    "`{url}` is still open for writing, and its block size is no multiple of {BLOCK_UNIT_BYTES}, \
+                     so its last row may be cut off; wait for its writer, or close it with `hdfs debug recoverLease`"
+                )));
+            }
             warn_of_open_file(&url, file.meta.size);
         }
         // The readable length of an erasure-coded file that is being closed is about to grow.
@@ -101,6 +109,12 @@ fn chunks(file: Arc<OpenFile>, range: Range<u64>) -> BoxStream<'static, object_s
     };
     let chunks = file.reader.read(range);
     stream::try_unfold((file, chunks), next).boxed()
+}
+
+/// The callers that ask for a range want it in one buffer, which they would otherwise copy together.
+async fn one_chunk(file: Arc<OpenFile>, range: Range<u64>) -> object_store::Result<Bytes> {
+    let bytes = file.connection.guard(file.reader.read_range(range)).await;
+    Ok(bytes.map_err(|error| final_error(file.connection.call("read", &file.target), error))?)
 }
 
 fn resolve(options: &GetOptions, size: u64) -> object_store::Result<Range<u64>> {
@@ -148,7 +162,10 @@ impl ObjectStore for HdfsStore {
         let meta = file.meta.clone();
         options.check_preconditions(&meta)?;
         let range = if options.head { 0..0 } else { resolve(&options, meta.size)? };
-        let payload = GetResultPayload::Stream(chunks(file, range.clone()));
+        let payload = GetResultPayload::Stream(match options.range {
+            Some(_) => stream::once(one_chunk(file, range.clone())).boxed(),
+            None => chunks(file, range.clone()),
+        });
         Ok(GetResult { payload, meta, range, attributes: Default::default() })
     }
 
