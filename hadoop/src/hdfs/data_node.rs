@@ -59,8 +59,21 @@ impl Connection {
         operation: Operation,
         request: &impl Message,
     ) -> io::Result<BlockOpResponseProto> {
+        self.request_data(operation, request, 0).await
+    }
+
+    /// Makes a request whose response is followed by at least `bytes` of data. A DataNode that refuses the request
+    /// closes the connection instead.
+    pub async fn request_data(
+        &mut self,
+        operation: Operation,
+        request: &impl Message,
+        bytes: usize,
+    ) -> io::Result<BlockOpResponseProto> {
         let start = [&VERSION.to_be_bytes()[..], &[operation as u8]].concat();
+        self.socket.expect(bytes)?;
         self.send([start, request.encode_length_delimited_to_vec()].concat()).await?;
+        self.fill(1, bytes).await?;
         self.receive().await
     }
 

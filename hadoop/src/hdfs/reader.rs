@@ -259,7 +259,7 @@ impl Replica {
         mut connection: Connection,
         request: &OpReadBlockProto,
     ) -> io::Result<Self> {
-        let response = connection.request(Operation::Read, request).await?;
+        let response = connection.request_data(Operation::Read, request, request.len as usize).await?;
         response.check()?;
         let info = response.read_op_checksum_info.ok_or_else(|| invalid("the response names no checksum"))?;
         Ok(Self { node: node.clone(), connection, checksum: info.checksum })

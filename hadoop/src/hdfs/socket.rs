@@ -9,7 +9,7 @@ use tokio::{io::AsyncWriteExt as _, net::TcpStream};
 
 /// Lets one read bring the header and the checksums of the next packet too.
 pub(super) const READ_AHEAD_BYTES: usize = 1 << 10;
-const LOW_WATER_BYTES_MAX: usize = 1 << 20;
+const LOW_WATER_BYTES_MAX: usize = 2 << 20;
 
 /// Before Linux 5.11, a reader with a low-water mark can wait for more than the receive window admits.
 static HAS_LOW_WATER_MARK: LazyLock<bool> = LazyLock::new(|| {
@@ -52,12 +52,14 @@ impl Socket {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
-            self.set_low_water_mark(expected.clamp(1, LOW_WATER_BYTES_MAX))?;
+            self.expect(expected)?;
             self.stream.readable().await?;
         }
     }
 
-    fn set_low_water_mark(&mut self, bytes: usize) -> io::Result<()> {
+    /// Lets nothing wake this process until about `bytes` have come, or the other side has closed the connection.
+    pub fn expect(&mut self, bytes: usize) -> io::Result<()> {
+        let bytes = bytes.clamp(1, LOW_WATER_BYTES_MAX);
         if bytes == self.low_water_bytes || !*HAS_LOW_WATER_MARK {
             return Ok(());
         }
