@@ -109,7 +109,7 @@ GLIBC ?= $(if $(filter Linux,$(shell uname)),2.17,host)
 IMAGE ?= localhost/thalweg:$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 ARCHIVE ?= $(THALWEG_CACHE)/thalweg-image.tar
 
-install dist image test-old-cpu: PROFILE = release
+install dist wheel image test-old-cpu: PROFILE = release
 
 # As a prerequisite, `build` would run only once for `make install dist`, which need different builds.
 BUILD = --no-print-directory build PROFILE=$(PROFILE)
@@ -127,6 +127,13 @@ dist: ## Builds a tarball and a Debian package for all processors into DIST=FOLD
 	@deploy/standalone/with-glibc.sh $(GLIBC) $(MAKE) $(BUILD) PORTABLE=yes
 	@integration/dist/old_glibc.sh $(GLIBC) "$(THALWEG)"
 	@deploy/standalone/package.sh "$(THALWEG)" "$(DIST)" $(COMPRESSION)
+
+.PHONY: wheel
+wheel: python-tools ## Builds the Python package with the binary for all processors into DIST=FOLDER.
+	$(REQUIRE) strip
+	@deploy/standalone/with-glibc.sh $(GLIBC) $(MAKE) $(BUILD) PORTABLE=yes
+	@integration/dist/old_glibc.sh $(GLIBC) "$(THALWEG)"
+	@python/wheel.sh "$(THALWEG_CACHE)/python-tools/bin/python" "$(THALWEG)" "$(DIST)" $(GLIBC)
 
 .PHONY: image
 image: ## Writes the container image as an OCI archive, without Docker or root (IMAGE=NAME:TAG ARCHIVE=FILE).
@@ -181,6 +188,10 @@ test-tpcds: ### Compares the answers to all TPC-DS queries with DuckDB's (ARGS=-
 test-airflow: ### Tests the Airflow provider in a real Airflow (ARGS="-k hook").
 	@$(RUN) airflow
 
+.PHONY: test-python
+test-python: ### Installs the wheel into a fresh environment, and tests the Python package (ARGS="-k cluster").
+	@$(RUN) python
+
 .PHONY: test-dist
 test-dist: ### Installs the tarball and the package on a minimal Debian, and runs jobs under systemd (as root).
 	@$(RUN) dist
@@ -188,6 +199,10 @@ test-dist: ### Installs the tarball and the package on a minimal Debian, and run
 .PHONY: test-flink
 test-flink: ### Compares SQL tests, examples and generated queries with a real Flink (ARGS=--help).
 	@$(RUN) --command "thalweg python-tools" flink "$$ARGS"
+
+.PHONY: test-java
+test-java: ### Runs functions in Java, and compares their answers with a real Flink's (ARGS="-k Faults").
+	@$(RUN) java
 
 .PHONY: test-generated
 test-generated: ### Checks generated queries for TIME=3600 seconds (SEED=... repeats a run).
@@ -204,6 +219,10 @@ test-yarn-versions: ### Runs the YARN tests that need no second cluster on VERSI
 test-old-cpu: ### Runs a query with the optimised binary on emulated processors with and without AVX2.
 	@$(MAKE) $(BUILD) CPU=both
 	integration/dist/old_cpu.sh "$(THALWEG)"
+
+.PHONY: test-new-project
+test-new-project: build ### Builds a project of `thalweg new` from the last commit, runs it, and times a rebuild.
+	integration/dist/new_project.sh "$(THALWEG)"
 
 AARCH64 := aarch64-unknown-linux-gnu
 
@@ -286,6 +305,10 @@ manifests: ### Regenerates the plain Kubernetes manifests from the Helm chart.
 protos: ### Regenerates the checked-in Rust code of Hadoop's messages from the .proto files.
 	$(REQUIRE) protoc
 	$(CARGO_SH) run --locked --manifest-path integration/protos/Cargo.toml
+
+.PHONY: java-host
+java-host: ### Regenerates the checked-in jar that runs functions in Java from its sources.
+	functions/java/build.sh
 
 # ---- Downloads, which the suites otherwise start when they need them
 

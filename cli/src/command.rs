@@ -8,6 +8,7 @@ use thalweg_console::{output, report, runner::StatementFailed};
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
 use thalweg_process::interrupt::Interrupted;
+use thalweg_program::Program;
 use thalweg_scheduler::LogRing;
 use thalweg_yarn::{launch::Manifest, login};
 use tokio::runtime::{Builder, Runtime};
@@ -25,20 +26,26 @@ mod last_session;
 mod cluster;
 mod application_flags;
 mod parameters;
+mod source;
 
 mod cancel;
 mod doctor;
 mod hosted;
 mod info;
+mod explain;
 mod jobmanager;
 mod list;
 mod logs;
+mod new;
+mod program_help;
 mod quorum;
 mod rescale;
 mod run;
 mod savepoint;
 mod schedule;
+mod script;
 mod sql;
+mod sql_session;
 mod standalone;
 mod token;
 mod transactions;
@@ -85,6 +92,12 @@ enum Command {
     /// Starts, inspects and stops clusters on Kubernetes
     Kubernetes(hosted::Args),
     Logs(logs::Args),
+    New(new::Args),
+    // Only programs have these two.
+    #[command(hide = true)]
+    Explain(explain::Args),
+    #[command(hide = true)]
+    Script(script::Args),
     /// The same as `run -t yarn-application`
     #[command(hide = true)]
     RunApplication(run::Args),
@@ -92,6 +105,8 @@ enum Command {
     YarnContainer(yarn_container::Args),
     #[command(hide = true)]
     ClusterHost,
+    #[command(hide = true)]
+    SqlSession(sql_session::Args),
 }
 
 /// Parses the process's arguments, sets up its Kerberos login and runs the command.
@@ -100,12 +115,26 @@ enum Command {
 ///
 /// The login and a Mesos task's launch file change the environment, so no other thread may be running.
 pub unsafe fn main() -> ExitCode {
+    // SAFETY: the caller guarantees that this is the only thread.
+    ExitCode::from(unsafe { main_of(None) })
+}
+
+/// Like [`main`]. With a program, the commands that take a script take the program instead.
+///
+/// # Safety
+///
+/// As for [`main`].
+pub(crate) unsafe fn main_of(program: Option<&Program>) -> u8 {
     // Flags have defaults in the environment, so this comes first.
     // SAFETY: the caller guarantees that this is the only thread.
     if let Err(error) = unsafe { apply_launch_file() } {
         return report(&error.into());
     }
-    let matches = parse(env::args_os()).unwrap_or_else(|error| error.exit());
+    let definition = match program {
+        Some(program) => program_help::adapt(Cli::command(), program.name()),
+        None => Cli::command(),
+    };
+    let matches = parse_by(definition, env::args_os()).unwrap_or_else(|error| error.exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match cli
         .options(&matches)
@@ -115,12 +144,18 @@ pub unsafe fn main() -> ExitCode {
         Ok(login) => unsafe { login.install() },
         Err(error) => return report(&error),
     }
-    cli.run()
+    cli.exit_code(program)
 }
 
 /// Parses a command line, in which flags may have Flink's spellings. The first word names the program.
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<ArgMatches, clap::Error> {
-    let definition = Cli::command();
+    parse_by(Cli::command(), words)
+}
+
+fn parse_by(
+    definition: clap::Command,
+    words: impl IntoIterator<Item = OsString>,
+) -> Result<ArgMatches, clap::Error> {
     let words = flink_flags::expand(&definition, words);
     definition.try_get_matches_from(words)
 }
@@ -139,7 +174,11 @@ fn without_incomplete_login(mut options: Options) -> Options {
 impl Cli {
     /// Runs the selected command and returns the process's exit code.
     pub fn run(self) -> ExitCode {
-        self.dispatch().map_or_else(|error| report(&error), |()| ExitCode::SUCCESS)
+        ExitCode::from(self.exit_code(None))
+    }
+
+    fn exit_code(self, program: Option<&Program>) -> u8 {
+        self.dispatch(program).map_or_else(|error| report(&error), |()| 0)
     }
 
     /// Reads the options that the command is going to run with.
@@ -157,7 +196,7 @@ impl Cli {
         Ok(config::load(&ConfigArgs { config, define }).unwrap_or_default().options)
     }
 
-    fn dispatch(self) -> Result<()> {
+    fn dispatch(self, program: Option<&Program>) -> Result<()> {
         let server = match &self.command {
             Command::Jobmanager(_) => Some(Role::JobManager),
             Command::Worker(_) => Some(Role::Worker),
@@ -170,18 +209,19 @@ impl Cli {
             // Client commands report problems themselves, so by default they log only errors.
             None => logging::init(&self.log, CLIENT_LOG, None)?,
         }
+        let _registration = program.map(Program::register);
         let runtime = runtime()?;
         match self.command {
             Command::Sql(args) => sql::run(&runtime, args),
-            Command::Run(args) => runtime.block_on(run::run(args)),
+            Command::Run(args) => runtime.block_on(run::run(args, program)),
             Command::List(args) => runtime.block_on(list::run(args)),
             Command::Why(args) => runtime.block_on(why::run(args)),
-            Command::Info(args) => runtime.block_on(info::run(args)),
+            Command::Info(args) => runtime.block_on(info::run(args, program)),
             Command::Cancel(args) => runtime.block_on(cancel::run(args)),
             Command::Jobmanager(args) => runtime.block_on(jobmanager::run(args, log)),
             Command::Token(args) => runtime.block_on(token::run(args)),
             Command::Quorum(args) => runtime.block_on(quorum::run(args)),
-            Command::Schedule(args) => runtime.block_on(schedule::run(args)),
+            Command::Schedule(args) => runtime.block_on(schedule::run(args, program)),
             Command::Worker(args) => runtime.block_on(worker::run(args)),
             Command::Stop(args) => runtime.block_on(savepoint::stop(args)),
             Command::Savepoint(args) => runtime.block_on(savepoint::savepoint(args)),
@@ -191,12 +231,16 @@ impl Cli {
             Command::StartCluster(args) => runtime.block_on(standalone::start(args)),
             Command::StopCluster(args) => runtime.block_on(standalone::stop(args)),
             Command::ClusterHost => runtime.block_on(standalone::serve()),
+            Command::SqlSession(args) => runtime.block_on(sql_session::run(args)),
             Command::Doctor(args) => runtime.block_on(doctor::run(args)),
             Command::YarnSession(args) => runtime.block_on(yarn_session::run(args)),
             Command::Mesos(args) => runtime.block_on(hosted::run(System::Mesos, args)),
             Command::Kubernetes(args) => runtime.block_on(hosted::run(System::Kubernetes, args)),
             Command::Logs(args) => runtime.block_on(logs::run(args)),
-            Command::RunApplication(args) => runtime.block_on(run::run(args.in_application())),
+            Command::New(args) => new::run(&args),
+            Command::Explain(args) => runtime.block_on(explain::run(args, program)),
+            Command::Script(args) => runtime.block_on(script::run(args, program)),
+            Command::RunApplication(args) => runtime.block_on(run::run(args.in_application(), program)),
             Command::YarnContainer(args) => runtime.block_on(yarn_container::run(args, log)),
         }
     }
@@ -225,17 +269,17 @@ const SIGINT_CODE: u8 = 130;
 const SIGPIPE_CODE: u8 = 141;
 
 /// Prints an error unless it needs no message, and returns its exit code.
-fn report(error: &anyhow::Error) -> ExitCode {
+fn report(error: &anyhow::Error) -> u8 {
     if output::is_closed_pipe(error) {
-        return ExitCode::from(SIGPIPE_CODE);
+        return SIGPIPE_CODE;
     }
     if error.is::<Interrupted>() {
-        return ExitCode::from(SIGINT_CODE);
+        return SIGINT_CODE;
     }
     if !error.is::<StatementFailed>() {
         eprintln!("error: {}", report::chain(error));
     }
-    ExitCode::FAILURE
+    1
 }
 
 /// Builds the runtime for RPC, file I/O and timers. Tasks compute on the worker's own threads.
@@ -254,5 +298,6 @@ mod tests {
     #[test]
     fn no_command_has_conflicting_flags() {
         Cli::command().debug_assert();
+        program_help::adapt(Cli::command(), "alerts").debug_assert();
     }
 }

@@ -30,8 +30,14 @@ pub mod config;
 mod hosted;
 #[cfg(feature = "cli")]
 pub mod command;
+#[cfg(feature = "cli")]
+mod program;
+pub mod testing;
 
 pub use arrow;
+pub use chrono;
+#[cfg(feature = "cli")]
+pub use program::program;
 pub use thalweg_adapters::{
     checkpoint_files, connectors, job_id, script_planner, shared_files, table_committer,
 };
@@ -46,9 +52,22 @@ pub use thalweg_console::{output, progress, report, runner, shell, terminal};
 pub use thalweg_graph::{Failure, FailureKind, JobId, JobStatus, Options, SqlError, options};
 pub use thalweg_plan::functions::zone::Zone;
 pub use thalweg_process::{interrupt, large_buffers, memory, resident};
+#[doc(hidden)]
+pub use thalweg_row as row;
 pub use thalweg_scheduler::{JobProgress, LogRing, diagnosis::Diagnosis, view::VertexEventTime};
 pub use thalweg_sql::{Session, Statement, StatementKind};
+pub use thalweg_table as table;
 pub use thalweg_worker::WorkerConfig;
+
+/// The DataStream API. Start with [`program`] and [`stream::Env`].
+pub mod stream {
+    pub use thalweg_program::{
+        Aggregate, AsyncOptions, Broadcast, Change, Context, Decimal, Either, Env, Function, Key,
+        KeyedContext, KeyedProcess, KeyedStream, OutputTag, Row, Sink, Source, SplitStatus, Stream, Timer,
+        Timestamp, Trigger, WatermarkStrategy, Window, Windowed, WindowedStream, Windows, from_batch,
+        to_batch,
+    };
+}
 
 /// Runs a client's jobs on a cluster, and administers the cluster, through its REST API.
 pub mod remote {
@@ -72,3 +91,7 @@ pub mod yarn {
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/getting-started.md")]
 struct GettingStarted;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/programs/table-api.md")]
+struct TableApi;

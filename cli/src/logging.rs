@@ -104,6 +104,8 @@ fn install(
         .with_default(finest)
         .with_target("hdfs_native", finest.min(LevelFilter::INFO))
         .with_targets([("kube_client", LevelFilter::OFF), ("kube_runtime", LevelFilter::OFF)]);
-    tracing_subscriber::registry().with(filter).with(no_secrets).with(repeats).with(lines).with(kept).init();
+    let subscriber = tracing_subscriber::registry().with(filter).with(no_secrets).with(repeats);
+    // A program may have installed a subscriber or a logger of its own, which stays.
+    let _ = subscriber.with(lines).with(kept).try_init();
     Ok(())
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     SqlError,
+    function::Function,
     sql_error::SqlErrorCode,
     table::{Column, TablePath},
 };
@@ -27,7 +28,7 @@ pub fn is_name(name: &str) -> bool {
     (1..=64).contains(&name.len()) && name.bytes().all(is_allowed)
 }
 
-/// The name of a database, or of a table or view in it. A database sorts before what it holds.
+/// The name of a database, or of a table, view or function in it. A database sorts before what it holds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Key {
@@ -35,6 +36,9 @@ pub struct Key {
     /// `None` for the database itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// A function may have the name of a table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub function: bool,
 }
 
 impl fmt::Display for Key {
@@ -44,7 +48,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// What a database, table or view is.
+/// What a database, table, view or function is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Definition {
@@ -58,6 +62,9 @@ pub enum Definition {
         options: BTreeMap<String, String>,
     },
     View(StoredView),
+    Function {
+        function: Function,
+    },
 }
 
 /// A view's definition. An empty catalog name in it stands for the catalog that holds the view.
@@ -74,7 +81,7 @@ pub struct StoredView {
     pub inputs: Vec<(TablePath, Vec<String>)>,
 }
 
-/// A database, table or view of a catalog.
+/// A database, table, view or function of a catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Object {
     pub key: Key,
@@ -176,6 +183,7 @@ impl Object {
                 let inputs = view.inputs.iter().flat_map(|(_, columns)| columns).map(String::len);
                 view.query.len() + optional(&view.comment) + columns.chain(inputs).sum::<usize>()
             }
+            Definition::Function { function } => function.bytes(),
         };
         self.key.database.len() + optional(&self.key.name) + definition
     }
@@ -188,7 +196,7 @@ mod tests {
     fn edit(name: &str, statement: Option<&str>) -> Edit {
         let table = |text: &str| Definition::Table { statement: text.to_owned(), options: BTreeMap::new() };
         Edit {
-            key: Key { database: "d".to_owned(), name: Some(name.to_owned()) },
+            key: Key { database: "d".to_owned(), name: Some(name.to_owned()), function: false },
             definition: statement.map(table),
         }
     }

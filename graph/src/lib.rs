@@ -20,6 +20,7 @@ pub mod exchange;
 pub mod job_graph;
 pub mod explain;
 pub mod sql_error;
+pub mod function;
 pub mod catalog;
 pub mod status;
 pub mod task;
@@ -36,7 +37,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-623e9cf8");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-293ad4a8");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -50,6 +51,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-eb0efa4b",
     "0.1.0+encoding-05ae38c5",
     "0.1.0+encoding-6a569fe1",
+    "0.1.0+encoding-623e9cf8",
 ];
 
 /// The id of the releases before checkpoint format 4.

@@ -13,8 +13,9 @@ const WORDS: [&str; 20] = [
 /// Returns whether an option's value must not be shown, or stored where others can read it.
 pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    // The masters' address may include a ZooKeeper login.
-    name == "mesos.master" || WORDS.iter().any(|word| name.contains(word))
+    // The masters' address may include a ZooKeeper login, and functions get their passwords as job parameters.
+    matches!(name.as_str(), "mesos.master" | "pipeline.global-job-parameters")
+        || WORDS.iter().any(|word| name.contains(word))
 }
 
 /// What is shown in place of a secret.

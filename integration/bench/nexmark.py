@@ -58,17 +58,15 @@ class Suite:
             FLINK_HOME=self.scratch,
             SUBMIT_TIME=Path(tempfile.mkdtemp(dir=self.scratch)).name,
         )
-        # q14 calls a function in Java. Both engines get the same in SQL.
-        text = re.sub("CREATE FUNCTION count_char .*", "", text)
-        text = text.replace(
-            "count_char(extra, 'c')", "CHAR_LENGTH(extra) - CHAR_LENGTH(REPLACE(extra, 'c', ''))"
-        )
         return "".join(f"{statement}\n;\n" for statement in text.split(";") if statement.strip())
 
 
 def thalweg(engines: Engines, suite: Suite, query: str, events: int, rounds: int) -> Cost:
+    # q14 calls a function in Java, which Flink finds in the same jars.
+    options = [*OPTIONS, "pipeline.jars=" + ";".join(map(str, sorted(suite.home.glob("lib/*.jar"))))]
+
     def median(count: int) -> Cost:
-        return typical([engines.thalweg(suite.script(query, count), *OPTIONS) for _ in range(rounds)])
+        return typical([engines.thalweg(suite.script(query, count), *options) for _ in range(rounds)])
 
     return without(median(events), median(FEW_EVENTS))
 

@@ -23,7 +23,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions tpch tpch-memory $(if $(NEXMARK),flink) kafka tables hdfs state
+GOALS := etl functions python-functions tpch tpch-memory $(if $(NEXMARK),flink) kafka tables hdfs state programs
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -38,6 +38,10 @@ bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and
 .PHONY: bench-functions
 bench-functions: bins peers ## Measures every function and cast, and some operators, beside DuckDB (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-python-functions
+bench-python-functions: bins peers ## Measures Python functions over 10 M rows, beside pyarrow alone (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/python_functions.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-tpch
 bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
@@ -77,6 +81,10 @@ bench-hdfs: bins peers ## Runs TPC-H and scans on a real HDFS, beside a local di
 .PHONY: bench-state
 bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and default settings (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/state.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-programs
+bench-programs: bins peers ## Runs two programs beside the same jobs in SQL and in Flink's DataStream API (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/programs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-nexmark
 bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 3000000 -D execution.checkpointing.interval=1s").

@@ -58,12 +58,14 @@ rustdoc() {
 }
 
 ruff() {
-  "$python_tools/ruff" format --no-cache --check integration deploy/airflow
-  "$python_tools/ruff" check --no-cache integration deploy/airflow
+  "$python_tools/ruff" format --no-cache --check integration deploy/airflow python examples functions
+  "$python_tools/ruff" check --no-cache integration deploy/airflow python examples functions
 }
 
 mypy() {
   "$python_tools/mypy" --strict --cache-dir "$python_tools/../cache" integration/{bench,nexmark,oracle,services/alerts}
+  (cd python && "$python_tools/mypy" --cache-dir "$python_tools/../cache-package" thalweg tests ../examples/*.py \
+    ../examples/functions ../functions/src/python ../integration/python_functions)
 }
 
 mypy_airflow() (
@@ -94,6 +96,11 @@ services() {
   RUST_TEST_THREADS=${RUST_TEST_THREADS:-$1} in_workspace test --test services -- "${@:2}"
 }
 
+python_functions() {
+  services 2 python_functions::
+  THALWEG_SQL_DIR=$PWD/integration/python_functions RUST_TEST_THREADS=2 in_workspace test --test integration -- sql::
+}
+
 one_yarn_application() {
   services 1 --exact yarn::application::an_attached_script_writes_to_hdfs_and_prints_its_result
 }
@@ -102,6 +109,11 @@ over_ssh() { in_workspace test --test cli-tools -- "$@"; }
 released() { integration/released/check.sh "$thalweg"; }
 tpcds() { "$python_tools/python" -B integration/bench/tpcds_test.py "$thalweg" "$@"; }
 flink() { "$python_tools/python" -B integration/oracle/compare.py "$thalweg" "$@"; }
+
+java_functions() {
+  functions/java/build.sh --check
+  THALWEG=$thalweg "$python_tools/python" -B integration/oracle/java_test.py "$@"
+}
 
 generated() {
   "$python_tools/python" -B integration/oracle/search.py "$thalweg" "$@" \
@@ -117,6 +129,8 @@ oracle() {
 airflow() (
   cd deploy/airflow && THALWEG=$thalweg AIRFLOW_HOME=$THALWEG_CACHE/airflow/home "$airflow_tools/pytest" -p no:cacheprovider "$@"
 )
+
+python_package() { python/tests/run.sh "$python_tools/python" "$thalweg" "$@"; }
 
 packages() { integration/dist/quick.sh "$thalweg"; }
 

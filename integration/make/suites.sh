@@ -40,16 +40,19 @@ kafka            | services |  5 | services 4 kafka::             | kafka ss | $
 postgres         | services |  1 | services 2 postgres::          | postgres openssl | $harness
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
+python-functions | services |  6 | python_functions               | python-tools | $harness $python functions subprocess python integration/python_functions examples/functions
 tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
 
-manual           | all      |  8 | services 2 manual::            | hadoop kafka postgres python-tools jq openssl strip | $harness $platforms $manual Makefile
+manual           | all      |  8 | services 2 manual::            | hadoop kafka postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
 root             | all      |  2 | services 2 root::              | root hadoop ip | $harness
 kubernetes       | all      | 15 | services 2 kubernetes::        | root kubernetes curl jq openssl ip strip | $harness deploy/kubernetes $manual
 ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf
 released         | all      |  5 | released                       | thalweg python3 | $engine $platforms integration/released
 oracle           | all      |  5 | oracle                         | thalweg python-tools | $harness $queries $python $manual integration/oracle
+java             | all      |  6 | java_functions                 | thalweg python-tools javac mvn java8 | $engine functions subprocess integration/oracle integration/services/flink
 tpcds            | all      |  4 | tpcds                          | thalweg python-tools java mvn | $engine $python integration/bench
 airflow          | all      |  5 | airflow                        | thalweg airflow-tools openssl | $engine deploy/airflow
+python           | all      |  5 | python_package                 | thalweg python-tools strip | $engine $python python examples docs/programs integration/sql/table_api.sql
 packages         | all      |  2 | packages                       | thalweg python3 strip | $engine $packages
 dist             | all      | 10 | dist                           | root thalweg strip jq debootstrap systemd-nspawn | $engine $packages deploy/clouds
 cpu-check        | all      |  1 | integration/dist/old_cpu.sh    | | cli/cpu_check.c integration/dist

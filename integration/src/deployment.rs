@@ -81,7 +81,9 @@ impl Deployment {
 pub async fn shared_cluster() -> Arc<Cluster> {
     static SHARED: OnceCell<Arc<Cluster>> = OnceCell::const_new();
     let start = || async {
-        let cluster = Cluster::start(ClusterConfig::new(binary(), WORKERS, SLOTS)).await;
+        let options = Options::from_iter([("security.user-code.enabled", "true")]);
+        let cluster =
+            Cluster::start(ClusterConfig { options, ..ClusterConfig::new(binary(), WORKERS, SLOTS) }).await;
         Arc::new(cluster.unwrap_or_else(|error| panic!("the cluster did not start: {error:#}")))
     };
     SHARED.get_or_init(start).await.clone()

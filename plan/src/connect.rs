@@ -14,8 +14,9 @@ use datafusion::{
     execution::{SessionState, runtime_env::RuntimeEnv},
 };
 use thalweg_graph::{
-    SqlError,
+    Options, SqlError,
     checkpoint::Manifest,
+    function::{Code, Description},
     sql_error::SqlErrorCode,
     table::{Column, SinkDescriptor, TableDescriptor},
 };
@@ -98,6 +99,11 @@ pub trait Connectors: Debug + Send + Sync {
     /// Reads the manifest of a checkpoint or savepoint. `url` names the manifest or its directory.
     async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError>;
 
+    /// Starts the code of the function `name`, and asks it for its kind and its types.
+    async fn describe_function(&self, name: &str, _: &Code, _: &Options) -> Result<Description, SqlError> {
+        Err(cannot_describe(name))
+    }
+
     /// Creates the provider through which DataFusion scans the table. `schema` lists the readable columns.
     async fn table_provider(
         &self,
@@ -154,6 +160,11 @@ pub trait Connectors: Debug + Send + Sync {
 
     /// Returns the runtime whose object store registry opens the supported file systems.
     fn runtime_env(&self) -> Arc<RuntimeEnv>;
+}
+
+/// Returns the error for a `CREATE FUNCTION` in a process that has no language runtimes.
+pub fn cannot_describe(name: &str) -> SqlError {
+    SqlError::new(SqlErrorCode::Unsupported, format!("function `{name}` cannot be loaded in this process"))
 }
 
 /// Returns the error for a lookup join on a connector that does not support lookups.

@@ -21,7 +21,7 @@ use datafusion::{
     },
 };
 
-use crate::exec::codec;
+use crate::{exec::codec, program::ProgramExec};
 
 /// Returns a key that is equal for identical plans, or `None` if the plan should not be shared:
 ///
@@ -35,9 +35,9 @@ pub fn fingerprint(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Bytes>> {
     Ok(codec::identity(plan).ok())
 }
 
-/// Returns whether the node itself calls a volatile function such as `RAND` or `UUID`.
+/// Returns whether the node itself calls a volatile function such as `RAND` or `UUID`, or runs a program.
 pub fn has_volatile(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
-    let mut found = false;
+    let mut found = node.is::<ProgramExec>();
     node.apply_expressions(&mut |expression| {
         found |= is_volatile(expression);
         Ok(if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })

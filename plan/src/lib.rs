@@ -24,6 +24,7 @@ pub mod check;
 pub mod connect;
 pub mod functions;
 pub mod estimate;
+pub mod program;
 pub mod exec;
 pub mod fingerprint;
 pub mod hinted;

@@ -52,6 +52,7 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     analyzer_rules.push(Arc::new(functions::operators::CheckedComparisons));
     analyzer_rules.push(Arc::new(functions::conversion::CommonDecimals));
     analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
+    analyzer_rules.push(Arc::new(functions::user::UserCalls));
     let builder = SessionStateBuilder::new()
         .with_config(session_config(options, target, memory_bytes))
         .with_runtime_env(runtime)

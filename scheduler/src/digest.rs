@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use ring::digest::{SHA256, digest};
+use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 const BYTES: usize = 32;
@@ -19,9 +19,32 @@ pub struct InvalidDigest;
 impl Digest {
     /// Computes the digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
-        let mut of = [0; BYTES];
-        of.copy_from_slice(digest(&SHA256, bytes).as_ref());
-        Self(of)
+        let mut hasher = Hasher::default();
+        hasher.update(bytes);
+        hasher.finish()
+    }
+}
+
+/// Computes the digest of bytes that arrive in chunks.
+pub struct Hasher(Context);
+
+impl Default for Hasher {
+    fn default() -> Self {
+        Self(Context::new(&SHA256))
+    }
+}
+
+impl Hasher {
+    /// Adds the next chunk.
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    /// Returns the digest of all chunks.
+    pub fn finish(self) -> Digest {
+        let mut digest = [0; BYTES];
+        digest.copy_from_slice(self.0.finish().as_ref());
+        Digest(digest)
     }
 }
 

@@ -22,7 +22,10 @@ use thalweg_deploy::{
 
 use crate::{
     access::{Access, Login},
-    artifact_store::{ArtifactStore, SharedArtifacts},
+    artifact_store::{
+        ArtifactStore, SharedArtifacts,
+        executables::{ExecutableFolder, ExecutableStore},
+    },
     audit::{self, AuditLog},
     checkpoint_storage::CheckpointStorage,
     clock::Clock,
@@ -81,6 +84,8 @@ pub struct JobManagerConfig {
     pub graphs: Option<Arc<GraphStore>>,
     /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
+    /// Stores uploaded executables where every leader and worker can read them.
+    pub executables: Option<Arc<dyn ExecutableFolder>>,
     /// Looks for the data that schedules wait for.
     pub sensing: OptionalSensor,
     /// Delivers the notices of schedules. With `None`, a schedule that names a target is refused.
@@ -155,6 +160,7 @@ impl JobManager {
             history,
             graphs,
             artifacts,
+            executables,
             notifier,
             environment,
             sensing,
@@ -220,6 +226,7 @@ impl JobManager {
             access: Arc::new(Access { login, tokens }),
             audit,
             gateway,
+            executables: ExecutableStore::new(&options, executables)?,
             options: Arc::new(options),
             planner,
             sensing,

@@ -7,7 +7,8 @@
 
 pub mod config;
 pub mod tmp_dir;
-mod wall_clock;
+pub mod wall_clock;
+mod panic;
 pub mod own_bytes;
 pub mod with_schema;
 pub mod runtime;
@@ -23,6 +24,7 @@ pub mod late_rows;
 pub mod state;
 mod expressions;
 pub mod operator;
+pub mod program;
 pub mod exchange;
 mod batch;
 pub mod task;

@@ -17,6 +17,7 @@ use datafusion::{
 };
 use parking_lot::Mutex;
 use thalweg_connector_core::ConnectorRegistry;
+use thalweg_functions::JobFunctions;
 use thalweg_graph::{
     Attempt, CheckpointId, Failure, JobId, Options, TaskDescriptor, TaskReport, Term, checkpoint::Barrier,
     exchange::ResultPartitionId,
@@ -70,6 +71,7 @@ struct State {
 struct Job {
     /// The functions and settings that the job's tasks share.
     context: Arc<TaskContext>,
+    functions: Arc<JobFunctions>,
     /// The locations in which ended tasks may have left files.
     leftovers: Leftovers,
 }
@@ -136,17 +138,20 @@ impl TaskTable {
         let mut state = self.state.lock();
         let state = &mut *state;
         let Some(session) = self.leader.session() else { return };
-        let context = match state.jobs.entry(job) {
-            Entry::Occupied(known) => Arc::clone(&known.get().context),
+        let job = match state.jobs.entry(job) {
+            Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(vacant) => {
                 let context = self.context(&descriptor.options, &mut state.cached_context);
                 tracing::info!(%job, "starting tasks of a job");
                 self.exchange.store.open_job(job);
-                let job = Job { context, leftovers: Leftovers::default() };
-                Arc::clone(&vacant.insert(job).context)
+                let user_code = Arc::clone(self.connectors.user_code());
+                let functions = JobFunctions::new(Arc::clone(&descriptor.options), user_code);
+                vacant.insert(Job { context, functions, leftovers: Leftovers::default() })
             }
         };
         let Some(task) = state.attempts.take(descriptor, TaskAttempt::new) else { return };
+        let cancel = task.cancel.clone();
+        let context = job.functions.task_context(&job.context, Arc::new(move || cancel.is_cancelled()));
         let environment = TaskEnvironment {
             exchange: Arc::clone(&self.exchange),
             connectors: Arc::clone(&self.connectors),
@@ -272,9 +277,11 @@ impl TaskTable {
     pub fn forget(&self, job: JobId) {
         let mut state = self.state.lock();
         state.attempts.forget(job);
-        let was_known = state.jobs.remove(&job).is_some();
+        let known = state.jobs.remove(&job);
         drop(state);
-        if was_known {
+        if let Some(known) = known {
+            // Ending the processes of the job's functions takes a while.
+            self.compute.spawn_blocking(move || drop(known));
             tracing::info!(%job, "done with a job");
         }
         self.exchange.store.forget_job(job);

@@ -22,9 +22,8 @@ use crate::{
         self, Exchange, data_client::DataClient, data_server::DataServer, partition_store::PartitionStore,
     },
     leader_link::{self, LeaderLink, Stopped},
-    memory,
+    memory, panic,
     runtime::ComputeRuntime,
-    task::panic,
     task_table::TaskTable,
     tmp_dir::{self, TmpDirs},
 };

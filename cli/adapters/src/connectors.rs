@@ -16,6 +16,11 @@ pub fn open(options: &Options) -> Result<Arc<ConnectorRegistry>> {
     open_with(options, ConnectorsConfig::default())
 }
 
+/// Returns `options` with the right to run user code, for a process that runs only its own user's jobs.
+pub fn with_user_code(options: &Options) -> Options {
+    options.overridden_by(&Options::from_iter([(options::USER_CODE_ENABLED.name, "true")]))
+}
+
 /// Opens the connectors for a worker. Their buffers count against the worker's memory.
 pub fn open_for(options: &Options, worker: &WorkerConfig) -> Result<Arc<ConnectorRegistry>> {
     let memory_pool = Some(thalweg_worker::memory::pool(worker.memory_bytes));
@@ -35,9 +40,14 @@ fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<Connecto
         allowed_paths: split_list(&options.get(&options::PATHS_ALLOW)?),
         state_paths: folders.into_iter().filter(|folder| !folder.is_empty()).collect(),
         keyring: Keyring::of(options),
+        tmp_dir: options.tmp_dirs()?.into_iter().next(),
+        runs_user_code: options.get(&options::USER_CODE_ENABLED)?,
+        describe_function: Some(thalweg_functions::describe),
         ..config
     };
-    thalweg_connectors::registry(config).context("cannot set up the connectors")
+    let programs = &thalweg_worker::program::ProgramConnector;
+    ConnectorRegistry::with_programs(thalweg_connectors::CONNECTORS, programs, config)
+        .context("cannot set up the connectors")
 }
 
 fn split_list(text: &str) -> Vec<String> {

@@ -10,6 +10,8 @@ pub mod statistics;
 pub mod connectors;
 pub mod checkpoint_files;
 pub mod shared_files;
+pub mod program_script;
+pub mod executable_files;
 pub mod catalog;
 pub mod table_committer;
 pub mod script_planner;

@@ -46,7 +46,7 @@ pub fn of_quorum(
 }
 
 /// Returns the quorum's shared directory and the option it came from.
-fn quorum_folder(options: &Options) -> Result<Option<(String, &'static Key<String>)>> {
+pub(crate) fn quorum_folder(options: &Options) -> Result<Option<(String, &'static Key<String>)>> {
     let own: String = options.get(&options::HA_STORAGE_DIR)?;
     if !own.is_empty() {
         return Ok(Some((own.trim_end_matches('/').to_owned(), &options::HA_STORAGE_DIR)));

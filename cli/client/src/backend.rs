@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Result, bail};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use thalweg_graph::{JobId, JobStatus};
+use thalweg_graph::{JobId, JobStatus, checkpoint::AfterBarrier};
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis, view::VertexEventTime};
 use thalweg_sql::{Session, Statement};
 
@@ -68,4 +68,11 @@ pub trait Jobs: Send + Sync {
     /// Stops a streaming job with a savepoint in its configured directory. Returns the completed savepoint's
     /// path.
     async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String>;
+
+    /// Takes a savepoint below `target`, or else in the job's configured directory, and returns its path. A
+    /// backend may not be able to.
+    #[doc(hidden)]
+    async fn savepoint(&self, job: JobId, _target: Option<String>, _then: AfterBarrier) -> Result<String> {
+        bail!("this backend cannot take a savepoint of job `{job}`")
+    }
 }

@@ -65,7 +65,7 @@ impl Embedded {
             ..WorkerConfig::from_options(&without_peers(options), HOST)?
         };
         resident::limit_to(config.memory_bytes);
-        let connectors = connectors::open_for(options, &config)?;
+        let connectors = connectors::open_for(&connectors::with_user_code(options), &config)?;
         let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
         let committer = Arc::new(TableCommitter::new(connectors.clone()));
         let storage = Arc::new(CheckpointFiles::new(connectors.clone()));
@@ -206,12 +206,15 @@ impl Jobs for LocalJobs {
     }
 
     async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String> {
+        self.savepoint(job, None, if drain { AfterBarrier::Drain } else { AfterBarrier::Stop }).await
+    }
+
+    async fn savepoint(&self, job: JobId, target: Option<String>, then: AfterBarrier) -> Result<String> {
         let details = self.0.job(job).await?;
-        let folder = savepoint_folder(job, &details.options, None, job_id::random());
+        let folder = savepoint_folder(job, &details.options, target, job_id::random());
         let folder = folder
             .with_context(|| format!("a savepoint needs a folder: set `{}`", options::SAVEPOINT_DIR.name))?;
         let trigger = job_id::random().to_string();
-        let then = if drain { AfterBarrier::Drain } else { AfterBarrier::Stop };
         let order = SavepointRequest { trigger: trigger.clone(), folder: Some(folder), then };
         self.0.savepoint(job, order).await?;
         loop {

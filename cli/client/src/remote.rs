@@ -12,7 +12,9 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use thalweg_adapters::connectors;
-use thalweg_graph::{Failure, FailureKind, JobId, Options, SqlError, options, sql_error::Position};
+use thalweg_graph::{
+    Failure, FailureKind, JobId, Options, SqlError, checkpoint::AfterBarrier, options, sql_error::Position,
+};
 use thalweg_plan::Target;
 use thalweg_scheduler::{JobProgress, diagnosis::Diagnosis, view::VertexEventTime};
 use thalweg_sql::{Prepared, Session, Statement, catalog::CatalogStores, session::ParsedTables};
@@ -29,6 +31,7 @@ mod rest;
 mod admin_client;
 mod schedules;
 mod catalog;
+mod executables;
 
 pub use admin_client::AdminClient;
 pub use catalog::RemoteCatalogs;
@@ -64,7 +67,8 @@ impl Remote {
     pub fn session(&self, options: Options) -> Result<Session> {
         let parallelism = options.get(&options::PARALLELISM_DEFAULT)?;
         let target = Target::Cluster { parallelism, max_slots: self.slots.max(1) };
-        let mut session = Session::new(connectors::open(&options)?, options, target);
+        let connectors = connectors::open(&connectors::with_user_code(&options))?;
+        let mut session = Session::new(connectors, options, target);
         if let Some(catalogs) = &self.catalogs {
             session.use_catalog_stores(catalogs.clone(), ParsedTables::default());
         }
@@ -175,6 +179,10 @@ impl Jobs for SessionJobs {
 
     async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String> {
         self.rest.stop_with_savepoint(job, drain).await
+    }
+
+    async fn savepoint(&self, job: JobId, target: Option<String>, then: AfterBarrier) -> Result<String> {
+        self.rest.savepoint(job, target, then).await
     }
 }
 

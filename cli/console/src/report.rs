@@ -9,12 +9,20 @@ pub fn statement_error(error: &anyhow::Error, script: &str) -> String {
     format!("[ERROR] Could not execute SQL statement. Reason:\n{}", escape::lines(&reason(error, script)))
 }
 
+/// Like [`statement_error`], for the script that the program `name` has compiled to.
+#[doc(hidden)]
+pub fn program_error(name: &str, error: &anyhow::Error, script: &str) -> String {
+    format!("[ERROR] Program `{name}` has failed. Reason:\n{}", escape::lines(&reason(error, script)))
+}
+
 /// Formats an error with its causes. Control characters are escaped, and the passwords of URLs masked.
 pub fn chain(error: &anyhow::Error) -> String {
     escape::lines(&masked_urls(&format!("{error:#}"))).into_owned()
 }
 
-fn reason(error: &anyhow::Error, script: &str) -> String {
+/// Formats the error of a statement without the header line.
+#[doc(hidden)]
+pub fn reason(error: &anyhow::Error, script: &str) -> String {
     if let Some(error) = error.downcast_ref::<SqlError>() {
         return error.with_caret(script);
     }

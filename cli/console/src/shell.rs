@@ -22,7 +22,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::runner::{Next, Runner, StatementFailed, rows_of_first_column};
+use crate::runner::{Next, Runner, StatementFailed};
 
 mod keywords;
 mod lexer;
@@ -107,9 +107,12 @@ fn with_semicolon(text: &str) -> String {
 async fn known_names(client: &mut Client) -> Names {
     // This reads the lasting catalog. The prompt does not wait for a cluster that is out of reach.
     let _ = timeout(CATALOG_TIMEOUT, client.sql("SHOW CATALOGS;")).await;
-    let functions = client.sql("SHOW FUNCTIONS;").await.unwrap_or_default();
-    let functions = functions.iter().flat_map(rows_of_first_column).collect();
     let catalogs = client.session().catalogs();
+    let mut functions =
+        catalogs.function_names(&catalogs.current_catalog, catalogs.current_database.as_deref());
+    functions.extend(thalweg_plan::functions::names().into_iter().map(|function| function.name));
+    functions.sort();
+    functions.dedup();
     let database = catalogs.current_database.as_deref().unwrap_or_default();
     let entries = catalogs.list(&catalogs.current_catalog, database).unwrap_or_default();
     let mut columns: Vec<String> = entries.values().flat_map(|entry| column_names(entry)).collect();

@@ -1,4 +1,4 @@
-//! What a process asks of the operating system: memory, signals and the host name.
+//! What a process asks of the operating system: memory, signals, threads and the host name.
 //!
 //! Modules are listed lowest first; a module uses only those above it.
 
@@ -7,3 +7,4 @@ pub mod large_buffers;
 pub mod memory;
 pub mod interrupt;
 pub mod host;
+pub mod threads;

@@ -7,8 +7,13 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use thalweg_adapters::{
-    checkpoint_files::CheckpointFiles, connectors, data_sensor::DataSensor, script_planner::ScriptPlanner,
-    shared_files, table_committer::TableCommitter,
+    checkpoint_files::CheckpointFiles,
+    connectors,
+    data_sensor::DataSensor,
+    executable_files::{ExecutableFiles, LoneJobManager},
+    script_planner::ScriptPlanner,
+    shared_files,
+    table_committer::TableCommitter,
 };
 use thalweg_graph::{Options, WorkerId, options};
 use thalweg_process::{host, interrupt::Shutdown, resident};
@@ -35,6 +40,11 @@ async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManage
     if config.quorum.is_some() && !is_alone {
         (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();
     }
+    let lone = is_alone.then(|| LoneJobManager {
+        host: host::name(),
+        state_dir: config.quorum.as_ref().map(|quorum| quorum.folder.clone()),
+    });
+    config.executables = ExecutableFiles::open(&config.options, lone, &connectors)?;
     let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
     let committer = Arc::new(TableCommitter::new(connectors.clone()));
     let storage = Arc::new(CheckpointFiles::new(connectors));

@@ -109,16 +109,20 @@ impl ClusterArgs {
         }
     }
 
-    /// Connects only if the command line chooses a cluster, for commands that otherwise work locally.
-    pub async fn connect_if_chosen(&self, options: &Options) -> Result<Option<Rest>> {
+    /// Returns whether the command line chooses a cluster. The configuration file does not count.
+    pub fn is_chosen(&self) -> bool {
         let defined = |name| self.address.config.value_of(name).unwrap_or_default();
-        let is_chosen = self.address.jobmanager.is_some()
+        self.address.jobmanager.is_some()
             || self.target.is_some()
             || self.application.is_some()
             || !defined(options::YARN_APPLICATION_ID.name).is_empty()
             || Target::from_str(defined(options::EXECUTION_TARGET.name), true)
-                .is_ok_and(|target| target != Target::Local);
-        if !is_chosen {
+                .is_ok_and(|target| target != Target::Local)
+    }
+
+    /// Connects only if the command line chooses a cluster, for commands that otherwise work locally.
+    pub async fn connect_if_chosen(&self, options: &Options) -> Result<Option<Rest>> {
+        if !self.is_chosen() {
             return Ok(None);
         }
         if self.target.is_none() && self.new_application(options)? == Some(Target::YarnApplication) {

@@ -1,25 +1,38 @@
 //! `thalweg info`: prints a script's plans without running it, like `flink info`.
 
 use std::{
-    fs,
     io::{self, Write as _},
-    path::PathBuf,
     sync::Arc,
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use thalweg_adapters::{catalog::Folders, connectors, job_id};
 use thalweg_client::remote::RemoteCatalogs;
-use thalweg_console::{output, report, runner::StatementFailed};
-use thalweg_graph::{explain, options};
+use thalweg_console::output;
+use thalweg_graph::{Options, explain, options};
 use thalweg_plan::Target;
+use thalweg_program::Program;
 use thalweg_sql::{Outcome, Session, session::ParsedTables};
 
-use super::{cluster::ClusterArgs, parameters::ParameterArgs};
+use super::{
+    cluster::ClusterArgs,
+    parameters::ParameterArgs,
+    source::{Source, SourceArgs},
+};
 
 /// Prints the plan of each job of a script as JSON, without running it; for a cluster's slots with -m or -yid
 #[derive(Debug, clap::Args)]
 pub struct Args {
+    #[command(flatten)]
+    planning: PlanningArgs,
+
+    #[command(flatten)]
+    source: SourceArgs,
+}
+
+/// The flags of the commands that plan a script without running it.
+#[derive(Debug, clap::Args)]
+pub struct PlanningArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
 
@@ -29,44 +42,61 @@ pub struct Args {
     /// Parallelism to plan for
     #[arg(short, long, value_name = "N")]
     parallelism: Option<u32>,
-
-    /// Path of the SQL script
-    script: PathBuf,
 }
 
-pub async fn run(args: Args) -> Result<()> {
-    let options = args.parameters.added_to(&args.cluster.load()?);
-    let script = fs::read_to_string(&args.script)
-        .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
-    let parallelism = match args.parallelism {
-        Some(parallelism) => parallelism,
-        None => options.get(&options::PARALLELISM_DEFAULT)?,
+pub async fn run(args: Args, program: Option<&Program>) -> Result<()> {
+    let options = args.planning.options()?;
+    let source = args.source.open(program)?;
+    let (script, _) = source.script(&options)?;
+    let print = |outcome| match outcome {
+        Outcome::Job(graph) => writeln!(io::stdout(), "{:#}", explain::json(&graph)),
+        _ => Ok(()),
     };
-    let (max_slots, catalogs) = match args.cluster.connect_if_chosen(&options).await? {
-        Some(rest) => (rest.slots().await?, RemoteCatalogs::of(&rest).await),
-        None => (parallelism, Some(Arc::new(Folders::of(&options)?) as _)),
-    };
-    let target = Target::Cluster { parallelism, max_slots: max_slots.max(1) };
-    let mut session = Session::new(connectors::open(&options)?, options, target);
-    session.rehearse();
-    if let Some(catalogs) = catalogs {
-        session.use_catalog_stores(catalogs, ParsedTables::default());
-    }
-    if let Err(error) = print_plans(&mut session, &script).await {
-        if output::is_closed_pipe(&error) {
-            return Err(error);
-        }
-        eprintln!("{}", report::statement_error(&error, &script));
-        return Err(StatementFailed.into());
-    }
-    Ok(())
+    args.planning.rehearse(&source, &script, options, print).await
 }
 
-async fn print_plans(session: &mut Session, script: &str) -> Result<()> {
-    for statement in Session::parse_with(script, session.options())? {
-        if let Outcome::Job(graph) = session.execute(&statement, job_id::random()).await? {
-            writeln!(io::stdout(), "{:#}", explain::json(&graph))?;
-        }
+impl PlanningArgs {
+    /// Loads the configuration and adds the options that the flags stand for.
+    pub fn options(&self) -> Result<Options> {
+        let parallelism =
+            self.parallelism.map(|subtasks| (options::PARALLELISM_DEFAULT.name, subtasks.to_string()));
+        Ok(self.parameters.added_to(&self.cluster.load()?.overridden_by(&Options::from_iter(parallelism))))
     }
-    Ok(())
+
+    /// Runs a script without lasting effect, and passes the outcome of each statement to `print`.
+    pub async fn rehearse(
+        &self,
+        source: &Source<'_>,
+        script: &str,
+        options: Options,
+        print: impl Fn(Outcome) -> io::Result<()>,
+    ) -> Result<()> {
+        let mut session = self.session(options).await?;
+        let rehearsal = async {
+            for statement in Session::parse_with(script, session.options())? {
+                print(session.execute(&statement, job_id::random()).await?)?;
+            }
+            anyhow::Ok(())
+        };
+        let result = rehearsal.await;
+        result.map_err(
+            |error| if output::is_closed_pipe(&error) { error } else { source.report(&error, script) },
+        )
+    }
+
+    async fn session(&self, options: Options) -> Result<Session> {
+        let parallelism = options.get(&options::PARALLELISM_DEFAULT)?;
+        let (max_slots, catalogs) = match self.cluster.connect_if_chosen(&options).await? {
+            Some(rest) => (rest.slots().await?, RemoteCatalogs::of(&rest).await),
+            None => (parallelism, Some(Arc::new(Folders::of(&options)?) as _)),
+        };
+        let target = Target::Cluster { parallelism, max_slots: max_slots.max(1) };
+        let connectors = connectors::open(&connectors::with_user_code(&options))?;
+        let mut session = Session::new(connectors, options, target);
+        session.rehearse();
+        if let Some(catalogs) = catalogs {
+            session.use_catalog_stores(catalogs, ParsedTables::default());
+        }
+        Ok(session)
+    }
 }

@@ -1,24 +1,28 @@
 //! `thalweg run`: submits a script to a cluster. Unless detached, it shows progress and results until the
-//! script ends.
+//! script ends. A program submits itself in the same way, or runs in its own process.
 
 mod jobs;
 mod application;
 mod yarn;
 mod hosted;
+mod local;
 
-use std::{fs, io, path::PathBuf};
+use std::io;
 
-use anyhow::{Context as _, Result, ensure};
-use thalweg_client::client::JobError;
-use thalweg_console::{output::Notation, report, runner::StatementFailed};
+use anyhow::{Result, ensure};
+use thalweg_client::{client::JobError, remote::Rest};
+use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::{Options, SqlError, options};
+use thalweg_program::Program;
 
 use super::{
     application_flags::ApplicationArgs,
     cluster::{ClusterArgs, Target},
     parameters::ParameterArgs,
-    savepoint, warn,
+    savepoint,
+    source::SourceArgs,
+    warn,
 };
 
 /// Submits a script to a cluster, or with `-t` to a new one on YARN, Mesos or Kubernetes
@@ -57,8 +61,8 @@ pub struct Args {
     #[command(flatten)]
     new: ApplicationArgs,
 
-    /// Path of the SQL script
-    script: PathBuf,
+    #[command(flatten)]
+    source: SourceArgs,
 }
 
 impl Args {
@@ -83,28 +87,38 @@ impl Args {
     }
 }
 
-pub async fn run(args: Args) -> Result<()> {
+pub async fn run(mut args: Args, program: Option<&Program>) -> Result<()> {
+    args.cluster.target.take_if(|target| program.is_some() && *target == Target::Local);
+    let is_local = program.is_some() && !args.cluster.is_chosen();
+    ensure!(!(is_local && args.detached), "`-d` needs a cluster: name one with `-m`, or start one with `-t`");
     let options = args.parameters.added_to(&args.cluster.load()?.overridden_by(&args.options()));
-    let script = fs::read_to_string(&args.script)
-        .with_context(|| format!("cannot read the script `{}`", args.script.display()))?;
-    let new = args.cluster.new_application(&options)?;
+    let source = args.source.open(program)?;
+    let (mut script, set_by_script) = source.script(&options)?;
+    let new = if is_local { None } else { args.cluster.new_application(&options)? };
     if args.new != ApplicationArgs::default() && new != Some(Target::YarnApplication) {
         warn(&["flags such as `-ynm` and `-yqu` have no effect without `-t yarn-application`".to_owned()]);
     }
+    // Processes that start for this script must have the memory and the slots that it asks for.
+    let of_processes = options.overridden_by(&set_by_script);
     let result = match new {
-        Some(target) => run_in_application(args, target, &script, options).await,
-        None => run_on_cluster(args, &script, options).await,
-    };
-    match result {
-        Err(error) if error.is::<SqlError>() || error.is::<JobError>() => {
-            eprintln!("{}", report::statement_error(&error, &script));
-            Err(StatementFailed.into())
+        Some(target) => {
+            let script = Script { name: source.name(), text: script.clone(), attached: !args.detached };
+            run_in_application(args, target, script, of_processes).await
         }
-        result => result,
-    }
+        None if is_local => local::run(&script, args.output, of_processes).await,
+        None => {
+            let rest = args.cluster.connect(&options).await?;
+            script = source.script_for(&rest, &options).await?;
+            run_on_cluster(&args, &rest, &script, &options).await
+        }
+    };
+    result.map_err(|error| match error.is::<SqlError>() || error.is::<JobError>() {
+        true => source.report(&error, &script),
+        false => error,
+    })
 }
 
-async fn run_in_application(args: Args, target: Target, script: &str, mut options: Options) -> Result<()> {
+async fn run_in_application(args: Args, target: Target, script: Script, mut options: Options) -> Result<()> {
     // A new cluster gets its options as lines of an environment variable, which are trimmed.
     for (name, value) in &args.parameters.values().0 {
         ensure!(
@@ -113,8 +127,6 @@ async fn run_in_application(args: Args, target: Target, script: &str, mut option
              submit the script to a session"
         );
     }
-    let name = args.script.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let script = Script { name, text: script.to_owned(), attached: !args.detached };
     match target.hosted_by() {
         Some(system) => hosted::run(system, script, args.output, &options).await,
         None => {
@@ -124,11 +136,10 @@ async fn run_in_application(args: Args, target: Target, script: &str, mut option
     }
 }
 
-async fn run_on_cluster(args: Args, script: &str, options: Options) -> Result<()> {
-    let rest = args.cluster.connect(&options).await?;
-    let jobs = rest.submit(script, args.name.as_deref(), &options, args.parallelism).await?;
+async fn run_on_cluster(args: &Args, rest: &Rest, script: &str, options: &Options) -> Result<()> {
+    let jobs = rest.submit(script, args.name.as_deref(), options, args.parallelism).await?;
     match args.detached {
         true => jobs::announce(&jobs, io::stdout()),
-        false => jobs::follow(&rest, &jobs, args.output, &options).await,
+        false => jobs::follow(rest, &jobs, args.output, options).await,
     }
 }

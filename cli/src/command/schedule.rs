@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use anyhow::Result;
 use thalweg_client::remote::{Listing, RerunOptions};
 use thalweg_console::terminal::Escaped;
+use thalweg_program::Program;
 use thalweg_schedules::status::{Rerun, date};
 
 use super::{cluster::ClusterArgs, parameters::ParameterArgs};
@@ -132,10 +133,10 @@ struct RerunArgs {
 }
 
 /// Runs one subcommand.
-pub async fn run(args: Args) -> Result<()> {
+pub async fn run(args: Args, program: Option<&Program>) -> Result<()> {
     let out = &mut Escaped(io::stdout());
     match args.verb {
-        Verb::Add(args) => add::run(*args, out).await,
+        Verb::Add(args) => add::run(*args, program, out).await,
         Verb::Apply(args) => apply::run(args, out).await,
         // `apply` reads this output, so it stays exact.
         Verb::Export(args) => export::run(args, &mut out.0).await,

@@ -21,7 +21,7 @@ use tokio::{runtime::Runtime, time::timeout};
 use super::{cluster::ClusterArgs, parameters::ParameterArgs};
 
 /// How long an ending process waits for its jobs to be cancelled. It may follow a second Ctrl-C.
-const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs SQL: interactively, or from -f, -e or a pipe; in this process, or on a cluster with -m or -yid
 #[derive(Debug, clap::Args)]
@@ -105,7 +105,7 @@ fn run_all(
 
 /// Cancels the jobs that still run in the background and waits for them, so that they discard their staged
 /// output and checkpoints.
-async fn cancel_open_jobs(jobs: Arc<dyn Jobs>) -> Result<()> {
+pub(super) async fn cancel_open_jobs(jobs: Arc<dyn Jobs>) -> Result<()> {
     let mut cancelled = Vec::new();
     for open in jobs.list().await?.into_iter().filter(|job| !job.status.is_terminal()) {
         // An error means that the job has ended meanwhile.

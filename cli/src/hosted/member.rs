@@ -3,6 +3,7 @@
 use std::{fs, sync::Arc};
 
 use anyhow::{Context as _, Result, bail};
+use thalweg_adapters::connectors;
 use thalweg_client::script;
 use thalweg_deploy::{
     application::{FinalStatus, Script},
@@ -37,6 +38,7 @@ impl Member {
         }
         if has_script {
             application::keep_jobs(&mut options)?;
+            options = connectors::with_user_code(&options);
         }
         Ok(options)
     }

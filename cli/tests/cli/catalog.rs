@@ -2,6 +2,7 @@
 
 mod embedded;
 mod cluster;
+mod functions;
 mod replay;
 mod table_as;
 

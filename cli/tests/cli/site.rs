@@ -4,14 +4,14 @@
 use std::{
     fs::{self, File},
     net::TcpListener,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Child, Command},
     time::{Duration, Instant},
 };
 
 use tempfile::TempDir;
 
-use crate::thalweg::{Captured, capture, command};
+use crate::thalweg::{Captured, binary, capture, command_of};
 
 /// Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -66,7 +66,11 @@ impl Site {
     }
 
     pub fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = command(arguments);
+        self.command_of(&binary(), arguments)
+    }
+
+    pub fn command_of(&self, executable: &Path, arguments: &[&str]) -> Command {
+        let mut command = command_of(executable, arguments);
         command.current_dir(self.directory.path());
         command.env("THALWEG_CONF_DIR", self.path("conf")).env("TMPDIR", self.path("tmp"));
         command.env("HOME", self.path("home")).env_remove("XDG_STATE_HOME").env_remove("THALWEG_TOKEN");
@@ -87,9 +91,14 @@ impl Site {
 
     /// Starts a process in the background. Its stdout and stderr go to `<name>.out`.
     pub fn start(&self, name: &str, arguments: &[&str]) -> Process {
+        self.spawn(name, self.command(arguments))
+    }
+
+    /// Like [`start`](Self::start), for any command.
+    pub fn spawn(&self, name: &str, mut command: Command) -> Process {
         let output = self.path(&format!("{name}.out"));
         let file = File::create(&output).unwrap();
-        let child = self.command(arguments).stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
+        let child = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
         Process { child, output }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Output, Stdio},
 };
 
@@ -28,7 +28,12 @@ fn cargo_path(variable: &str) -> PathBuf {
 
 /// Builds a command that ignores this machine's configuration variables.
 pub fn command(arguments: &[&str]) -> Command {
-    let mut command = Command::new(binary());
+    command_of(&binary(), arguments)
+}
+
+/// Like [`command`], for the executable of a program.
+pub fn command_of(executable: &Path, arguments: &[&str]) -> Command {
+    let mut command = Command::new(executable);
     command.args(arguments).stdin(Stdio::null());
     for variable in ["THALWEG_CONF_DIR", "FLINK_CONF_DIR", "RUST_LOG"] {
         command.env_remove(variable);

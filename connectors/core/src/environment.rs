@@ -3,9 +3,13 @@
 use std::{path::PathBuf, sync::Arc};
 
 use datafusion::execution::{
-    disk_manager::{DiskManagerBuilder, DiskManagerMode},
     memory_pool::MemoryPool,
     runtime_env::{RuntimeEnv, RuntimeEnvBuilder},
+};
+use futures::future::BoxFuture;
+use thalweg_graph::{
+    Options, SqlError,
+    function::{Code, Description},
 };
 use tokio::runtime::Handle;
 
@@ -17,15 +21,20 @@ use crate::{
         hdfs::{conf::HadoopConf, retry::Timeouts},
         registry::FileSystems,
     },
+    user_code::UserCode,
 };
+
+/// Starts the code of the function with the given name, and asks it for its kind and its types.
+pub type DescribeFunction =
+    fn(String, Code, Options, Arc<UserCode>) -> BoxFuture<'static, Result<Description, SqlError>>;
 
 /// Resources and settings that a process passes to its connectors.
 #[derive(Debug, Default)]
 pub struct ConnectorsConfig {
     /// The pool that operators and writers reserve memory from. `None` means unbounded.
     pub memory_pool: Option<Arc<dyn MemoryPool>>,
-    /// Directories for spill files. If empty, the system's temporary directory is used.
-    pub tmp_dirs: Vec<PathBuf>,
+    /// The directory for local copies of user code. Defaults to the system's temporary directory.
+    pub tmp_dir: Option<PathBuf>,
     /// The Hadoop configuration directory. Defaults to `HADOOP_CONF_DIR`.
     pub hadoop_conf_dir: Option<PathBuf>,
     /// Hadoop properties that override those in the directory.
@@ -40,6 +49,10 @@ pub struct ConnectorsConfig {
     pub state_paths: Vec<String>,
     /// The keys for the secrets of lasting tables.
     pub keyring: Keyring,
+    /// Whether programs, and functions in Python and Java, may run in child processes.
+    pub runs_user_code: bool,
+    /// Serves `CREATE FUNCTION`. The language runtimes are in a higher crate.
+    pub describe_function: Option<DescribeFunction>,
     /// Replaces the local disk, so that tests can inject faults. Ignored if there are `allowed_paths`.
     pub local_file_system: Option<Arc<dyn FileSystem>>,
 }
@@ -53,6 +66,8 @@ pub struct Environment {
     pub runtime: Arc<RuntimeEnv>,
     /// Decrypts the secrets of lasting tables. Decrypt only to connect, so that no secret gets into a plan.
     pub keyring: Keyring,
+    pub user_code: Arc<UserCode>,
+    pub(crate) describe_function: Option<DescribeFunction>,
 }
 
 impl Environment {
@@ -66,17 +81,19 @@ impl Environment {
             [] => FileSystems::new(conf, timeouts, io_runtime),
             allowed => FileSystems::restricted(conf, timeouts, io_runtime, allowed, &config.state_paths)?,
         };
-        let disks = match config.tmp_dirs.is_empty() {
-            true => DiskManagerMode::OsTmpDirectory,
-            false => DiskManagerMode::Directories(config.tmp_dirs),
-        };
-        let mut builder = RuntimeEnvBuilder::new()
-            .with_object_store_registry(Arc::clone(&file_systems) as _)
-            .with_disk_manager_builder(DiskManagerBuilder::default().with_mode(disks));
+        let tmp_dir = config.tmp_dir.unwrap_or_else(std::env::temp_dir);
+        let user_code = Arc::new(UserCode::new(config.runs_user_code, Arc::clone(&file_systems), tmp_dir));
+        let mut builder = RuntimeEnvBuilder::new().with_object_store_registry(Arc::clone(&file_systems) as _);
         if let Some(pool) = config.memory_pool {
             builder = builder.with_memory_pool(pool);
         }
         let runtime = builder.build_arc().map_err(Error::Rows)?;
-        Ok(Self { file_systems, runtime, keyring: config.keyring })
+        Ok(Self {
+            file_systems,
+            runtime,
+            keyring: config.keyring,
+            user_code,
+            describe_function: config.describe_function,
+        })
     }
 }

@@ -20,14 +20,15 @@ use datafusion::{
 };
 use futures::{StreamExt, stream};
 use thalweg_graph::{
-    SqlError,
+    Options, SqlError,
     checkpoint::Manifest,
+    function::{Code, Description},
     source::Split,
     table::{Column, SinkDescriptor, TableDescriptor},
 };
 use thalweg_plan::{
     changelog_mode::ChangelogMode,
-    connect::{Connectors, FileRange, LookupKind, Partition, cannot_look_up},
+    connect::{Connectors, FileRange, LookupKind, Partition, cannot_describe, cannot_look_up},
     exec::{ConnectorScan, OpenSource},
     mutation::Granularity,
     sql_type,
@@ -45,6 +46,7 @@ use crate::{
     lookup::{FullCache, KeyedLookup, KeyedSource, LookupSource, WholeTable},
     source::{OpenReader, OpenScan, SourceReader},
     storage::{BlockHosts, hdfs::block_locations::hosts_of_range, registry::FileSystems},
+    user_code::UserCode,
 };
 
 /// The maximum number of concurrent block location requests.
@@ -56,13 +58,24 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct ConnectorRegistry {
     list: ConnectorList,
+    programs: Option<&'static dyn Connector>,
     pub(crate) env: Environment,
 }
 
 impl ConnectorRegistry {
     /// Creates the registry without connecting to anything.
     pub fn new(list: ConnectorList, config: ConnectorsConfig) -> Result<Arc<Self>> {
-        Ok(Arc::new(Self { list, env: Environment::new(config)? }))
+        Ok(Arc::new(Self { list, programs: None, env: Environment::new(config)? }))
+    }
+
+    /// Creates a registry that also serves the tables in programs' scripts. Users do not name their
+    /// connector, so `programs` is in no list.
+    pub fn with_programs(
+        list: ConnectorList,
+        programs: &'static dyn Connector,
+        config: ConnectorsConfig,
+    ) -> Result<Arc<Self>> {
+        Ok(Arc::new(Self { list, programs: Some(programs), env: Environment::new(config)? }))
     }
 
     /// Returns the registry that resolves table paths to file systems.
@@ -73,6 +86,11 @@ impl ConnectorRegistry {
     /// Returns the keys for the secrets of lasting tables.
     pub fn keyring(&self) -> &Keyring {
         &self.env.keyring
+    }
+
+    /// Returns the process's access to users' code.
+    pub fn user_code(&self) -> &Arc<UserCode> {
+        &self.env.user_code
     }
 
     /// Opens a table's reader for a streaming job.
@@ -132,7 +150,8 @@ impl ConnectorRegistry {
 
     /// Returns the connector that the table names.
     pub(crate) fn of(&self, table: &TableDescriptor) -> Result<&'static dyn Connector> {
-        self.list.get(table.connector())
+        let programs = self.programs.filter(|_| table.connector() == thalweg_plan::program::CONNECTOR);
+        programs.map_or_else(|| self.list.get(table.connector()), Ok)
     }
 }
 
@@ -191,6 +210,16 @@ impl Connectors for ConnectorRegistry {
     async fn discover(&self, mut table: TableDescriptor) -> Result<TableDescriptor, SqlError> {
         let schema = self.of(&table)?.discover(&self.env, &mut table).await?;
         Ok(TableDescriptor { columns: sql_type::columns(&schema)?, ..table })
+    }
+
+    async fn describe_function(
+        &self,
+        name: &str,
+        code: &Code,
+        options: &Options,
+    ) -> Result<Description, SqlError> {
+        let describe = self.env.describe_function.ok_or_else(|| cannot_describe(name))?;
+        describe(name.to_owned(), code.clone(), options.clone(), Arc::clone(self.user_code())).await
     }
 
     async fn table_provider(

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs Oracle.java until standard input closes, and prints its loopback port once it accepts sessions.
-# The first run downloads Flink's jars from Maven Central into the cache.
+# The first run downloads Flink's jars from Maven Central into the cache. THALWEG_FLINK_JAR adds a jar.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 jars=$("$here/jars.sh")
@@ -16,4 +16,4 @@ for package in lang net nio time util util.concurrent; do
   jvm+=("--add-opens=java.base/java.$package=ALL-UNNAMED")
 done
 javac -proc:none -cp "$jars/*" -d classes "$here/Oracle.java"
-java "${jvm[@]}" -cp "classes:$jars/*" Oracle
+java "${jvm[@]}" -cp "classes:$jars/*:${THALWEG_FLINK_JAR:-}" Oracle

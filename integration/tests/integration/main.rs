@@ -31,6 +31,7 @@ mod sql;
 mod state_on_disk;
 mod stream_kill;
 mod suites;
+mod table_api;
 mod tls;
 mod tpch;
 mod watched_folder;

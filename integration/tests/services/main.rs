@@ -13,6 +13,7 @@ mod kerberos;
 mod kubernetes;
 mod manual;
 mod postgres;
+mod python_functions;
 mod root;
 mod smtp;
 mod tools;

@@ -2,6 +2,7 @@
 //! cluster that is already up.
 
 mod application;
+mod programs;
 mod faults;
 mod session;
 mod unmanaged;

@@ -11,7 +11,7 @@ use datafusion::{
     common::{DataFusionError, Result, not_impl_err},
     datasource::listing::PartitionedFile,
     execution::TaskContext,
-    logical_expr::ScalarUDF,
+    logical_expr::{AggregateUDF, ScalarUDF},
     physical_expr::{
         EquivalenceProperties, LexOrdering, Partitioning, PhysicalExpr,
         equivalence::{AcrossPartitions, ConstExpr, EquivalenceClass, EquivalenceGroup},
@@ -37,13 +37,19 @@ use super::{
     nesting::{self, encode_decodable},
     splits::{self, Scan, ScanSettings},
 };
-use crate::functions::math::RandomSequence;
+use crate::{
+    functions::{
+        math::RandomSequence,
+        user::{ExternalFunction, Runner, TaskRunner},
+    },
+    program::ProgramExec,
+};
 
 /// Encodes a fragment without its scans' files and splits. The job graph stores those separately, and
 /// [`put_splits`](super::put_splits) restores them.
 pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
-    let encoded = DeduplicatingProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec);
+    let encoded = DeduplicatingProtoConverter {}.execution_plan_to_proto(&stripped, &ENCODER);
     let encoded = encoded.or_else(|error| nesting::explain(error, plan))?;
     Ok(encode_decodable(&FragmentMessage { plan: Some(encoded), scans }, plan)?.into())
 }
@@ -53,7 +59,7 @@ pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
 /// [`encode`] is unsuitable for this, because its output also records which expressions share an allocation.
 pub fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
-    let stripped = DefaultPhysicalProtoConverter {}.execution_plan_to_proto(&stripped, &FragmentCodec)?;
+    let stripped = DefaultPhysicalProtoConverter {}.execution_plan_to_proto(&stripped, &ENCODER)?;
     let mut identity = FragmentMessage { plan: Some(stripped), scans }.encode_to_vec();
     splits::for_each_scan(plan, &mut |scan| {
         match scan {
@@ -80,20 +86,21 @@ pub fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
 pub fn decode(bytes: &[u8], context: &TaskContext) -> Result<Arc<dyn ExecutionPlan>> {
     let message = FragmentMessage::decode(bytes).map_err(invalid)?;
     let plan = required(message.plan, "plan")?;
-    let decode_context = PhysicalPlanDecodeContext::new(context, &FragmentCodec);
+    let codec = FragmentCodec::of(context);
+    let decode_context = PhysicalPlanDecodeContext::new(context, &codec);
     let plan = DeduplicatingProtoConverter {}.proto_to_execution_plan(&plan, &decode_context)?;
     splits::restore_settings(&plan, &message.scans, context)
 }
 
 /// Encodes a physical expression, such as a key of a hash exchange.
 pub fn encode_expr(expr: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
-    Ok(serialize_physical_expr(expr, &FragmentCodec)?.encode_to_vec().into())
+    Ok(serialize_physical_expr(expr, &ENCODER)?.encode_to_vec().into())
 }
 
 /// Decodes an expression over columns of `schema`.
 pub fn decode_expr(bytes: &[u8], schema: &Schema, context: &TaskContext) -> Result<Arc<dyn PhysicalExpr>> {
     let node = protobuf::PhysicalExprNode::decode(bytes).map_err(invalid)?;
-    parse_physical_expr(&node, context, schema, &FragmentCodec)
+    parse_physical_expr(&node, context, schema, &FragmentCodec::of(context))
 }
 
 /// Encodes a file or file range, with its partition values and statistics, as a split descriptor.
@@ -106,19 +113,45 @@ pub fn decode_file(bytes: &[u8]) -> Result<PartitionedFile> {
     PartitionedFile::try_from(&protobuf::PartitionedFile::decode(bytes).map_err(invalid)?)
 }
 
-/// The extension codec for this crate's physical nodes.
+/// The extension codec for this crate's physical nodes. A call of a user's function carries its definition.
 #[derive(Debug)]
-struct FragmentCodec;
+struct FragmentCodec {
+    /// Runs the users' functions that are decoded.
+    runner: Option<Arc<dyn Runner>>,
+}
+
+static ENCODER: FragmentCodec = FragmentCodec { runner: None };
+
+impl FragmentCodec {
+    fn of(context: &TaskContext) -> Self {
+        let runner = context.session_config().get_extension::<TaskRunner>();
+        Self { runner: runner.map(|runner| Arc::clone(&runner.0)) }
+    }
+}
 
 impl PhysicalExtensionCodec for FragmentCodec {
     /// Any definition makes the decoder call `try_decode_udf`, rather than share the registered function.
     fn try_encode_udf(&self, function: &ScalarUDF, definition: &mut Vec<u8>) -> Result<()> {
         definition.extend(RandomSequence::FUNCTIONS.contains(&function.name()).then_some(0));
-        Ok(())
+        ExternalFunction::of_scalar(function).map_or(Ok(()), |function| function.encode(definition))
     }
 
-    fn try_decode_udf(&self, name: &str, _definition: &[u8]) -> Result<Arc<ScalarUDF>> {
-        RandomSequence::start(name)
+    fn try_decode_udf(&self, name: &str, definition: &[u8]) -> Result<Arc<ScalarUDF>> {
+        match definition {
+            [] | [0] => RandomSequence::start(name),
+            _ => Ok(ExternalFunction::decode(definition, self.runner.clone())?.into_udf()),
+        }
+    }
+
+    fn try_encode_udaf(&self, function: &AggregateUDF, definition: &mut Vec<u8>) -> Result<()> {
+        ExternalFunction::of_aggregate(function).map_or(Ok(()), |function| function.encode(definition))
+    }
+
+    fn try_decode_udaf(&self, name: &str, definition: &[u8]) -> Result<Arc<AggregateUDF>> {
+        match definition {
+            [] => not_impl_err!("this worker has no aggregate function `{name}`"),
+            _ => Ok(ExternalFunction::decode(definition, self.runner.clone())?.into_udaf()),
+        }
     }
 
     fn try_encode(
@@ -147,6 +180,11 @@ impl PhysicalExtensionCodec for FragmentCodec {
             })
         } else if let Some(shared) = node.downcast_ref::<SharedExec>() {
             Node::Shared(shared.id)
+        } else if let Some(program) = node.downcast_ref::<ProgramExec>() {
+            Node::Program(ProgramMessage {
+                spec_json: serde_json::to_vec(&program.spec).map_err(invalid)?,
+                schema: Some(node.schema().as_ref().try_into()?),
+            })
         } else {
             return not_impl_err!("operator {} cannot be sent to a worker", node.name());
         };
@@ -182,6 +220,11 @@ impl PhysicalExtensionCodec for FragmentCodec {
                 let keys = serde_json::from_slice(&message.keys_json).map_err(invalid)?;
                 Arc::new(KeyFilterExec::try_new(required(inputs.first().cloned(), "input")?, keys)?)
             }
+            Node::Program(message) => {
+                let spec = serde_json::from_slice(&message.spec_json).map_err(invalid)?;
+                let schema = Arc::new(Schema::try_from(&required(message.schema, "schema")?)?);
+                Arc::new(ProgramExec::try_new(spec, inputs.to_vec(), schema)?)
+            }
             Node::Shared(id) => {
                 Arc::new(SharedExec { id, input: required(inputs.first().cloned(), "input")? })
             }
@@ -199,7 +242,7 @@ struct FragmentMessage {
 
 #[derive(Clone, PartialEq, Message)]
 struct NodeMessage {
-    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Node", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     node: Option<Node>,
 }
 
@@ -221,6 +264,16 @@ enum Node {
     KeyFilter(KeyFilterMessage),
     #[prost(uint32, tag = "8")]
     Shared(u32),
+    #[prost(message, tag = "9")]
+    Program(ProgramMessage),
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ProgramMessage {
+    #[prost(bytes = "vec", tag = "1")]
+    spec_json: Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    schema: Option<protobuf::Schema>,
 }
 
 /// Empty, because the wrapped scan is encoded as the node's input.
@@ -312,7 +365,7 @@ impl ExchangeMessage {
             .iter()
             .map(|ordering| {
                 let sorts = ordering.iter().cloned();
-                let nodes = serialize_physical_sort_exprs(sorts, &FragmentCodec, converter)?;
+                let nodes = serialize_physical_sort_exprs(sorts, &ENCODER, converter)?;
                 Ok(protobuf::PhysicalSortExprNodeCollection { physical_sort_expr_nodes: nodes })
             })
             .collect::<Result<_>>()?;
@@ -330,7 +383,7 @@ impl ExchangeMessage {
             edge: source.edge.0,
             per_producer: source.per_producer,
             schema: Some(source.schema().as_ref().try_into()?),
-            partitioning: Some(serialize_partitioning(partitioning, &FragmentCodec, converter)?),
+            partitioning: Some(serialize_partitioning(partitioning, &ENCODER, converter)?),
             orderings,
             equal,
             uniform: Some(ExpressionsMessage::of(uniform.iter().map(|constant| &constant.expr), converter)?),
@@ -346,7 +399,8 @@ impl ExchangeMessage {
         context: &TaskContext,
         converter: &dyn PhysicalProtoConverterExtension,
     ) -> Result<ExchangeSourceExec> {
-        let decode_context = PhysicalPlanDecodeContext::new(context, &FragmentCodec);
+        let codec = FragmentCodec::of(context);
+        let decode_context = PhysicalPlanDecodeContext::new(context, &codec);
         let schema = Arc::new(Schema::try_from(&required(self.schema, "schema")?)?);
         let mut orderings: Vec<LexOrdering> = Vec::new();
         for ordering in &self.orderings {
@@ -378,7 +432,7 @@ impl ExpressionsMessage {
         expressions: impl Iterator<Item = &'a Arc<dyn PhysicalExpr>>,
         converter: &dyn PhysicalProtoConverterExtension,
     ) -> Result<Self> {
-        let nodes = expressions.map(|expr| converter.physical_expr_to_proto(expr, &FragmentCodec));
+        let nodes = expressions.map(|expr| converter.physical_expr_to_proto(expr, &ENCODER));
         Ok(Self { expressions: nodes.collect::<Result<_>>()? })
     }
 

@@ -36,6 +36,13 @@ impl InsertedRowsVertex {
     pub fn sink_of(scan: &ExchangeSourceExec) -> VertexId {
         VertexId(scan.edge.0)
     }
+
+    /// Returns a scan of the vertex's rows, which have `schema`.
+    pub fn scan(&self, schema: SchemaRef) -> Arc<dyn ExecutionPlan> {
+        let (columns, partitions) =
+            (EquivalenceProperties::new(schema), Partitioning::UnknownPartitioning(self.subtasks));
+        Arc::new(ExchangeSourceExec::new(EdgeId(self.sink.0), false, columns, partitions))
+    }
 }
 
 impl InsertedRows {
@@ -67,9 +74,7 @@ impl TableProvider for InsertedRows {
         let Some(tap) = state.config().get_extension::<InsertedRowsVertex>() else {
             return internal_err!("the inserted rows are read outside of a check");
         };
-        let columns = EquivalenceProperties::new(self.schema());
-        let partitions = Partitioning::UnknownPartitioning(tap.subtasks);
-        let rows = Arc::new(ExchangeSourceExec::new(EdgeId(tap.sink.0), false, columns, partitions));
+        let rows = tap.scan(self.schema());
         let Some(projection) = projection else { return Ok(rows) };
         let columns = projection.iter().map(|&index| {
             let name = self.0.field(index).name();

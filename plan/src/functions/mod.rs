@@ -33,6 +33,7 @@ pub mod window;
 pub mod aggregate;
 pub mod operators;
 pub mod relational;
+pub mod user;
 
 mod catalog;
 

@@ -16,7 +16,10 @@ use super::{
     },
     watermark::WatermarkOptions,
 };
-use crate::panes::{Panes, WindowBound};
+use crate::{
+    panes::{Panes, WindowBound},
+    program::ProgramSpec,
+};
 
 /// The input and the operator chain of one streaming vertex.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +84,8 @@ pub enum TwoInputKind {
     Join(Box<JoinSpec>),
     /// Joins each left row with the right-side version that was valid at its event time.
     TemporalJoin(Box<TemporalJoinSpec>),
+    /// Passes both inputs on to a program's operator. The right one is broadcast, and has no watermarks.
+    Broadcast,
 }
 
 /// One operator in a chain.
@@ -189,6 +194,12 @@ pub enum OperatorKind {
     WatermarksWithinBatches { expression: Bytes, options: WatermarkOptions },
     /// Adds a constant, which may be negative, to each watermark.
     ShiftWatermarks { by_ms: i64 },
+    /// An operator of a user's program, which the worker finds in its registry.
+    Program {
+        spec: Box<ProgramSpec>,
+        /// The output schema, encoded as an `EmptyExec`.
+        columns: Bytes,
+    },
 }
 
 /// An aggregation by keys and `TUMBLE`, `HOP` or `CUMULATE` windows.
@@ -328,7 +339,7 @@ impl TwoInputKind {
             TwoInputKind::WindowJoin(_) | TwoInputKind::IntervalJoin(_) | TwoInputKind::TemporalJoin(_) => {
                 true
             }
-            TwoInputKind::Join(_) => false,
+            TwoInputKind::Join(_) | TwoInputKind::Broadcast => false,
         }
     }
 }
@@ -374,6 +385,7 @@ impl OperatorKind {
             | OperatorKind::NetWindowChanges { .. }
             | OperatorKind::MatchRetractions { .. }
             | OperatorKind::FinalResult(_) => true,
+            OperatorKind::Program { spec, .. } => spec.definition.state().is_some(),
             // Rows with pending lookups are checkpointed.
             OperatorKind::LookupJoin(join) => join.by_key.is_some(),
             // A local phase flushes before each barrier.

@@ -13,6 +13,8 @@ use datafusion::{
     physical_plan::aggregates::AggregateExec,
 };
 
+use crate::functions::user::ExternalFunction;
+
 /// Returns whether equal input rows may be merged into one weighted row. Each aggregate must either honor
 /// weights (`COUNT`, `SUM`) or ignore duplicates (`MIN`, `MAX`).
 pub fn takes_weights(aggregate: &AggregateExec) -> Result<bool> {
@@ -29,7 +31,7 @@ pub fn takes_weights(aggregate: &AggregateExec) -> Result<bool> {
 }
 
 /// Returns the schema of partial rows, or `None` if an aggregate needs individual values: a `DISTINCT`
-/// aggregate, or any but `COUNT` and `SUM` over `updating` input.
+/// aggregate, a user's that cannot merge, or any but `COUNT` and `SUM` over `updating` input.
 pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<SchemaRef>> {
     let rows = aggregate.input_schema();
     let mut fields = Vec::new();
@@ -44,6 +46,9 @@ pub fn columns(aggregate: &AggregateExec, updating: bool) -> Result<Option<Schem
         let is_extreme = matches!(function.fun().name(), "min" | "max");
         if updating && !honors_weights(function.fun().name(), argument.as_ref()) || is_distinct && !is_extreme
         {
+            return Ok(None);
+        }
+        if ExternalFunction::of_aggregate(function.fun()).is_some_and(|user| !user.description.can_merge) {
             return Ok(None);
         }
         let own = match (function.fun().name(), argument) {

@@ -1,5 +1,4 @@
-//! Errors of the artifact store, which holds the SQL scripts uploaded through `/jars`, and their REST error
-//! codes.
+//! Errors of the artifact store, which holds the files uploaded through `/jars`, and their REST error codes.
 
 use std::io;
 
@@ -10,7 +9,9 @@ use thalweg_graph::Failure;
 pub enum Error {
     #[error("artifacts are turned off by `web.submit.enable`: send scripts to `/sql/jobs`")]
     Off,
-    #[error("the file needs a name that ends in `.sql` or `.zip`, of at most {max} characters")]
+    #[error(
+        "the file needs a name of at most {max} characters, which ends in `.sql` or `.zip` unless it is an executable"
+    )]
     NoName { max: usize },
     #[error(
         "`{0}` contains JVM classes, which Thalweg cannot run: write the job as a SQL script and upload that as `.sql`, or several as `.zip`"
@@ -50,6 +51,23 @@ pub enum Error {
         /// The available scripts, quoted and separated by commas.
         scripts: String,
     },
+    #[error(
+        "this cluster runs no programs: ask its administrator to set `security.user-code.enabled` for its JobManagers and workers, or run the program as an application"
+    )]
+    NoUserCode,
+    #[error(
+        "this cluster has no directory for executables: ask its administrator to set `user-code.upload.dir` to one that all JobManagers and workers reach"
+    )]
+    NoExecutableFolder,
+    #[error(
+        "the executable is larger than `user-code.upload.max-size`, {max} bytes: build it with `--release`, or ask the administrator to raise the limit"
+    )]
+    LargeExecutable { max: u64 },
+    #[error("executable `{name}` is used by {user}, and can be removed once that has ended")]
+    InUse { name: String, user: String },
+    /// An executable has failed to give its script.
+    #[error("executable `{name}` cannot be run: {reason}")]
+    Program { name: String, reason: String },
     /// An I/O error in the local directory.
     #[error("cannot store artifacts in `{folder}`: {source}")]
     Folder { folder: String, source: io::Error },
@@ -76,7 +94,11 @@ impl Error {
             Error::LongScript { .. } => "long-script",
             Error::NoScript(_) => "no-script",
             Error::Archive { .. } => "malformed-archive",
-            Error::TooLarge { .. } => "body-too-large",
+            Error::NoUserCode => "user-code-off",
+            Error::NoExecutableFolder => "no-executable-folder",
+            Error::InUse { .. } => "artifact-in-use",
+            Error::Program { .. } => "program-failed",
+            Error::TooLarge { .. } | Error::LargeExecutable { .. } => "body-too-large",
             Error::NoRoom { .. } => "no-room",
             Error::Unknown(_) => "unknown-artifact",
             Error::UnknownScript { .. } => "unknown-script",

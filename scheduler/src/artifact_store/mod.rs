@@ -4,8 +4,11 @@
 //! A standalone JobManager uses a local directory, which survives a restart if `web.upload.dir` is set. A
 //! quorum uses a shared directory (see `shared`), so that every leader finds the artifacts. There the local
 //! directory holds only uploads in progress.
+//!
+//! The executables of programs come through the same routes, and have a store of their own in `executables`.
 
 pub mod error;
+pub mod executables;
 mod name;
 mod scripts;
 mod shared;

@@ -8,20 +8,32 @@ pub const CHARS_MAX: usize = 128;
 /// Number of random hex digits that start an id.
 const DIGITS: usize = 32;
 
-/// Strips the directories from a file name and replaces unsafe characters and a leading dot with `_`.
+/// Like [`of_executable`], for a script or an archive, whose name needs an extension.
 pub fn sanitized(given: &str) -> Result<String, Error> {
-    let file = given.rsplit(['/', '\\']).next().unwrap_or_default();
+    let stem = without_directories(given).rsplit_once('.').map(|(stem, _)| stem.trim_matches('.'));
+    if stem.is_none_or(str::is_empty) {
+        return Err(Error::NoName { max: CHARS_MAX });
+    }
+    of_executable(given)
+}
+
+/// Strips the directories from a file name and replaces unsafe characters and a leading dot with `_`.
+pub fn of_executable(given: &str) -> Result<String, Error> {
+    let file = without_directories(given);
     let kept = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' };
     let name: String = file.chars().map(kept).collect();
-    let is_named = name.rsplit_once('.').is_some_and(|(stem, _)| !stem.trim_matches('.').is_empty());
     // C code would truncate the name at a NUL.
-    if !is_named || name.len() > CHARS_MAX || file.contains('\0') {
+    if name.is_empty() || name.len() > CHARS_MAX || file.contains('\0') {
         return Err(Error::NoName { max: CHARS_MAX });
     }
     Ok(match name.strip_prefix('.') {
         Some(rest) => format!("_{rest}"),
         None => name,
     })
+}
+
+fn without_directories(given: &str) -> &str {
+    given.rsplit(['/', '\\']).next().unwrap_or_default()
 }
 
 /// Returns a new id of the form `<32 hex digits>_<name>`.

@@ -34,10 +34,8 @@ pub fn list(file: impl Read + Seek, name: &str) -> Result<Vec<String>, Error> {
         "zip" => list_archive(file, name),
         "jar" | "war" | "class" => Err(Error::Jvm(name.to_owned())),
         "wasm" => Err(unsupported(name, "functions in WebAssembly are not supported yet")),
-        "py" => Err(unsupported(name, "functions in Python are not supported yet")),
-        _ => {
-            Err(unsupported(name, "a Rust job is a separate binary that links `thalweg` and submits itself"))
-        }
+        "py" => Err(unsupported(name, "`CREATE FUNCTION` names the file of a function in Python")),
+        _ => Err(unsupported(name, "a Rust program is uploaded as its executable, uncompressed")),
     }
 }
 

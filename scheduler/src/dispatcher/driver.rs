@@ -422,6 +422,7 @@ impl Driver {
                 drop(reply.send(self.cluster.savepoint_status(job, &trigger)));
             }
             Request::RestorePoint(job, reply) => drop(reply.send(self.cluster.restore_point(job))),
+            Request::UserOf(text, reply) => drop(reply.send(Ok(self.cluster.state.user_of(&text)))),
             Request::Jobs(reply) => drop(reply.send(Ok(self.cluster.jobs()))),
             Request::Job(job, reply) => drop(reply.send(self.cluster.job(job))),
             Request::Status(job, reply) => {

@@ -146,6 +146,11 @@ impl DispatcherHandle {
         self.call(|reply| Request::ReadSchedules(Box::new(|all| drop(reply.send(all.map(read)))))).await
     }
 
+    /// Names a schedule or an open job whose script contains `text`, as in "schedule `daily`".
+    pub(crate) async fn user_of(&self, text: String) -> Result<Option<String>, Error> {
+        self.call(|reply| Request::UserOf(text, reply)).await
+    }
+
     /// Returns all known jobs, including those in the history, newest first.
     pub async fn jobs(&self) -> Result<Vec<JobSummary>, Error> {
         let mut jobs = self.call(Request::Jobs).await?;

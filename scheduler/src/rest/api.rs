@@ -8,9 +8,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::disposal::Disposals;
 use crate::{
-    access::Access, artifact_store::ArtifactStore, audit::AuditLog, checkpoint_storage::CheckpointStorage,
-    clock::Timestamp, dispatcher::DispatcherHandle, log_ring::LogRing, notifier::Notifier, planner::Planner,
-    quorum::QuorumMember, sensor::OptionalSensor, worker_gateway::WorkerGateway,
+    access::Access,
+    artifact_store::{ArtifactStore, executables::ExecutableStore},
+    audit::AuditLog,
+    checkpoint_storage::CheckpointStorage,
+    clock::Timestamp,
+    dispatcher::DispatcherHandle,
+    log_ring::LogRing,
+    notifier::Notifier,
+    planner::Planner,
+    quorum::QuorumMember,
+    sensor::OptionalSensor,
+    worker_gateway::WorkerGateway,
 };
 
 /// The state shared by all REST handlers. Cheap to clone.
@@ -38,6 +47,7 @@ pub struct Api {
     pub notifier: Arc<dyn Notifier>,
     pub disposals: Disposals,
     pub artifacts: Arc<ArtifactStore>,
+    pub executables: ExecutableStore,
     /// The recent log lines that `/jobmanager/log` serves.
     pub log: LogRing,
     /// The clock that schedules use.

@@ -1,5 +1,6 @@
-//! Runs or plans a script of an uploaded artifact. Flink's jar parameters are mapped to their equivalents for
-//! a script, for example `entryClass` to the script's name. Those without an equivalent are rejected.
+//! Runs or plans a script of an uploaded artifact, or the script that an uploaded program compiles to. Flink's
+//! jar parameters are mapped to their equivalents, for example `entryClass` to the script's name and a
+//! program's arguments to its parameters. Those without an equivalent are rejected.
 
 use axum::{
     Json,
@@ -9,7 +10,10 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use thalweg_graph::{JobId, Options, explain, options, parameters::Parameters as ScriptParameters};
+use thalweg_graph::{
+    JobId, Options, explain, options,
+    parameters::{Parameters as ScriptParameters, check_name},
+};
 
 use super::{access::StartedJobs, api::Api, error::ApiError, ids::ArtifactPath, parameters};
 use crate::{
@@ -107,9 +111,6 @@ async fn script_request(
     query: Parameters,
     body: Body,
 ) -> Result<ScriptRequest, ApiError> {
-    let unsupported = |field: &str, why: &str| {
-        ApiError::bad_request("unsupported-field", format!("`{field}` has no meaning for a script: {why}"))
-    };
     if body.job_id.or(query.job_id).is_some() {
         return Err(unsupported(
             "jobId",
@@ -127,15 +128,7 @@ async fn script_request(
     let mut arguments = body.program_args_list.unwrap_or_default();
     let text = body.program_args.or(query.program_args).unwrap_or_default();
     arguments.extend(text.split([' ', ',']).filter(|part| !part.is_empty()).map(str::to_owned));
-    let wanted = match (body.entry_class.or(query.entry_class), arguments.as_slice()) {
-        (entry, []) => entry,
-        (None, [script]) => Some(script.clone()),
-        _ => {
-            let why = "choose the script with `entryClass`, and pass options in `flinkConfiguration` and values in `parameters`";
-            return Err(unsupported("programArgs", why));
-        }
-    };
-    let script = api.artifacts.script(id, wanted.as_deref()).await?;
+    let entry = body.entry_class.or(query.entry_class);
     let mut configuration = body.flink_configuration;
     let mut set = |name: &str, value: String| configuration.0.insert(name.to_owned(), value);
     if let Some(path) = body.savepoint_path.or(query.savepoint_path) {
@@ -144,12 +137,81 @@ async fn script_request(
     if let Some(ignore) = body.allow_non_restored_state.or(query.allow_non_restored_state) {
         set(options::RECOVERY_IGNORE_UNCLAIMED.name, ignore.to_string());
     }
-    Ok(ScriptRequest {
-        script,
+    let mut request = ScriptRequest {
+        script: String::new(),
         name: None,
         configuration,
         parameters: body.parameters,
         parallelism: body.parallelism.or(query.parallelism),
         idempotency_key: body.idempotency_key,
-    })
+    };
+    request.script = match api.executables.find(id).await? {
+        Some(_) if entry.is_some() => {
+            let text = "`entryClass` has no meaning for an executable, which holds one program";
+            return Err(ApiError::bad_request("unsupported-field", text));
+        }
+        Some(executable) => {
+            request.parameters.0.extend(program_parameters(arguments)?);
+            request.check_lengths()?;
+            let options = request.session_options(&api.options).map_err(Error::from)?;
+            api.executables.script(&executable, options).await?
+        }
+        None => api.artifacts.script(id, chosen_script(entry, &arguments)?.as_deref()).await?,
+    };
+    Ok(request)
+}
+
+fn unsupported(field: &str, why: &str) -> ApiError {
+    ApiError::bad_request("unsupported-field", format!("`{field}` has no meaning for a script: {why}"))
+}
+
+fn chosen_script(entry: Option<String>, arguments: &[String]) -> Result<Option<String>, ApiError> {
+    match (entry, arguments) {
+        (entry, []) => Ok(entry),
+        (None, [script]) => Ok(Some(script.clone())),
+        _ => {
+            let why = "choose the script with `entryClass`, and pass options in `flinkConfiguration` and values in `parameters`";
+            Err(unsupported("programArgs", why))
+        }
+    }
+}
+
+/// Reads `name=value`, `--name=value` and, as Flink's `ParameterTool` does, `--name value`.
+fn program_parameters(arguments: Vec<String>) -> Result<Vec<(String, String)>, ApiError> {
+    let malformed = |text| ApiError::bad_request("malformed-argument", text);
+    let (mut arguments, mut parameters) = (arguments.into_iter(), Vec::new());
+    while let Some(argument) = arguments.next() {
+        let flag = argument.strip_prefix("--");
+        let pair = match flag.unwrap_or(&argument).split_once('=') {
+            Some((name, value)) => Some((name, value.to_owned())),
+            None => flag.and_then(|name| Some((name, arguments.next()?))),
+        };
+        // The argument is not quoted, because it may be part of a password.
+        let (name, value) = pair.ok_or_else(|| {
+            malformed(format!(
+                "parameter {} of `programArgs` is not `--name value` or `name=value`; pass a value with spaces \
+                 or commas in `programArgsList` or `parameters`",
+                parameters.len() + 1
+            ))
+        })?;
+        check_name(name).map_err(malformed)?;
+        parameters.push((name.to_owned(), value));
+    }
+    Ok(parameters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_arguments_of_a_program_are_its_parameters() {
+        let parse = |line: &str| program_parameters(line.split(' ').map(str::to_owned).collect()).ok();
+        let expected =
+            [("a", "-1"), ("b", "x=y"), ("c", "")].map(|(name, value)| (name.into(), value.into()));
+        assert_eq!(parse("--a -1 --b=x=y c="), Some(expected.to_vec()));
+        for wrong in ["a", "--a", "--a 1 2", "-a 1", "a.b=1", "=1"] {
+            assert_eq!(parse(wrong), None, "{wrong}");
+        }
+    }
 }

@@ -1,20 +1,22 @@
-//! Uploads, lists and deletes artifacts (SQL scripts, or zip archives of them) through Flink's `/jars`
-//! routes. `artifact_runs` runs them.
+//! Uploads, lists and deletes artifacts (SQL scripts, zip archives of them, and executables) through Flink's
+//! `/jars` routes. `artifact_runs` runs them.
+
+use std::{cmp::Reverse, pin::pin};
 
 use axum::{
     Json,
+    body::Bytes,
     extract::{FromRequest as _, Multipart, Request, State, multipart::MultipartError},
     http::{HeaderMap, StatusCode, header},
 };
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 
-use super::{
-    api::Api,
-    error::ApiError,
-    ids::ArtifactPath,
-    limits::{Stalled, too_large},
+use super::{api::Api, error::ApiError, ids::ArtifactPath, limits::Stalled};
+use crate::artifact_store::{
+    self, Artifact, Error,
+    executables::{self, Executable, MAGIC_BYTES},
 };
-use crate::artifact_store::Artifact;
 
 /// The multipart field that holds the file.
 const FIELD: &str = "jarfile";
@@ -22,9 +24,17 @@ const FIELD: &str = "jarfile";
 const FORM_BYTES_MAX: u64 = 16 << 10;
 
 pub async fn list(State(api): State<Api>, headers: HeaderMap) -> Result<Json<Value>, ApiError> {
-    let files: Vec<Value> = api.artifacts.list().await?.iter().map(artifact_json).collect();
+    let mut files: Vec<Value> = api.artifacts.list().await?.iter().map(artifact_json).collect();
+    files.extend(api.executables.list().await?.iter().map(executable_json));
+    files.sort_by_key(|file| Reverse(file["uploaded"].as_u64()));
+    // A client that is still sending a large file may never read the refusal of its upload.
+    let refusal = api.executables.check().err().map(|error| error.to_string());
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    Ok(Json(json!({ "address": format!("{}://{host}", api.security.scheme()), "files": files })))
+    Ok(Json(json!({
+        "address": format!("{}://{host}", api.security.scheme()),
+        "files": files,
+        "executables": { "sizeMax": api.executables.file_bytes_max(), "refusal": refusal },
+    })))
 }
 
 fn artifact_json(artifact: &Artifact) -> Value {
@@ -38,33 +48,104 @@ fn artifact_json(artifact: &Artifact) -> Value {
     })
 }
 
+fn executable_json(executable: &Executable) -> Value {
+    json!({
+        "id": executable.id(),
+        "name": executable.name,
+        "uploaded": executable.uploaded.0,
+        "size": executable.bytes,
+        "url": executable.url,
+        "entry": [],
+    })
+}
+
 pub async fn upload(State(api): State<Api>, request: Request) -> Result<Json<Value>, ApiError> {
-    let max = api.artifacts.file_bytes_max();
-    let length =
-        request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    if length.is_some_and(|length: u64| length > max.saturating_add(FORM_BYTES_MAX)) {
-        return Err(too_large(max));
-    }
+    check_length(&api, request.headers())?;
     let form = Multipart::from_request(request, &()).await;
     let mut form = form.map_err(|error| malformed(&error.body_text()))?;
-    let Some(mut field) = form.next_field().await.map_err(multipart_error)? else {
+    let Some(field) = form.next_field().await.map_err(multipart_error)? else {
         return Err(malformed("the form is empty"));
     };
     let (name, file) = (field.name().map(str::to_owned), field.file_name().map(str::to_owned));
     let (Some(FIELD), Some(file)) = (name.as_deref(), file) else {
         return Err(malformed(&format!("the form's first field is `{}`", name.unwrap_or_default())));
     };
-    let mut upload = api.artifacts.begin(&file).await?;
-    while let Some(bytes) = field.chunk().await.map_err(multipart_error)? {
-        upload.write(&bytes).await?;
-    }
-    drop(field);
+    let upload = receive(&api, &file, field.map_err(multipart_error)).await?;
     if form.next_field().await.map_err(multipart_error)?.is_some() {
         return Err(malformed("the form has more than one field"));
     }
-    let artifact = upload.finish().await?;
-    tracing::info!(id = artifact.id, bytes = artifact.bytes, "stored an artifact");
-    Ok(Json(json!({ "filename": artifact.id, "status": "success" })))
+    let id = match upload {
+        Upload::Scripts(upload) => upload.finish().await?.id,
+        Upload::Executable(upload) => {
+            let id = upload.finish().await?;
+            if let Err(error) = remove_old_executables(&api, &id).await {
+                tracing::warn!(%error, "cannot remove old executables");
+            }
+            id
+        }
+    };
+    tracing::info!(id, "stored an artifact");
+    Ok(Json(json!({ "filename": id, "status": "success" })))
+}
+
+/// Refuses a body that is too large for any kind of file, without reading it.
+fn check_length(api: &Api, headers: &HeaderMap) -> Result<(), ApiError> {
+    let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let exceeds = |max: u64| length.is_some_and(|length: u64| length > max.saturating_add(FORM_BYTES_MAX));
+    let (max, executable_max) = (api.artifacts.file_bytes_max(), api.executables.file_bytes_max());
+    let if_executable = match api.executables.check() {
+        _ if !exceeds(max) => return Ok(()),
+        Ok(()) if !exceeds(executable_max) => return Ok(()),
+        Ok(()) => Error::LargeExecutable { max: executable_max },
+        Err(refusal) => refusal,
+    };
+    let text = format!("{}. If it is a program: {if_executable}", Error::TooLarge { max });
+    Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "body-too-large", text))
+}
+
+/// A file that has arrived and is not yet visible.
+enum Upload {
+    Scripts(artifact_store::Upload),
+    Executable(executables::Upload),
+}
+
+/// Streams a file to the store that its first bytes call for.
+async fn receive(
+    api: &Api,
+    file: &str,
+    chunks: impl Stream<Item = Result<Bytes, ApiError>>,
+) -> Result<Upload, ApiError> {
+    let (mut chunks, mut start) = (pin!(chunks.fuse()), Vec::new());
+    while start.len() < MAGIC_BYTES
+        && let Some(bytes) = chunks.try_next().await?
+    {
+        start.extend_from_slice(&bytes);
+    }
+    let mut upload = match executables::has_magic(&start) {
+        true => Upload::Executable(api.executables.begin(file).await?),
+        false => Upload::Scripts(api.artifacts.begin(file).await?),
+    };
+    let mut chunks = stream::iter([Ok(Bytes::from(start))]).chain(chunks);
+    while let Some(bytes) = chunks.try_next().await? {
+        match &mut upload {
+            Upload::Scripts(upload) => upload.write(&bytes).await?,
+            Upload::Executable(upload) => upload.write(bytes).await?,
+        }
+    }
+    Ok(upload)
+}
+
+/// Every build of a program is another executable, so a cluster that kept them all would fill its disk.
+async fn remove_old_executables(api: &Api, uploaded: &str) -> Result<(), Box<dyn std::error::Error>> {
+    let old = api.executables.beyond_retained().await?;
+    for executable in old.into_iter().filter(|executable| executable.id() != uploaded) {
+        let user = api.dispatcher.user_of(executable.digest.to_string()).await?;
+        if user.is_none() {
+            api.executables.remove(&executable).await?;
+            tracing::info!(id = executable.id(), "removed an old executable");
+        }
+    }
+    Ok(())
 }
 
 fn malformed(found: &str) -> ApiError {
@@ -84,7 +165,15 @@ fn multipart_error(error: MultipartError) -> ApiError {
 }
 
 pub async fn remove(State(api): State<Api>, ArtifactPath(id): ArtifactPath) -> Result<Json<Value>, ApiError> {
-    api.artifacts.remove(&id).await?;
+    match api.executables.find(&id).await? {
+        Some(executable) => {
+            if let Some(user) = api.dispatcher.user_of(executable.digest.to_string()).await? {
+                return Err(Error::InUse { name: executable.name, user }.into());
+            }
+            api.executables.remove(&executable).await?;
+        }
+        None => api.artifacts.remove(&id).await?,
+    }
     tracing::info!(id, "removed an artifact");
     Ok(Json(json!({})))
 }

@@ -118,9 +118,12 @@ impl From<artifact_store::Error> for ApiError {
     fn from(error: artifact_store::Error) -> Self {
         use artifact_store::Error;
         let status = match &error {
-            Error::Off => StatusCode::FORBIDDEN,
+            Error::Off | Error::NoUserCode | Error::NoExecutableFolder => StatusCode::FORBIDDEN,
+            Error::InUse { .. } => StatusCode::CONFLICT,
             Error::Unknown(_) => StatusCode::NOT_FOUND,
-            Error::TooLarge { .. } | Error::LongScript { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+            Error::TooLarge { .. } | Error::LongScript { .. } | Error::LargeExecutable { .. } => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
             Error::NoRoom { .. } => StatusCode::INSUFFICIENT_STORAGE,
             Error::Folder { .. } => StatusCode::INTERNAL_SERVER_ERROR,
             Error::Shared(_) => StatusCode::SERVICE_UNAVAILABLE,

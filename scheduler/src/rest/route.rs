@@ -10,7 +10,7 @@ use crate::access::Role;
 pub enum BodyLimit {
     /// The body is buffered, up to this many bytes.
     Bytes(usize),
-    /// The body is streamed to the handler, which enforces `web.upload.max-size`.
+    /// The body is streamed to the handler, which enforces the limit for its kind of file.
     Upload,
 }
 

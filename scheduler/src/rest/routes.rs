@@ -140,9 +140,9 @@ pub const ROUTES: &[Route] = &[
     needs_submit(Route { body: "CatalogChange", body_max: BodyLimit::Bytes(CATALOG_BODY_BYTES), ..route("patch", "/catalogs/{catalog}", "Empty", "Changes a lasting catalog, if it still has the given version.", || patch(catalogs::change)) }),
 
     route("get", "/jars", "Artifacts", "Lists the uploaded artifacts.", || get(artifacts::list)),
-    needs_submit(Route { body: "ArtifactUpload", body_max: BodyLimit::Upload, ..route("post", "/jars/upload", "ArtifactUploaded", "Uploads a SQL script or a zip archive of scripts.", || post(artifacts::upload)) }),
+    needs_submit(Route { body: "ArtifactUpload", body_max: BodyLimit::Upload, ..route("post", "/jars/upload", "ArtifactUploaded", "Uploads a SQL script, a zip archive of scripts or the executable of a program.", || post(artifacts::upload)) }),
     needs_submit(route("delete", "/jars/{jarid}", "Empty", "Removes an artifact.", || delete(artifacts::remove))),
-    needs_submit(Route { parameters: RUN, body: "ArtifactRun", ..route("post", "/jars/{jarid}/run", "ArtifactStarted", "Runs a script of an artifact.", || post(artifact_runs::run)) }),
+    needs_submit(Route { parameters: RUN, body: "ArtifactRun", ..route("post", "/jars/{jarid}/run", "ArtifactStarted", "Runs a script of an artifact, or an uploaded program.", || post(artifact_runs::run)) }),
     needs_submit(Route { parameters: RUN, body: "ArtifactRun", ..route("post", "/jars/{jarid}/plan", "JobPlan", "Returns the plan of the first job of an artifact's script without running it.", || post(artifact_runs::plan)) }),
     unsupported("post", "/jars/{jarid}/run-application", NO_APPLICATION),
 

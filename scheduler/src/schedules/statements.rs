@@ -70,7 +70,7 @@ impl JobStatement {
         for words in
             all_words.iter().filter(|words| begins_with(words, &["CREATE", "REPLACE", "ALTER", "DROP"]))
         {
-            if let Some(name) = names_after(words, &["TABLE", "VIEW"]).next() {
+            if let Some(name) = names_after(words, &["TABLE", "VIEW", "FUNCTION"]).next() {
                 scope.lasting.remove(name);
             }
         }
@@ -88,7 +88,8 @@ impl JobStatement {
         let mut names = BTreeSet::from_iter(words.iter().map(|word| last_part(word)));
         let mut definition = statement.text.clone();
         for (text, words) in scope.declarations.iter().rev() {
-            let declares_name = names_after(words, &["TABLE", "VIEW"]).any(|name| names.contains(name));
+            let declares_name =
+                names_after(words, &["TABLE", "VIEW", "FUNCTION"]).any(|name| names.contains(name));
             if declares_name || begins_with(words, &["USE"]) || text.contains("table.local-time-zone") {
                 names.extend(words.iter().map(|word| last_part(word)));
                 definition.push_str(text);
@@ -107,6 +108,9 @@ impl JobStatement {
                         definition.push_str(statement);
                         let options = options.iter().filter(|(key, _)| !key.starts_with("statistics."));
                         definition.extend(options.map(|(key, value)| format!("\0{key}\0{value}")));
+                    }
+                    Definition::Function { function } => {
+                        definition.push_str(&serde_json::to_string(function).unwrap_or_default());
                     }
                     Definition::Database { .. } => {}
                 }
@@ -206,7 +210,7 @@ pub(super) mod tests {
             line,
         };
         let object = |(name, definition): (&str, _)| {
-            let key = Key { database: "default".to_owned(), name: Some(name.to_owned()) };
+            let key = Key { database: "default".to_owned(), name: Some(name.to_owned()), function: false };
             Arc::new(Object { key, version: 1, definition })
         };
         let contents = Contents { version: 1, objects: lasting.into_iter().map(object).collect() };

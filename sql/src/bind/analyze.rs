@@ -6,6 +6,7 @@ use datafusion::{
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
 use thalweg_graph::{RuntimeMode, options};
+use thalweg_plan::functions::user::UserCalls;
 
 use super::{
     Binder, decorrelate, grouping_sets, lateral,
@@ -29,9 +30,19 @@ impl Binder<'_> {
     /// The analyzer's final check would refuse subqueries that `rewrite_subqueries` can handle, so it runs
     /// there.
     pub(super) fn analyze(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        self.analyze_without(plan, "")
+    }
+
+    /// Analyzes the body of a SQL function. The functions that it calls are inlined together with it.
+    pub(super) fn analyze_body(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        self.analyze_without(plan, UserCalls.name())
+    }
+
+    fn analyze_without(&self, plan: LogicalPlan, skipped: &str) -> Result<LogicalPlan, PlanError> {
         let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
         let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
-        Ok(analyzer.rules.iter().try_fold(plan, |plan, rule| rule.analyze(plan, config))?)
+        let mut rules = analyzer.rules.iter().filter(|rule| rule.name() != skipped);
+        Ok(rules.try_fold(plan, |plan, rule| rule.analyze(plan, config))?)
     }
 
     /// Leaves only the subqueries that DataFusion's optimizer turns into the right joins.

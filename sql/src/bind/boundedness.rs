@@ -1,15 +1,20 @@
 //! Searches the tables that a query reads, before it is bound. Whether one is unbounded decides the runtime
 //! mode, which binding needs.
 
-use std::collections::BTreeMap;
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use thalweg_graph::{
     SqlError,
     table::{TableDescriptor, TablePath},
 };
+use thalweg_plan::program::{self, OperatorDefinition};
 
 use super::{
     Binder, paths,
+    program::parse_query,
     relations::{self, HintedTable},
     tables::VIEW_DEPTH_MAX,
 };
@@ -33,6 +38,27 @@ impl Binder<'_> {
         query: &Query,
         wanted: Wanted<'_>,
     ) -> Result<Option<TablePath>, SqlError> {
+        // The queries of a program's operators are searched in turn, and once, however the operators nest.
+        let (waiting, seen) = (RefCell::new(Vec::new()), RefCell::new(BTreeSet::new()));
+        let wanted = |table: &TableDescriptor| {
+            if table.connector() == program::CONNECTOR
+                && seen.borrow_mut().insert(table.path.clone())
+                && let Ok(definition) = OperatorDefinition::of(table)
+                && let Some(input) = definition.input()
+            {
+                waiting.borrow_mut().extend(input.broadcast.iter().chain([&input.query]).cloned());
+            }
+            wanted(table)
+        };
+        let mut found = self.find_in_query(query, &wanted)?;
+        while found.is_none() {
+            let Some(text) = waiting.borrow_mut().pop() else { break };
+            found = self.find_in_query(&parse_query(&text).map_err(|error| error.sql)?, &wanted)?;
+        }
+        Ok(found)
+    }
+
+    fn find_in_query(&self, query: &Query, wanted: Wanted<'_>) -> Result<Option<TablePath>, SqlError> {
         let mut ast = query.ast.clone();
         paths::normalize(&mut ast, self.catalogs);
         let hinted = relations::extract_hinted(&mut ast, &query.hints);
@@ -77,6 +103,6 @@ impl Binder<'_> {
             current_database: view.database.clone(),
             ..self.catalogs.clone()
         };
-        Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self }.find_table(&query, wanted)
+        Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self }.find_in_query(&query, wanted)
     }
 }

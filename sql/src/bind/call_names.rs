@@ -11,14 +11,17 @@ use sqlparser::ast::{
 };
 use thalweg_plan::walk;
 
-use super::subqueries::{own_expressions, subquery_of};
+use super::{
+    functions::UserFunctions,
+    subqueries::{own_expressions, subquery_of},
+};
 
 /// Rewrites every `SELECT` of the query.
-pub fn separate(query: &mut Query, state: &SessionState) {
-    let _: ControlFlow<()> = walk::nodes_mut(query, &mut Separator(state));
+pub fn separate(query: &mut Query, state: &SessionState, functions: &UserFunctions) {
+    let _: ControlFlow<()> = walk::nodes_mut(query, &mut Separator(state, functions));
 }
 
-struct Separator<'a>(&'a SessionState);
+struct Separator<'a>(&'a SessionState, &'a UserFunctions);
 
 impl VisitorMut for Separator<'_> {
     type Break = ();
@@ -52,6 +55,7 @@ impl Separator<'_> {
     fn is_aggregate(&self, expr: &Expr) -> bool {
         let Expr::Function(call) = expr else { return false };
         call.over.is_some()
+            || self.1.is_aggregate(call)
             || self.0.aggregate_functions().contains_key(&call.name.to_string().to_lowercase())
     }
 }

@@ -92,7 +92,8 @@ impl Binder<'_> {
     fn is_aggregate(&self, expr: &ast::Expr) -> bool {
         let ast::Expr::Function(call) = expr else { return false };
         call.over.is_none()
-            && self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase())
+            && (self.is_user_aggregate(call)
+                || self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase()))
     }
 }
 

@@ -14,6 +14,7 @@ use thalweg_plan::sql_type::{self, SqlType};
 use super::{
     Binder,
     context::{Context, parser_options},
+    functions::UserFunctions,
     suggest_function, type_name,
 };
 use crate::{
@@ -25,18 +26,30 @@ use crate::{
 impl Binder<'_> {
     /// Plans the expression of a computed column or watermark. `column` is only used in error messages.
     pub(super) fn expression(&self, column: &str, text: &str, schema: &DFSchema) -> Result<Expr, PlanError> {
-        let planned = parser::parse_expression(text).map_err(PlanError::from).and_then(|mut ast| {
-            self.rewrite_syntax(&mut ast);
-            let context = Context::new(self.state, Default::default());
-            let planner = SqlToRel::new_with_options(&context, parser_options());
-            let expr = planner.sql_to_expr(ast, schema, &mut PlannerContext::new())?;
-            Ok(self.float_rules().rewrite(expr, schema)?.data)
-        });
-        planned.map_err(suggest_function).map_err(|error| {
+        let planned = parser::parse_expression(text).map_err(PlanError::from);
+        let planned =
+            planned.and_then(|ast| self.plan_expression(ast, schema, &mut UserFunctions::default()));
+        planned.map_err(|error| {
             // Discard the position: it refers to the expression's text, not to the script.
             let message = format!("{} (in the expression of `{column}`)", error.sql.message);
             PlanError::new(error.sql.code, message).about(error.subject.as_deref().unwrap_or(column))
         })
+    }
+
+    /// Plans an expression that stands outside of any query.
+    pub(super) fn plan_expression(
+        &self,
+        mut ast: sqlparser::ast::Expr,
+        schema: &DFSchema,
+        functions: &mut UserFunctions,
+    ) -> Result<Expr, PlanError> {
+        self.resolve_functions(&mut ast, functions)?;
+        self.rewrite_syntax(&mut ast);
+        let context = Context::new(self.state, Default::default(), functions);
+        let planner = SqlToRel::new_with_options(&context, parser_options());
+        let expr = planner.sql_to_expr(ast, schema, &mut PlannerContext::new());
+        let expr = expr.map_err(PlanError::from).map_err(suggest_function)?;
+        Ok(self.float_rules().rewrite(expr, schema)?.data)
     }
 
     /// Returns all columns of the table as a query sees them, with derived types for computed columns.

@@ -1,5 +1,5 @@
-//! The `ContextProvider` for DataFusion's SQL planner. It serves tables that were resolved in advance, and
-//! only those session functions that also exist in Flink.
+//! The `ContextProvider` for DataFusion's SQL planner. It serves tables that were resolved in advance,
+//! users' functions, and only those session functions that also exist in Flink.
 
 use std::{
     collections::HashMap,
@@ -34,7 +34,9 @@ use thalweg_plan::{
     rules::remove_false_keys,
 };
 
-use super::{types::FlinkTypes, unnest::UnnestPlanner, window_functions::WindowFunctions};
+use super::{
+    functions::UserFunctions, types::FlinkTypes, unnest::UnnestPlanner, window_functions::WindowFunctions,
+};
 use crate::error::PlanError;
 
 /// The result of resolving a table name. An error is reported only if the planner requests the name, which it
@@ -45,6 +47,7 @@ pub type ResolvedTable = std::result::Result<Arc<dyn TableSource>, PlanError>;
 pub struct Context<'a> {
     state: &'a SessionState,
     tables: HashMap<TableReference, ResolvedTable>,
+    functions: &'a UserFunctions,
     has_legacy_state: bool,
     expr_planners: Vec<Arc<dyn ExprPlanner>>,
     relation_planners: Vec<Arc<dyn RelationPlanner>>,
@@ -52,7 +55,11 @@ pub struct Context<'a> {
 
 impl<'a> Context<'a> {
     /// Creates a context from tables that are already resolved.
-    pub fn new(state: &'a SessionState, tables: HashMap<TableReference, ResolvedTable>) -> Self {
+    pub fn new(
+        state: &'a SessionState,
+        tables: HashMap<TableReference, ResolvedTable>,
+        functions: &'a UserFunctions,
+    ) -> Self {
         let options = state.config().get_extension::<Options>().unwrap_or_default();
         let has_legacy_state = options.get(&LEGACY_STATE).unwrap_or_default();
         let mut expr_planners = state.expr_planners().to_vec();
@@ -64,7 +71,7 @@ impl<'a> Context<'a> {
         } else {
             relation_planners.push(Arc::new(KeyCorrector::default()));
         }
-        Self { state, tables, has_legacy_state, expr_planners, relation_planners }
+        Self { state, tables, functions, has_legacy_state, expr_planners, relation_planners }
     }
 }
 
@@ -134,6 +141,9 @@ impl ContextProvider for Context<'_> {
     }
 
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
+        if let Some(function) = self.functions.scalar.get(name) {
+            return Some(Arc::clone(function));
+        }
         if self.has_legacy_state && name.eq_ignore_ascii_case("map_union") {
             return Some(legacy_map_union().into_udf());
         }
@@ -145,7 +155,11 @@ impl ContextProvider for Context<'_> {
     }
 
     fn get_aggregate_meta(&self, name: &str) -> Option<Arc<AggregateUDF>> {
-        callable(self.state.aggregate_functions(), name)
+        self.functions
+            .aggregate
+            .get(name)
+            .cloned()
+            .or_else(|| callable(self.state.aggregate_functions(), name))
     }
 
     fn get_window_meta(&self, name: &str) -> Option<Arc<WindowUDF>> {

@@ -58,6 +58,8 @@ pub(super) struct NameScope<'a> {
     pub target: Option<&'a Arc<dyn TableProvider>>,
     /// The table that an `INSERT` writes. Its directory need not exist before the first insert.
     pub written: Option<&'a TablePath>,
+    /// The table whose computed columns are being planned.
+    pub table: Option<&'a TablePath>,
 }
 
 impl Binder<'_> {
@@ -137,16 +139,21 @@ impl Binder<'_> {
             schema = with_nullable_non_keys(&schema, &descriptor.primary_key);
         }
         let schema = Arc::new(schema);
-        let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
-        let provider = with_statistics(provider, TableStatistics::of(table)?);
+        let provider = match self.operator(&mut descriptor, &schema)? {
+            Some(operator) => operator,
+            None => {
+                let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
+                with_statistics(provider, TableStatistics::of(table)?)
+            }
+        };
         self.declared().add_table(&provider, columns);
         let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });
         if watermark.is_none() && !upserts && table.columns.iter().all(is_physical) {
             return Ok(provider);
         }
-        let plan = self.with_computed(path, table, provider)?;
+        let plan = self.at_table(path).with_computed(path, table, provider)?;
         let plan = match watermark {
-            Some(watermark) => self.with_watermark(plan, watermark, &descriptor)?,
+            Some(watermark) => self.at_table(path).with_watermark(plan, watermark, &descriptor)?,
             None => plan,
         };
         let plan = if upserts { normalized(plan, &descriptor.primary_key)? } else { plan };

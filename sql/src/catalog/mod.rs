@@ -1,10 +1,11 @@
-//! The in-memory catalogs of a session: their databases, tables and views, and the current catalog and
-//! database.
+//! The in-memory catalogs of a session: their databases, tables, views and functions, and the current
+//! catalog and database.
 //!
 //! As in Flink, a temporary object shadows a permanent one with the same name. A lasting catalog is
 //! here as a copy, which the session refreshes from its `store`.
 
 mod alter;
+mod function;
 mod like;
 mod name;
 mod overlay;
@@ -17,12 +18,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use thalweg_graph::{
     SqlError,
+    function::Function,
     sql_error::SqlErrorCode,
     table::{TablePath, nearest},
 };
 
 pub use self::{
     alter::ColumnPosition,
+    function::{FoundFunction, FunctionScope},
     like::{LikeFeature, LikeOption, LikeStrategy, merge_like},
     name::Name,
     show_create::{show_create_catalog, show_create_table, show_create_view},
@@ -62,12 +65,13 @@ impl Entry {
     }
 }
 
-/// A database, which holds permanent tables and views by name.
+/// A database, which holds permanent tables, views and functions by name.
 #[derive(Debug, Clone, Default)]
 pub struct Database {
     pub comment: Option<String>,
     pub options: BTreeMap<String, String>,
     pub entries: BTreeMap<String, Entry>,
+    pub functions: BTreeMap<String, Arc<Function>>,
 }
 
 /// A catalog, which holds databases by name.
@@ -93,6 +97,8 @@ pub struct Catalogs {
     pub catalogs: BTreeMap<String, Catalog>,
     /// Temporary tables and views.
     pub temporary: BTreeMap<TablePath, Entry>,
+    /// Temporary functions. The path of a system function has an empty catalog and database.
+    pub temporary_functions: BTreeMap<TablePath, Arc<Function>>,
     /// The catalog used for names that do not specify one.
     pub current_catalog: String,
     /// The database used for names that do not specify one. `None` if no database is selected.
@@ -107,6 +113,7 @@ impl Default for Catalogs {
         Self {
             catalogs: BTreeMap::from([(DEFAULT_CATALOG.to_owned(), catalog)]),
             temporary: BTreeMap::new(),
+            temporary_functions: BTreeMap::new(),
             current_catalog: DEFAULT_CATALOG.to_owned(),
             current_database: Some(DEFAULT_DATABASE.to_owned()),
         }

@@ -4,11 +4,15 @@
 use std::collections::BTreeMap;
 
 use sqlparser::ast;
-use thalweg_graph::{JobId, sql_error::Position};
+use thalweg_graph::{
+    JobId,
+    function::{Code, SqlFunction},
+    sql_error::Position,
+};
 
 use super::{hint::Hints, schedule::ScheduleCommand};
 use crate::catalog::{
-    ColumnPosition, Distribution, LikeOption, Name, PrimaryKey, Table, TableColumn, Watermark,
+    ColumnPosition, Distribution, FunctionScope, LikeOption, Name, PrimaryKey, Table, TableColumn, Watermark,
 };
 
 /// How `STOP JOB` ends a job.
@@ -75,6 +79,7 @@ pub enum Command {
     /// `SHOW PARTITIONS t [PARTITION (k = v, ...)]`.
     ShowPartitions(Name, Vec<PartitionValue>),
     Analyze(Analyze),
+    Function(FunctionDdl),
 }
 
 impl Command {
@@ -229,6 +234,33 @@ pub struct CreateView {
     /// The SQL text of the query.
     pub text: String,
     pub query: Query,
+}
+
+/// A `CREATE FUNCTION`, `ALTER FUNCTION` or `DROP FUNCTION` statement.
+#[derive(Debug)]
+pub struct FunctionDdl {
+    pub name: Name,
+    pub scope: FunctionScope,
+    /// `IF EXISTS` or `IF NOT EXISTS`.
+    pub is_optional: bool,
+    pub action: FunctionAction,
+}
+
+/// The change that a [`FunctionDdl`] makes.
+#[derive(Debug)]
+pub enum FunctionAction {
+    Create(FunctionBody),
+    /// `CREATE OR REPLACE`.
+    Replace(FunctionBody),
+    Alter(FunctionBody),
+    Drop,
+}
+
+/// What follows the name of a function in its definition.
+#[derive(Debug)]
+pub enum FunctionBody {
+    Sql(SqlFunction),
+    Code(Code),
 }
 
 /// A `CREATE DATABASE` statement.

@@ -19,7 +19,6 @@ use crate::file_name;
 const TABLE_FUNCTIONS: &[&str] =
     &["ML_PREDICT", "ML_EVALUATE", "VECTOR_SEARCH", "FROM_CHANGELOG", "TO_CHANGELOG"];
 
-/// The window table functions, which are allowed inside `TABLE(...)`.
 const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
 
 /// Fails if the query uses unsupported syntax. Otherwise returns the locations of its table names, which are
@@ -132,8 +131,12 @@ fn unsupported_table_factor(factor: &TableFactor) -> Option<String> {
 /// Describes the call inside `[LATERAL] TABLE(...)`, unless it is supported.
 fn table_call(call: &Expr) -> Option<String> {
     let Expr::Function(Function { name, .. }) = call else { return Some("`TABLE(...)`".to_owned()) };
-    let unknown = || format!("the table function `{name}` (use `UNNEST` to get rows from an array or map)");
-    known_name(name, WINDOW_FUNCTIONS).is_none().then(|| table_function(name).unwrap_or_else(unknown))
+    table_function(name)
+}
+
+/// Returns whether `name` is that of a window table function.
+pub fn is_window_function(name: &ObjectName) -> bool {
+    known_name(name, WINDOW_FUNCTIONS).is_some()
 }
 
 fn table_function(name: &ObjectName) -> Option<String> {

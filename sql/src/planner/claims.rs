@@ -11,7 +11,15 @@ use thalweg_graph::{
     options::RECOVERY_ALLOW_CHANGED_FILTERS,
     sql_error::SqlErrorCode,
 };
-use thalweg_plan::stream::{ChainInput, OperatorKind, StreamFragment};
+use thalweg_plan::{
+    program::{StateDefinition, state_fields},
+    stream::{ChainInput, OperatorKind, StreamFragment},
+};
+
+/// The `Steps` of the state of a program's operator, which has the program's types instead of a query's steps.
+const PROGRAM_STEP: &str = "program";
+/// The same, if the program has given the operator a uid.
+const PROGRAM_STEP_WITH_UID: &str = "program with a uid";
 
 /// The uids of a checkpoint, each with its meaning if that is known.
 pub(super) type Stored<'a> = BTreeMap<&'a str, Option<&'a Aspects>>;
@@ -62,7 +70,30 @@ pub(super) fn name(uid: &str) -> &str {
 /// Returns the aspects in which two meanings differ, the most telling first.
 pub(super) fn differences(stored: &Aspects, planned: &Aspects) -> BTreeSet<Aspect> {
     let aspects = stored.keys().chain(planned.keys());
-    aspects.filter(|aspect| items(stored, **aspect) != items(planned, **aspect)).copied().collect()
+    let differs = |aspect: &Aspect| match aspect {
+        Aspect::Types if is_program(planned) => type_conflict(stored, planned).is_some(),
+        _ => items(stored, *aspect) != items(planned, *aspect),
+    };
+    aspects.copied().filter(differs).collect()
+}
+
+pub(super) fn program_meaning(state: &StateDefinition) -> Aspects {
+    let step = if state.has_own_uid { PROGRAM_STEP_WITH_UID } else { PROGRAM_STEP };
+    Aspects::from([
+        (Aspect::Steps, vec![step.to_owned()]),
+        (Aspect::Keys, state.key.iter().cloned().collect()),
+        (Aspect::Functions, vec![state.function.clone()]),
+        (Aspect::Types, state.fields.clone()),
+    ])
+}
+
+pub(super) fn is_program(aspects: &Aspects) -> bool {
+    matches!(items(aspects, Aspect::Steps), [step] if step == PROGRAM_STEP || step == PROGRAM_STEP_WITH_UID)
+}
+
+/// Returns why a program's operator cannot read the stored state, if it cannot.
+pub(super) fn type_conflict(stored: &Aspects, planned: &Aspects) -> Option<String> {
+    state_fields::conflict(items(stored, Aspect::Types), items(planned, Aspect::Types))
 }
 
 pub(super) fn items(aspects: &Aspects, aspect: Aspect) -> &[String] {
@@ -89,7 +120,9 @@ impl Claims<'_> {
             return;
         };
         // An operator after one that starts empty thus starts empty too. It would otherwise count rows twice.
-        aspects.insert(Aspect::Input, input.iter().cloned().collect());
+        if items(&aspects, Aspect::Steps) != [PROGRAM_STEP_WITH_UID] {
+            aspects.insert(Aspect::Input, input.iter().cloned().collect());
+        }
         aspects.retain(|_, items| !items.is_empty());
         *uid = self.fitting(uid, &aspects).unwrap_or_else(|| self.unused(uid));
         self.taken.insert(uid.clone());

@@ -18,7 +18,7 @@ use datafusion::{
         windows::{BoundedWindowAggExec, WindowAggExec},
     },
 };
-use thalweg_plan::fingerprint::has_volatile;
+use thalweg_plan::{fingerprint::has_volatile, functions::user::ExternalFunction};
 
 /// The DataFusion aggregates whose result depends on row order. `functions/aggregate` lowers `LISTAGG`,
 /// `COLLECT` and others to these.
@@ -35,8 +35,10 @@ pub(super) fn is_deterministic(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
 fn depends_on_order(node: &Arc<dyn ExecutionPlan>) -> bool {
     if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
         let mut functions = aggregate.aggr_expr().iter();
-        return functions
-            .any(|call| ORDER_DEPENDENT.iter().any(|name| call.fun().name().eq_ignore_ascii_case(name)));
+        return functions.any(|call| {
+            ORDER_DEPENDENT.iter().any(|name| call.fun().name().eq_ignore_ascii_case(name))
+                || ExternalFunction::of_aggregate(call.fun()).is_some()
+        });
     }
     node.fetch().is_some() || node.is::<WindowAggExec>() || node.is::<BoundedWindowAggExec>()
 }

@@ -39,6 +39,7 @@ use thalweg_plan::{
     estimate::estimated_bytes,
     exec::{ExchangeSourceExec, InsertedRowsVertex, PartitionwiseUnionExec, codec},
     fingerprint::fingerprint,
+    program::ProgramExec,
     rules::emits_unmatched_build_rows,
     target::Target,
 };
@@ -374,8 +375,11 @@ fn unordered(plan: &Arc<dyn ExecutionPlan>) -> EquivalenceProperties {
     equivalences
 }
 
-/// Returns the build side if `node` is a join whose partitions all share it.
+/// Returns the input that all partitions of `node` share: a join's build side, or a program's broadcast.
 fn collected_build_side(node: &Arc<dyn ExecutionPlan>) -> Option<&Arc<dyn ExecutionPlan>> {
+    if let Some(program) = node.downcast_ref::<ProgramExec>() {
+        return program.broadcast();
+    }
     if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         return (*join.partition_mode() == PartitionMode::CollectLeft).then(|| join.left());
     }

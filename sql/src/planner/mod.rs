@@ -14,6 +14,7 @@ mod joins;
 mod key_edges;
 mod name;
 mod read_fields;
+mod physical;
 mod recovery;
 mod stream_report;
 mod streaming;
@@ -22,14 +23,12 @@ use std::sync::Arc;
 
 use datafusion::{
     common::tree_node::TreeNode,
-    error::DataFusionError,
     execution::SessionState,
     logical_expr::LogicalPlan,
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties, coalesce_partitions::CoalescePartitionsExec, displayable,
         sorts::sort_preserving_merge::SortPreservingMergeExec,
     },
-    physical_planner::{DefaultPhysicalPlanner, PhysicalPlanner as _},
 };
 use thalweg_graph::{
     BUILD_ID, EdgeId, Fragment, JobEdge, JobGraph, JobId, JobVertex, Options, RuntimeMode, SqlError,
@@ -44,23 +43,23 @@ pub(crate) use self::recovery::{restore, take_over};
 use self::{
     checks::Checks,
     fragmenter::{DraftEdge, DraftVertex, Fragmenter, Need},
+    physical::BatchPlanner,
     split_assigner::SplitAssigner,
 };
 pub use self::{
     recovery::{RestoreOutcome, restore_outcomes},
     stream_report::{changelog_modes, growing},
 };
-use crate::{error::PlanError, window};
+use crate::{bind::BoundOperator, error::PlanError};
 use thalweg_plan::{
     check::Check,
     connect::Connectors,
     exec::{InsertedRowsVertex, codec},
-    hinted::HintPlanner,
     locality::{BatchJob, CutAtBlocks},
     memory::pool_bytes,
     sql_type::result_types,
     target::Target,
-    versions::{self, AsyncLookup},
+    versions::AsyncLookup,
 };
 
 /// A statement or statement set to plan as one job.
@@ -73,6 +72,8 @@ pub struct PlanRequest<'a> {
     pub roots: Vec<Root>,
     /// The insert into the late rows table, if one is configured.
     pub late: Option<Root>,
+    /// The operators of a program that the roots read, producers first.
+    pub operators: Vec<BoundOperator>,
     pub mode: RuntimeMode,
     pub options: &'a Options,
     pub target: Target,
@@ -115,10 +116,11 @@ pub async fn plan_job(request: PlanRequest<'_>) -> Result<JobGraph, SqlError> {
 /// Builds and validates the graph of a job that restores nothing. The error carries the offending name, from
 /// which the caller finds its position in the statement.
 pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGraph, PlanError> {
-    for root in &request.roots {
-        refuse_recursion(&root.plan)?;
-        growth::check(&root.plan)?;
-        joins::check(&root.plan)?;
+    let inputs = request.operators.iter().flat_map(|operator| &operator.inputs);
+    for plan in request.roots.iter().map(|root| &root.plan).chain(inputs) {
+        refuse_recursion(plan)?;
+        growth::check(plan)?;
+        joins::check(plan)?;
     }
     let (vertices, edges, meanings) = match request.mode {
         RuntimeMode::Batch => {
@@ -138,7 +140,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
                 reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
             };
             let (roots, late) = (&request.roots, request.late.as_ref());
-            streaming::plan(roots, late, request.state, &assigner, settings).await?
+            streaming::plan(roots, late, &request.operators, request.state, &assigner, settings).await?
         }
     };
     let result_columns = request.roots.iter().find_map(|root| match &root.output {
@@ -185,8 +187,12 @@ async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge
         state.config_mut().set_extension(Arc::new(CutAtBlocks));
     }
     let (mut fragmenter, mut checks) = (Fragmenter::new(request.target), Checks::default());
+    let mut planner = BatchPlanner::default();
+    for operator in &request.operators {
+        planner.add_operator(operator, &state, &mut fragmenter).await?;
+    }
     for root in &request.roots {
-        let plan = physical(&root.plan, &state).await;
+        let plan = planner.plan(&root.plan, &state).await;
         match &root.output {
             RootOutput::Sink(sink) => {
                 let sink = fragmenter.add_root(&plan?, VertexOutput::Sink(sink.clone()))?;
@@ -212,16 +218,6 @@ async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge
     let mut edges = edges(request, &fragmenter)?;
     key_edges::settle_kinds(&key_edges, &mut edges);
     Ok((vertices(request, fragmenter.vertices).await?, edges))
-}
-
-async fn physical(
-    plan: &LogicalPlan,
-    state: &SessionState,
-) -> Result<Arc<dyn ExecutionPlan>, DataFusionError> {
-    let plan = versions::lower(window::lower(plan.clone(), state)?, state)?;
-    let plan = read_fields::push_into_scans(state.optimize(&plan)?)?;
-    let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(HintPlanner)]);
-    planner.create_physical_plan(&plan, state).await
 }
 
 /// The branches of a recursive query share an in-memory work table, which cannot be serialized.

@@ -10,7 +10,7 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
 };
 
-use super::claims::{self, Stored, differences, items, name};
+use super::claims::{self, Stored, differences, is_program, items, name, type_conflict};
 
 const KEPT: &str = "kept";
 const UNCHECKED: &str = "unchecked";
@@ -64,9 +64,10 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
             true => format!(", set `{}` to `true` to keep the state", RECOVERY_ALLOW_CHANGED_FILTERS.name),
             false => String::new(),
         };
+        let job = if uid.starts_with("Program: ") { "program" } else { "query" };
         return Err(invalid(format!(
-            "the stored state of `{uid}` does not fit the query: {change}. Restore it with the earlier \
-             query{filters}, or set `{}` to `true` to start this operator empty; `EXPLAIN UPGRADE` lists all \
+            "the stored state of `{uid}` does not fit the {job}: {change}. Restore it with the earlier \
+             {job}{filters}, or set `{}` to `true` to start this operator empty; `EXPLAIN UPGRADE` lists all \
              changes",
             RECOVERY_IGNORE_UNCLAIMED.name
         )));
@@ -162,6 +163,7 @@ fn restored(state: &StateMeaning, stored: Option<&Aspects>) -> RestoreOutcome {
         return new_outcome(UNCHECKED, &state.uid, why);
     };
     match change(stored, &state.aspects) {
+        None if is_program(stored) => new_outcome(KEPT, &state.uid, "the program can read its state"),
         None => new_outcome(KEPT, &state.uid, "it computes the same as before"),
         change => RestoreOutcome {
             change,
@@ -196,6 +198,7 @@ fn change(stored: &Aspects, planned: &Aspects) -> Option<String> {
         Aspect::Functions => "function",
         Aspect::Order => "sort key",
         Aspect::Ranks => "rank range",
+        Aspect::Types if is_program(planned) => return type_conflict(stored, planned),
         Aspect::Types => "value",
         Aspect::Columns => "stored column",
         Aspect::Input => return Some("the operators before it changed".to_owned()),

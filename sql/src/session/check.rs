@@ -149,6 +149,7 @@ impl Step {
             Command::CreateTable(create) if is_inferred(create) => Self::Infer,
             Command::CreateTable(_)
             | Command::CreateView(_)
+            | Command::Function(_)
             | Command::CreateDatabase(_)
             | Command::CreateCatalog(_)
             | Command::Drop(_)

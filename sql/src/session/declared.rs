@@ -69,6 +69,7 @@ fn changes_only_names(command: &Command) -> bool {
             AlterTableAction::Rename(_) | AlterTableAction::Set(_) | AlterTableAction::Reset(_)
         ),
         Command::CreateTable(_)
+        | Command::Function(_)
         | Command::CreateDatabase(_)
         | Command::CreateCatalog(_)
         | Command::Drop(_)

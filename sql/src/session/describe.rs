@@ -1,9 +1,13 @@
 //! Executes `DESCRIBE` and `SHOW COLUMNS`, with the same result columns as Flink.
 
-use thalweg_graph::{RuntimeMode, SqlError, sql_error::SqlErrorCode, table::Column};
+use thalweg_graph::{
+    RuntimeMode, SqlError,
+    sql_error::SqlErrorCode,
+    table::{Column, TablePath},
+};
 use thalweg_plan::functions::{self, Family};
 
-use super::{Outcome, Rows, Session};
+use super::{Outcome, Rows, Session, function};
 use crate::{
     bind::suggest_function,
     catalog::{ColumnKind, Entry, Name, Table},
@@ -21,9 +25,9 @@ impl Session {
 
     /// Describes the columns of a table or view whose names pass `wanted`.
     pub(super) fn described(&self, name: &Name, wanted: impl Fn(&str) -> bool) -> Result<Rows, SqlError> {
-        let view = match self.catalogs.get(name)?.1 {
-            Entry::View(view) => view,
-            Entry::Table(table) => return self.described_table(table, wanted),
+        let view = match self.catalogs.get(name)? {
+            (_, Entry::View(view)) => view,
+            (path, Entry::Table(table)) => return self.described_table(&path, table, wanted),
         };
         let mut rows = Rows::new(&COLUMNS);
         for column in view.columns.iter().filter(|column| wanted(&column.name)) {
@@ -35,11 +39,12 @@ impl Session {
 
     pub(super) fn described_table(
         &self,
+        path: &TablePath,
         table: &Table,
         wanted: impl Fn(&str) -> bool,
     ) -> Result<Rows, SqlError> {
         let mut rows = Rows::new(&COLUMNS);
-        let columns = self.binder(&self.state(), RuntimeMode::Batch).columns(table)?;
+        let columns = self.binder(&self.state(), RuntimeMode::Batch).at_table(path).columns(table)?;
         for column in columns.iter().filter(|column| wanted(&column.name)) {
             rows.push(table_row(table, column));
         }
@@ -81,8 +86,10 @@ impl Session {
         rows.outcome()
     }
 
-    /// Describes a built-in function. There are no user-defined functions.
     pub(super) fn describe_function(&self, name: &Name, extended: bool) -> Result<Outcome, SqlError> {
+        if let Some(found) = self.catalogs.function(&name.parts) {
+            return function::describe(&found, extended);
+        }
         let Some(function) = functions::find(name.last()) else {
             let message = format!("function `{}` does not exist", name.last());
             let error = PlanError::new(SqlErrorCode::UnknownFunction, message).about(name.last());

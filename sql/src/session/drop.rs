@@ -55,8 +55,9 @@ impl Session {
     fn drop_database(&mut self, drop: &Drop) -> Result<(), SqlError> {
         let (catalog, name) = self.catalogs.resolve_database(&drop.name)?;
         let database = self.catalogs.get_database(&catalog, &name)?;
-        if !database.entries.is_empty() && !drop.cascade {
-            let message = format!("database `{catalog}.{name}` has tables: drop them first or add CASCADE");
+        if !(drop.cascade || database.entries.is_empty() && database.functions.is_empty()) {
+            let held = if database.entries.is_empty() { "functions" } else { "tables" };
+            let message = format!("database `{catalog}.{name}` has {held}: drop them first or add CASCADE");
             return Err(SqlError::new(SqlErrorCode::Invalid, message));
         }
         if self.catalogs.current_catalog == catalog && self.catalogs.current_database.as_ref() == Some(&name)
@@ -67,6 +68,7 @@ impl Session {
             catalog.databases.remove(&name);
         }
         self.catalogs.temporary.retain(|path, _| path.catalog != catalog || path.database != name);
+        self.catalogs.temporary_functions.retain(|path, _| path.catalog != catalog || path.database != name);
         Ok(())
     }
 
@@ -79,6 +81,7 @@ impl Session {
         }
         self.catalogs.catalogs.remove(name);
         self.catalogs.temporary.retain(|path, _| path.catalog != name);
+        self.catalogs.temporary_functions.retain(|path, _| path.catalog != name);
         Ok(())
     }
 }

@@ -59,7 +59,7 @@ impl Session {
             None => return Ok(self.describe(&wanted.name)?),
         };
         if !wanted.as_statement {
-            return Ok(self.described_table(&table, |_| true)?.outcome()?);
+            return Ok(self.described_table(&path, &table, |_| true)?.outcome()?);
         }
         let name = file_name::stem(&path.table).unwrap_or("files").to_owned();
         let path = self.catalogs.resolve(&Name { parts: vec![name], ..wanted.name.clone() })?;

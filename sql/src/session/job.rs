@@ -161,6 +161,8 @@ impl Session {
         if self.options.get(&options::LEGACY_STATE)? {
             roots.iter_mut().chain(&mut late).for_each(|root| self.use_legacy_sink_name(root));
         }
+        let plans: Vec<_> = roots.iter().map(|root| &root.plan).collect();
+        let operators = Box::pin(self.binder(state, mode).bind_operators(&plans)).await?;
         let text = masked_sql(text);
         let request = PlanRequest {
             job,
@@ -168,6 +170,7 @@ impl Session {
             statement: text.into_owned(),
             roots,
             late,
+            operators,
             mode,
             options: &self.options,
             target: self.target(),

@@ -13,6 +13,7 @@ mod describe;
 mod drop;
 mod explain;
 mod explore;
+mod function;
 mod help;
 mod job;
 mod lasting;
@@ -217,6 +218,7 @@ impl Session {
             Command::Analyze(analyze) => self.check_analyze(&analyze),
             Command::CreateTable(create) => self.create_table(*create, text, job).await,
             Command::CreateView(create) => self.create_view(*create).await,
+            Command::Function(ddl) => self.change_function(ddl).await,
             Command::CreateDatabase(create) => self.create_database(create),
             Command::CreateCatalog(create) => self.create_catalog(create).await,
             Command::Drop(drop) => Ok(self.drop_object(&drop)?),

@@ -1,19 +1,19 @@
 //! Finds what a schedule takes along from the session that creates it.
 //!
-//! Each run has a new session on the cluster. So the tables and views that the body names, and that only this
-//! session knows, are declared again at the head of the schedule's script. They are declared as temporary, so
-//! that a run never changes a lasting catalog.
+//! Each run has a new session on the cluster. So the tables, views and functions that the body names, and that
+//! only this session knows, are declared again at the head of the schedule's script. They are declared as
+//! temporary, so that a run never changes a lasting catalog.
 
 use std::collections::BTreeSet;
 
 use sqlparser::tokenizer::Token;
-use thalweg_graph::{Options, table::TablePath};
+use thalweg_graph::{Options, function::Function, table::TablePath};
 
-use super::Session;
+use super::{Session, function::called_names};
 use crate::{
     catalog::{
-        Catalogs, DEFAULT_CATALOG, DEFAULT_DATABASE, Entry, Name, quote, show_create_catalog,
-        show_create_table, show_create_view,
+        Catalogs, DEFAULT_CATALOG, DEFAULT_DATABASE, Entry, FoundFunction, FunctionScope, Name, quote,
+        show_create_catalog, show_create_table, show_create_view,
     },
     deep_stack,
     parser::{
@@ -50,6 +50,9 @@ impl Session {
                 match parser::parse(statement) {
                     Ok(Command::CreateTable(create)) => copier.leave_out(&scope.catalogs, &create.name),
                     Ok(Command::CreateView(create)) => copier.leave_out(&scope.catalogs, &create.name),
+                    Ok(Command::Function(ddl)) => {
+                        copier.functions.extend(scope.catalogs.function_path(&ddl.name, ddl.scope));
+                    }
                     Ok(Command::CreateCatalog(create)) => {
                         copier.containers.insert((create.name.last().to_owned(), None));
                     }
@@ -105,6 +108,8 @@ struct Copier<'a> {
     preamble: Preamble,
     /// The tables and views that were looked at, or that the body declares itself.
     seen: BTreeSet<TablePath>,
+    /// The same for functions.
+    functions: BTreeSet<TablePath>,
     /// The catalogs (without a database) and databases that a run will have.
     containers: BTreeSet<(String, Option<String>)>,
     /// Where a run is after the statements so far.
@@ -115,8 +120,8 @@ impl<'a> Copier<'a> {
     fn new(catalogs: &'a Catalogs) -> Self {
         let (catalog, database) = (DEFAULT_CATALOG.to_owned(), Some(DEFAULT_DATABASE.to_owned()));
         let containers = BTreeSet::from([(catalog.clone(), None), (catalog.clone(), database.clone())]);
-        let (preamble, seen) = Default::default();
-        Self { catalogs, preamble, seen, containers, place: Place { catalog, database } }
+        let (preamble, seen, functions) = Default::default();
+        Self { catalogs, preamble, seen, functions, containers, place: Place { catalog, database } }
     }
 
     fn leave_out(&mut self, scope: &Catalogs, name: &Name) {
@@ -126,6 +131,7 @@ impl<'a> Copier<'a> {
     /// Copies every table and view whose name occurs in `text`. A column that is named like a table costs a
     /// needless declaration, but in return this works for any statement, and for one that does not parse yet.
     fn copy_names(&mut self, text: &str, place: &Place) {
+        self.copy_functions(text, place);
         for name in names(text).into_iter().filter_map(|name| place.qualify(name)) {
             if let Ok(path) = self.catalogs.resolve(&name)
                 && self.seen.insert(path.clone())
@@ -135,6 +141,31 @@ impl<'a> Copier<'a> {
         }
     }
 
+    fn copy_functions(&mut self, text: &str, place: &Place) {
+        for name in called_names(text) {
+            if let Some(found) = self.catalogs.function_from(&name, &place.catalog, place.database.as_deref())
+                && self.functions.insert(found.path.clone())
+            {
+                self.copy_function(&found, place);
+            }
+        }
+    }
+
+    fn copy_function(&mut self, found: &FoundFunction, caller: &Place) {
+        let home = match found.scope {
+            FunctionScope::System => caller.clone(),
+            _ => Place { catalog: found.path.catalog.clone(), database: Some(found.path.database.clone()) },
+        };
+        self.declare_containers(&home);
+        if self.catalogs.function_lasts(found) {
+            return;
+        }
+        if let Function::Sql(function) = &*found.function {
+            self.copy_functions(&function.expression, &home);
+        }
+        self.push(&found.declaration());
+    }
+
     fn copy(&mut self, path: TablePath) {
         // A run finds a lasting table by itself, and must see later changes to it.
         if self.catalogs.is_lasting(&path.catalog) && !self.catalogs.temporary.contains_key(&path) {
@@ -142,7 +173,12 @@ impl<'a> Copier<'a> {
         }
         let declaration = match self.catalogs.find(&path) {
             None => return,
-            Some(Entry::Table(table)) => show_create_table(&path, table, true),
+            Some(Entry::Table(table)) => {
+                let declaration = show_create_table(&path, table, true);
+                let home = Place { catalog: path.catalog.clone(), database: Some(path.database.clone()) };
+                self.copy_functions(&declaration, &home);
+                declaration
+            }
             Some(Entry::View(view)) => {
                 let place = Place { catalog: view.catalog.clone(), database: view.database.clone() };
                 self.copy_names(&view.query, &place);

@@ -27,7 +27,9 @@ impl Session {
                 "view name",
                 self.entries(show.scope.as_ref(), |entry| matches!(entry, Entry::View(_)))?,
             ),
-            ShowKind::Functions { user } => listed("function name", function_names(*user)),
+            ShowKind::Functions { user } => {
+                listed("function name", self.functions(show.scope.as_ref(), *user)?)
+            }
             ShowKind::Modules { full: false } => listed("module name", vec!["core".to_owned()]),
             ShowKind::Modules { full: true } => {
                 let mut rows = Rows::new(&["module name", "used"]);
@@ -75,6 +77,25 @@ impl Session {
         Ok(list.into_iter().filter(|(_, entry)| wanted(entry)).map(|(name, _)| name).collect())
     }
 
+    fn functions(&self, scope: Option<&Name>, only_users: bool) -> Result<Vec<String>, SqlError> {
+        let mut names = match scope {
+            Some(name) => {
+                let (catalog, database) = self.catalogs.resolve_database(name)?;
+                self.catalogs.list(&catalog, &database).map_err(|error| error.at(name.position))?;
+                self.catalogs.function_names(&catalog, Some(&database))
+            }
+            None => self
+                .catalogs
+                .function_names(&self.catalogs.current_catalog, self.catalogs.current_database.as_deref()),
+        };
+        if !only_users {
+            names.extend(functions::names().into_iter().map(|function| function.name));
+        }
+        names.sort();
+        names.dedup();
+        Ok(names)
+    }
+
     fn show_create(&self, show: &Show) -> Result<Outcome, SqlError> {
         let Some(name) = &show.scope else {
             return Err(SqlError::new(SqlErrorCode::Invalid, "SHOW CREATE needs a name"));
@@ -103,16 +124,6 @@ fn masked(table: &Table) -> Table {
     let mut table = table.clone();
     table.options.values_mut().filter(|value| is_sealed(value)).for_each(|value| *value = MASK.to_owned());
     table
-}
-
-fn function_names(user: bool) -> Vec<String> {
-    if user {
-        return Vec::new();
-    }
-    let mut names: Vec<String> = functions::names().into_iter().map(|function| function.name).collect();
-    names.sort();
-    names.dedup();
-    names
 }
 
 fn passes(filter: Option<&ShowFilter>, name: &str) -> bool {

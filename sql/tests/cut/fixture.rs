@@ -93,6 +93,7 @@ impl Tables {
             name: "test".to_owned(),
             statement: sql.to_owned(),
             late: None,
+            operators: Vec::new(),
             roots: vec![Root { plan, output: RootOutput::Result { columns: Vec::new(), live: false } }],
             mode: RuntimeMode::Batch,
             options,

@@ -25,6 +25,7 @@ pub mod sub_plan;
 pub mod unnest;
 pub mod within_windows;
 pub mod two_sides;
+pub mod broadcast;
 pub mod window_join;
 pub mod interval_join;
 pub mod lookup_join;

@@ -13,11 +13,12 @@ use arrow::{
     compute::take_record_batch,
 };
 use datafusion::error::Result;
+use serde::{Deserialize, Serialize};
 
 use super::key_group::KeyGroup;
 
 /// Identifies a chunk within this process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChunkId(u64);
 
 impl ChunkId {

@@ -11,6 +11,7 @@
 //! - [`event_time_buffer`] buffers rows until the watermark passes them, and [`progress`] tracks late rows.
 //! - [`disk_multimap`], [`sorted_runs`] and [`keyed_runs`] hold spilled state, and [`eviction`] decides which
 //!   keys leave memory. [`overflow`] decides when keyed state starts to spill.
+//! - [`keyed`] puts these together for programs: a value and timers for each key.
 
 pub mod heap;
 pub mod key_group;
@@ -35,6 +36,7 @@ pub mod sorted_runs;
 pub mod event_time_buffer;
 pub mod disk_multimap;
 pub mod keyed_runs;
+pub mod keyed;
 
 pub use chunk::{ChunkId, StateChunk};
 pub use snapshot::{Restored, Snapshot, StoredRows, check_schema, decode_value, encode_value};

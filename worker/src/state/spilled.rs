@@ -98,8 +98,16 @@ pub struct SpilledChunks {
 impl SpilledChunks {
     /// Spills the chunks to one new file.
     pub fn write(disk: &LocalDisk, chunks: &[Arc<StateChunk>]) -> Result<Arc<dyn StoredRows>> {
+        Self::write_each(disk, chunks.iter().cloned().map(Ok))
+    }
+
+    /// Like [`Self::write`], with one chunk in memory at a time.
+    pub fn write_each(
+        disk: &LocalDisk,
+        chunks: impl Iterator<Item = Result<Arc<StateChunk>>>,
+    ) -> Result<Arc<dyn StoredRows>> {
         let mut writer = ChunkWriter::create(disk)?;
-        let chunks = chunks.iter().map(|chunk| writer.append(chunk)).collect::<Result<_>>()?;
+        let chunks = chunks.map(|chunk| writer.append(&*chunk?)).collect::<Result<_>>()?;
         writer.finish()?;
         Ok(Arc::new(Self { id: ChunkId::next(), chunks }))
     }

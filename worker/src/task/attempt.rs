@@ -39,7 +39,7 @@ use super::{
     build_streaming::StreamingParts,
     ended::TaskError,
     fragment::{self, RunPartition, Runnable},
-    metrics, panic,
+    metrics,
     result_output::{Credit, ResultOutput},
     stream::{self, Work},
     stream_output::{LastOutput, StreamOutput},
@@ -49,6 +49,8 @@ use crate::{
     counters::TaskCounters,
     exchange::{Exchange, input_gate::InputGates, result_partition::ResultPartition},
     leader::Leader,
+    panic,
+    program::BatchRunner,
 };
 
 /// One attempt of a subtask, with the handles to control and observe it while it runs.
@@ -337,7 +339,11 @@ impl TaskAttempt {
         fragment::check_build(&self.descriptor)?;
         let sources = Arc::clone(&environment.connectors);
         let exchange = Arc::clone(&gates);
-        let context = fragment::with_extensions(&self.descriptor, &environment.job, exchange, sources);
+        let (cancel, counters) = (self.cancel.clone(), Arc::clone(&self.counters));
+        let is_cancelled = Arc::new(move || cancel.is_cancelled());
+        let programs = BatchRunner { user_code: Arc::clone(sources.user_code()), counters, is_cancelled };
+        let context =
+            fragment::with_extensions(&self.descriptor, &environment.job, exchange, sources, programs);
         let work = match self.descriptor.fragment.mode {
             RuntimeMode::Batch => TaskWork::Batch(Arc::new(fragment::build(&self.descriptor, context)?)),
             RuntimeMode::Streaming => {

@@ -16,7 +16,10 @@ use datafusion::{
     execution::TaskContext,
     physical_plan::{ExecutionPlan, ExecutionPlanProperties as _, coop::CooperativeExec},
 };
-use futures::stream::BoxStream;
+use futures::{
+    StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
 use thalweg_connector_core::{
     ConnectorRegistry, checkpoint_storage,
     sink::StreamSink,
@@ -31,7 +34,8 @@ use thalweg_graph::{
 use thalweg_plan::{
     exec::{ConnectorSourceExec, codec, own_partition, put_splits},
     stream::{
-        ChainInput, OperatorKind, OperatorSpec, StreamFragment, WatermarkAlignment, changelog::with_weight,
+        ChainInput, OperatorKind, OperatorSpec, StreamFragment, TwoInputKind, WatermarkAlignment,
+        changelog::with_weight,
     },
 };
 use tokio::sync::{mpsc, watch};
@@ -45,13 +49,17 @@ use super::{
 };
 use crate::{
     counters::TaskCounters,
-    exchange::{event::Event, input_gate::InputGates},
+    exchange::{
+        event::{Event, Signal},
+        input_gate::InputGates,
+    },
     leader::Leader,
     operator::{
         Chain,
         build::{BuildContext, Lookups, PairSpec},
         traits::Side,
     },
+    program::Programs,
     state::{
         key_group,
         store::{self, SnapshotStore},
@@ -96,7 +104,8 @@ impl StreamingParts<'_> {
         let groups = manifest.as_ref().map_or(groups as u16, |manifest| manifest.key_groups);
         let lookups = lookups::open(&fragment.chain, self.connectors, &self.context).await;
         let lookups = lookups.map_err(TaskError::from)?;
-        let mut chain = self.chain(&fragment, groups, &lookups)?;
+        let programs = Programs::find(&fragment.chain, self.connectors.user_code()).await?;
+        let mut chain = self.chain(&fragment, groups, &lookups, &programs)?;
         let mut store = self.store();
         // The uids of operators that had finished before the checkpoint. They are dropped from the chain.
         let over = match &manifest {
@@ -145,9 +154,10 @@ impl StreamingParts<'_> {
                 let producers = opener.producers(&self.gates, Side::Left, edges, columns)?;
                 TaskInput::Edges(EdgeInput::new(producers))
             }
-            ChainInput::TwoInput { left, right, .. } => {
+            ChainInput::TwoInput { left, right, kind, .. } => {
                 let mut producers = opener.producers(&self.gates, Side::Left, &left.edges, &left.columns)?;
-                producers.extend(opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?);
+                let right = opener.producers(&self.gates, Side::Right, &right.edges, &right.columns)?;
+                producers.extend(if *kind == TwoInputKind::Broadcast { always_idle(right) } else { right });
                 TaskInput::Edges(EdgeInput::new(producers))
             }
         };
@@ -197,6 +207,7 @@ impl StreamingParts<'_> {
         fragment: &StreamFragment,
         key_groups: u16,
         lookups: &Lookups,
+        registered: &Programs,
     ) -> Result<Chain, TaskError> {
         let watermark_interval = self.option(&options::WATERMARK_INTERVAL)?;
         let counters = &self.gates.counters;
@@ -214,6 +225,7 @@ impl StreamingParts<'_> {
             state_ttl,
             keeps_late: fragment.late.is_some(),
             lookups,
+            registered,
         };
         let schema = |columns: &[u8]| Ok(codec::decode(columns, &self.context)?.schema());
         let chain = match &fragment.input {
@@ -230,7 +242,13 @@ impl StreamingParts<'_> {
                 )
             }
         };
-        chain.map_err(|error: DataFusionError| TaskError::rejected(&error))
+        chain.map_err(|error: DataFusionError| match error {
+            // A program's process may fail to start for a reason that passes.
+            DataFusionError::External(ref cause) if cause.is::<thalweg_connector_core::Error>() => {
+                error.into()
+            }
+            _ => TaskError::rejected(&error),
+        })
     }
 
     fn subtask(&self) -> Subtask {
@@ -240,6 +258,16 @@ impl StreamingParts<'_> {
     fn option<T: Value>(&self, key: &Key<T>) -> Result<T, TaskError> {
         option(self.descriptor, key)
     }
+}
+
+/// Keeps producers from holding the watermark back. A stream of rules has few rows, or no event time at all.
+fn always_idle(producers: Producers) -> Producers {
+    let is_kept = |event: &Event| std::future::ready(!matches!(event, Event::Signal(Signal::Watermark(_))));
+    let idle = || stream::iter([Ok(Event::Signal(Signal::Idle))]);
+    producers
+        .into_iter()
+        .map(|(side, events)| (side, idle().chain(events.try_filter(is_kept)).boxed()))
+        .collect()
 }
 
 fn subtask(descriptor: &TaskDescriptor) -> Subtask {

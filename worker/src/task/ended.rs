@@ -104,6 +104,9 @@ fn kind_of_any(error: &(dyn Error + 'static)) -> FailureKind {
 }
 
 fn kind_of_known(error: &(dyn Error + 'static)) -> Option<FailureKind> {
+    if let Some(failure) = error.downcast_ref::<thalweg_graph::Failure>() {
+        return Some(failure.kind.clone());
+    }
     if let Some(error) = error.downcast_ref::<FetchFailed>() {
         return Some(error.kind());
     }

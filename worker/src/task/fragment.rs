@@ -7,11 +7,15 @@ use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::
 use thalweg_graph::{BUILD_ID, EARLIER_BUILD_IDS, FailureKind, Options, TaskDescriptor, options};
 use thalweg_plan::{
     exec::{ConnectorReader, ExchangeReader, OpenExchange, OpenSource, codec, own_partition, put_splits},
+    program::ProgramRunner,
     rules::add_runtime_filters,
 };
 
 use super::ended::TaskError;
-use crate::batch::{lower, lower_without_pushdowns};
+use crate::{
+    batch::{lower, lower_without_pushdowns},
+    program::BatchRunner,
+};
 
 /// A decoded batch fragment that is ready to execute.
 pub struct Runnable {
@@ -80,18 +84,21 @@ pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<R
     Ok(Runnable { plan: plan.map_err(rejected)?, context, partitions })
 }
 
-/// Extends the job's context, so that the plan's leaves can open this task's input gates and the connectors.
+/// Extends the job's context, so that the plan's leaves can open this task's input gates and the connectors, and
+/// its other nodes can run programs.
 pub fn with_extensions(
     descriptor: &TaskDescriptor,
     job: &TaskContext,
     exchange: Arc<dyn OpenExchange>,
     sources: Arc<dyn OpenSource>,
+    programs: BatchRunner,
 ) -> Arc<TaskContext> {
     let config = job
         .session_config()
         .clone()
         .with_extension(Arc::new(ExchangeReader(exchange)))
-        .with_extension(Arc::new(ConnectorReader(sources)));
+        .with_extension(Arc::new(ConnectorReader(sources)))
+        .with_extension(Arc::new(ProgramRunner(Arc::new(programs))));
     Arc::new(TaskContext::new(
         Some(descriptor.attempt.to_string()),
         job.session_id(),

@@ -5,7 +5,6 @@
 //! [`build_streaming`] and run in [`streaming`].
 
 pub mod ended;
-pub mod panic;
 pub mod metrics;
 pub mod fragment;
 pub mod result_output;

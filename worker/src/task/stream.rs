@@ -11,17 +11,17 @@ use std::{
 
 use futures::FutureExt as _;
 use thalweg_graph::{FailureKind, table::Committable};
+use thalweg_subprocess::{IsCancelled, unless_cancelled};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     ended::TaskError,
     explained::explained,
     fragment::Runnable,
-    panic,
     stream_output::{BufferTimeout, StreamOutput},
     streaming::StreamingTask,
 };
-use crate::{counters::TaskCounters, exchange::subpartition_queue::Demand};
+use crate::{counters::TaskCounters, exchange::subpartition_queue::Demand, panic};
 
 /// The operators that one stream runs.
 pub enum Work {
@@ -41,8 +41,15 @@ pub async fn drive(
     cancel: CancellationToken,
 ) -> Result<Option<Committable>, TaskError> {
     let _alive = counters.alive.start();
-    let working =
-        Timed { future: Box::pin(work.run(&mut output, buffer_timeout, &counters)), counters: &counters };
+    let is_cancelled: IsCancelled = Arc::new({
+        let cancel = cancel.clone();
+        move || cancel.is_cancelled()
+    });
+    let working = Timed {
+        future: Box::pin(work.run(&mut output, buffer_timeout, &counters)),
+        counters: &counters,
+        is_cancelled,
+    };
     let running = AssertUnwindSafe(working);
     let result = tokio::select! {
         biased;
@@ -106,6 +113,8 @@ async fn run_partition(
 struct Timed<'a, F> {
     future: Pin<Box<F>>,
     counters: &'a TaskCounters,
+    /// Lets a poll end that waits for a child process.
+    is_cancelled: IsCancelled,
 }
 
 impl<F: Future> Future for Timed<'_, F> {
@@ -113,7 +122,8 @@ impl<F: Future> Future for Timed<'_, F> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let start = Instant::now();
-        let polled = self.future.as_mut().poll(context);
+        let Self { future, is_cancelled, .. } = &mut *self;
+        let polled = unless_cancelled(is_cancelled, || future.as_mut().poll(context));
         self.counters.busy_ns.add_time(start.elapsed());
         polled
     }

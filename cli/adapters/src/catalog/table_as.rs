@@ -33,7 +33,7 @@ pub async fn store_definition(
             catalogs.named(&table.catalog)
         }
     };
-    let database = Key { database: table.database.clone(), name: None };
+    let database = Key { database: table.database.clone(), name: None, function: false };
     let key = Key { name: Some(table.table.clone()), ..database.clone() };
     // A change is refused only if another one has succeeded, and a new leader reads what the first one read.
     loop {

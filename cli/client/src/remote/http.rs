@@ -3,10 +3,13 @@
 use std::{io, time::Duration};
 
 use bytes::Bytes;
-use futures::{Stream, TryStreamExt as _, stream};
-use http::{HeaderMap, Method, Request, StatusCode, header};
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
+use futures::{
+    Stream, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
+use http::{HeaderMap, Method, Request, StatusCode, header, request};
+use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
+use hyper::body::{Frame, Incoming};
 use hyper_util::{client::legacy, rt::TokioExecutor};
 use serde_json::Value;
 use thalweg_rpc::{Security, security::Connector};
@@ -18,7 +21,16 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connects with the cluster's TLS settings, but does not authenticate as a cluster process.
 #[derive(Clone)]
 pub struct Http {
-    client: legacy::Client<Connector, Full<Bytes>>,
+    client: legacy::Client<Connector, Body>,
+}
+
+type Body = UnsyncBoxBody<Bytes, io::Error>;
+
+/// The body of a request that is too large to hold in memory.
+pub struct Streamed {
+    pub media_type: String,
+    pub bytes: u64,
+    pub chunks: BoxStream<'static, io::Result<Bytes>>,
 }
 
 /// A request that got no response.
@@ -59,16 +71,38 @@ impl Http {
         body: Option<&Value>,
         read_timeout: Option<Duration>,
     ) -> Result<Response, Error> {
-        // The scheme is always `http` because the connector adds TLS itself.
-        let mut request = Request::builder().method(method).uri(format!("http://{address}{path}"));
-        if let Some(token) = token {
-            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
-        }
+        let mut request = head(method, address, path, token);
         if body.is_some() {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
         let body = body.map(Value::to_string).unwrap_or_default();
-        let calling = self.client.request(request.body(Full::new(body.into()))?);
+        let body = Full::new(Bytes::from(body)).map_err(io::Error::other).boxed_unsync();
+        self.send(request.body(body)?, path, read_timeout).await
+    }
+
+    /// Posts a streamed body. `time` limits the wait for the response, which includes the sending.
+    pub async fn post(
+        &self,
+        address: &str,
+        path: &str,
+        token: Option<&str>,
+        body: Streamed,
+        time: Duration,
+    ) -> Result<Response, Error> {
+        let request = head(Method::POST, address, path, token)
+            .header(header::CONTENT_TYPE, body.media_type)
+            .header(header::CONTENT_LENGTH, body.bytes)
+            .body(Body::new(StreamBody::new(body.chunks.map_ok(Frame::data))))?;
+        self.send(request, path, Some(time)).await
+    }
+
+    async fn send(
+        &self,
+        request: Request<Body>,
+        path: &str,
+        read_timeout: Option<Duration>,
+    ) -> Result<Response, Error> {
+        let calling = self.client.request(request);
         let response = match read_timeout {
             None => calling.await?,
             Some(max) => timeout(max, calling).await.map_err(|_| Error::Timeout(max))??,
@@ -81,6 +115,15 @@ impl Http {
             body,
             read_timeout,
         })
+    }
+}
+
+fn head(method: Method, address: &str, path: &str, token: Option<&str>) -> request::Builder {
+    // The scheme is always `http` because the connector adds TLS itself.
+    let request = Request::builder().method(method).uri(format!("http://{address}{path}"));
+    match token {
+        Some(token) => request.header(header::AUTHORIZATION, format!("Bearer {token}")),
+        None => request,
     }
 }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use thalweg_graph::{
     JobId, JobStatus, Options, SqlError,
+    checkpoint::AfterBarrier,
     failure::chain,
     options,
     sql_error::{Position, SqlErrorCode},
@@ -21,7 +22,7 @@ use thalweg_scheduler::{
 
 use super::{
     events,
-    http::{self as calls, Http, Response},
+    http::{self as calls, Http, Response, Streamed},
     job_managers::{JobManagers, Registry},
 };
 use crate::{
@@ -31,6 +32,9 @@ use crate::{
 
 /// Limits the wait for the headers and for each chunk of the body, not the whole request.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A JobManager gives an upload ten minutes, and says so itself.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(660);
 
 /// How often a pending savepoint is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -257,7 +261,18 @@ impl Rest {
         self.send(Method::GET, path, None).await
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+    /// Posts a streamed body to the leader at `address`. A stream cannot be sent again, so this makes one attempt.
+    pub(super) async fn post_streamed(&self, address: &str, path: &str, body: Streamed) -> Result<Value> {
+        let (path, token) = (format!("/v1{path}"), self.token.as_deref());
+        let response = self.http.post(address, &path, token, body, UPLOAD_TIMEOUT).await;
+        let response = response.map_err(|error| self.unreachable(&error))?;
+        if response.status.is_success() {
+            return self.body(response).await;
+        }
+        Err(parse_error(response.status.as_u16(), &response.bytes().await.unwrap_or_default()))
+    }
+
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let response = self.send(Method::GET, path, None).await?;
         self.body(response).await
     }
@@ -453,6 +468,14 @@ impl Jobs for Rest {
 
     async fn stop_with_savepoint(&self, job: JobId, drain: bool) -> Result<String> {
         self.trigger(job, "stop", &json!({ "drain": drain })).await
+    }
+
+    async fn savepoint(&self, job: JobId, target: Option<String>, then: AfterBarrier) -> Result<String> {
+        if then == AfterBarrier::GoOn {
+            return self.trigger(job, "savepoints", &json!({ "target-directory": target })).await;
+        }
+        let body = json!({ "targetDirectory": target, "drain": then == AfterBarrier::Drain });
+        self.trigger(job, "stop", &body).await
     }
 }
 

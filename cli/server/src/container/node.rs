@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use thalweg_adapters::connectors;
 use thalweg_connectors::storage::allowed::WORKING_DIRECTORY;
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
@@ -39,8 +40,11 @@ impl Container {
             (options::WORKER_HOST.name, host.clone()),
             (options::WORKER_BIND_HOST.name, bind.to_string()),
         ]);
-        let options =
+        let mut options =
             defaults.overridden_by(&manifest.options_of(role)).overridden_by(&of_node).overridden_by(defined);
+        if manifest.script.is_some() {
+            options = connectors::with_user_code(&options);
+        }
         Ok(Self { manifest, options, bind, host })
     }
 

@@ -24,16 +24,27 @@ pub fn announce(jobs: &[ScriptJob], mut out: impl Write) -> Result<()> {
 pub async fn follow(rest: &Rest, jobs: &[ScriptJob], notation: Notation, options: &Options) -> Result<()> {
     let mut monitor = JobMonitor::new(Arc::new(rest.clone()))?;
     announce(jobs, io::stderr())?;
-    for &ScriptJob { jobid, is_query } in jobs {
-        let started = Instant::now();
-        match is_query {
-            true => monitor.print_result(jobid, notation, options, None).await?,
-            false => monitor.follow(jobid).await?,
-        }
-        eprintln!("Job with JobID {jobid} has finished.\nJob Runtime: {} ms", started.elapsed().as_millis());
-        if let Ok(Ok(Some(share))) = timeout(DETAIL_TIMEOUT, rest.local_input_share(jobid)).await {
+    for job in jobs {
+        show(&mut monitor, job, notation, options).await?;
+        if let Ok(Ok(Some(share))) = timeout(DETAIL_TIMEOUT, rest.local_input_share(job.jobid)).await {
             eprintln!("{:.0} % of the input was local", share * 100.0);
         }
     }
+    Ok(())
+}
+
+/// Shows one job's progress and result.
+pub async fn show(
+    monitor: &mut JobMonitor,
+    &ScriptJob { jobid, is_query }: &ScriptJob,
+    notation: Notation,
+    options: &Options,
+) -> Result<()> {
+    let started = Instant::now();
+    match is_query {
+        true => monitor.print_result(jobid, notation, options, None).await?,
+        false => monitor.follow(jobid).await?,
+    }
+    eprintln!("Job with JobID {jobid} has finished.\nJob Runtime: {} ms", started.elapsed().as_millis());
     Ok(())
 }

@@ -89,7 +89,8 @@ async fn is_batch(statements: &[Statement], options: &Options) -> bool {
 /// Runs the script's `SET` and DDL statements without lasting effect, and plans none of its jobs.
 async fn has_stream(statements: &[Statement], options: &Options) -> Result<bool> {
     let target = Target::Cluster { parallelism: 1, max_slots: 1 };
-    let mut session = Session::new(connectors::open(options)?, options.clone(), target);
+    let connectors = connectors::open(&connectors::with_user_code(options))?;
+    let mut session = Session::new(connectors, options.clone(), target);
     session.rehearse();
     session.use_catalog_stores(Arc::new(Folders::of(options)?), ParsedTables::default());
     for statement in statements {

@@ -1,13 +1,13 @@
 //! `thalweg schedule add`: creates or replaces one schedule from flags. The flags are the keys of
 //! `schedules::settings`.
 
-use std::{fs, io::Write, path::PathBuf};
+use std::io::Write;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use clap::ArgGroup;
 use thalweg_client::remote::Rest;
-use thalweg_console::{report, runner::StatementFailed};
 use thalweg_graph::{SqlError, options};
+use thalweg_program::Program;
 use thalweg_schedules::{
     file,
     settings::{self, Setting},
@@ -18,18 +18,24 @@ use super::{
     conditions::{CAUSE, Conditions, WAITING},
     print,
 };
-use crate::command::{parameters::ParameterArgs, warn};
+use crate::command::{
+    parameters::ParameterArgs,
+    source::{Source, SourceArgs},
+    warn,
+};
 
+const SCRIPT: &str = "Path of the SQL script, which may use variables such as `${scheduled.date}`";
 const NOTICES: &str = "Notices (a TARGET is https://…, mailto:ADDRESS or command:NAME)";
 
 /// Adds a schedule and prints its next run times; set job options with `-D`
 #[derive(Debug, clap::Args)]
 #[command(group = ArgGroup::new(CAUSE).required(true).multiple(true))]
+#[command(mut_arg("script", |script| script.help(SCRIPT)))]
 pub struct Args {
     #[command(flatten)]
     named: NamedArgs,
-    /// Path of the SQL script, which may use variables such as `${scheduled.date}`
-    script: PathBuf,
+    #[command(flatten)]
+    source: SourceArgs,
     #[command(flatten)]
     parameters: ParameterArgs,
     /// Cron expression (minute, hour, day of month, month, day of week) or a shorthand such as `@daily`
@@ -114,29 +120,35 @@ pub struct Args {
 }
 
 /// Saves the schedule, or only validates it, and prints its next times.
-pub async fn run(args: Args, out: &mut impl Write) -> Result<()> {
-    let (path, NamedArgs { cluster, name }) = (args.script.display(), &args.named);
-    let script =
-        fs::read_to_string(&args.script).with_context(|| format!("cannot read the script `{path}`"))?;
+pub async fn run(args: Args, program: Option<&Program>, out: &mut impl Write) -> Result<()> {
+    let (source, NamedArgs { cluster, name }) = (args.source.open(program)?, &args.named);
+    let mut schedule = settings::to_schedule(name, "", &args.settings())?;
+    schedule.configuration =
+        args.parameters.added_to(&cluster.defined()).overridden_by(&schedule.configuration);
+    // A program does not set the options that it is given.
+    let mut given = schedule.configuration.clone();
+    given.0.extend(
+        args.parallelism.map(|subtasks| (options::PARALLELISM_DEFAULT.name.to_owned(), subtasks.to_string())),
+    );
+    let (script, _) = source.script(&given)?;
     let script = script.strip_prefix('\u{feff}').unwrap_or(&script);
-    if let Some((line, key)) = file::first_setting(script) {
+    if let (Source::File { path, .. }, Some((line, key))) = (&source, file::first_setting(script)) {
+        let path = path.display();
         warn(&[format!(
             "{path}:{line}: `add` takes `@{key}` for a comment; `schedule apply -f` reads such settings"
         )]);
     }
-    let mut schedule = settings::to_schedule(name, script, &args.settings())?;
-    schedule.configuration =
-        args.parameters.added_to(&cluster.defined()).overridden_by(&schedule.configuration);
     let rest = cluster.rest().await?;
+    schedule.script = match program.is_some() && !args.dry_run {
+        true => source.script_for(&rest, &given).await?,
+        false => script.to_owned(),
+    };
     let saved = match args.replace && rest.find_schedule(name).await?.is_some() {
         true => rest.replace_schedule(&schedule, args.dry_run).await,
         false => rest.create_schedule(&schedule, args.paused, args.dry_run).await,
     };
     let details = match saved {
-        Err(error) if error.is::<SqlError>() => {
-            eprintln!("{}", report::statement_error(&error, script));
-            return Err(StatementFailed.into());
-        }
+        Err(error) if error.is::<SqlError>() => return Err(source.report(&error, &schedule.script)),
         saved => saved?,
     };
     warn(&details.warnings);

@@ -29,7 +29,7 @@ const CALL_CONCURRENCY: usize = 16;
 const STICKY_BIT: u32 = 0o1000;
 
 /// The metadata of a file or directory.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct FileStatus {
     /// The absolute path, without scheme and authority.
     pub path: String,

@@ -102,6 +102,18 @@ impl FileSystems {
         self.find(text)
     }
 
+    /// Resolves the path of a file with user code, for a process that may run such code. This skips the
+    /// allowlist.
+    pub fn locate_user_code(&self, text: &str) -> Result<Location> {
+        let location = self.find(text)?;
+        let is_restricted = self.allowed.is_some() && Arc::ptr_eq(&location.file_system, &self.local);
+        Ok(if is_restricted {
+            Location { file_system: Arc::new(Local::default()), ..location }
+        } else {
+            location
+        })
+    }
+
     /// Checks a path from a table option against the allowlist, if there is one.
     pub fn check_file(&self, path: &str) -> Result<()> {
         if self.allowed.is_some() { self.locate(path).map(drop) } else { Ok(()) }

@@ -110,6 +110,7 @@ fn authorities(conf: &Conf, options: &Options) -> Result<BTreeSet<String>, Error
         &options::YARN_SHIP_ARCHIVES,
         &options::CHECKPOINT_DIR,
         &options::SAVEPOINT_DIR,
+        &options::EXECUTABLE_DIR,
     ] {
         lists.push(options.get(key)?);
     }

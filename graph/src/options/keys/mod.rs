@@ -28,25 +28,36 @@ mod engine;
 mod mesos;
 mod kubernetes;
 mod alerts;
+mod user_code;
 
 pub use alerts::*;
 pub use engine::*;
 pub use kubernetes::*;
 pub use mesos::*;
+pub use user_code::*;
+
+const LISTS: [&[KnownOption]; 5] =
+    [engine::LIST, user_code::LIST, mesos::LIST, kubernetes::LIST, alerts::LIST];
 
 /// All options that the engine knows.
 pub const KNOWN: &[KnownOption] = &{
-    const LEN: usize = engine::LIST.len() + mesos::LIST.len() + kubernetes::LIST.len() + alerts::LIST.len();
-    let mut all = [engine::LIST[0]; LEN];
-    let (of_engine, rest) = all.split_at_mut(engine::LIST.len());
-    let (of_mesos, rest) = rest.split_at_mut(mesos::LIST.len());
-    let (of_kubernetes, of_alerts) = rest.split_at_mut(kubernetes::LIST.len());
-    of_engine.copy_from_slice(engine::LIST);
-    of_mesos.copy_from_slice(mesos::LIST);
-    of_kubernetes.copy_from_slice(kubernetes::LIST);
-    of_alerts.copy_from_slice(alerts::LIST);
+    let mut all = [engine::LIST[0]; count(&LISTS)];
+    let (mut rest, mut lists): (&mut [KnownOption], &[_]) = (&mut all, &LISTS);
+    while let [list, later @ ..] = lists {
+        let own;
+        (own, rest) = rest.split_at_mut(list.len());
+        own.copy_from_slice(list);
+        lists = later;
+    }
     all
 };
+
+const fn count(lists: &[&[KnownOption]]) -> usize {
+    match lists {
+        [] => 0,
+        [first, later @ ..] => first.len() + count(later),
+    }
+}
 
 /// Returns what `T` expects if `text` is not a valid `T`.
 fn expected<T: Value>(text: &str) -> Option<&'static str> {

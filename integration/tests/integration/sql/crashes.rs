@@ -41,6 +41,7 @@ impl Crashes {
     pub async fn start() -> Arc<Self> {
         let options: Options = [
             ("heartbeat.interval", "50 ms"),
+            ("security.user-code.enabled", "true"),
             ("restart-strategy.type", "fixed-delay"),
             ("restart-strategy.fixed-delay.attempts", "10"),
             ("restart-strategy.fixed-delay.delay", "10 ms"),

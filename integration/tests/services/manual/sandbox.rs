@@ -63,6 +63,7 @@ impl Sandbox {
         script
             .env_clear()
             .envs(env::vars().filter(|(name, _)| ["PATH", "JAVA_HOME"].contains(&name.as_str())));
+        script.env("MANUAL_PYTHON", cache::folder().join("python-tools/bin/python"));
         script.envs(fixture.start_services().await?);
         let namespace = fixture.namespace().await?;
         if let Some(namespace) = &namespace {

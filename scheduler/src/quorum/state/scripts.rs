@@ -94,6 +94,15 @@ impl State {
         Ok(effects)
     }
 
+    /// Names a schedule or an open job whose script contains `text`.
+    pub fn user_of(&self, text: &str) -> Option<String> {
+        let schedule = self.schedules().iter().find(|(_, record)| record.schedule.script.contains(text));
+        schedule.map(|(name, _)| format!("schedule `{name}`")).or_else(|| {
+            let accepted = self.scripts().find(|accepted| accepted.script.text.contains(text))?;
+            Some(format!("job `{}`", accepted.jobs.last()?.job))
+        })
+    }
+
     /// Drops the script whose first job is `first`, if all its jobs have ended.
     pub(super) fn drop_script(&mut self, first: Option<JobId>) {
         let jobs = &self.jobs;

@@ -7,6 +7,7 @@
 mod fields;
 mod namespace;
 mod scope;
+mod wildcard;
 
 use std::ops::ControlFlow;
 
@@ -58,8 +59,9 @@ fn may_repeat_names(select: &Select) -> bool {
     let is_join = |from: &TableWithJoins| {
         !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. })
     };
-    select.projection.iter().any(is_wildcard)
-        && (select.projection.len() > 1 || select.from.len() > 1 || select.from.iter().any(is_join))
+    select.projection.iter().any(wildcard::has_clauses)
+        || select.projection.iter().any(is_wildcard)
+            && (select.projection.len() > 1 || select.from.len() > 1 || select.from.iter().any(is_join))
 }
 
 fn has_implicit_join(select: &mut Select) -> bool {

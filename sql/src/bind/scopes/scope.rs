@@ -16,7 +16,7 @@ use thalweg_plan::walk;
 use super::{
     fields, may_repeat_names,
     namespace::{NamedColumn, Namespace, implicit_constraint},
-    needs_columns,
+    needs_columns, wildcard,
 };
 use crate::{
     bind::{context::Context, names, sort_aliases, subqueries::select_all},
@@ -80,6 +80,7 @@ impl<'a> Scope<'a> {
                 *item = key.clone().into_item();
             }
         }
+        wildcard::expand(&mut select.projection, &namespace)?;
         if fields::expand(&mut select.projection, &namespace.schema) || may_repeat_names {
             select.projection = select.projection.drain(..).flat_map(|item| namespace.expand(item)).collect();
             names::name_items(&mut select.projection, true);

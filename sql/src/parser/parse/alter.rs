@@ -40,7 +40,7 @@ impl StatementParser<'_> {
             let name = self.identifier()?;
             return Ok(Command::AlterCatalog(name, self.alter_catalog_action()?));
         }
-        self.expected("`TABLE`, `VIEW`, `DATABASE`, `CATALOG` or `SCHEDULE` after `ALTER`")
+        self.expected("`TABLE`, `VIEW`, `FUNCTION`, `DATABASE`, `CATALOG` or `SCHEDULE` after `ALTER`")
     }
 
     fn alter_table_action(&mut self) -> Parsed<AlterTableAction> {

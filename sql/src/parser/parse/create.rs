@@ -12,13 +12,13 @@ impl StatementParser<'_> {
             return self.create_table(temporary, replace);
         }
         if replace {
-            return self.expected("`TABLE` or `SCHEDULE` after `CREATE OR REPLACE`");
+            return self.expected("`TABLE`, `FUNCTION` or `SCHEDULE` after `CREATE OR REPLACE`");
         }
         if self.take(&["VIEW"]) {
             return self.create_view(temporary);
         }
         if temporary {
-            return self.expected("`TABLE` or `VIEW` after `TEMPORARY`");
+            return self.expected("`TABLE`, `VIEW` or `FUNCTION` after `TEMPORARY`");
         }
         if self.take(&["DATABASE"]) {
             let (if_not_exists, name) = (self.if_not_exists(), self.name()?);
@@ -30,7 +30,7 @@ impl StatementParser<'_> {
             let (comment, options) = (self.comment()?, self.with_options()?);
             return Ok(Command::CreateCatalog(CreateCatalog { name, if_not_exists, comment, options }));
         }
-        self.expected("`TABLE`, `VIEW`, `DATABASE`, `CATALOG` or `SCHEDULE` after `CREATE`")
+        self.expected("`TABLE`, `VIEW`, `FUNCTION`, `DATABASE`, `CATALOG` or `SCHEDULE` after `CREATE`")
     }
 
     /// Parses `REPLACE TABLE ... AS`, which is treated as `CREATE OR REPLACE TABLE ... AS`.
@@ -65,7 +65,8 @@ impl StatementParser<'_> {
         } else if !temporary && self.take(&["CATALOG"]) {
             DropKind::Catalog
         } else {
-            return self.expected("`TABLE`, `VIEW`, `DATABASE`, `CATALOG` or `SCHEDULE` after `DROP`");
+            return self
+                .expected("`TABLE`, `VIEW`, `FUNCTION`, `DATABASE`, `CATALOG` or `SCHEDULE` after `DROP`");
         };
         let if_exists = self.if_exists();
         let name = self.name()?;

@@ -8,6 +8,7 @@ mod column;
 mod create;
 mod create_table;
 mod describe;
+mod function;
 mod insert;
 mod mutate;
 mod query;
@@ -145,6 +146,9 @@ impl StatementParser<'_> {
     }
 
     fn command(&mut self) -> Parsed<Command> {
+        if let Some(command) = self.function_command()? {
+            return Ok(command);
+        }
         unsupported::check_statement(&self.parser)?;
         if let Some(command) = self.schedule_command()? {
             return Ok(Command::Schedule(command));

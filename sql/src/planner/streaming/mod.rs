@@ -21,6 +21,7 @@ mod optimize;
 mod over;
 mod over_by_arrival;
 mod over_partitions;
+mod program;
 mod rank_filter;
 mod result;
 mod retractions;
@@ -39,6 +40,8 @@ mod version_side;
 mod vertex;
 mod watermarks;
 mod within_windows;
+
+use std::collections::BTreeMap;
 
 use datafusion::{common::tree_node::TreeNode as _, execution::SessionState, logical_expr::LogicalPlan};
 use thalweg_graph::{
@@ -59,7 +62,7 @@ use self::{
     vertex::{StreamVertex, Uids, VertexInput},
 };
 use super::{Root, RootOutput, split_assigner::SplitAssigner};
-use crate::error::PlanError;
+use crate::{bind::BoundOperator, error::PlanError};
 use thalweg_plan::{
     changelog_mode::ChangelogMode,
     connect::Connectors,
@@ -91,6 +94,7 @@ pub(super) struct JobSettings {
 pub(super) async fn plan(
     roots: &[Root],
     late: Option<&Root>,
+    operators: &[BoundOperator],
     state: &SessionState,
     assigner: &SplitAssigner<'_>,
     JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, reuse_sources }: JobSettings,
@@ -101,28 +105,38 @@ pub(super) async fn plan(
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
     let optimization = Optimization { state, whole_rows: reports_late_rows, reuse_sources };
-    let plans = optimization.optimize(roots.iter().map(|root| root.plan.clone()).collect()).await;
+    let inputs = operators.iter().flat_map(|operator| &operator.inputs);
+    let plans =
+        optimization.optimize(inputs.chain(roots.iter().map(|root| &root.plan)).cloned().collect()).await;
     let Optimized { plans, widened_scans } = plans?;
     let mut shared = SharedSubplans::find(&plans, state).await?;
-    for (root, plan) in roots.into_iter().zip(&plans) {
-        if late.is_some_and(|late| std::ptr::eq(late, root)) && !graph.leaves_out_late_rows() {
+    let mut translator = Translator {
+        state,
+        parallelism,
+        key_groups,
+        mini_batch,
+        async_lookup,
+        reports_late_rows,
+        takes_checkpoints,
+        legacy_state,
+        must_only_insert: false,
+        connectors: assigner.connectors,
+        tracer: Tracer { widened_scans: &widened_scans },
+        shared: &mut shared,
+        operators: BTreeMap::new(),
+        graph: &mut graph,
+    };
+    let mut plans = &plans[..];
+    for operator in operators {
+        let inputs;
+        (inputs, plans) = plans.split_at(operator.inputs.len());
+        Box::pin(translator.add_operator(operator, inputs, program::is_shared(operator, plans)?)).await?;
+    }
+    for (root, plan) in roots.into_iter().zip(plans) {
+        if late.is_some_and(|late| std::ptr::eq(late, root)) && !translator.graph.leaves_out_late_rows() {
             continue;
         }
-        let mut translator = Translator {
-            state,
-            parallelism,
-            key_groups,
-            mini_batch,
-            async_lookup,
-            reports_late_rows,
-            takes_checkpoints,
-            legacy_state,
-            must_only_insert: must_only_insert(plan, &root.output, assigner.connectors)?,
-            connectors: assigner.connectors,
-            tracer: Tracer { widened_scans: &widened_scans },
-            shared: &mut shared,
-            graph: &mut graph,
-        };
+        translator.must_only_insert = must_only_insert(plan, &root.output, assigner.connectors)?;
         match &root.output {
             RootOutput::Sink(sink) => {
                 let stream = translator.translate(plan).await?;
@@ -130,17 +144,17 @@ pub(super) async fn plan(
                     return Err(translate::overwrite(sink));
                 }
                 result::check_sink(&stream, sink, assigner.connectors)?;
-                graph.vertices[stream.vertex].updating = stream.updating;
-                graph.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
+                translator.graph.vertices[stream.vertex].updating = stream.updating;
+                translator.graph.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
             }
             RootOutput::Result { live: true, .. } => {
                 let stream = translator.live_result(plan).await?;
-                graph.vertices[stream.vertex].updating = stream.updating;
-                graph.vertices[stream.vertex].output = VertexOutput::LiveResult;
+                translator.graph.vertices[stream.vertex].updating = stream.updating;
+                translator.graph.vertices[stream.vertex].output = VertexOutput::LiveResult;
             }
             RootOutput::Result { live: false, .. } => {
                 let stream = translator.result(plan).await?;
-                graph.vertices[stream.vertex].output = VertexOutput::Result;
+                translator.graph.vertices[stream.vertex].output = VertexOutput::Result;
             }
             RootOutput::Check(..) => {
                 return Err(PlanError::new(SqlErrorCode::Internal, "a stream cannot have checks"));

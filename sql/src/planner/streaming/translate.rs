@@ -6,7 +6,7 @@
 //! A window table function adds no window columns at first. Its windows stay pending until an operator reads
 //! those columns, because an aggregation can assign windows itself without copying each row once per window.
 
-use std::{future::Future, pin::Pin, sync::Arc};
+use std::{collections::BTreeMap, future::Future, pin::Pin, sync::Arc};
 
 use datafusion::{
     common::{Column, DFSchema},
@@ -32,6 +32,7 @@ use thalweg_plan::{
     exec::{ConnectorSourceExec, codec},
     hinted::{HintedNode, RelationHint},
     panes::WindowBound,
+    program::ProgramNode,
     stream::{ChangelogNormalizeNode, LateRowsNode, OperatorKind, WatermarkNode},
     versions::AsyncLookup,
     words::NOT_YET,
@@ -58,7 +59,7 @@ const HIDDEN_PREFIX: &str = "__of_row_";
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Translates one root plan and adds its operators to the job graph.
+/// Translates a job's plans, and adds their operators to the job graph.
 pub(super) struct Translator<'a> {
     pub state: &'a SessionState,
     pub parallelism: u32,
@@ -77,6 +78,8 @@ pub(super) struct Translator<'a> {
     pub connectors: &'a dyn Connectors,
     pub tracer: Tracer<'a>,
     pub shared: &'a mut SharedSubplans,
+    /// The output of each of a program's operators, and whether several plans read it.
+    pub operators: BTreeMap<u32, (Stream, bool)>,
     pub graph: &'a mut GraphBuilder,
 }
 
@@ -203,6 +206,9 @@ impl Translator<'_> {
                 input.state_ttl_ms = Some(ms);
             }
             return Ok(input);
+        }
+        if let Some(operator) = node.downcast_ref::<ProgramNode>() {
+            return self.operator_output(operator);
         }
         if node.is::<LateRowsNode>() {
             return self.late_rows();

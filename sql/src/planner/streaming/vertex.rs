@@ -115,7 +115,14 @@ impl StreamVertex {
                 kind: OperatorKind::Calc { plan: codec::encode(plan)? },
             }),
             ChainEntry::Operator { spec, meaning, .. } => {
-                Ok(OperatorSpec { uid: uids.next(&spec.name, meaning), ..spec.clone() })
+                let name = match &spec.kind {
+                    OperatorKind::Program { spec, .. } => &format!(
+                        "Program: {}",
+                        spec.definition.state().map_or("stateless", |state| &state.uid)
+                    ),
+                    _ => &spec.name,
+                };
+                Ok(OperatorSpec { uid: uids.next(name, meaning), ..spec.clone() })
             }
         });
         let chain = chain.collect::<Result<_>>()?;

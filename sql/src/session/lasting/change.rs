@@ -6,6 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use thalweg_graph::{
     JobId, SqlError,
     catalog::{Change, Definition, Edit, Key, LASTING, StoredView},
+    function::Function,
     sql_error::SqlErrorCode,
     table::TablePath,
 };
@@ -24,7 +25,7 @@ use crate::{
         Command, Statement,
         command::{AlterView, AlterViewAction, CreateTable},
     },
-    session::{Outcome, Prepared, Session, create_table::mark_sink},
+    session::{Outcome, Prepared, Session, create_table::mark_sink, function::called_names},
 };
 
 /// How often a statement runs before it gives up. It only runs again if another one has succeeded meanwhile.
@@ -145,13 +146,26 @@ impl Session {
         }
         let mut edits = Vec::new();
         for database in old.databases.keys().chain(new.databases.keys()).collect::<BTreeSet<_>>() {
-            let key = |name: Option<&String>| Key { database: database.clone(), name: name.cloned() };
+            let key = |name: Option<&String>| Key {
+                database: database.clone(),
+                name: name.cloned(),
+                function: false,
+            };
             let definition = |of: &Catalog| of.databases.get(database).map(write_database);
             if definition(old) != definition(new) {
                 edits.push(Edit { key: key(None), definition: definition(new) });
             }
             let none = Database::default();
-            let [old, new] = [old, new].map(|of| &of.databases.get(database).unwrap_or(&none).entries);
+            let [old, new] = [old, new].map(|of| of.databases.get(database).unwrap_or(&none));
+            for name in old.functions.keys().chain(new.functions.keys()).collect::<BTreeSet<_>>() {
+                let function = new.functions.get(name);
+                if old.functions.get(name) != function {
+                    let definition =
+                        function.map(|function| Definition::Function { function: Function::clone(function) });
+                    edits.push(Edit { key: Key { function: true, ..key(Some(name)) }, definition });
+                }
+            }
+            let (old, new) = (&old.entries, &new.entries);
             let dropped = old.keys().filter(|name| !new.contains_key(*name));
             edits.extend(dropped.map(|name| Edit { key: key(Some(name)), definition: None }));
             for (name, entry) in new.iter().filter(|(name, entry)| !is_same(old.get(*name), entry)) {
@@ -168,7 +182,31 @@ impl Session {
             }
         }
         edits.iter().try_for_each(check_edit)?;
+        edits.iter().try_for_each(|edit| self.check_calls(edit, catalog))?;
         Ok(edits)
+    }
+
+    /// Fails if a lasting definition calls a function that later sessions lack.
+    fn check_calls(&self, Edit { key, definition }: &Edit, catalog: &str) -> Result<(), SqlError> {
+        let (text, is_view) = match definition {
+            Some(Definition::Table { statement, .. }) => (statement, false),
+            Some(Definition::View(view)) => (&view.query, true),
+            Some(Definition::Function { function: Function::Sql(function) }) => (&function.expression, false),
+            _ => return Ok(()),
+        };
+        for name in called_names(text) {
+            let own = self.catalogs.function_from(&name, catalog, Some(&key.database)).filter(|_| !is_view);
+            if own
+                .or_else(|| self.catalogs.function(&name))
+                .is_some_and(|found| !self.catalogs.function_lasts(&found))
+            {
+                let name = name.join(".");
+                return Err(invalid(format!(
+                    "the lasting `{key}` cannot call `{name}`, which ends with the session"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Names that were found below the session's catalog must not find the tables of a later session.

@@ -10,15 +10,18 @@ use std::{
 use thalweg_graph::{
     SqlError,
     catalog::{Contents, Definition, Edit, Key, Object, StoredView},
+    function::Function,
     sql_error::SqlErrorCode,
     table::TablePath,
 };
+use thalweg_plan::functions::user::Overloads;
 
 use super::ddl_target::plain_secret;
 use crate::{
     bind::ViewInputs,
     catalog::{DEFAULT_DATABASE, Database, Entry, FIRST_DATABASE, Table, View, show_create_table},
     deep_stack,
+    error::PlanError,
     parser::{self, Command, Source},
 };
 
@@ -45,6 +48,12 @@ impl ParsedTables {
             let entry = match &object.definition {
                 Definition::Database { comment, options } => {
                     (database.comment, database.options) = (comment.clone(), options.clone());
+                    continue;
+                }
+                Definition::Function { function } => {
+                    database
+                        .functions
+                        .extend(key.name.clone().map(|name| (name, Arc::new(function.clone()))));
                     continue;
                 }
                 Definition::View(stored) => Entry::View(read_view(stored, catalog, inputs)),
@@ -75,6 +84,13 @@ pub fn check_edit(edit: &Edit) -> Result<(), SqlError> {
         _ if key.database == DEFAULT_DATABASE => {
             Err(invalid(format!("its database is called `{FIRST_DATABASE}`")))
         }
+        _ if key.function != matches!(definition, Definition::Function { .. }) => {
+            Err(invalid("the key of a function, and no other, has `function`"))
+        }
+        (Some(name), Definition::Function { .. }) if *name != name.to_lowercase() => {
+            Err(invalid("the name of a function is in lower case"))
+        }
+        (Some(name), Definition::Function { function }) => check_function(name, function),
         (None, Definition::Database { options, .. }) => refuse_secret(plain_secret(options)),
         (Some(_), Definition::Table { statement, options }) => read_table(statement, options).map(drop),
         (Some(_), Definition::View(view)) => match parser::parse(Source::new(&view.query))? {
@@ -83,9 +99,17 @@ pub fn check_edit(edit: &Edit) -> Result<(), SqlError> {
             }
             _ => Err(invalid("its text is not a query")),
         },
-        _ => Err(invalid("a table or view needs a name, and a database has none")),
+        _ => Err(invalid("a table, view or function needs a name, and a database has none")),
     });
     checked.map_err(|error| SqlError::new(error.code, format!("cannot store `{key}`: {}", error.message)))
+}
+
+fn check_function(name: &str, function: &Function) -> Result<(), SqlError> {
+    Overloads::of(name, &function.description()).map_err(|error| PlanError::from(error).sql)?;
+    match function {
+        Function::Sql(function) => parser::parse_expression(&function.expression).map(drop),
+        Function::External { .. } => Ok(()),
+    }
 }
 
 fn refuse_secret(option: Option<&str>) -> Result<(), SqlError> {

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use thalweg_graph::secret::is_plain_secret;
 
 use crate::{
-    catalog::Name,
+    catalog::{FunctionScope, Name},
     parser::{
         Command,
         command::{AlterTable, AlterTableAction, DropKind, Show, ShowKind},
     },
 };
 
-/// The permanent database, table or view that a DDL statement creates, alters or drops.
+/// The permanent database, table, view or function that a DDL statement creates, alters or drops.
 pub(super) struct DdlTarget<'a> {
     /// `None` is the current catalog.
     pub catalog: Option<&'a str>,
@@ -29,6 +29,7 @@ impl<'a> DdlTarget<'a> {
         match command {
             Command::CreateTable(create) if !create.temporary => new(&create.name, 3, None),
             Command::CreateView(create) if !create.temporary => new(&create.name, 3, None),
+            Command::Function(ddl) if ddl.scope == FunctionScope::Permanent => new(&ddl.name, 3, None),
             Command::CreateDatabase(create) => new(&create.name, 2, None),
             Command::AlterTable(alter) => new(&alter.name, 3, Some(&alter.name)),
             Command::AlterView(alter) => new(&alter.name, 3, Some(&alter.name)),
@@ -64,7 +65,7 @@ pub(in crate::session) fn looks_up(command: &Command) -> bool {
     match command {
         Command::CreateTable(create) => create.like.is_some() || create.query.is_some(),
         Command::Drop(drop) => !drop.if_exists,
-        Command::Show(Show { kind: ShowKind::Functions { .. } | ShowKind::Jobs, .. })
+        Command::Show(Show { kind: ShowKind::Jobs, .. })
         | Command::CreateDatabase(_)
         | Command::CreateCatalog(_)
         | Command::Set(_)

@@ -6,11 +6,13 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Serialize};
-use thalweg_graph::{SqlError, catalog::StoredView, sql_error::SqlErrorCode, table::TablePath};
+use thalweg_graph::{
+    SqlError, catalog::StoredView, function::Function, sql_error::SqlErrorCode, table::TablePath,
+};
 
 use super::codec::{self, invalid};
 use crate::{
-    catalog::{DEFAULT_CATALOG, Entry},
+    catalog::{DEFAULT_CATALOG, Entry, FunctionScope},
     parser::{
         Command,
         command::{AlterView, AlterViewAction, Setting},
@@ -21,11 +23,13 @@ use crate::{
 /// Scripts in the quorum's log have this option, so its format is a stored one.
 const OPTION: &str = "$internal.restate";
 
-/// The result of `CREATE VIEW`, `ALTER VIEW` or `USE`.
+/// The result of `CREATE VIEW`, `ALTER VIEW` or `USE`, or of the definition of a function. The cluster then
+/// need not start the function's code to learn its types.
 #[derive(Serialize, Deserialize)]
 pub(in crate::session) enum Restatement {
     View { path: TablePath, temporary: bool, view: StoredView },
     Use { catalog: String, database: String },
+    Function { path: TablePath, temporary: bool, function: Function },
 }
 
 impl Restatement {
@@ -46,6 +50,12 @@ impl Restatement {
 impl Session {
     /// Returns the result of a statement that has just run, if its text might not have the same one later.
     pub(in crate::session) fn restatement_of(&self, command: &Command) -> Option<Restatement> {
+        if let Command::Function(ddl) = command {
+            let path = self.catalogs.function_path(&ddl.name, ddl.scope).ok()?;
+            let temporary = ddl.scope != FunctionScope::Permanent;
+            let function = Function::clone(self.catalogs.stored_function(&path, temporary)?);
+            return Some(Restatement::Function { path, temporary, function });
+        }
         let catalogs = self.has_lasting_objects().then_some(&self.catalogs)?;
         let (name, temporary) = match command {
             Command::UseDatabase(_) => {
@@ -66,12 +76,18 @@ impl Session {
 
     pub(in crate::session) fn restate(&mut self, restatement: Restatement) -> Result<(), SqlError> {
         match restatement {
-            Restatement::View { path, temporary: false, .. } if self.catalogs.is_lasting(&path.catalog) => {
+            Restatement::View { path, temporary: false, .. }
+            | Restatement::Function { path, temporary: false, .. }
+                if self.catalogs.is_lasting(&path.catalog) =>
+            {
                 Err(invalid(format!("`{OPTION}` cannot change a lasting catalog")))
             }
             Restatement::View { path, temporary, view } => {
                 let view = codec::read_view(&view, &path.catalog, &mut self.view_inputs);
                 self.catalogs.put(path, Entry::View(view), temporary, true)
+            }
+            Restatement::Function { path, temporary, function } => {
+                self.catalogs.set_function(path, temporary, Some(function))
             }
             Restatement::Use { catalog, database } => {
                 self.enter_database(catalog, database);

@@ -20,6 +20,7 @@ use super::{BuildContext, PairSpec};
 use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
+        broadcast::PassBoth,
         calc::Calc,
         interval_join::{Bounds, IntervalJoin},
         join::{Join, JoinPlan},
@@ -36,6 +37,7 @@ impl BuildContext<'_> {
     pub(super) fn pair(&self, pair: &PairSpec<'_>) -> Result<(Box<dyn PairOperator>, SchemaRef)> {
         match pair.kind {
             TwoInputKind::Join(join) => self.join(pair, join),
+            TwoInputKind::Broadcast => Ok((Box::new(PassBoth), Arc::clone(&pair.inputs[0]))),
             TwoInputKind::TemporalJoin(join) => self.temporal_join(pair, join),
             TwoInputKind::WindowJoin(join) => {
                 let (plan, schema) = self.batch_join(&join.plan, &join.columns)?;

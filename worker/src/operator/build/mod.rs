@@ -27,6 +27,7 @@ use thalweg_graph::options::StateBackend;
 use thalweg_plan::{
     exec::codec,
     functions::zone::Zone,
+    program::ProgramSpec,
     stream::{
         GroupPhase, OperatorKind, OperatorSpec, SortKey, TimedRows, TwoInputKind,
         changelog::{is_updating, with_weight, without_weight},
@@ -81,6 +82,18 @@ pub struct BuildContext<'a> {
     /// Whether late rows go to `table.exec.late-rows.table`.
     pub keeps_late: bool,
     pub lookups: &'a Lookups,
+    pub registered: &'a dyn RegisteredOperators,
+}
+
+/// Creates the operators that are not built in.
+pub trait RegisteredOperators {
+    /// Creates an operator of a program, whose output has `schema`.
+    fn create(
+        &self,
+        spec: &ProgramSpec,
+        schema: &SchemaRef,
+        task: &BuildContext<'_>,
+    ) -> Result<Box<dyn Operator>>;
 }
 
 /// The tables of a chain's lookup joins, by operator uid.
@@ -320,6 +333,10 @@ impl BuildContext<'_> {
                 (Box::new(Unnest(plan)), schema)
             }
             OperatorKind::OverPartitions(over) => self.over_partitions(&spec.name, over, input)?,
+            OperatorKind::Program { spec, columns } => {
+                let schema = codec::decode(columns, self.context)?.schema();
+                (self.registered.create(spec, &schema, self)?, schema)
+            }
             OperatorKind::LookupJoin(join) => self.lookup_join(spec, join, input)?,
             OperatorKind::FinalResult(result) => {
                 let schema = codec::decode(&result.columns, self.context)?.schema();
@@ -359,7 +376,7 @@ impl BuildContext<'_> {
     }
 
     /// Returns the disk to spill state to, or `None` with the memory backend.
-    fn disk(&self) -> Result<Option<LocalDisk>> {
+    pub(crate) fn disk(&self) -> Result<Option<LocalDisk>> {
         if self.state_backend == StateBackend::Memory {
             return Ok(None);
         }
@@ -377,7 +394,7 @@ impl BuildContext<'_> {
         Zone::of_session(self.context.session_config().options())
     }
 
-    fn memory(&self, name: &str) -> MemoryReservation {
+    pub(crate) fn memory(&self, name: &str) -> MemoryReservation {
         MemoryConsumer::new(name).register(self.context.memory_pool())
     }
 }

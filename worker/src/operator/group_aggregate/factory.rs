@@ -7,11 +7,12 @@ use arrow::{
     datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, Schema},
 };
 use datafusion::{error::Result, physical_expr::aggregate::AggregateFunctionExpr};
+use thalweg_plan::functions::user::ExternalFunction;
 
 use super::{
     accumulators::Accumulators, by_group::ByGroup, count::Count, distinct::Distinct, entries::Entries,
     extreme::MinMax, extreme_text::TextMinMax, float_sum::FloatSum, ordered::RetractableMinMax,
-    replayed::ReplayedAggregate, sum::Sum,
+    replayed::ReplayedAggregate, sum::Sum, user::UserAggregate,
 };
 use crate::operator::window_aggregate::Kernel;
 
@@ -43,6 +44,11 @@ fn create(
     retractions: Retractions,
 ) -> Result<Box<dyn Accumulators>> {
     let updating = retractions != Retractions::None;
+    if ExternalFunction::of_aggregate(function.fun())
+        .is_some_and(|user| !updating || user.description.can_retract)
+    {
+        return Ok(Box::new(UserAggregate::new(function)?));
+    }
     // State table 0 holds the groups.
     let entries = || Entries::new(at as u16 + 1, keys, types);
     let name = function.fun().name();

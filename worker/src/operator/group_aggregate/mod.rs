@@ -22,6 +22,7 @@ mod distinct;
 mod ordered;
 mod by_group;
 mod replayed;
+mod user;
 mod factory;
 mod disk_state;
 mod local;

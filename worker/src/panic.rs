@@ -36,11 +36,16 @@ fn record(info: &PanicHookInfo<'_>) {
 
 /// Formats a caught panic, with its location if that was recorded.
 pub fn message(payload: &(dyn Any + Send)) -> String {
+    format!("the task {}", describe(payload))
+}
+
+/// Like [`message`], for a sentence that has another subject.
+pub fn describe(payload: &(dyn Any + Send)) -> String {
     let text = text(payload);
     let recent = RECENT.lock();
     match recent.iter().find(|(noted, _)| noted == text) {
-        Some((_, location)) => format!("the task panicked at `{location}`: {text}"),
-        None => format!("the task panicked: {text}"),
+        Some((_, location)) => format!("panicked at `{location}`: {text}"),
+        None => format!("panicked: {text}"),
     }
 }
 

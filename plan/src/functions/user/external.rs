@@ -1,0 +1,214 @@
+//! A function in Java, Python or Rust. The planner knows only its types, and a worker's [`Runner`] calls it.
+
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+    sync::Arc,
+};
+
+use arrow::{
+    array::ArrayRef,
+    datatypes::{DataType, Field, FieldRef, Fields},
+};
+use datafusion::{
+    common::{Result, exec_datafusion_err, plan_datafusion_err},
+    logical_expr::{
+        Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, GroupsAccumulator, ScalarFunctionArgs,
+        ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+        function::{AccumulatorArgs, StateFieldsArgs},
+        utils::format_state_name,
+    },
+};
+use thalweg_graph::function::{Code, Description};
+
+use super::overloads::Overloads;
+
+/// Calls the code of users' functions for one task.
+pub trait Runner: fmt::Debug + Send + Sync {
+    /// Calls a scalar or table function for `rows` rows.
+    fn call(&self, function: &ExternalFunction, arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef>;
+
+    /// Creates the state of one group. Rows leave a sliding one again.
+    fn accumulator(
+        &self,
+        function: &ExternalFunction,
+        arguments: &[DataType],
+        is_sliding: bool,
+    ) -> Result<Box<dyn Accumulator>>;
+
+    /// Creates the state of many groups.
+    fn groups(
+        &self,
+        function: &ExternalFunction,
+        arguments: &[DataType],
+    ) -> Result<Box<dyn GroupsAccumulator>>;
+}
+
+/// The session extension through which the plans that a task decodes get their [`Runner`].
+#[derive(Debug)]
+pub struct TaskRunner(pub Arc<dyn Runner>);
+
+/// A user's function whose code is not SQL.
+#[derive(Clone)]
+pub struct ExternalFunction {
+    /// Differs from that of every other function in the plan, also from those that are built in.
+    pub name: String,
+    pub code: Arc<Code>,
+    pub description: Description,
+    pub overloads: Overloads,
+    signature: Signature,
+    /// `None` while planning, so that the optimizer cannot call the function with constants.
+    runner: Option<Arc<dyn Runner>>,
+}
+
+impl ExternalFunction {
+    /// Creates the function for the planner.
+    pub fn new(name: String, code: Code, description: Description) -> Result<Self> {
+        // DataFusion counts on evaluating an immutable function while it plans, to prune partitions.
+        let volatility = if description.is_deterministic { Volatility::Stable } else { Volatility::Volatile };
+        let (overloads, signature) =
+            (Overloads::of(&name, &description)?, Signature::user_defined(volatility));
+        Ok(Self { name, code: Arc::new(code), description, overloads, signature, runner: None })
+    }
+
+    /// Returns the user's function behind a scalar function, if it is one.
+    pub fn of_scalar(function: &ScalarUDF) -> Option<&Self> {
+        function.inner().downcast_ref()
+    }
+
+    /// Returns the user's function behind an aggregate function, if it is one.
+    pub fn of_aggregate(function: &AggregateUDF) -> Option<&Self> {
+        function.inner().downcast_ref()
+    }
+
+    /// Returns a scalar or table function for DataFusion.
+    pub fn into_udf(self) -> Arc<ScalarUDF> {
+        Arc::new(ScalarUDF::new_from_impl(self))
+    }
+
+    /// Returns an aggregate function for DataFusion.
+    pub fn into_udaf(self) -> Arc<AggregateUDF> {
+        Arc::new(AggregateUDF::new_from_impl(self))
+    }
+
+    /// Returns the element of the lists that are the state of an aggregate function without `merge`: the
+    /// arguments of one call.
+    pub fn kept_row(arguments: impl IntoIterator<Item = DataType>) -> FieldRef {
+        let field = |(at, data_type)| Field::new(format!("value{at}"), data_type, true);
+        let fields: Fields = arguments.into_iter().enumerate().map(field).collect();
+        Arc::new(Field::new_list_field(DataType::Struct(fields), true))
+    }
+
+    pub(crate) fn encode(&self, bytes: &mut Vec<u8>) -> Result<()> {
+        serde_json::to_writer(bytes, &(&self.name, &self.code, &self.description))
+            .map_err(|error| plan_datafusion_err!("cannot encode function `{}`: {error}", self.name))
+    }
+
+    pub(crate) fn decode(bytes: &[u8], runner: Option<Arc<dyn Runner>>) -> Result<Self> {
+        let (name, code, description) = serde_json::from_slice(bytes)
+            .map_err(|error| plan_datafusion_err!("cannot decode a user's function: {error}"))?;
+        Ok(Self { runner, ..Self::new(name, code, description)? })
+    }
+
+    fn runner(&self) -> Result<&dyn Runner> {
+        let name = &self.name;
+        self.runner.as_deref().ok_or_else(|| {
+            exec_datafusion_err!(
+                "function `{name}` runs only on workers, and this value is needed for planning"
+            )
+        })
+    }
+}
+
+impl ScalarUDFImpl for ExternalFunction {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    /// [`UserCalls`](super::UserCalls) adds the casts, with Flink's semantics.
+    fn coerce_types(&self, arguments: &[DataType]) -> Result<Vec<DataType>> {
+        Ok(arguments.to_vec())
+    }
+
+    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
+        Ok(self.overloads.choose(arguments)?.result.to_arrow())
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let (runner, rows) = (self.runner()?, call.number_rows);
+        let arguments =
+            call.args.into_iter().map(|value| value.into_array(rows)).collect::<Result<Vec<_>>>()?;
+        runner.call(self, &arguments, rows).map(ColumnarValue::Array)
+    }
+}
+
+impl AggregateUDFImpl for ExternalFunction {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn coerce_types(&self, arguments: &[DataType]) -> Result<Vec<DataType>> {
+        Ok(arguments.to_vec())
+    }
+
+    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
+        ScalarUDFImpl::return_type(self, arguments)
+    }
+
+    fn state_fields(&self, call: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
+        let state = match self.description.can_merge {
+            true => DataType::Binary,
+            false => DataType::List(Self::kept_row(types(call.input_fields))),
+        };
+        Ok(vec![Arc::new(Field::new(format_state_name(call.name, "state"), state, true))])
+    }
+
+    fn accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        self.runner()?.accumulator(self, &types(call.expr_fields), false)
+    }
+
+    fn create_sliding_accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
+        self.runner()?.accumulator(self, &types(call.expr_fields), true)
+    }
+
+    fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
+        true
+    }
+
+    fn create_groups_accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
+        self.runner()?.groups(self, &types(call.expr_fields))
+    }
+}
+
+fn types(fields: &[FieldRef]) -> Vec<DataType> {
+    fields.iter().map(|field| field.data_type().clone()).collect()
+}
+
+/// Leaves out the code, which may be a long pickle.
+impl fmt::Debug for ExternalFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl PartialEq for ExternalFunction {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name && self.code == other.code
+    }
+}
+
+impl Eq for ExternalFunction {}
+
+impl Hash for ExternalFunction {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.name.hash(state);
+    }
+}

@@ -1,0 +1,15 @@
+//! Users' functions in plans.
+//!
+//! A [`SqlFunction`] is replaced by its expression. An [`ExternalFunction`] stays in the plan, and on a
+//! worker a [`Runner`] calls its code. Both get their arguments cast to the types of one of their
+//! [`Overloads`].
+
+mod overloads;
+mod external;
+mod sql;
+mod calls;
+
+pub use calls::UserCalls;
+pub use external::{ExternalFunction, Runner, TaskRunner};
+pub use overloads::{Choice, Overloads};
+pub use sql::SqlFunction;

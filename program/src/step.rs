@@ -1,0 +1,132 @@
+//! The trait of one step of a program at run time, such as a `map` or a window.
+
+use std::any::TypeId;
+
+use anyhow::Result;
+use datafusion::error::DataFusionError;
+use thalweg_row::Row;
+use thalweg_subprocess::Progress;
+use thalweg_worker::{
+    program::{Position, Resources},
+    state::{Restored, Snapshot},
+};
+
+use crate::rows::{BadRow, Column, Origins, Rows};
+
+/// Creates one subtask's instance of a step. The step with state takes the resources.
+pub type StepFactory = Box<dyn Fn(&mut dyn FnMut() -> Resources) -> Box<dyn Step> + Send + Sync>;
+
+/// One step. It adds its output to `call`.
+pub trait Step: Send {
+    fn process(&mut self, rows: Rows, call: &mut Call<'_>) -> Result<()>;
+
+    /// Takes rows of the broadcast input.
+    fn broadcast(&mut self, _rows: Rows, _call: &mut Call<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Does a part of what the call's watermark and processing time have made due. Returns whether more is due.
+    fn advance(&mut self, _call: &mut Call<'_>) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Returns the processing time at which something will be due.
+    fn wake_at_ms(&self) -> Option<i64> {
+        None
+    }
+
+    /// Emits or writes all that is not part of the state. The end of the input does this too.
+    fn flush(&mut self, _call: &mut Call<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    fn snapshot(&mut self) -> Result<Snapshot> {
+        Ok(Snapshot::default())
+    }
+
+    fn restore(&mut self, _restored: Restored, _now_ms: i64) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// Identifies a side output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Tag {
+    pub name: &'static str,
+    pub row_type: TypeId,
+}
+
+/// What a step knows during one call, and what it has emitted.
+pub struct Call<'a> {
+    pub progress: &'a Progress,
+    /// The step's index in its operator.
+    pub step: u32,
+    pub clocks: Clocks,
+    /// The main output has no tag.
+    pub outputs: Vec<(Option<Tag>, Rows)>,
+    pub late_rows: u64,
+}
+
+/// The times of a call.
+#[derive(Debug, Clone, Copy)]
+pub struct Clocks {
+    pub watermark_ms: i64,
+    pub now_ms: i64,
+    pub is_batch: bool,
+    pub has_event_time: bool,
+}
+
+impl Clocks {
+    pub fn is_at_end(&self) -> bool {
+        self.watermark_ms == i64::MAX
+    }
+
+    /// Returns the time up to which processing-time timers are due. As in Flink, a batch job fires them at its end.
+    pub fn processing_due_ms(&self) -> i64 {
+        match (self.is_at_end(), self.is_batch) {
+            (true, _) => i64::MAX,
+            (false, true) => i64::MIN,
+            (false, false) => self.now_ms,
+        }
+    }
+}
+
+impl Call<'_> {
+    /// Notes that the user's code is about to get a row with this origin.
+    #[inline]
+    pub fn enter(&self, origin: u32) {
+        self.progress.set(Position { step: self.step, row: origin }.pack());
+    }
+
+    /// Notes that the step goes on without a particular row.
+    pub fn leave(&self) {
+        self.enter(Position::NO_ROW);
+    }
+
+    pub fn emit(&mut self, rows: Rows) {
+        self.outputs.push((None, rows));
+    }
+
+    /// Returns a column's values. If one does not fit its type, the error is at its row.
+    pub fn values<'c, T: Row>(&self, column: &'c mut Column, origins: &Origins) -> Result<&'c mut Vec<T>> {
+        column.values().map_err(|error| {
+            error.downcast_ref::<BadRow>().inspect(|bad| self.enter(origins.of(bad.row)));
+            final_error(format!("{error:#}"))
+        })
+    }
+
+    /// Like [`Self::values`], and takes them.
+    pub fn take<T: Row>(&self, mut column: Column, origins: &Origins) -> Result<Vec<T>> {
+        self.values(&mut column, origins).map(std::mem::take)
+    }
+}
+
+/// Returns an error that a restart would only repeat.
+pub fn final_error(message: impl Into<String>) -> anyhow::Error {
+    DataFusionError::Execution(message.into()).into()
+}
+
+/// Converts an error for the worker. One of the user's own code becomes `External`.
+pub fn engine_error(error: anyhow::Error) -> DataFusionError {
+    error.downcast().unwrap_or_else(|error| DataFusionError::External(error.into()))
+}

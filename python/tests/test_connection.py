@@ -1,0 +1,218 @@
+"""Statements, results, data frames, functions and jobs, embedded and on a cluster."""
+
+import itertools
+from collections.abc import Iterator
+from datetime import date, datetime, timezone
+from decimal import Decimal
+from pathlib import Path
+
+import pandas
+import polars
+import pyarrow
+import pytest
+from rig import TABLES, TICKS, TIMEOUT_S, eventually
+
+import thalweg
+from thalweg import AggregateFunction, Connection, call, col, count_all, udaf, udf, udtf
+
+
+def test_a_script_returns_its_last_rows(connection: Connection, tmp_path: Path) -> None:
+    result = connection.execute_sql(f"""
+        CREATE TABLE t (s STRING) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}', 'format' = 'csv');
+        INSERT INTO t VALUES ('a;'); SELECT 1;
+        SELECT s, ARRAY[s] AS l, MAP[s, ROW(s)] AS m FROM t -- the end
+    """)
+    assert result.schema.field("s").type == pyarrow.string()
+    assert list(result.collect()) == [{"s": "a;", "l": ["a;"], "m": [("a;", {"EXPR$0": "a;"})]}]
+    with pytest.raises(thalweg.ThalwegError, match="read or closed before"):
+        result.to_arrow()
+    assert connection.execute_sql("SHOW TABLES").to_pandas()["table name"].tolist() == ["t"]
+    assert connection.from_path("t").limit(0).to_polars().schema == {"s": polars.String}
+
+    connection.from_elements([["b"]], ["s"]).insert_into("t", overwrite=True).execute()
+    assert connection.from_path("t").to_arrow().to_pydict() == {"s": ["b"]}
+
+
+def test_errors_say_where_and_leave_the_session_usable(connection: Connection) -> None:
+    connection.execute_sql(TABLES)
+    with pytest.raises(thalweg.SqlError, match=r"(?s)line 2, column 10: column `nam`.*\^") as error:
+        connection.execute_sql("SHOW TABLES;\n  SELECT nam FROM customers")
+    assert error.value.code == "sql-unknown-column"
+    with pytest.raises(thalweg.JobError, match="zero"):
+        connection.sql_query("SELECT 1 / id FROM orders").to_arrow()
+    with pytest.raises(thalweg.JobError, match="zero"):
+        connection.execute_sql("INSERT INTO totals SELECT id, 1 / id FROM orders")
+    with pytest.raises(thalweg.ThalwegError, match="0{32}"):
+        connection.job("0" * 32).status()
+    assert connection.from_path("orders").to_arrow().num_rows == 20
+
+
+def test_connect_reports_what_is_wrong(address: str) -> None:
+    with pytest.raises(thalweg.ThalwegError, match=r"parallelism\.default"):
+        thalweg.connect(options={"parallelism.default": "many"})
+    with pytest.raises(thalweg.ThalwegError, match="token"):
+        thalweg.connect(address, token="wrong")
+    with pytest.raises(ValueError, match="line break"):
+        thalweg.connect(options={"pipeline.name": "a\nb=c"})
+
+
+def test_data_frames_come_back(connection: Connection) -> None:
+    moment = datetime(2026, 1, 2, 3, 4, 5, 678901)
+    table = pyarrow.table(
+        {
+            "i": [2**40, None],
+            "f": [0.1, float("inf")],
+            "it's": ["a'", None],
+            "b": [b"\x00", b""],
+            "t": [True, None],
+            "d": [Decimal("1.50"), Decimal("-100.01")],
+            "day": [date(2026, 1, 2), None],
+            "at": [moment, None],
+            "instant": [
+                moment.replace(tzinfo=timezone.utc),
+                moment.replace(tzinfo=timezone.utc, microsecond=0),
+            ],
+        }
+    )
+    assert connection.from_arrow(table).to_arrow().to_pylist() == table.to_pylist()
+    assert connection.from_arrow(table.slice(0, 0)).to_arrow().to_pydict() == table.slice(0, 0).to_pydict()
+
+    frame = pandas.DataFrame({"k": ["a", "b"], "c": pandas.Categorical(["x", "y"])})
+    assert connection.from_pandas(frame[1:]).to_pandas().to_dict("list") == {"k": ["b"], "c": ["y"]}
+    assert connection.from_pandas(frame.set_index("k")).to_pandas().columns.tolist() == ["k", "c"]
+    other = polars.DataFrame({"k": ["a", "b"], "n": [1, 2]})
+    connection.create_temporary_view("other", connection.from_polars(other))
+    assert connection.sql_query("SELECT * FROM other ORDER BY n").to_polars().equals(other)
+
+
+def test_a_cluster_reads_large_and_nested_frames_from_files(address: str, tmp_path: Path) -> None:
+    large, nested = {"n": range(1_000_000)}, {"l": [[1, 2]]}
+    with thalweg.connect(address) as connection:
+        for frame in (large, nested):
+            with pytest.raises(thalweg.ThalwegError, match="staging_dir"):
+                connection.from_arrow(frame)
+    with thalweg.connect(address, staging_dir=tmp_path) as connection:
+        assert connection.from_arrow(large).order_by("n").to_arrow().equals(pyarrow.table(large))
+        assert connection.from_arrow(nested).to_arrow().to_pydict() == nested
+
+
+def test_a_stream_is_an_iterator(connection: Connection) -> None:
+    connection.execute_sql(
+        "CREATE TABLE endless (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '50')"
+    )
+    endless = connection.from_path("endless")
+    with endless.select(count_all().alias("n")).execute() as counts:
+        rows = counts.collect()
+        first, before, after = itertools.islice(rows, 3)
+        assert (first["op"], before, after["op"]) == ("+I", {"op": "-U", "n": first["n"]}, "+U")
+        assert connection.sql_query("SELECT 1").to_arrow().num_rows == 1
+    assert counts.job and counts.job.status() == "CANCELED"
+
+    result = endless.execute()
+    for frame in result.iter_polars():
+        assert frame.columns == ["n"]
+        break
+    eventually(lambda: result.job and result.job.status() == "CANCELED")
+    assert sum(map(len, endless.limit(5).execute().iter_pandas())) == 5
+    with pytest.raises(thalweg.JobError, match="zero"):
+        endless.select(1 / (col("n") % 2)).to_arrow()
+
+
+def test_functions_work_in_sql_and_in_tables(connection: Connection) -> None:
+    @udf
+    def upper(text: str) -> str:
+        return f"<{text}>"
+
+    @udtf(result_type="ROW<word STRING>")
+    def words(text: str) -> Iterator[tuple[str]]:
+        yield from ((word,) for word in text.split())
+
+    @udaf(input_types=["STRING"], result_type="BIGINT")
+    class Letters(AggregateFunction):
+        def create_accumulator(self) -> list[int]:
+            return [0]
+
+        def accumulate(self, total: list[int], text: str) -> None:
+            total[0] += len(text)
+
+        def get_value(self, total: list[int]) -> int:
+            return total[0]
+
+    lines = connection.from_elements([["a bc"], [""]], ["line"])
+    split = lines.left_outer_join_lateral(call(words, col("line")), "w").select("w").order_by("w")
+    assert split.to_arrow().to_pydict() == {"w": [None, "a", "bc"]}
+    marked = lines.join_lateral(call(words, col("line"))).select(call(upper, col("word")).alias("w"))
+    assert marked.select(call(Letters, col("w")).alias("n")).to_arrow().to_pydict() == {"n": [7]}
+
+    one, two = (udf(input_types=["INT"], result_type="INT")(lambda x, n=n: x + n) for n in (1, 2))
+    both = lines.limit(1).select(call(one, 0).alias("a"), call(two, 0).alias("b"))
+    assert both.to_arrow().to_pylist() == [{"a": 1, "b": 2}]
+    connection.create_temporary_function("mark", upper)
+    assert connection.sql_query("SELECT mark('x') AS m").to_arrow().to_pydict() == {"m": ["<x>"]}
+
+
+def test_a_job_resumes_from_its_savepoint(connection: Connection, tmp_path: Path) -> None:
+    connection.execute_sql(f"""{TICKS}
+        SET 'execution.checkpointing.interval' = '100 ms';
+        SET 'execution.checkpointing.dir' = '{tmp_path}/checkpoints';
+        SET 'execution.checkpointing.savepoint-dir' = '{tmp_path}/default';
+        CREATE TABLE kept (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}/kept',
+          'format' = 'parquet')""")
+    ticks = connection.from_path("ticks")
+    inserts = ticks.insert_into("kept"), "INSERT INTO sink SELECT * FROM ticks;"
+
+    def files() -> int:
+        return len(list(tmp_path.glob("kept/part-*")))
+
+    job = connection.submit(*inserts)
+    eventually(files)
+    assert job.status() == "RUNNING" and job in connection.jobs()
+    with pytest.raises(TimeoutError):
+        job.wait(0.01)
+    assert f"{tmp_path}/default/" in job.trigger_savepoint()
+    savepoint = job.stop_with_savepoint(tmp_path / "other")
+    assert f"{tmp_path}/other/" in savepoint and job.status() == "FINISHED"
+
+    before = files()
+    resumed = connection.submit(*inserts, from_savepoint=savepoint)
+    eventually(lambda: files() > before)
+    connection.job(resumed.id).cancel()
+    resumed.cancel()
+    with pytest.raises(thalweg.JobError, match="cancelled"):
+        resumed.wait(TIMEOUT_S)
+    numbers = connection.from_path("kept").to_arrow()["n"].to_pylist()
+    assert len(numbers) == len(set(numbers)) > 0
+
+
+def test_schedules_run_inserts(cluster: Connection, tmp_path: Path) -> None:
+    cluster.execute_sql(f"""CREATE TABLE days (dt STRING, region STRING)
+        WITH ('connector' = 'filesystem', 'path' = '{tmp_path}', 'format' = 'json')""")
+    shout = udf(input_types=["STRING"], result_type="STRING")(lambda text: text.upper())
+    day = cluster.sql_query("SELECT '${scheduled.date}' AS dt, 'north' AS region")
+    insert = day.select("dt", call(shout, col("region"))).insert_into("days")
+    schedule = cluster.create_schedule("my-days", insert, cron="0 3 1 1 *", time_zone="UTC")
+    assert schedule in cluster.schedules()
+
+    schedule.trigger("2020-05-06 03:00").wait(TIMEOUT_S)
+    schedule.backfill(datetime(2021, 1, 1), datetime(2021, 6, 1, tzinfo=timezone.utc))
+    eventually(lambda: [run["status"] for run in schedule.runs()] == ["FINISHED"] * 2)
+    found = cluster.from_path("days").order_by("dt").to_arrow().to_pydict()
+    assert found == {"dt": ["2020-05-06", "2021-01-01"], "region": ["NORTH"] * 2}
+
+    schedule.pause()
+    assert schedule.details()["schedule"]["paused"]
+    schedule.resume()
+    failing = "INSERT INTO days SELECT CAST(CAST(@n AS INT) AS STRING), 'x';"
+    cluster.create_schedule("my-days", failing, cron="0 3 1 1 *", **{"parameter.n": 1})
+    with pytest.raises(thalweg.JobError, match="(?s)FAILED.*many"):
+        schedule.trigger(parameters={"n": "many"}).wait(TIMEOUT_S)
+    schedule.drop()
+    with pytest.raises(thalweg.ThalwegError, match="my-days"):
+        cluster.schedule("my-days").details()
+
+
+def test_schedules_need_a_cluster(embedded: Connection) -> None:
+    with pytest.raises(thalweg.ThalwegError, match="cluster"):
+        embedded.schedules()
+    with pytest.raises(thalweg.ThalwegError, match="cluster"):
+        embedded.schedule("s").trigger()

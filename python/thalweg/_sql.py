@@ -1,0 +1,105 @@
+"""Pieces of SQL text, and the quoting of names and strings.
+
+A query that another one reads becomes a step of a single `WITH` clause. So a chain of operations does not
+nest, however long it is. The Rust crate in `program/table` writes the same SQL.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+
+from thalweg.functions import UserFunction
+
+# Text, or the id of a step.
+Part = str | int
+
+_step_ids = itertools.count()
+
+
+@dataclass(frozen=True)
+class Sql:
+    """SQL text, with the steps that it reads and the Python functions that it calls."""
+
+    parts: tuple[Part, ...] = ()
+    # A step's id is larger than those of the steps that it reads.
+    steps: Mapping[int, tuple[Part, ...]] = field(default_factory=dict)
+    # By their names in SQL.
+    functions: Mapping[str, UserFunction] = field(default_factory=dict)
+
+    def as_step(self) -> Sql:
+        """Makes this query a step, and returns the step's name."""
+        step = next(_step_ids)
+        return replace(self, parts=(step,), steps={**self.steps, step: self.parts})
+
+    def may_read(self, column: str) -> bool:
+        """Returns false only if this text certainly does not read the column."""
+        escaped = column.replace("`", "``")
+        return any(isinstance(part, int) or escaped in part for part in self.parts)
+
+    def __str__(self) -> str:
+        everything = itertools.chain(self.parts, *self.steps.values())
+        texts = "\n".join(part for part in everything if isinstance(part, str))
+        prefix = "step$"
+        while prefix in texts:
+            prefix += "$"
+        names = {step: f"{prefix}{number}" for number, step in enumerate(sorted(self.steps), 1)}
+
+        def text(parts: tuple[Part, ...]) -> str:
+            return "".join(names[part] if isinstance(part, int) else part for part in parts)
+
+        steps = ",\n  ".join(f"{name} AS ({text(self.steps[step])})" for step, name in names.items())
+        return (f"WITH {steps}\n" if steps else "") + text(self.parts)
+
+
+def sql(*pieces: Sql | str) -> Sql:
+    """Concatenates pieces."""
+    parts: list[Part] = []
+    steps: dict[int, tuple[Part, ...]] = {}
+    functions: dict[str, UserFunction] = {}
+    for piece in pieces:
+        if isinstance(piece, str):
+            parts.append(piece)
+        else:
+            parts += piece.parts
+            steps.update(piece.steps)
+            functions.update(piece.functions)
+    return Sql(tuple(parts), steps, functions)
+
+
+def join(pieces: Iterable[Sql | str], separator: str = ", ") -> Sql:
+    """Joins pieces with a separator."""
+    return sql(*[each for piece in pieces for each in (separator, piece)][1:])
+
+
+def identifier(name: str) -> str:
+    """Quotes a name."""
+    return "`" + name.replace("`", "``") + "`"
+
+
+def identifiers(names: Iterable[str]) -> str:
+    """Quotes names, as a list in parentheses."""
+    return "(" + ", ".join(map(identifier, names)) + ")"
+
+
+def string(text: str) -> str:
+    """Quotes a string."""
+    return "'" + text.replace("'", "''") + "'"
+
+
+def path(text: str) -> str:
+    """Quotes each part of `catalog.database.name`. A part that contains a dot is written in backticks."""
+    parts = re.findall(r"\.(?:`((?:[^`]|``)*)`(?=\.|\Z)|([^.]*))", "." + text)
+    return ".".join(identifier(quoted.replace("``", "`") or plain) for quoted, plain in parts)
+
+
+def closed(text: str) -> str:
+    """Ends the last line of users' SQL if that may be a comment, so that more can follow."""
+    return text + "\n" if "--" in text.rpartition("\n")[2] else text
+
+
+def option(value: object) -> str:
+    """Returns the text of an option's value."""
+    return str(value).lower() if isinstance(value, bool) else str(value)

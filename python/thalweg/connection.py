@@ -1,0 +1,298 @@
+"""A SQL session, with the embedded engine or the cluster that runs its jobs."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+import sys
+import tempfile
+import uuid
+import weakref
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent import futures
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from thalweg import _frames
+from thalweg._process import Process, Response
+from thalweg._sql import Sql, closed, identifier, join, option, path, sql, string
+from thalweg.expressions import _list
+from thalweg.functions import AggregateFunction, UserFunction
+from thalweg.jobs import Directory, Job, Result
+from thalweg.schedules import Schedule
+from thalweg.table import Insert, Table, _Stage
+
+if TYPE_CHECKING:
+    import pandas
+    import polars
+
+# How long Ctrl-C waits for a statement that is being submitted, in order to cancel its job.
+_SUBMISSION_TIMEOUT_S = 3
+_RECOVERY_PATH = "execution.state-recovery.path"
+
+
+def connect(
+    address: str | None = None,
+    *,
+    target: str | None = None,
+    token: str | None = None,
+    options: Mapping[str, object] | None = None,
+    staging_dir: Directory | None = None,
+) -> Connection:
+    """Starts an embedded engine, or connects to a cluster. The configuration file applies as in the shell.
+
+    Args:
+        address: The JobManagers, as `host:port,...`, or the id of a YARN application.
+        target: The kind of cluster, as for `-t`, such as `kubernetes-session`.
+        token: The access token, if it is not in `THALWEG_TOKEN` or the configuration.
+        options: Options of the session and, when embedded, of the engine.
+        staging_dir: Where data frames are written for the engine to read. These files are not deleted.
+    """
+    given = {key: option(value) for key, value in (options or {}).items()}
+    arguments = [f"--keep={key}" for key in given]
+    if address is not None:
+        arguments.append(
+            f"--{'yarnapplicationId' if address.startswith('application_') else 'jobmanager'}={address}"
+        )
+    if target is not None:
+        arguments.append(f"--target={target}")
+    is_embedded = address is None and target is None
+    if is_embedded:
+        given.setdefault("python.executable", sys.executable)
+    for key, value in given.items():
+        if "\n" in key + value or "=" in key or value != value.strip():
+            raise ValueError(
+                f"option `{key}` has a line break or outer spaces, which `connect` cannot pass on"
+            )
+    # Other users can read a command line, and options may be secret.
+    lines = [os.environ.get("THALWEG_OPTIONS", ""), *(f"{key}={value}" for key, value in given.items())]
+    environment = {**os.environ, "THALWEG_OPTIONS": "\n".join(lines)}
+    if token is not None:
+        environment["THALWEG_TOKEN"] = token
+    return Connection(Process(arguments, environment), is_embedded, staging_dir)
+
+
+class Connection:
+    """A SQL session: its tables, functions and options. `connect` makes one.
+
+    It is closed at the end of a `with` block, when nothing refers to it, or when the interpreter ends.
+    """
+
+    def __init__(self, process: Process, is_embedded: bool, staging_dir: Directory | None) -> None:
+        self._process = process
+        self._functions: set[str] = set()
+        scratch = tempfile.mkdtemp(prefix="thalweg-frames-") if is_embedded and staging_dir is None else None
+        folder = scratch or staging_dir
+        self._staging_dir = None if folder is None else Path(folder).absolute()
+        self._close = weakref.finalize(self, _close, process, scratch)
+
+    def close(self) -> None:
+        """Ends the session. That cancels an embedded engine's jobs, but not the inserts on a cluster."""
+        self._close()
+
+    def __enter__(self) -> Connection:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def execute_sql(self, script: str | Insert) -> Result:
+        """Runs statements in order, waits for each insert, and returns the rows of the last statement.
+
+        Ctrl-C cancels the job that is running.
+        """
+        result = Result(None)
+        for statement in self._split(self._text(script)):
+            for _ in result:
+                pass
+            result = self._finish(self._start(statement))
+        return result
+
+    def submit(self, *statements: str | Insert, from_savepoint: Directory | None = None) -> Job:
+        """Starts one or more inserts as a single job, and returns it at once."""
+        inserts = [insert for statement in statements for insert in self._split(self._text(statement))]
+        if not inserts:
+            raise ValueError("there is no statement to submit")
+        body = "".join(f"{insert}\n;\n" for insert in inserts)
+        with contextlib.ExitStack() as reset:
+            if from_savepoint is not None:
+                self.set(_RECOVERY_PATH, _location(from_savepoint))
+                reset.callback(self._process.call, "execute", sql=f"RESET {string(_RECOVERY_PATH)}")
+            started = self._start(
+                inserts[0] if len(inserts) == 1 else f"EXECUTE STATEMENT SET BEGIN\n{body}END"
+            )
+        if started.value is None or started.value["is_query"]:
+            _cancel_started(self._process, started)
+            raise ValueError("`submit` is for inserts: use `execute_sql` for other statements")
+        return Job(self, started.value["job"])
+
+    def set(self, key: str, value: object) -> None:
+        """Sets an option of the session."""
+        self._start(f"SET {string(key)} = {string(option(value))}")
+
+    def from_path(self, table: str) -> Table:
+        """Reads a table or view, given as `name`, `database.name` or `catalog.database.name`."""
+        return Table(self, sql(path(table)))
+
+    def from_file(self, location: str | os.PathLike[str]) -> Table:
+        """Reads a file, a directory or a pattern, and detects the format and the columns."""
+        return Table(self, sql(string(_location(location))), _Stage.RELATION)
+
+    def sql_query(self, query: str) -> Table:
+        """Takes a query as SQL. Never build the text from untrusted input."""
+        return Table(self, sql(closed(query.rstrip("; \t\r\n"))), _Stage.TEXT, _items=None)
+
+    def from_elements(self, rows: Iterable[Sequence[object]], names: Sequence[str]) -> Table:
+        """Makes a table of a few rows of literals."""
+        values = sql("VALUES ", join(sql("(", _list(row), ")") for row in rows))
+        return Table(self, values.as_step()).alias(*names)
+
+    def from_arrow(self, rows: object) -> Table:
+        """Makes a table of a copy of anything that `pyarrow.table` accepts."""
+        import pyarrow
+        import pyarrow.parquet
+
+        table = pyarrow.table(rows)
+        if self._staging_dir is None:
+            return self.sql_query(_frames.as_values(table))
+        file = self._staging_dir / f"frame-{uuid.uuid4().hex}.parquet"
+        pyarrow.parquet.write_table(table, file)
+        return self.from_file(file)
+
+    def from_pandas(self, frame: pandas.DataFrame) -> Table:
+        """Makes a table of a copy of the columns, and of the levels of the index that have a name."""
+        import pyarrow
+
+        named = [level for level in frame.index.names if level is not None and level not in frame.columns]
+        columns = frame.reset_index(named) if named else frame
+        return self.from_arrow(pyarrow.Table.from_pandas(columns, preserve_index=False))
+
+    def from_polars(self, frame: polars.DataFrame) -> Table:
+        """Makes a table of a copy of the rows."""
+        return self.from_arrow(frame.to_arrow())
+
+    def create_temporary_view(self, name: str, table: Table) -> None:
+        """Gives a table a name that SQL can use."""
+        self._start(f"CREATE TEMPORARY VIEW {path(name)} AS\n{self._prepared(table._query())}")
+
+    def create_temporary_function(self, name: str, function: UserFunction | type[AggregateFunction]) -> None:
+        """Gives a Python function a name that SQL can use."""
+        if not isinstance(function, UserFunction):
+            raise TypeError("expected a function that is decorated with `udf`, `udtf` or `udaf`")
+        self._start(function.create_statement(path(name)))
+
+    def job(self, job_id: str) -> Job:
+        """Returns the job with this id."""
+        if not re.fullmatch("[0-9a-f]{32}", job_id):
+            raise ValueError(f"`{job_id}` is not the id of a job, which has 32 hexadecimal digits")
+        return Job(self, job_id)
+
+    def jobs(self) -> list[Job]:
+        """Returns all jobs that the engine or the cluster knows, newest first."""
+        return [Job(self, row["job id"]) for row in self.execute_sql("SHOW JOBS").collect()]
+
+    def create_schedule(self, name: str, *statements: str | Insert, **settings: object) -> Schedule:
+        """Creates or replaces a schedule of the cluster, with a copy of the tables that it uses.
+
+        The settings are those of `CREATE SCHEDULE`, with `_` for `-`, such as `cron` and `retry_delay`. A
+        list repeats its setting.
+        """
+        pairs = [
+            f"{string(key.replace('_', '-'))} = {string(option(each))}"
+            for key, value in settings.items()
+            for each in (value if isinstance(value, list) else [value])
+        ]
+        functions = sql(*(each._table._query() for each in statements if isinstance(each, Insert))).functions
+        script = [function.create_statement(name) for name, function in functions.items()]
+        script += [str(statement).rstrip("; \t\r\n") for statement in statements]
+        body = "".join(f"{statement}\n;\n" for statement in script)
+        self._start(
+            f"CREATE OR REPLACE SCHEDULE {identifier(name)} WITH ({', '.join(pairs)}) AS BEGIN\n{body}END"
+        )
+        return Schedule(self, name)
+
+    def schedule(self, name: str) -> Schedule:
+        """Returns the cluster's schedule of this name."""
+        return Schedule(self, name)
+
+    def schedules(self) -> list[Schedule]:
+        """Returns the cluster's schedules."""
+        return [Schedule(self, row["schedule name"]) for row in self.execute_sql("SHOW SCHEDULES").collect()]
+
+    def _text(self, statement: str | Insert) -> str:
+        if isinstance(statement, str):
+            return statement
+        if not isinstance(statement, Insert):
+            raise TypeError(f"expected SQL or the result of `insert_into`, not `{type(statement).__name__}`")
+        return statement._start + self._prepared(statement._table._query())
+
+    def _prepared(self, query: Sql) -> str:
+        """Registers the Python functions of a query, and returns its text."""
+        for name, function in query.functions.items():
+            if name not in self._functions:
+                self._start(function.create_statement(name))
+                self._functions.add(name)
+        return str(query)
+
+    def _explain(self, statement: str) -> str:
+        return str(next(self.execute_sql(f"EXPLAIN\n{statement}").collect())["result"])
+
+    def _split(self, script: str) -> list[str]:
+        """Each statement keeps its position, so that an error has the script's line and column."""
+        return [
+            "\n" * (each["position"]["line"] - 1) + " " * (each["position"]["column"] - 1) + each["sql"]
+            for each in self._process.call("split", sql=script).value
+        ]
+
+    def _start(self, statement: str) -> Response:
+        process = self._process
+        started = process.send("execute", sql=statement)
+        try:
+            return started.result()
+        except KeyboardInterrupt:
+
+            def cancel(done: futures.Future[Response]) -> None:
+                if not done.exception():
+                    cancelled.append(_cancel_started(process, done.result()))
+
+            cancelled: list[futures.Future[Response] | None] = []
+            futures.wait([started], _SUBMISSION_TIMEOUT_S)
+            started.add_done_callback(cancel)
+            futures.wait(filter(None, cancelled), _SUBMISSION_TIMEOUT_S)
+            raise
+
+    def _finish(self, started: Response) -> Result:
+        if started.value is None:
+            return Result(None, started.rows)
+        job = Job(self, started.value["job"])
+        if started.value["is_query"]:
+            return Result(job)
+        with job._cancelled_on_interrupt():
+            job.wait()
+        return Result(None)
+
+    def _rest(self, method: str, route: str, body: object) -> Any:
+        return self._process.call("rest", method=method, path=route, body=body).value
+
+
+def _cancel_started(process: Process, started: Response) -> futures.Future[Response] | None:
+    return None if started.value is None else process.send("cancel", job=started.value["job"])
+
+
+def _location(location: Directory) -> str:
+    """The engine does not follow this process's changes of the working directory."""
+    text = os.fspath(location)
+    # An empty path must not make a job start without its state.
+    if not text:
+        raise ValueError("the path is empty")
+    return text if "://" in text or text.startswith("file:") else os.path.abspath(text)
+
+
+def _close(process: Process, scratch: str | None) -> None:
+    try:
+        process.close()
+    finally:
+        if scratch and not process.is_inherited:
+            shutil.rmtree(scratch, ignore_errors=True)

@@ -1,0 +1,106 @@
+//! Optimizes the plans of a batch job and makes them physical, with the operators of a program in their places.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use async_trait::async_trait;
+use datafusion::{
+    catalog::Session,
+    common::{
+        Result,
+        tree_node::{Transformed, TransformedResult as _},
+    },
+    execution::SessionState,
+    logical_expr::{LogicalPlan, UserDefinedLogicalNode, physical_planning_context::PhysicalPlanningContext},
+    physical_plan::ExecutionPlan,
+    physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner},
+};
+use thalweg_graph::VertexOutput;
+use thalweg_plan::{
+    exec::InsertedRowsVertex,
+    hinted::HintPlanner,
+    program::{ProgramExec, ProgramNode, ProgramSpec},
+    versions,
+};
+
+use super::{fragmenter::Fragmenter, read_fields};
+use crate::{bind::BoundOperator, window};
+
+/// Plans the roots of one batch job.
+#[derive(Clone, Default)]
+pub(super) struct BatchPlanner {
+    /// The operators that one plan reads, with their optimized inputs.
+    inlined: BTreeMap<u32, ProgramNode>,
+    /// The operators that several plans read. Each has its own vertex, so that the user's code runs once.
+    vertices: BTreeMap<u32, InsertedRowsVertex>,
+}
+
+impl BatchPlanner {
+    /// Plans an operator. The operators that it reads must have been added.
+    pub async fn add_operator(
+        &mut self,
+        operator: &BoundOperator,
+        state: &SessionState,
+        fragmenter: &mut Fragmenter,
+    ) -> Result<()> {
+        let inputs = operator.inputs.iter().map(|plan| self.optimized(plan, state)).collect::<Result<_>>()?;
+        let (id, node) = (operator.node.definition.id, ProgramNode { inputs, ..operator.node.clone() });
+        if operator.uses == 1 {
+            self.inlined.insert(id, node);
+            return Ok(());
+        }
+        let vertex =
+            fragmenter.add_root(&self.physical(&node.into_plan(), state).await?, VertexOutput::Edges)?;
+        self.vertices.insert(id, InsertedRowsVertex { sink: vertex, subtasks: fragmenter.subtasks(vertex) });
+        Ok(())
+    }
+
+    /// Plans a root.
+    pub async fn plan(&self, plan: &LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
+        self.physical(&self.optimized(plan, state)?, state).await
+    }
+
+    fn optimized(&self, plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+        let plan = versions::lower(window::lower(plan.clone(), state)?, state)?;
+        let plan = read_fields::push_into_scans(state.optimize(&plan)?)?;
+        if self.inlined.is_empty() {
+            return Ok(plan);
+        }
+        let inlined = plan.transform_up_with_subqueries(|plan| {
+            let node = ProgramNode::of(&plan).and_then(|node| self.inlined.get(&node.definition.id));
+            Ok(node.map_or(Transformed::no(plan), |node| Transformed::yes(node.clone().into_plan())))
+        });
+        inlined.data()
+    }
+
+    async fn physical(&self, plan: &LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
+        let operators = Arc::new(OperatorPlanner(self.vertices.clone()));
+        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(HintPlanner), operators]);
+        planner.create_physical_plan(plan, state).await
+    }
+}
+
+struct OperatorPlanner(BTreeMap<u32, InsertedRowsVertex>);
+
+#[async_trait]
+impl ExtensionPlanner for OperatorPlanner {
+    async fn plan_extension(
+        &self,
+        _: &dyn PhysicalPlanner,
+        node: &dyn UserDefinedLogicalNode,
+        _: &[&LogicalPlan],
+        inputs: &[Arc<dyn ExecutionPlan>],
+        _: &dyn Session,
+        _: &PhysicalPlanningContext,
+    ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+        let Some(ProgramNode { definition, schema, .. }) = node.as_any().downcast_ref() else {
+            return Ok(None);
+        };
+        let schema = Arc::clone(schema.inner());
+        if let Some(vertex) = self.0.get(&definition.id) {
+            return Ok(Some(vertex.scan(schema)));
+        }
+        let has_event_time = definition.input().is_some_and(|input| input.time.is_some());
+        let spec = ProgramSpec { definition: definition.as_ref().clone(), is_batch: true, has_event_time };
+        Ok(Some(Arc::new(ProgramExec::try_new(Arc::new(spec), inputs.to_vec(), schema)?)))
+    }
+}
