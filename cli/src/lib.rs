@@ -1,4 +1,5 @@
 //! Runs Flink SQL from a Rust program, in the same process or on a cluster. Start with [`Client`].
+//! For the DataStream API, start with [`stream::Env`].
 //!
 //! ```no_run
 //! # async fn example() -> anyhow::Result<()> {
@@ -95,3 +96,11 @@ struct GettingStarted;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/programs/table-api.md")]
 struct TableApi;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/programs/README.md")]
+#[doc = include_str!("../../docs/programs/datastream.md")]
+#[doc = include_str!("../../docs/programs/state.md")]
+#[doc = include_str!("../../docs/programs/testing.md")]
+#[doc = include_str!("../../docs/programs/from-flink.md")]
+struct Programs;
