@@ -105,7 +105,7 @@ fn opens_set(words: &[String]) -> bool {
 }
 
 /// Returns the leading words in upper case, skipping comments and commas. It reads enough of them to
-/// recognize a statement set after `EXPLAIN` and its details.
+/// recognize a statement set after `EXPLAIN` and its details, or the path of `EXPLAIN UPGRADE`.
 fn first_words(text: &str) -> Vec<String> {
     const WORDS_MAX: usize = 8;
     let mut words = Vec::new();
@@ -116,6 +116,8 @@ fn first_words(text: &str) -> Vec<String> {
             rest = comment.split_once('\n').map_or("", |(_, after)| after);
         } else if let Some(comment) = rest.strip_prefix("/*") {
             rest = comment.split_once("*/").map_or("", |(_, after)| after);
+        } else if rest.starts_with('\'') && words == ["EXPLAIN", "UPGRADE"] {
+            rest = rest[1..].split_once('\'').map_or("", |(_, after)| after);
         } else {
             let length =
                 rest.bytes().take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_').count();
@@ -301,6 +303,8 @@ mod tests {
             texts(&format!("{set};\n{old}; {explained};SELECT 3;")),
             [set, old, explained, "SELECT 3"]
         );
+        let upgrade = format!("EXPLAIN UPGRADE '/it''s;' FOR {set}");
+        assert_eq!(texts(&format!("{upgrade}; SELECT 3")), [&upgrade, "SELECT 3"]);
     }
 
     #[test]
