@@ -11,6 +11,7 @@
 
 mod alerts;
 mod benchmark;
+mod faults;
 mod functions;
 mod joins;
 mod orders;
@@ -30,6 +31,7 @@ type Build = fn(&Env) -> Result<()>;
 const EXAMPLES: &[(&str, Build)] = &[
     ("alerts", alerts::build),
     ("benchmark", benchmark::build),
+    ("faults", faults::build),
     ("functions", functions::build),
     ("joins", joins::build),
     ("orders", orders::build),

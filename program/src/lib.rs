@@ -4,6 +4,8 @@
 //! and `script` writes those as the tables of a SQL script, which is planned and run like any other. On a worker,
 //! [`Program`] builds the same graph again, and an `executor` runs the `steps` of one operator.
 
+#![forbid(unsafe_code)]
+
 // The derive macro names the public crate.
 extern crate self as thalweg;
 #[doc(hidden)]

@@ -149,7 +149,8 @@ fn runs_by_rest_and_on_a_schedule(totals: &Totals, caller: &Caller, artifact: &s
     let run = |arguments| {
         caller.ask(Method::POST, &format!("{artifact}/run"), Some(&json!({ "programArgs": arguments })))
     };
-    assert!(run("--input in").unwrap_err().contains("needs the parameter `output`"));
+    let refusal = run("--input in").unwrap_err();
+    assert!(refusal.contains("needs the parameter `output`"), "{refusal}");
     run("--input in output=by-rest").unwrap();
     totals.wait_for("by-rest", &["a,1", "b,10"]);
 
@@ -204,4 +205,31 @@ fn the_functions_of_an_uploaded_program_run_in_child_processes() {
     let ran = capture(site.command_of(&executable, &["run", "-m", &site.address()]).output().unwrap());
     assert_eq!(ran.code, 0, "{}", ran.stderr);
     worker.wait_for_output("+I[noitseuq]");
+}
+
+#[test]
+fn code_that_goes_wrong_gives_one_error_and_leaves_the_worker_running() {
+    let Totals { site, folder } = Totals::new();
+    let executable = folder.path().join("faults");
+    fs::rename(folder.path().join("totals"), &executable).unwrap();
+    site.configure("security.user-code.enabled: true");
+    let [_job_manager, worker] = ["jobmanager", "worker"].map(|name| site.start_server(name, &[name]));
+    let run = |fault: &str, limit: &str| {
+        let (address, fault) = (site.address(), format!("-Pfault={fault}"));
+        let arguments = ["run", "-m", &address, "-p", "1", "-Drestart-strategy.type=none", &fault, limit];
+        capture(site.command_of(&executable, &arguments).output().unwrap())
+    };
+    for (fault, limit, reason) in [
+        ("panic", "-Duser-code.timeout=1min", "this is wrong"),
+        ("loop", "-Duser-code.timeout=2s", "`user-code.timeout`"),
+        ("leak", "-Duser-code.memory.size=400mb", "`user-code.memory.size`"),
+    ] {
+        let Captured { code, stderr, .. } = run(fault, limit);
+        let parts = [reason, "`faulty`", "faults.rs:", "(3)"];
+        assert!(code == 1 && parts.iter().all(|part| stderr.contains(part)), "{fault}: {stderr}");
+    }
+    let printed = run("print", "-Duser-code.timeout=1min");
+    assert_eq!(printed.code, 0, "{}", printed.stderr);
+    worker.wait_for_output("+I[3]");
+    assert!(worker.output().contains("line 0 of") && !worker.output().contains("line 199999 of"));
 }

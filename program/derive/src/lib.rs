@@ -1,5 +1,7 @@
 //! `#[derive(Row)]`. The generated code only lists the fields; `thalweg-row` does the work.
 
+#![forbid(unsafe_code)]
+
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::{

@@ -2,6 +2,8 @@
 //!
 //! [`Row`] is the trait of everything that a stream carries or a state holds. Structs derive it.
 
+#![forbid(unsafe_code)]
+
 mod row;
 mod time;
 #[doc(hidden)]

@@ -145,11 +145,11 @@ fn streams_and_tables_convert_into_each_other_with_their_time() {
             "SUM(amount)",
             "TRUE",
         ))?;
-        env.sql::<Windowed<String, i64>>(sums.to_table().filter(col("value").is_greater(5_000)))
+        env.sql::<Windowed<String, i64>>(sums.to_table().filter(col("value").is_greater(3_000)))
     };
     assert_like_sql(
         through_sql,
-        &format!("{} HAVING 2 * SUM(amount) > 5000", by_windows(TUMBLE, "2 * SUM(amount)", "TRUE")),
+        &format!("{} HAVING 2 * SUM(amount) > 3000", by_windows(TUMBLE, "2 * SUM(amount)", "TRUE")),
     );
 }
 
