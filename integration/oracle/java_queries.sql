@@ -25,7 +25,7 @@ FROM t;
 
 SELECT Tomorrow(d), Tomorrow(TIME '23:30:01'), Tomorrow(CAST(ts AS TIMESTAMP(9))),
     Tomorrow(CAST(ts AS TIMESTAMP_LTZ(9))), SqlTimes(d), SqlTimes(TIME '01:02:03'), SqlTimes(ts), Bridged(d),
-    ts + Doubled(INTERVAL '-1.5' SECOND)
+    ts + Doubled(INTERVAL '-1.5' SECOND), d + NextMonth(13)
 FROM t;
 
 SELECT Nested(ARRAY[n, 2]), Nested(ARRAY[k]), Nested(MAP[k, n, 'z', 1]), Swap(ROW(n, s)) FROM t;

@@ -87,9 +87,10 @@ class Answers(Case):
                 "table.local-time-zone": "UTC",
                 "env.java.home": home,
             }
-            for sql, theirs, ours in zip(statements, expected, thalweg.run(BINARY, options, statements)):
+            answers = thalweg.run(BINARY, options, statements)
+            for sql, theirs, ours in zip(statements, expected, answers, strict=True):
                 with self.subTest(mode=mode, sql=sql):
-                    self.assertIsNone(theirs.error)
+                    self.assertEqual((theirs.error, bool(theirs.rows)), (None, thalweg.is_query(sql)))
                     self.assert_rows(ours, *theirs.lines())
 
     def test_the_closest_overload_is_called_where_flink_calls_the_first(self) -> None:
@@ -115,6 +116,19 @@ class Answers(Case):
         script = create("Pairs", "Tables"), create("Greet", "Scalars")
         query = "SELECT Greet(f0), f1 FROM (VALUES ('a')) AS t (k), LATERAL TABLE(Pairs(k))"
         self.assert_rows(last_answer(*script, query, options={"pipeline.jars": jars}), "?! a 1")
+
+    def test_merge_and_retract_are_called_and_their_output_is_logged(self) -> None:
+        for mode, query, expected in [
+            ("BATCH", "SELECT WeightedMean(n, 1) FROM numbers", "merging"),
+            ("STREAMING", "SELECT WeightedMean(c, 1) FROM (SELECT COUNT(*) AS c FROM numbers)", "retracting"),
+        ]:
+            numbers = NUMBERS.replace("'5'", "'30000'")
+            script = f"{numbers}; {create('WeightedMean', 'Aggregates')}; {query}"
+            options = [f"-Dexecution.runtime-mode={mode}", "-Dparallelism.default=2", "--log-level=info"]
+            ended = subprocess.run(
+                [BINARY, "sql", *options, "-e", script], capture_output=True, text=True, check=True
+            )
+            self.assertIn(f"printed: {expected}", ended.stderr)
 
     def test_close_is_called(self) -> None:
         for fault in "none", "throw":
@@ -176,6 +190,7 @@ class Faults(Case):
             "Internal": "`org.apache.flink.table.data.RowData`, which is not supported",
             "Inferring": "overrides `getTypeInference`",
             "Async": "`org.apache.flink.table.functions.AsyncScalarFunction` is not supported",
+            "Finishing": "overrides `finish`",
             "Cached": "getCachedFile",
         }.items():
             with self.subTest(name):
@@ -293,4 +308,5 @@ class Cluster(Case):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    # Flink runs until this process ends.
+    unittest.main(warnings="ignore")

@@ -9,7 +9,7 @@ use std::{
 
 use tempfile::NamedTempFile;
 use thalweg_graph::{
-    FailureKind, Options,
+    Options,
     options::{JAVA_HOME, JAVA_OPTIONS, USER_CODE_MEMORY},
 };
 use thalweg_subprocess::{Child, Limits};
@@ -34,8 +34,10 @@ pub struct Jvm {
 }
 
 impl Jvm {
-    pub fn start(function: &str, options: &Options) -> Result<Self, Error> {
-        let mut host_jar = tempfile::Builder::new().prefix("thalweg-host-").suffix(".jar").tempfile()?;
+    pub fn start(function: &str, options: &Options, tmp_dir: &Path) -> Result<Self, Error> {
+        std::fs::create_dir_all(tmp_dir)?;
+        let mut host_jar =
+            tempfile::Builder::new().prefix("thalweg-host-").suffix(".jar").tempfile_in(tmp_dir)?;
         host_jar.write_all(HOST_JAR)?;
         let (java, limits) = (executable(options)?, Limits::of(options)?);
         let heap_mb = (limits.memory_bytes >> 20) * HEAP_PERCENT / 100;
@@ -71,7 +73,8 @@ impl Jvm {
                 let (heap_mb, option) = (self.heap_mb, USER_CODE_MEMORY.name);
                 let message =
                     format!("{message}, with a heap of {heap_mb} MB; look for a leak, or raise `{option}`");
-                Error { kind: FailureKind::ResourceExhausted, message, row }
+                // Every worker has the same limit, so this gets no more restarts than an exception.
+                Error::thrown(message, row)
             }
             _ => Error::thrown(message, row),
         })

@@ -31,10 +31,12 @@ public class Aggregates {
         }
 
         public void retract(Sums sums, Long value, Integer weight) {
+            System.out.println("retracting");
             accumulate(sums, value, weight == null ? null : -weight);
         }
 
         public void merge(Sums sums, Iterable<Sums> others) {
+            System.out.println("merging");
             for (Sums other : others) {
                 sums.sum += other.sum;
                 sums.weight += other.weight;

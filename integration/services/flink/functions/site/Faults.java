@@ -137,6 +137,15 @@ public class Faults {
         }
     }
 
+    public static class Finishing extends TableFunction<Integer> {
+        public void eval(int value) {}
+
+        @Override
+        public void finish() {
+            collect(1);
+        }
+    }
+
     public static class Cached extends ScalarFunction {
         @Override
         public void open(FunctionContext context) {

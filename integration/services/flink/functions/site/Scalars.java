@@ -125,6 +125,13 @@ public class Scalars {
         }
     }
 
+    public static class NextMonth extends ScalarFunction {
+        @DataTypeHint("INTERVAL MONTH")
+        public Period eval(@ArgumentHint(name = "months", type = @DataTypeHint("INT")) Object months) {
+            return Period.ofMonths((Integer) months + 1);
+        }
+    }
+
     public static class Bridged extends ScalarFunction {
         @DataTypeHint(value = "TIMESTAMP_LTZ(3)", bridgedTo = Long.class)
         public Long eval(@DataTypeHint(value = "DATE", bridgedTo = Integer.class) Integer day) {
