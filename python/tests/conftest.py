@@ -72,7 +72,9 @@ def embedded() -> Iterator[thalweg.Connection]:
 
 @pytest.fixture
 def cluster(address: str) -> Iterator[thalweg.Connection]:
-    with thalweg.connect(address, options={"python.executable": sys.executable}) as connection:
+    with thalweg.connect(
+        address, options={"python.executable": sys.executable, "parallelism.default": 2}
+    ) as connection:
         yield connection
 
 

@@ -12,6 +12,7 @@ TABLES = (ROOT / "integration/sql/table_api.sql").read_text()
 TICKS = """
     CREATE TABLE ticks (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '200',
       'fields.n.kind' = 'sequence', 'fields.n.start' = '0', 'fields.n.end' = '999999999');
+    CREATE TABLE endless (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '50');
     CREATE TABLE sink (n BIGINT) WITH ('connector' = 'blackhole');
     SET 'execution.runtime-mode' = 'streaming';
 """

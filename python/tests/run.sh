@@ -10,7 +10,7 @@ trap 'rm -rf "$scratch"' EXIT
 
 wheel=$("$here/../wheel.sh" "$1" "$2" "$scratch" host)
 python3 -m venv "$scratch/env"
-"$scratch/env/bin/pip" install --quiet --disable-pip-version-check --no-compile \
+"$scratch/env/bin/pip" install --quiet --disable-pip-version-check \
   --constraint "$here/requirements.txt" "${wheel}[pandas,polars]" pytest
 cd "$scratch"
 env -u THALWEG_BINARY -u PYTHONPATH PYTHONPYCACHEPREFIX="$scratch/pycache" \

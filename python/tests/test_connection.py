@@ -157,7 +157,7 @@ def test_a_job_resumes_from_its_savepoint(connection: Connection, tmp_path: Path
         SET 'execution.checkpointing.dir' = '{tmp_path}/checkpoints';
         SET 'execution.checkpointing.savepoint-dir' = '{tmp_path}/default';
         CREATE TABLE kept (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}/kept',
-          'format' = 'parquet')""")
+          'format' = 'parquet', 'sink.rolling-policy.rollover-interval' = '100 ms')""")
     ticks = connection.from_path("ticks")
     inserts = ticks.insert_into("kept"), "INSERT INTO sink SELECT * FROM ticks;"
 
@@ -197,10 +197,10 @@ def test_schedules_run_inserts(cluster: Connection, tmp_path: Path) -> None:
     schedule.backfill(datetime(2021, 1, 1), datetime(2021, 6, 1, tzinfo=timezone.utc))
     eventually(lambda: [run["status"] for run in schedule.runs()] == ["FINISHED"] * 2)
     found = cluster.from_path("days").order_by("dt").to_arrow().to_pydict()
-    assert found == {"dt": ["2020-05-06", "2021-01-01"], "region": ["NORTH"] * 2}
+    assert found == {"dt": ["2020-01-01", "2021-01-01"], "region": ["NORTH"] * 2}
 
     schedule.pause()
-    assert schedule.details()["schedule"]["paused"]
+    assert schedule.details()["paused"]
     schedule.resume()
     failing = "INSERT INTO days SELECT CAST(CAST(@n AS INT) AS STRING), 'x';"
     cluster.create_schedule("my-days", failing, cron="0 3 1 1 *", **{"parameter.n": 1})

@@ -60,7 +60,7 @@ def test_a_killed_interpreter_leaves_no_engine_or_function(
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     code = """
 same = thalweg.udf(input_types=["BIGINT"], result_type="BIGINT")(lambda n: n)
-rows = c.from_path("ticks").select(thalweg.call(same, thalweg.col("n"))).execute().collect()
+rows = c.from_path("endless").select(thalweg.call(same, thalweg.col("n"))).execute().collect()
 next(rows)
 if os.fork():
     print("forked", flush=True)
@@ -91,7 +91,9 @@ print(table.to_arrow().num_rows)
         assert line(process) == "1"
 
 
-@pytest.mark.parametrize("statement", ["SELECT * FROM ticks", "INSERT INTO sink SELECT * FROM ticks"])
+@pytest.mark.parametrize(
+    "statement", ["SELECT * FROM ticks", "SELECT * FROM endless", "INSERT INTO sink SELECT * FROM ticks"]
+)
 @pytest.mark.parametrize("on_cluster", [False, True])
 def test_ctrl_c_cancels_the_job_and_keeps_the_session(statement: str, on_cluster: bool, address: str) -> None:
     code = f"""
@@ -145,7 +147,7 @@ def test_a_dropped_connection_ends_its_engine() -> None:
 
 def test_a_dead_or_closed_engine_is_an_error(embedded: thalweg.Connection) -> None:
     embedded.execute_sql(TICKS)
-    rows = embedded.from_path("ticks").execute()
+    rows = embedded.from_path("endless").execute()
     embedded._process._child.kill()
     for read in (rows.to_arrow, embedded.jobs):
         with pytest.raises(thalweg.ThalwegError, match="killed by signal 9"):

@@ -82,7 +82,7 @@ def columns(_: Connection, orders: Table, __: Table) -> Cases:
     )
     yield (
         some.rename_columns(id_.alias("x")).rename_columns(col("x").alias("y")),
-        "SELECT id AS y, customer, amount FROM orders",
+        "SELECT x AS y, customer, amount FROM (SELECT id AS x, customer, amount FROM orders) AS t",
     )
     yield (
         some.add_or_replace_columns((id_ + 1).alias("id"), lit("x").alias("new")),

@@ -8,14 +8,17 @@ a message in two.
 import contextlib
 import itertools
 import json
+import math
 import os
 import queue
 import shutil
 import socket
 import subprocess
 import threading
+import time
 import weakref
 from collections.abc import Mapping, Sequence
+from concurrent import futures
 from concurrent.futures import Future
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -24,6 +27,7 @@ from thalweg.errors import JobError, SqlError, ThalwegError
 
 # The child takes up to 3 s to cancel its jobs.
 EXIT_TIMEOUT_S = 10
+_WAKE_INTERVAL_S = 0.1
 
 
 class Response(NamedTuple):
@@ -38,6 +42,15 @@ def binary() -> str:
     if not shutil.which(path):
         raise ThalwegError(f"`{path}` is not a program: install a wheel of `thalweg`, or set THALWEG_BINARY")
     return path
+
+
+def wait(response: Future[Response], timeout_s: float = math.inf) -> Response:
+    """Waits for a response. It wakes up often, because a signal that another thread gets does not wake it."""
+    deadline = time.monotonic() + timeout_s
+    while not futures.wait([response], min(_WAKE_INTERVAL_S, timeout_s)).done:
+        if time.monotonic() >= deadline:
+            raise TimeoutError(f"the job has not ended within {timeout_s} s")
+    return response.result()
 
 
 class Process:
@@ -62,7 +75,7 @@ class Process:
         for work in (self._write, self._read):
             threading.Thread(target=work, name="thalweg", daemon=True).start()
         try:
-            opened.result()
+            wait(opened)
         except BaseException:
             self._child.kill()
             self.close()
@@ -75,7 +88,7 @@ class Process:
 
     def call(self, op: str, **fields: object) -> Response:
         """Sends a request and waits for its response."""
-        return self.send(op, **fields).result()
+        return wait(self.send(op, **fields))
 
     def send(self, op: str, **fields: object) -> Future[Response]:
         """Sends a request. It takes no lock, so a finalizer may call it."""

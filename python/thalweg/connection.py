@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from thalweg import _frames
-from thalweg._process import Process, Response
+from thalweg._process import Process, Response, wait
 from thalweg._sql import Sql, closed, identifier, join, option, path, sql, string
 from thalweg.expressions import _list
 from thalweg.functions import AggregateFunction, UserFunction
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 # How long Ctrl-C waits for a statement that is being submitted, in order to cancel its job.
 _SUBMISSION_TIMEOUT_S = 3
+# A streaming job takes a slot for each core, and statements should run beside it.
+_EMBEDDED_JOBS = 4
 _RECOVERY_PATH = "execution.state-recovery.path"
 
 
@@ -61,6 +63,7 @@ def connect(
     is_embedded = address is None and target is None
     if is_embedded:
         given.setdefault("python.executable", sys.executable)
+        given.setdefault("taskmanager.numberOfTaskSlots", str(_EMBEDDED_JOBS * (os.cpu_count() or 1)))
     for key, value in given.items():
         if "\n" in key + value or "=" in key or value != value.strip():
             raise ValueError(
@@ -250,7 +253,7 @@ class Connection:
         process = self._process
         started = process.send("execute", sql=statement)
         try:
-            return started.result()
+            return wait(started)
         except KeyboardInterrupt:
 
             def cancel(done: futures.Future[Response]) -> None:

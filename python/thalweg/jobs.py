@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import weakref
 from collections.abc import Iterator
-from concurrent import futures
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from thalweg import _frames
-from thalweg._process import Response
+from thalweg._process import Response, wait
 from thalweg.errors import ThalwegError
 
 if TYPE_CHECKING:
@@ -40,10 +40,9 @@ class Job:
 
         Raises `JobError` if the job has failed or was cancelled.
         """
-        ended = self._connection._process.send("wait", job=self.id)
-        if not futures.wait([ended], timeout_s).done:
-            raise TimeoutError(f"job {self.id} has not ended within {timeout_s} s")
-        ended.result()
+        wait(
+            self._connection._process.send("wait", job=self.id), math.inf if timeout_s is None else timeout_s
+        )
 
     def cancel(self) -> None:
         """Cancels the job unless it has ended, and waits until it has."""

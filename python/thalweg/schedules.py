@@ -38,7 +38,7 @@ class Schedule:
         return list(self._ask("GET", "/runs")["runs"])
 
     def trigger(self, at: Time | None = None, parameters: Mapping[str, object] | None = None) -> Run:
-        """Starts a run, for a scheduled time or for now."""
+        """Starts a run at once, for the newest scheduled time up to `at` or now."""
         values = {name: option(value) for name, value in (parameters or {}).items()}
         return Run(self, self._start("/trigger", {"time": _time(at), "parameters": values})["run"])
 

@@ -60,7 +60,7 @@ impl Embedded {
             bind: None,
             data_port: 0,
             // The session may raise its parallelism later.
-            slots: threads.max(cores()),
+            slots: threads.max(cores()).max(options.get(&options::TASK_SLOTS)?),
             memory_bytes: memory_bytes(options)?,
             ..WorkerConfig::from_options(&without_peers(options), HOST)?
         };

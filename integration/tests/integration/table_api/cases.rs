@@ -71,7 +71,7 @@ pub fn columns() -> Vec<Case> {
         ),
         case(
             some.rename_columns([col("id").alias("x")]).rename_columns([col("x").alias("y")]),
-            "SELECT id AS y, customer, amount FROM orders",
+            "SELECT x AS y, customer, amount FROM (SELECT id AS x, customer, amount FROM orders) AS t",
         ),
         case(
             some.add_or_replace_columns([(col("id") + 1).alias("id"), lit("x").alias("new")]),
