@@ -13,10 +13,8 @@ pub fn build(env: &Env) -> Result<()> {
             _ if number != 3 => {}
             "loop" => while black_box(true) {},
             // Bounded, in case the program runs without a limit.
-            "leak" => (0..2_000).for_each(|_| {
-                black_box(vec![1_u8; 1 << 20].leak());
-                std::thread::sleep(std::time::Duration::from_millis(1));
-            }),
+            "leak" => (0..2_000).for_each(|_| _ = black_box(vec![1_u8; 1 << 20].leak())),
+            #[expect(clippy::print_stdout, reason = "this is the fault")]
             "print" => (0..200_000).for_each(|line| println!("line {line} of much output")),
             _ => panic!("this is wrong"),
         }

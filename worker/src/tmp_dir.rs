@@ -1,32 +1,16 @@
 //! The worker's private directories for spilled data and shuffle files, one in each configured temporary
 //! directory.
-//!
-//! Each contains a file that stays locked until the worker exits or crashes. A starting worker removes the
-//! directories whose lock is free.
 
-use std::{
-    fs::{self, File, TryLockError},
-    io,
-    path::{Path, PathBuf},
-};
+use std::{io, path::PathBuf};
+
+use thalweg_connector_core::locked_dir::LockedDir;
 
 const PREFIX: &str = "thalweg-worker-";
-const LOCK: &str = "lock";
-/// How many names to try. A name may be in use, or another starting worker may mistake the new directory for
-/// an abandoned one.
-const TRIES: usize = 8;
 
 /// The worker's temporary directories, removed on drop.
 #[derive(Debug)]
 pub struct TmpDirs {
     dirs: Vec<LockedDir>,
-}
-
-#[derive(Debug)]
-struct LockedDir {
-    path: PathBuf,
-    /// Kept open to hold the lock.
-    _lock: File,
 }
 
 /// A failure to create a temporary directory.
@@ -46,8 +30,7 @@ impl TmpDirs {
         let dirs = parents
             .iter()
             .map(|parent| {
-                remove_leftovers(parent);
-                LockedDir::create(parent).map_err(|source| Error { path: parent.clone(), source })
+                LockedDir::create(parent, PREFIX).map_err(|source| Error { path: parent.clone(), source })
             })
             .collect::<Result<_, _>>()?;
         Ok(Self { dirs })
@@ -59,58 +42,10 @@ impl TmpDirs {
     }
 }
 
-impl LockedDir {
-    fn create(parent: &Path) -> io::Result<Self> {
-        fs::create_dir_all(parent)?;
-        for number in 0..TRIES {
-            let path = parent.join(format!("{PREFIX}{}-{number}", std::process::id()));
-            match fs::create_dir(&path) {
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => continue,
-                result => result?,
-            }
-            let lock = File::create(path.join(LOCK))?;
-            if lock.try_lock().is_ok() {
-                return Ok(Self { path, _lock: lock });
-            }
-        }
-        Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("{TRIES} names were taken")))
-    }
-}
-
-impl Drop for LockedDir {
-    fn drop(&mut self) {
-        if let Err(error) = fs::remove_dir_all(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "cannot remove a temporary folder");
-        }
-    }
-}
-
-fn remove_leftovers(parent: &Path) {
-    let Ok(entries) = fs::read_dir(parent) else { return };
-    for entry in entries.flatten() {
-        let is_ours = entry.file_name().to_str().is_some_and(|name| name.starts_with(PREFIX));
-        if is_ours && is_abandoned(&entry.path()) {
-            match fs::remove_dir_all(entry.path()) {
-                Ok(()) => tracing::info!(path = %entry.path().display(), "removed a dead worker's directory"),
-                Err(error) => {
-                    tracing::warn!(path = %entry.path().display(), %error, "cannot remove a dead worker's directory");
-                }
-            }
-        }
-    }
-}
-
-/// Returns whether the directory's lock is free. A directory without a lock file is still being created by
-/// another worker.
-fn is_abandoned(dir: &Path) -> bool {
-    match File::open(dir.join(LOCK)) {
-        Ok(lock) => !matches!(lock.try_lock(), Err(TryLockError::WouldBlock | TryLockError::Error(_))),
-        Err(_) => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -118,7 +53,7 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         let dead = parent.path().join("thalweg-worker-1-0");
         fs::create_dir(&dead).unwrap();
-        fs::write(dead.join(LOCK), "").unwrap();
+        fs::write(dead.join("lock"), "").unwrap();
         fs::write(dead.join("shuffle"), "old").unwrap();
 
         let parents = [parent.path().to_owned()];

@@ -68,6 +68,7 @@ impl Worker {
     ) -> Result<Worker, Error> {
         panic::note_locations();
         let tmp_dirs = TmpDirs::create(&config.tmp_dirs)?;
+        connectors.user_code().set_tmp_dir(tmp_dirs.paths().swap_remove(0));
         let compute = ComputeRuntime::start(config.slots)
             .map_err(|source| Error::Threads { slots: config.slots, source })?;
         let base = connectors.runtime_env();

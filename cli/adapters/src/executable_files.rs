@@ -175,7 +175,7 @@ impl ExecutableFolder for ExecutableFiles {
 
     async fn script(&self, executable: &Executable, options: Options) -> Result<String, Failure> {
         let (url, digest) = (executable.url.clone(), executable.digest.to_string());
-        let copy = self.connectors.user_code().fetch(&url).await;
+        let copy = self.connectors.user_code().fetch_executable(&url).await;
         let copy = copy.map_err(|error| failure("read an executable", &self.folder, &error))?;
         if copy.digest != digest {
             let text = format!("`{url}` has changed since its upload: remove it and upload it again");

@@ -15,6 +15,7 @@ pub mod options;
 pub mod keyring;
 pub mod storage;
 pub mod checkpoint_storage;
+pub mod locked_dir;
 pub mod user_code;
 pub mod source;
 pub mod lookup;

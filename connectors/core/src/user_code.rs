@@ -4,27 +4,39 @@ use std::{
     collections::HashMap,
     fmt::Write as _,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{
+        Arc, Mutex, PoisonError, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
-use futures::TryStreamExt as _;
-use object_store::{ObjectStoreExt as _, path::Path};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::{GetResultPayload, ObjectStoreExt as _, path::Path};
 use ring::digest::{Context, SHA256};
 use tempfile::TempDir;
 use thalweg_graph::options::USER_CODE_ENABLED;
-use tokio::{fs::File, io::AsyncWriteExt as _};
+use tokio::{
+    fs::File,
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+};
 
 use crate::{
     error::{Error, Result},
+    locked_dir::LockedDir,
     storage::{FileStatus, Location, registry::FileSystems},
 };
+
+const CHUNK_BYTES: usize = 1 << 20;
+/// How long the copy of an executable is kept after its last use, at least.
+const EXECUTABLE_RETENTION: Duration = Duration::from_secs(60);
 
 /// A process's access to users' code.
 #[derive(Debug)]
 pub struct UserCode {
     is_enabled: bool,
     file_systems: Arc<FileSystems>,
-    tmp_dir: PathBuf,
+    tmp_dir: Mutex<PathBuf>,
     /// The copies in use, by the URL and the version of their file. Tasks wait for each other's download.
     copies: Mutex<HashMap<(String, FileStatus), Download>>,
 }
@@ -42,11 +54,23 @@ pub struct LocalCopy {
     pub digest: String,
     /// Also has room for what is made from the file, such as an unpacked archive.
     pub folder: TempDir,
+    _parent: LockedDir,
+    is_retained: AtomicBool,
 }
 
 impl UserCode {
     pub(crate) fn new(is_enabled: bool, file_systems: Arc<FileSystems>, tmp_dir: PathBuf) -> Self {
-        Self { is_enabled, file_systems, tmp_dir, copies: Mutex::default() }
+        Self { is_enabled, file_systems, tmp_dir: Mutex::new(tmp_dir), copies: Mutex::default() }
+    }
+
+    /// Returns the directory for the files that user code needs.
+    pub fn tmp_dir(&self) -> PathBuf {
+        self.tmp_dir.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Sets that directory to a worker's own, which is removed even if the worker is killed.
+    pub fn set_tmp_dir(&self, dir: PathBuf) {
+        *self.tmp_dir.lock().unwrap_or_else(PoisonError::into_inner) = dir;
     }
 
     /// Fails unless this process may start users' code. `what` names it, as in "function `f`".
@@ -85,20 +109,50 @@ impl UserCode {
         Ok(copy)
     }
 
+    /// Like [`Self::fetch`], for a file so large that the next statement or a restart should not copy it again.
+    pub async fn fetch_executable(&self, url: &str) -> Result<Arc<LocalCopy>> {
+        let copy = self.fetch(url).await?;
+        if !copy.is_retained.swap(true, Relaxed) {
+            let retained = Arc::clone(&copy);
+            tokio::spawn(async move {
+                loop {
+                    let was_unused = Arc::strong_count(&retained) == 1;
+                    tokio::time::sleep(EXECUTABLE_RETENTION).await;
+                    if was_unused && Arc::strong_count(&retained) == 1 {
+                        break;
+                    }
+                }
+            });
+        }
+        Ok(copy)
+    }
+
     async fn download(&self, location: &Location, name: &str) -> Result<LocalCopy> {
-        let unwritten = |error| Error::from_io("write to", &self.tmp_dir.display().to_string(), error);
+        let tmp_dir = self.tmp_dir();
+        let unwritten = |error| Error::from_io("write to", &tmp_dir.display().to_string(), error);
         let unread = |error| Error::from_store("read", &location.url(), error);
-        tokio::fs::create_dir_all(&self.tmp_dir).await.map_err(unwritten)?;
-        let folder = tempfile::Builder::new().prefix("thalweg-code-").tempdir_in(&self.tmp_dir);
-        let folder = folder.map_err(unwritten)?;
+        let parent = LockedDir::create(&tmp_dir, "thalweg-code-").map_err(unwritten)?;
+        let folder = tempfile::tempdir_in(&parent.path).map_err(unwritten)?;
         let path = folder.path().join(name);
         let opened = File::options().write(true).create_new(true).mode(0o700).open(&path).await;
         let (mut file, mut hash) = (opened.map_err(unwritten)?, Context::new(&SHA256));
         let source = Path::parse(&location.path).map_err(|error| unread(error.into()))?;
-        let mut chunks =
-            location.file_system.object_store().get(&source).await.map_err(unread)?.into_stream();
-        let mut writer = tokio::io::BufWriter::with_capacity(1 << 20, &mut file);
-        while let Some(chunk) = chunks.try_next().await.map_err(unread)? {
+        let mut chunks = match location.file_system.object_store().get(&source).await.map_err(unread)?.payload
+        {
+            GetResultPayload::Stream(chunks) => chunks.map_err(unread).boxed(),
+            // The store's own stream hands over between threads for every 8 KB.
+            GetResultPayload::File(source, _) => {
+                stream::try_unfold(File::from_std(source), |mut source| async {
+                    let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+                    let read = source.read_buf(&mut chunk).await;
+                    let length = read.map_err(|error| Error::from_io("read", &location.url(), error))?;
+                    Ok((length > 0).then(|| (chunk.into(), source)))
+                })
+                .boxed()
+            }
+        };
+        let mut writer = tokio::io::BufWriter::with_capacity(CHUNK_BYTES, &mut file);
+        while let Some(chunk) = chunks.try_next().await? {
             hash.update(&chunk);
             writer.write_all(&chunk).await.map_err(unwritten)?;
         }
@@ -107,6 +161,6 @@ impl UserCode {
             let _ = write!(text, "{byte:02x}");
             text
         });
-        Ok(LocalCopy { path, digest, folder })
+        Ok(LocalCopy { path, digest, folder, _parent: parent, is_retained: AtomicBool::new(false) })
     }
 }

@@ -50,7 +50,7 @@ impl Runtime for Rust {
             return Ok(Box::new(Program { source, executable: None }));
         };
         let (url, digest) = resource.rsplit_once('#').unwrap_or((resource, ""));
-        let copy = source.user_code.fetch(url).await?;
+        let copy = source.user_code.fetch_executable(url).await?;
         if copy.digest != digest {
             return Err(Error::invalid(format!(
                 "`{url}` has changed since it was submitted: submit the program again"

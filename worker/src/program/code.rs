@@ -43,7 +43,7 @@ impl ProgramCode {
             });
         };
         let copy = user_code
-            .fetch(&executable.url)
+            .fetch_executable(&executable.url)
             .await
             .map_err(|error| DataFusionError::External(error.into()))?;
         if copy.digest != executable.digest {
