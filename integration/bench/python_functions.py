@@ -3,15 +3,20 @@
 Each figure is the CPU time of a whole process with its children, including their start.
 """
 
+import ctypes
+import os
 import sys
 import tempfile
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from engines import Engines, parser
-from measure import run, typical
+from measure import Cost, run, typical
 from report import Goal, print_table, record
 
 RATIO_MAX = 2.0
+PR_SET_CHILD_SUBREAPER = 36
 
 INPUT = """
 COPY (SELECT (i % 18000) / 100.0 - 90 AS lat, (i * 7 % 36000) / 100.0 - 180 AS lon,
@@ -67,7 +72,18 @@ CASES = [
 ]
 
 
+def with_orphans(cost: Cost) -> Cost:
+    """Adds the time of the children that ended with their parent, and so are not part of its own."""
+    with suppress(ChildProcessError):
+        while True:
+            used = os.wait3(0)[2]
+            cost = replace(cost, cpu_s=cost.cpu_s + used.ru_utime + used.ru_stime)
+    return cost
+
+
 def main() -> None:
+    if ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0):
+        raise SystemExit("cannot become the parent of orphaned processes")
     arguments = parser(__doc__, rounds=3)
     arguments.add_argument("--rows", type=int, default=10_000_000)
     given = arguments.parse_args()
@@ -86,7 +102,7 @@ def main() -> None:
                 folder=folder, file=file, columns=columns, threads=given.threads, total=total
             )
             rounds = [
-                (engines.thalweg(query, *options), run([sys.executable, "-B", "-"], script))
+                (with_orphans(engines.thalweg(query, *options)), run([sys.executable, "-B", "-"], script))
                 for _ in range(given.rounds)
             ]
             ours, alone = (typical(costs) for costs in zip(*rounds, strict=True))
