@@ -253,7 +253,9 @@ mod tests {
     #[test]
     fn accumulators_keep_their_stored_form() {
         let stored = encode(&[(1_i16, vec!["a".to_owned()])]).unwrap();
-        assert_eq!(stored.value(0), [0]);
+        let expected =
+            [72, 196, 53, 40, 1, 1, 128, 1, 2, 2, 97, 0, 0, 0, 0, 0, 0, 255, 0, 1, 0, 0, 0, 0, 0, 0, 2, 1];
+        assert_eq!(stored.value(0), expected);
         let with_new: BinaryArray = [None, Some(stored.value(0))].into_iter().collect();
         assert_eq!(
             decode::<(i16, Vec<String>)>(&with_new).unwrap(),

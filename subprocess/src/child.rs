@@ -127,7 +127,8 @@ pub struct Child {
     output_ended: mpsc::Receiver<()>,
     /// Disconnecting lets the thread end that has started the process.
     _keep_thread: mpsc::Sender<()>,
-    _progress_file: NamedTempFile,
+    /// Removed once the child has answered, and so has opened it. A parent that is killed then leaves no file.
+    progress_file: Option<NamedTempFile>,
     status: Option<ExitStatus>,
     checked: Instant,
 }
@@ -170,7 +171,7 @@ impl Child {
             last_lines,
             output_ended,
             _keep_thread: keep_thread,
-            _progress_file: progress_file,
+            progress_file: Some(progress_file),
             status: None,
             checked: Instant::now(),
         })
@@ -182,6 +183,7 @@ impl Child {
         let mut call = Call { child: self, progress: None, moved: Instant::now(), exceeded: None };
         let response = frame::write(&mut call, request).and_then(|()| frame::read(&mut call));
         let exceeded = call.exceeded;
+        self.progress_file.take();
         response.map_err(|error| {
             let status = self.kill();
             let fault = match (exceeded, status) {

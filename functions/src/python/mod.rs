@@ -71,7 +71,10 @@ impl Runtime for Python {
                 name.rsplit('/').next().unwrap_or(name).to_owned(),
             ));
         }
-        let host = tempfile::Builder::new().prefix("thalweg-python-").tempdir()?;
+        let tmp_dir = source.user_code.tmp_dir();
+        fs::create_dir_all(&tmp_dir)?;
+        let host =
+            tempfile::Builder::new().prefix("thalweg-python-").tempdir_in(std::path::absolute(tmp_dir)?)?;
         fs::create_dir(host.path().join("thalweg"))?;
         HOST_FILES.iter().try_for_each(|(name, text)| fs::write(host.path().join(name), text))?;
         Ok(Box::new(Interpreter { source, host, path, archives, _files: files }))

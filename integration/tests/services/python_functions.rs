@@ -211,6 +211,9 @@ fn the_example_runs() {
     let executable = format!("-Dpython.executable={}", python().display());
     let mut command = binary().command();
     command.args(["sql", "-o", "csv", "-f", "words.sql", &executable]);
+    let tmp = tempfile::tempdir().unwrap();
+    command.env("TMPDIR", tmp.path());
     let output = succeed(command.current_dir(checkout::root().join("examples/functions")));
     assert_eq!(output, "author,short,longest\nAL,1,patterns\nAT,1,machines\n");
+    assert_eq!(fs::read_dir(&tmp).unwrap().count(), 0, "temporary files are left");
 }

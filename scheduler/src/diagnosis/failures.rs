@@ -70,6 +70,10 @@ fn remedy(job: JobId, failure: &Failure) -> String {
         FailureKind::WorkerLost | FailureKind::FetchFailed { .. } => {
             "The worker's own log says why it ended or lost its connection."
         }
+        // The exceptions, crashes and timeouts of user code have this kind too.
+        FailureKind::Panic if !failure.message.contains("the task panicked") => {
+            "Correct the function or the program that the message names, or its input."
+        }
         FailureKind::Panic | FailureKind::Internal => {
             return format!("This is a bug in Thalweg: report it with the output of `thalweg logs {job}`.");
         }

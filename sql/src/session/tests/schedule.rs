@@ -109,10 +109,11 @@ async fn a_schedule_takes_the_functions_along_that_it_calls() {
     let mut session = session_after(
         "CREATE DATABASE d; CREATE FUNCTION d.one() RETURNS INT RETURN 1; CREATE FUNCTION unused() RETURNS INT RETURN 0;
          CREATE FUNCTION d.two() RETURNS INT RETURN one() + 1; CREATE TEMPORARY SYSTEM FUNCTION id(x INT) RETURNS INT RETURN x;
-         CREATE TABLE t (a INT, b AS d.two()) WITH ('connector' = 'filesystem', 'path' = '/t');",
+         CREATE TABLE t (a INT, b AS d.two()) WITH ('connector' = 'filesystem', 'path' = '/t');
+         CREATE TABLE u (a INT) WITH ('connector' = 'filesystem', 'path' = '/u');",
     )
     .await;
-    let create = created(&mut session, &format!("{HEAD} INSERT INTO t SELECT ID (b) FROM t")).await;
+    let create = created(&mut session, &format!("{HEAD} INSERT INTO u SELECT ID (b) FROM t")).await;
     let preamble = session.preamble(&create.body, &[]).script;
     assert!(!preamble.contains("unused"), "{preamble}");
     session_after(&format!("{preamble}{}", create.body.text)).await;
