@@ -52,6 +52,13 @@ pub struct Command {
     pub change: Change,
 }
 
+impl Command {
+    /// Returns whether a build without user functions cannot read the command.
+    pub fn has_functions(&self) -> bool {
+        self.change.edits.iter().any(|edit| edit.key.function)
+    }
+}
+
 /// Why a command was rejected. The state is unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
@@ -108,6 +115,12 @@ impl Catalogs {
     /// Returns whether no command was ever applied, so that a build without catalogs can hold the state.
     pub fn is_unused(&self) -> bool {
         self.version == 0
+    }
+
+    /// Returns whether a build without user functions cannot read the state.
+    pub fn has_functions(&self) -> bool {
+        let current = self.current.values().flat_map(|contents| &contents.objects);
+        current.chain(self.superseded.iter().map(|old| &old.object)).any(|object| object.key.function)
     }
 
     /// Returns the newest version of each catalog, by name.

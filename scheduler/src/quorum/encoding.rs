@@ -6,7 +6,8 @@
 //! Only values that hold container records get version 2. A build that knows no containers then refuses them
 //! instead of silently dropping the records, and can still share a quorum that uses none. Version 3 does the
 //! same for lasting catalogs, and for schedules that wait, notify or are rerun. Version 4 is for
-//! requests about schedules that have an idempotency key or name the revisions that they are based on.
+//! requests about schedules that have an idempotency key or name the revisions that they are based on. Version 5
+//! is for catalogs with functions.
 
 use openraft::EntryPayload;
 use serde::{Serialize, de::DeserializeOwned};
@@ -14,7 +15,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{command::Command, state::State, types::Entry};
 
 /// The highest format version that this build reads.
-const VERSION: u8 = 4;
+const VERSION: u8 = 5;
 /// Bytes of the version and the checksum.
 const HEADER: usize = 5;
 
@@ -25,6 +26,7 @@ pub(super) enum Format {
     Containers = 2,
     Extended = 3,
     Requests = 4,
+    Functions = 5,
 }
 
 impl Format {
@@ -41,6 +43,7 @@ impl Format {
             Command::Schedule(command) if command.needs_format_4() => Self::Requests,
             Command::Schedule(command) if command.is_extended() => Self::Extended,
             Command::StartRun { script, .. } if script.skipped > 0 => Self::Extended,
+            Command::Catalog(command) if command.has_functions() => Self::Functions,
             Command::Catalog(_) => Self::Extended,
             Command::Fleet { .. } => Self::Containers,
             _ => Self::Plain,
@@ -48,6 +51,9 @@ impl Format {
     }
 
     pub(super) fn of_state(state: &State) -> Self {
+        if state.catalogs().has_functions() {
+            return Self::Functions;
+        }
         if state.schedules().needs_format_4() {
             return Self::Requests;
         }

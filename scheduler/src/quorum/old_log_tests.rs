@@ -3,6 +3,7 @@
 
 mod version_3;
 mod version_4;
+mod version_5;
 
 use std::sync::Arc;
 

@@ -32,8 +32,8 @@ use tokio::{
 
 use super::admission::admit;
 
-/// The format that this build writes, and the highest that it reads.
-const FORMAT: u32 = 1;
+/// The highest format that this build reads. Only a catalog with functions needs more than format 1.
+const FORMAT: u32 = 2;
 const FILE: &str = "catalog.json";
 /// The next version while it is written.
 const NEXT_FILE: &str = "catalog.json.next";
@@ -180,7 +180,8 @@ fn write(folder: &Path, catalog: Contents) -> io::Result<()> {
     if let Ok(before) = fs::metadata(&current) {
         file.set_permissions(before.permissions())?;
     }
-    file.write_all(&serde_json::to_vec_pretty(&Stored { format: FORMAT, catalog })?)?;
+    let format = if catalog.objects.iter().any(|object| object.key.function) { FORMAT } else { 1 };
+    file.write_all(&serde_json::to_vec_pretty(&Stored { format, catalog })?)?;
     file.sync_all()?;
     fs::rename(next, current)?;
     File::open(folder)?.sync_all()
