@@ -38,6 +38,7 @@ hadoop-sites     | services | 15 | services 2 hadoop_sites::      | hadoop java8
 zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $harness deploy/mesos
 kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
 postgres         | services |  1 | services 2 postgres::          | postgres openssl | $harness
+event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness program subprocess examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
 python-functions | services |  6 | python_functions               | python-tools | $harness $python functions subprocess python integration/python_functions examples/functions

@@ -6,6 +6,7 @@
 // Test helpers may unwrap: a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
+mod event_driven;
 mod hadoop_sites;
 mod hdfs;
 mod kafka;
