@@ -14,6 +14,7 @@ mod benchmark;
 mod faults;
 mod functions;
 mod joins;
+#[cfg(feature = "jdbc")]
 mod orders;
 mod own_connectors;
 mod rules;
@@ -34,6 +35,7 @@ const EXAMPLES: &[(&str, Build)] = &[
     ("faults", faults::build),
     ("functions", functions::build),
     ("joins", joins::build),
+    #[cfg(feature = "jdbc")]
     ("orders", orders::build),
     ("own_connectors", own_connectors::build),
     ("rules", rules::build),

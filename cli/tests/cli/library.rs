@@ -94,7 +94,7 @@ fn the_library_compiles_nothing_that_only_the_binary_needs() {
 #[test]
 fn no_crate_of_the_workspace_switches_a_heavy_client_on() {
     let tree = cargo_tree("--workspace --no-default-features --features thalweg/cli --format {p}:{f}");
-    for (package, expected) in [("thalweg v", "cli"), ("thalweg-connectors v", "")] {
+    for (package, expected) in [("thalweg v", "cli,examples"), ("thalweg-connectors v", "")] {
         let features = tree.lines().find(|line| line.starts_with(package)).unwrap().rsplit(':').next();
         assert_eq!(features.map(|features| features.trim_end_matches(" (*)")), Some(expected), "{package}");
     }
