@@ -28,6 +28,7 @@ worker=$started
 run 'thalweg run etl.sql'
 prints '2025-06'
 run 'thalweg schedule add'
+run 'thalweg new'
 
 # The demonstrations start their own clusters, on the same ports.
 stop "$worker"
