@@ -96,8 +96,7 @@ services() {
   RUST_TEST_THREADS=${RUST_TEST_THREADS:-$1} in_workspace test --test services -- "${@:2}"
 }
 
-python_functions() {
-  services 2 python_functions::
+python_results() {
   THALWEG_SQL_DIR=$PWD/integration/python_functions RUST_TEST_THREADS=2 in_workspace test --test integration -- sql::
 }
 

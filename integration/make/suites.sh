@@ -41,7 +41,7 @@ postgres         | services |  1 | services 2 postgres::          | postgres ope
 event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness program subprocess examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
-python-functions | services |  6 | python_functions               | python-tools | $harness $python functions subprocess python integration/python_functions examples/functions
+python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python functions subprocess python integration/python_functions examples/functions
 tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
 
 manual           | all      |  8 | services 2 manual::            | hadoop kafka postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
