@@ -14,6 +14,7 @@ mod deep_stack;
 pub mod error;
 pub mod window;
 pub mod catalog;
+mod function_lookup;
 pub mod parser;
 pub mod bind;
 pub mod planner;

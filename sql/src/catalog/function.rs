@@ -1,4 +1,4 @@
-//! The users' functions of a session, and Flink's order in which a call finds one.
+//! Stores the user functions of a session.
 //!
 //! Function names ignore case, and are kept in lower case.
 
@@ -6,13 +6,11 @@ use std::sync::Arc;
 
 use thalweg_graph::{
     SqlError,
-    catalog::LASTING,
     function::{Code, Function, SqlFunction},
     table::TablePath,
 };
-use thalweg_plan::functions::is_callable;
 
-use super::{Catalogs, Name, literal, name_below, quote, quote_path};
+use super::{Catalogs, Name, literal, quote, quote_path};
 
 /// How long a function lasts, and where it is visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,43 +72,6 @@ impl Catalogs {
         Ok(())
     }
 
-    /// Finds the user's function that a call names, seen from the current database.
-    pub fn function(&self, name: &[String]) -> Option<FoundFunction> {
-        self.function_from(name, &self.current_catalog, self.current_database.as_deref())
-    }
-
-    /// Finds the user's function that a call names, seen from a database: a system function, then none if the
-    /// name is built in, then a temporary, a permanent and a lasting one.
-    pub(crate) fn function_from(
-        &self,
-        name: &[String],
-        catalog: &str,
-        database: Option<&str>,
-    ) -> Option<FoundFunction> {
-        let found = |path: TablePath, scope| {
-            let function = Arc::clone(self.stored_function(&path, scope != FunctionScope::Permanent)?);
-            Some(FoundFunction { path, scope, function })
-        };
-        let (catalog, database, last) = match name {
-            [last] if let Some(system) = found(system_path(last), FunctionScope::System) => {
-                return Some(system);
-            }
-            [last] if !is_callable(last) => (catalog, database?, last),
-            [database, last] => (catalog, database.as_str(), last),
-            [catalog, database, last] => (catalog.as_str(), database.as_str(), last),
-            _ => return None,
-        };
-        let database = self.without_alias(catalog, database.to_owned());
-        let path = TablePath { catalog: catalog.to_owned(), database, table: last.to_lowercase() };
-        let own = found(path.clone(), FunctionScope::Temporary)
-            .or_else(|| found(path.clone(), FunctionScope::Permanent));
-        own.or_else(|| {
-            self.database_below(catalog, &path.database).filter(|_| name.len() < 3)?;
-            let (catalog, database) = (LASTING.to_owned(), name_below(&path.database).to_owned());
-            found(TablePath { catalog, database, table: path.table }, FunctionScope::Permanent)
-        })
-    }
-
     /// Returns the names of the users' functions that are visible in a database, unsorted.
     pub fn function_names(&self, catalog: &str, database: Option<&str>) -> Vec<String> {
         let is_visible = |path: &&TablePath| {
@@ -129,7 +90,8 @@ impl Catalogs {
     }
 }
 
-fn system_path(name: &str) -> TablePath {
+/// Returns the path of a temporary system function.
+pub(crate) fn system_path(name: &str) -> TablePath {
     TablePath { catalog: String::new(), database: String::new(), table: name.to_lowercase() }
 }
 

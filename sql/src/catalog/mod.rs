@@ -34,6 +34,7 @@ pub use self::{
 };
 
 pub(crate) use self::{
+    function::system_path,
     overlay::name_below,
     show_create::{literal, quote, quote_path},
     statistics::{DISTINCT_COUNT, NULL_COUNT, ROW_COUNT, TableStatistics},
@@ -150,7 +151,7 @@ impl Catalogs {
             })
     }
 
-    fn without_alias(&self, catalog: &str, database: String) -> String {
+    pub(crate) fn without_alias(&self, catalog: &str, database: String) -> String {
         if database == DEFAULT_DATABASE && self.has_alias(catalog) {
             FIRST_DATABASE.to_owned()
         } else {

@@ -1,0 +1,50 @@
+//! Finds the user function that a call names, in Flink's order.
+//!
+//! The order includes the built-in functions. They need DataFusion, and `catalog` builds without DataFusion
+//! for the fuzz targets.
+
+use std::sync::Arc;
+
+use thalweg_graph::{catalog::LASTING, table::TablePath};
+use thalweg_plan::functions::is_callable;
+
+use crate::catalog::{Catalogs, FoundFunction, FunctionScope, name_below, system_path};
+
+impl Catalogs {
+    /// Finds the user function that a call names, seen from the current database.
+    pub(crate) fn function(&self, name: &[String]) -> Option<FoundFunction> {
+        self.function_from(name, &self.current_catalog, self.current_database.as_deref())
+    }
+
+    /// Finds the user function that a call names, seen from a database: a system function, then none if the
+    /// name is built in, then a temporary, a permanent and a lasting one.
+    pub(crate) fn function_from(
+        &self,
+        name: &[String],
+        catalog: &str,
+        database: Option<&str>,
+    ) -> Option<FoundFunction> {
+        let found = |path: TablePath, scope| {
+            let function = Arc::clone(self.stored_function(&path, scope != FunctionScope::Permanent)?);
+            Some(FoundFunction { path, scope, function })
+        };
+        let (catalog, database, last) = match name {
+            [last] if let Some(system) = found(system_path(last), FunctionScope::System) => {
+                return Some(system);
+            }
+            [last] if !is_callable(last) => (catalog, database?, last),
+            [database, last] => (catalog, database.as_str(), last),
+            [catalog, database, last] => (catalog.as_str(), database.as_str(), last),
+            _ => return None,
+        };
+        let database = self.without_alias(catalog, database.to_owned());
+        let path = TablePath { catalog: catalog.to_owned(), database, table: last.to_lowercase() };
+        let own = found(path.clone(), FunctionScope::Temporary)
+            .or_else(|| found(path.clone(), FunctionScope::Permanent));
+        own.or_else(|| {
+            self.database_below(catalog, &path.database).filter(|_| name.len() < 3)?;
+            let (catalog, database) = (LASTING.to_owned(), name_below(&path.database).to_owned());
+            found(TablePath { catalog, database, table: path.table }, FunctionScope::Permanent)
+        })
+    }
+}
