@@ -1,11 +1,16 @@
 """Statements, results, data frames, functions and jobs, embedded and on a cluster."""
 
 import itertools
-from collections.abc import Iterator
-from datetime import date, datetime, timezone
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from concurrent import futures
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 
+import numpy
 import pandas
 import polars
 import pyarrow
@@ -13,7 +18,7 @@ import pytest
 from rig import TABLES, TICKS, TIMEOUT_S, eventually
 
 import thalweg
-from thalweg import AggregateFunction, Connection, call, col, count_all, udaf, udf, udtf
+from thalweg import AggregateFunction, Connection, call, col, count_all, lit, udaf, udf, udtf
 
 
 def test_a_script_returns_its_last_rows(connection: Connection, tmp_path: Path) -> None:
@@ -96,6 +101,63 @@ def test_a_cluster_reads_large_and_nested_frames_from_files(address: str, tmp_pa
         assert connection.from_arrow(nested).to_arrow().to_pydict() == nested
 
 
+def test_pandas_gets_exact_integers_and_durations(embedded: Connection) -> None:
+    lengths = pandas.to_timedelta(["1 day 2 s", None, "-3 us"]).as_unit("us")
+    frame = pandas.DataFrame({"n": pandas.array([2**60 + 1, None, 3], "Int64"), "m": [1, 2, 3], "t": lengths})
+    table = embedded.from_pandas(frame)
+    pandas.testing.assert_frame_equal(table.to_pandas(), frame)
+    pandas.testing.assert_frame_equal(next(table.execute().iter_pandas()), frame)
+    assert table.to_polars()["t"].to_list() == [timedelta(1, 2), None, timedelta(microseconds=-3)]
+    months = embedded.sql_query("SELECT INTERVAL '14' MONTH AS m, INTERVAL '0' DAY AS d").to_pandas()
+    assert (months["m"][0].months, months["d"][0]) == (14, timedelta())
+
+
+def test_the_values_of_a_frame_are_literals(embedded: Connection) -> None:
+    times = pandas.to_datetime([-1001, 1_000_001, 1_000_002])
+    frame = pandas.DataFrame(
+        {"n": [1, 2, 3], "b": [True, False, False], "at": times, "instant": times.tz_localize("Asia/Tokyo")}
+    )
+    table = embedded.from_pandas(frame)
+
+    def matches(condition: thalweg.Expression) -> object:
+        return table.filter(condition).to_arrow()["n"].to_pylist()
+
+    assert matches(col("b") == frame["b"][0]) == [1]
+    for name, at in itertools.product(["at", "instant"], [0, 1]):
+        assert matches(col(name) == frame[name][at]) == [at + 1]
+    assert matches(col("at") == frame["at"].to_numpy()[1]) == [2]
+    for values in ([1, 3], {1, 3}, numpy.array([1, 3]), frame["n"][::2]):
+        assert matches(col("n").in_(values)) == [1, 3]
+    assert matches(col("n").in_([])) == []
+    assert {str(lit(each)) for each in (pandas.NaT, pandas.NA, numpy.datetime64("NaT", "ns"))} == {"NULL"}
+    assert str(lit(numpy.timedelta64(1500, "ns"))) == "INTERVAL '0.0000015' SECOND"
+    assert str(lit(pandas.Timedelta(-1500))) == "INTERVAL '-0.0000015' SECOND"
+
+
+def test_wrong_arguments_are_named(embedded: Connection, tmp_path: Path) -> None:
+    table, lock = embedded.from_elements([[1]], ["n"]), threading.Lock()
+    periods = pandas.DataFrame({"month": pandas.period_range("2026-01", periods=1, freq="M")})
+    locked = udf(lambda n: lock.locked(), result_type="BOOLEAN")
+    mistakes: dict[str, Callable[[], object]] = {
+        "not `Series`": lambda: embedded.from_pandas(pandas.Series([1])),
+        "not `LazyFrame`": lambda: embedded.from_polars(polars.LazyFrame()),  # type: ignore[arg-type, unused-ignore]
+        "no columns": lambda: embedded.from_pandas(pandas.DataFrame()),
+        "`month` has periods": lambda: embedded.from_pandas(periods),
+        "no row": lambda: embedded.from_elements([], ["n"]),
+        "sequence for each row": lambda: embedded.from_elements(["ab"], ["a", "b"]),
+        "expected a table": lambda: embedded.create_temporary_view("v", periods),
+        "call it": lambda: table.select(col("n").sum),  # type: ignore[arg-type]
+        r"\*names": lambda: table.alias(["n"]),  # type: ignore[arg-type]
+        "`list` cannot be an option": lambda: embedded.set("python.files", ["a.py"]),
+        "`<lambda>` cannot be sent": lambda: table.select(locked(col("n"))).execute(),
+        "must be a directory": lambda: thalweg.connect(staging_dir=tmp_path / "missing"),
+        "different connection": lambda: thalweg.connect().submit(table.insert_into("t")),
+    }
+    for message, mistake in mistakes.items():
+        with pytest.raises((TypeError, ValueError), match=message):
+            mistake()
+
+
 def test_a_stream_is_an_iterator(connection: Connection) -> None:
     connection.execute_sql(
         "CREATE TABLE endless (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '50')"
@@ -151,6 +213,58 @@ def test_functions_work_in_sql_and_in_tables(connection: Connection) -> None:
     assert connection.sql_query("SELECT mark('x') AS m").to_arrow().to_pydict() == {"m": ["<x>"]}
 
 
+def test_called_functions_differ_by_case_and_work_in_any_database(embedded: Connection) -> None:
+    @udf
+    def size(n: int) -> int:
+        return 1
+
+    @udf
+    def Size(n: int) -> int:
+        return 2
+
+    both = embedded.from_elements([[0]], ["n"]).select(size(col("n")).alias("a"), Size(col("n")).alias("b"))
+    assert size(0) == 1
+    both.explain()
+    embedded.execute_sql("CREATE DATABASE other; USE other")
+    assert both.to_arrow().to_pylist() == [{"a": 1, "b": 2}]
+
+
+def test_a_function_finds_the_modules_beside_its_script(tmp_path: Path) -> None:
+    (tmp_path / "rates.py").write_text("VAT = 19")
+    (tmp_path / "script.py").write_text("""import rates, thalweg
+vat = thalweg.udf(lambda n: rates.VAT, result_type="INT")
+assert thalweg.connect().from_elements([[0]], ["n"]).select(vat(thalweg.col("n"))).to_arrow()[0][0].as_py() == 19
+""")
+    subprocess.run([sys.executable, tmp_path / "script.py"], check=True, timeout=TIMEOUT_S)
+
+
+def test_a_client_loads_functions_without_an_activated_environment(
+    address: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with thalweg.connect(address) as connection:
+        connection.create_temporary_function("same", udf(lambda n: n, result_type="INT"))
+        assert connection.execute_sql("SHOW USER FUNCTIONS").to_arrow()[0].to_pylist() == ["same"]
+
+
+def test_a_savepoint_is_not_given_to_the_job_of_another_thread(
+    embedded: Connection, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    embedded.execute_sql(TICKS)
+    insert = embedded.from_path("ticks").insert_into("sink")
+    others: list[futures.Future[thalweg.Job]] = []
+
+    def set_and_let_another_submit(key: str, value: object) -> None:
+        Connection.set(embedded, key, value)
+        others.append(pool.submit(insert.submit))
+        assert not futures.wait(others, 1).done
+
+    monkeypatch.setattr(embedded, "set", set_and_let_another_submit)
+    with futures.ThreadPoolExecutor() as pool, pytest.raises(thalweg.ThalwegError, match="missing"):
+        insert.submit(from_savepoint=tmp_path / "missing")
+    eventually(lambda: others[0].result().status() == "RUNNING")
+
+
 def test_a_job_resumes_from_its_savepoint(connection: Connection, tmp_path: Path) -> None:
     connection.execute_sql(f"""{TICKS}
         SET 'execution.checkpointing.interval' = '100 ms';
@@ -167,8 +281,10 @@ def test_a_job_resumes_from_its_savepoint(connection: Connection, tmp_path: Path
     job = connection.submit(*inserts)
     eventually(files)
     assert job.status() == "RUNNING" and job in connection.jobs()
-    with pytest.raises(TimeoutError):
-        job.wait(0.01)
+    for _ in range(2):
+        with pytest.raises(TimeoutError):
+            job.wait(0.01)
+    assert len(connection._process._pending) == 1
     assert f"{tmp_path}/default/" in job.trigger_savepoint()
     savepoint = job.stop_with_savepoint(tmp_path / "other")
     assert f"{tmp_path}/other/" in savepoint and job.status() == "FINISHED"
@@ -188,16 +304,18 @@ def test_schedules_run_inserts(cluster: Connection, tmp_path: Path) -> None:
     cluster.execute_sql(f"""CREATE TABLE days (dt STRING, region STRING)
         WITH ('connector' = 'filesystem', 'path' = '{tmp_path}', 'format' = 'json')""")
     shout = udf(input_types=["STRING"], result_type="STRING")(lambda text: text.upper())
-    day = cluster.sql_query("SELECT '${scheduled.date}' AS dt, 'north' AS region")
+    day = cluster.from_arrow({"region": ["${north}"]}).add_columns(lit("${scheduled.date}").alias("dt"))
     insert = day.select("dt", call(shout, col("region"))).insert_into("days")
-    schedule = cluster.create_schedule("my-days", insert, cron="0 3 1 1 *", time_zone="UTC")
+    schedule = cluster.create_schedule(
+        "my-days", insert, cron="0 3 1 1 *", time_zone="UTC", retry_delay=timedelta(seconds=5)
+    )
     assert schedule in cluster.schedules()
 
-    schedule.trigger("2020-05-06 03:00").wait(TIMEOUT_S)
+    schedule.trigger(date(2020, 1, 1)).wait(TIMEOUT_S)
     schedule.backfill(datetime(2021, 1, 1), datetime(2021, 6, 1, tzinfo=timezone.utc))
     eventually(lambda: [run["status"] for run in schedule.runs()] == ["FINISHED"] * 2)
     found = cluster.from_path("days").order_by("dt").to_arrow().to_pydict()
-    assert found == {"dt": ["2020-01-01", "2021-01-01"], "region": ["NORTH"] * 2}
+    assert found == {"dt": ["2020-01-01", "2021-01-01"], "region": ["${NORTH}"] * 2}
 
     schedule.pause()
     assert schedule.details()["paused"]

@@ -74,6 +74,22 @@ sys.stdin.read()
         eventually(lambda: not any(map(is_running, [engine, *functions])))
 
 
+def test_the_frames_of_a_killed_interpreter_are_deleted_by_the_next(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    code = "t = c.from_arrow({'a': [1]}); print('staged', flush=True); input(); print(len(t.to_arrow()))"
+    with python(code) as (living, _):
+        assert line(living) == "staged"
+        with python(code) as (killed, _):
+            assert line(killed) == "staged"
+        assert len(list(tmp_path.glob("thalweg-frames-*"))) == 2
+        with python("c.from_arrow({'a': [1]})") as (later, _):
+            assert later.wait(TIMEOUT_S) == 0
+        assert len(list(tmp_path.glob("thalweg-frames-*"))) == 1
+        assert living.communicate("\n", TIMEOUT_S)[0] == "1\n"
+
+
 def test_a_fork_leaves_the_connection_to_its_parent() -> None:
     code = """
 table = c.from_arrow({"a": [1]})

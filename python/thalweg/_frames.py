@@ -12,11 +12,13 @@ from thalweg._sql import identifier
 from thalweg.errors import ThalwegError
 
 if TYPE_CHECKING:
+    import pandas
     import polars
     import pyarrow
 
 # Half of what a statement may have.
 _VALUES_BYTES_MAX = 1 << 20
+_DAY_NS = 86_400 * 10**9
 _ADVICE = "connect with `staging_dir`, a directory that this process can write and the cluster can read"
 
 _TYPES = {
@@ -67,11 +69,58 @@ def _without_views(field: pyarrow.Field) -> pyarrow.Field:
     return pyarrow.field(field.name, kind, field.nullable)
 
 
+def from_pandas(frame: pandas.DataFrame) -> pyarrow.Table:
+    """Converts the columns, and the levels of the index that have a name."""
+    import pandas
+    import pyarrow
+
+    if not isinstance(frame, pandas.DataFrame):
+        raise TypeError(f"expected a pandas `DataFrame`, not `{type(frame).__name__}`")
+    named = [level for level in frame.index.names if level is not None and level not in frame.columns]
+    columns = frame.reset_index(named) if named else frame
+    for name, kind in columns.dtypes.items():
+        # The engine would see the number of the period.
+        if isinstance(kind, pandas.PeriodDtype):
+            raise TypeError(f"column `{name}` has periods, and SQL has none: use `.dt.to_timestamp()`")
+    return pyarrow.Table.from_pandas(columns, preserve_index=False)
+
+
+def to_pandas(rows: pyarrow.Table | pyarrow.RecordBatch) -> pandas.DataFrame:
+    """Converts rows. Integers with NULLs get a nullable type, because floats would round them."""
+    import pandas
+    import pyarrow
+
+    frame = _with_durations(rows).to_pandas()
+    for at, column in enumerate(rows.columns):
+        if column.null_count and pyarrow.types.is_signed_integer(column.type):
+            kind = pandas.api.types.pandas_dtype(f"Int{column.type.bit_width}")
+            frame.isetitem(at, column.to_pandas(types_mapper={column.type: kind}.get).array)
+    return frame
+
+
 def to_polars(rows: pyarrow.Table | pyarrow.RecordBatch) -> polars.DataFrame:
     """Converts rows."""
     import polars
 
-    return polars.DataFrame(rows)
+    return polars.DataFrame(_with_durations(rows))
+
+
+def _with_durations(rows: pyarrow.Table | pyarrow.RecordBatch) -> pyarrow.Table | pyarrow.RecordBatch:
+    """Turns each column of intervals without months into durations, which data frames can compute with."""
+    import pyarrow
+
+    for at, field in enumerate(rows.schema):
+        if field.type != pyarrow.month_day_nano_interval():
+            continue
+        intervals = rows.column(at).to_pylist()
+        if any(each and each.months for each in intervals):
+            continue
+        unit, unit_ns = (
+            ("ns", 1) if any(each and each.nanoseconds % 1000 for each in intervals) else ("us", 1000)
+        )
+        lengths = [each and (each.days * _DAY_NS + each.nanoseconds) // unit_ns for each in intervals]
+        rows = rows.set_column(at, field.name, pyarrow.array(lengths, pyarrow.duration(unit)))
+    return rows
 
 
 def as_values(table: pyarrow.Table) -> str:
@@ -83,7 +132,8 @@ def as_values(table: pyarrow.Table) -> str:
     rows, size = [], 0
     for batch in table.to_batches(1024):
         for row in zip(*map(_values, batch.columns, batch.schema), strict=True):
-            rows.append("(" + ", ".join(map(literal, row)) + ")")
+            # Only strings can have this text, which a schedule would take for a variable.
+            rows.append("(" + ", ".join(map(literal, row)).replace("${", "$' || '{") + ")")
             size += len(rows[-1].encode())
         if size > _VALUES_BYTES_MAX:
             raise ThalwegError(f"the data frame is too large for a statement: {_ADVICE}")

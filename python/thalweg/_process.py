@@ -86,6 +86,11 @@ class Process:
         """Whether this process is a fork of the one that started the child."""
         return os.getpid() != self._owner
 
+    def check_open(self) -> None:
+        """Raises the error that a request would get from a closed connection."""
+        if self._why_closed:
+            raise ThalwegError(self._why_closed)
+
     def call(self, op: str, **fields: object) -> Response:
         """Sends a request and waits for its response."""
         return wait(self.send(op, **fields))

@@ -7,11 +7,17 @@ nest, however long it is. The Rust crate in `program/table` writes the same SQL.
 from __future__ import annotations
 
 import itertools
+import math
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
+from typing import TYPE_CHECKING
 
 from thalweg.functions import UserFunction
+
+if TYPE_CHECKING:
+    from thalweg._staging import StagedFrame
 
 # Text, or the id of a step.
 Part = str | int
@@ -21,13 +27,14 @@ _step_ids = itertools.count()
 
 @dataclass(frozen=True)
 class Sql:
-    """SQL text, with the steps that it reads and the Python functions that it calls."""
+    """SQL text, with the steps and data frames that it reads and the Python functions that it calls."""
 
     parts: tuple[Part, ...] = ()
     # A step's id is larger than those of the steps that it reads.
     steps: Mapping[int, tuple[Part, ...]] = field(default_factory=dict)
     # By their names in SQL.
     functions: Mapping[str, UserFunction] = field(default_factory=dict)
+    frames: frozenset[StagedFrame] = frozenset()
 
     def as_step(self) -> Sql:
         """Makes this query a step, and returns the step's name."""
@@ -40,6 +47,13 @@ class Sql:
         return any(isinstance(part, int) or escaped in part for part in self.parts)
 
     def __str__(self) -> str:
+        """Returns the text, which stays valid after the tables that it came from are gone."""
+        for frame in self.frames:
+            frame.hold()
+        return self.text()
+
+    def text(self) -> str:
+        """Returns the text, for use while this object lives."""
         everything = itertools.chain(self.parts, *self.steps.values())
         texts = "\n".join(part for part in everything if isinstance(part, str))
         prefix = "step$"
@@ -59,6 +73,7 @@ def sql(*pieces: Sql | str) -> Sql:
     parts: list[Part] = []
     steps: dict[int, tuple[Part, ...]] = {}
     functions: dict[str, UserFunction] = {}
+    frames: frozenset[StagedFrame] = frozenset()
     for piece in pieces:
         if isinstance(piece, str):
             parts.append(piece)
@@ -66,7 +81,8 @@ def sql(*pieces: Sql | str) -> Sql:
             parts += piece.parts
             steps.update(piece.steps)
             functions.update(piece.functions)
-    return Sql(tuple(parts), steps, functions)
+            frames |= piece.frames
+    return Sql(tuple(parts), steps, functions, frames)
 
 
 def join(pieces: Iterable[Sql | str], separator: str = ", ") -> Sql:
@@ -76,6 +92,8 @@ def join(pieces: Iterable[Sql | str], separator: str = ", ") -> Sql:
 
 def identifier(name: str) -> str:
     """Quotes a name."""
+    if not isinstance(name, str):
+        raise TypeError(f"a name must be a string, not `{type(name).__name__}`: pass several as `*names`")
     return "`" + name.replace("`", "``") + "`"
 
 
@@ -102,4 +120,11 @@ def closed(text: str) -> str:
 
 def option(value: object) -> str:
     """Returns the text of an option's value."""
-    return str(value).lower() if isinstance(value, bool) else str(value)
+    match value:
+        case bool():
+            return str(value).lower()
+        case timedelta():
+            return f"{math.ceil(value / timedelta(milliseconds=1))} ms"
+        case None | list() | tuple() | set() | dict():
+            raise TypeError(f"a value of type `{type(value).__name__}` cannot be an option: give its text")
+    return str(value)

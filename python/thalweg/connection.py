@@ -5,10 +5,8 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import shutil
 import sys
-import tempfile
-import uuid
+import threading
 import weakref
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent import futures
@@ -18,6 +16,8 @@ from typing import TYPE_CHECKING, Any
 from thalweg import _frames
 from thalweg._process import Process, Response, wait
 from thalweg._sql import Sql, closed, identifier, join, option, path, sql, string
+from thalweg._staging import Staging
+from thalweg.errors import ThalwegError
 from thalweg.expressions import _list
 from thalweg.functions import AggregateFunction, UserFunction
 from thalweg.jobs import Directory, Job, Result
@@ -33,6 +33,8 @@ _SUBMISSION_TIMEOUT_S = 3
 # A streaming job takes a slot for each core, and statements should run beside it.
 _EMBEDDED_JOBS = 4
 _RECOVERY_PATH = "execution.state-recovery.path"
+# The kind of the functions that `call` registers, which must be found from any database.
+_CALLED = "TEMPORARY SYSTEM FUNCTION"
 
 
 def connect(
@@ -50,8 +52,10 @@ def connect(
         target: The kind of cluster, as for `-t`, such as `kubernetes-session`.
         token: The access token, if it is not in `THALWEG_TOKEN` or the configuration.
         options: Options of the session and, when embedded, of the engine.
-        staging_dir: Where data frames are written for the engine to read. These files are not deleted.
+        staging_dir: Where data frames are written for the engine to read.
     """
+    if staging_dir is not None and not os.path.isdir(staging_dir):
+        raise ValueError(f"`staging_dir` must be a directory of this machine, and `{staging_dir}` is not")
     given = {key: option(value) for key, value in (options or {}).items()}
     arguments = [f"--keep={key}" for key in given]
     if address is not None:
@@ -72,6 +76,12 @@ def connect(
     # Other users can read a command line, and options may be secret.
     lines = [os.environ.get("THALWEG_OPTIONS", ""), *(f"{key}={value}" for key, value in given.items())]
     environment = {**os.environ, "THALWEG_OPTIONS": "\n".join(lines)}
+    if is_embedded:
+        # A function may refer to the modules beside the script.
+        _prepend(environment, "PYTHONPATH", os.path.abspath(sys.path[0]))
+    else:
+        # The session loads each function once, by default with `python3`, which should have this environment.
+        _prepend(environment, "PATH", os.path.dirname(sys.executable))
     if token is not None:
         environment["THALWEG_TOKEN"] = token
     return Connection(Process(arguments, environment), is_embedded, staging_dir)
@@ -86,10 +96,14 @@ class Connection:
     def __init__(self, process: Process, is_embedded: bool, staging_dir: Directory | None) -> None:
         self._process = process
         self._functions: set[str] = set()
-        scratch = tempfile.mkdtemp(prefix="thalweg-frames-") if is_embedded and staging_dir is None else None
-        folder = scratch or staging_dir
-        self._staging_dir = None if folder is None else Path(folder).absolute()
-        self._close = weakref.finalize(self, _close, process, scratch)
+        self._is_embedded = is_embedded
+        # The unanswered requests of `Job.wait`, by job.
+        self._waits: dict[str, futures.Future[Response]] = {}
+        # Keeps other threads' statements out while the session has a savepoint to restore.
+        self._starting = threading.RLock()
+        directory = None if staging_dir is None else Path(staging_dir).absolute()
+        self._staging = Staging(process, directory, is_embedded) if is_embedded or directory else None
+        self._close = weakref.finalize(self, (self._staging or process).close)
 
     def close(self) -> None:
         """Ends the session. That cancels an embedded engine's jobs, but not the inserts on a cluster."""
@@ -119,7 +133,7 @@ class Connection:
         if not inserts:
             raise ValueError("there is no statement to submit")
         body = "".join(f"{insert}\n;\n" for insert in inserts)
-        with contextlib.ExitStack() as reset:
+        with self._starting, contextlib.ExitStack() as reset:
             if from_savepoint is not None:
                 self.set(_RECOVERY_PATH, _location(from_savepoint))
                 reset.callback(self._process.call, "execute", sql=f"RESET {string(_RECOVERY_PATH)}")
@@ -149,36 +163,43 @@ class Connection:
 
     def from_elements(self, rows: Iterable[Sequence[object]], names: Sequence[str]) -> Table:
         """Makes a table of a few rows of literals."""
+        rows = list(rows)
+        if not rows:
+            raise ValueError("there is no row to take the types from: use `from_arrow` for an empty table")
+        if isinstance(names, str) or any(
+            isinstance(row, str | Mapping) or not isinstance(row, Iterable) for row in rows
+        ):
+            raise TypeError('expected a sequence for each row and one of names, as in `[(1,), (2,)], ["n"]`')
         values = sql("VALUES ", join(sql("(", _list(row), ")") for row in rows))
         return Table(self, values.as_step()).alias(*names)
 
     def from_arrow(self, rows: object) -> Table:
         """Makes a table of a copy of anything that `pyarrow.table` accepts."""
         import pyarrow
-        import pyarrow.parquet
 
         table = pyarrow.table(rows)
-        if self._staging_dir is None:
+        if not table.num_columns:
+            raise ValueError("the data frame has no columns")
+        if self._staging is None:
             return self.sql_query(_frames.as_values(table))
-        file = self._staging_dir / f"frame-{uuid.uuid4().hex}.parquet"
-        pyarrow.parquet.write_table(table, file)
-        return self.from_file(file)
+        frame = self._staging.write(table)
+        return Table(self, Sql((string(str(frame.path)),), frames=frozenset([frame])), _Stage.RELATION)
 
     def from_pandas(self, frame: pandas.DataFrame) -> Table:
         """Makes a table of a copy of the columns, and of the levels of the index that have a name."""
-        import pyarrow
-
-        named = [level for level in frame.index.names if level is not None and level not in frame.columns]
-        columns = frame.reset_index(named) if named else frame
-        return self.from_arrow(pyarrow.Table.from_pandas(columns, preserve_index=False))
+        return self.from_arrow(_frames.from_pandas(frame))
 
     def from_polars(self, frame: polars.DataFrame) -> Table:
         """Makes a table of a copy of the rows."""
+        import polars
+
+        if not isinstance(frame, polars.DataFrame):
+            raise TypeError(f"expected a Polars `DataFrame`, not `{type(frame).__name__}`")
         return self.from_arrow(frame.to_arrow())
 
     def create_temporary_view(self, name: str, table: Table) -> None:
         """Gives a table a name that SQL can use."""
-        self._start(f"CREATE TEMPORARY VIEW {path(name)} AS\n{self._prepared(table._query())}")
+        self._start(f"CREATE TEMPORARY VIEW {path(name)} AS\n{self._prepared(self._query_of(table))}")
 
     def create_temporary_function(self, name: str, function: UserFunction | type[AggregateFunction]) -> None:
         """Gives a Python function a name that SQL can use."""
@@ -202,13 +223,14 @@ class Connection:
         The settings are those of `CREATE SCHEDULE`, with `_` for `-`, such as `cron` and `retry_delay`. A
         list repeats its setting.
         """
+        self._check_has_schedules()
         pairs = [
             f"{string(key.replace('_', '-'))} = {string(option(each))}"
             for key, value in settings.items()
-            for each in (value if isinstance(value, list) else [value])
+            for each in (value if isinstance(value, list | tuple) else [value])
         ]
-        functions = sql(*(each._table._query() for each in statements if isinstance(each, Insert))).functions
-        script = [function.create_statement(name) for name, function in functions.items()]
+        queries = [self._query_of(each._table) for each in statements if isinstance(each, Insert)]
+        script = [function._statement(_CALLED, name) for name, function in sql(*queries).functions.items()]
         script += [str(statement).rstrip("; \t\r\n") for statement in statements]
         body = "".join(f"{statement}\n;\n" for statement in script)
         self._start(
@@ -218,26 +240,39 @@ class Connection:
 
     def schedule(self, name: str) -> Schedule:
         """Returns the cluster's schedule of this name."""
+        self._check_has_schedules()
         return Schedule(self, name)
 
     def schedules(self) -> list[Schedule]:
         """Returns the cluster's schedules."""
+        self._check_has_schedules()
         return [Schedule(self, row["schedule name"]) for row in self.execute_sql("SHOW SCHEDULES").collect()]
+
+    def _check_has_schedules(self) -> None:
+        if self._is_embedded:
+            raise ThalwegError("schedules are kept by a cluster: give `connect` the address of one")
+
+    def _query_of(self, table: Table) -> Sql:
+        if not isinstance(table, Table):
+            raise TypeError(f"expected a table, such as that of `from_pandas`, not `{type(table).__name__}`")
+        if table._connection is not self:
+            raise ValueError("the table belongs to a different connection")
+        return table._query()
 
     def _text(self, statement: str | Insert) -> str:
         if isinstance(statement, str):
             return statement
         if not isinstance(statement, Insert):
             raise TypeError(f"expected SQL or the result of `insert_into`, not `{type(statement).__name__}`")
-        return statement._start + self._prepared(statement._table._query())
+        return statement._start + self._prepared(self._query_of(statement._table))
 
     def _prepared(self, query: Sql) -> str:
         """Registers the Python functions of a query, and returns its text."""
         for name, function in query.functions.items():
             if name not in self._functions:
-                self._start(function.create_statement(name))
+                self._start(function._statement(_CALLED, name))
                 self._functions.add(name)
-        return str(query)
+        return query.text()
 
     def _explain(self, statement: str) -> str:
         return str(next(self.execute_sql(f"EXPLAIN\n{statement}").collect())["result"])
@@ -250,6 +285,15 @@ class Connection:
         ]
 
     def _start(self, statement: str) -> Response:
+        # In a fork, the lock may be held by a thread that does not exist.
+        self._process.check_open()
+        with self._starting:
+            started = self._execute(statement)
+        if self._staging is not None:
+            self._staging.note(statement, started.value and started.value["job"])
+        return started
+
+    def _execute(self, statement: str) -> Response:
         process = self._process
         started = process.send("execute", sql=statement)
         try:
@@ -293,9 +337,5 @@ def _location(location: Directory) -> str:
     return text if "://" in text or text.startswith("file:") else os.path.abspath(text)
 
 
-def _close(process: Process, scratch: str | None) -> None:
-    try:
-        process.close()
-    finally:
-        if scratch and not process.is_inherited:
-            shutil.rmtree(scratch, ignore_errors=True)
+def _prepend(environment: dict[str, str], variable: str, directory: str) -> None:
+    environment[variable] = os.pathsep.join(filter(None, [directory, environment.get(variable)]))

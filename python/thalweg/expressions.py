@@ -197,7 +197,11 @@ class Expression:
         return self._test(" BETWEEN ", lit(low)._operand(_Form.SUM), " AND ", lit(high)._operand(_Form.SUM))
 
     def in_(self, *values: object) -> Expression:
-        """SQL's `IN` with a list. It is false without values."""
+        """SQL's `IN` with these values, or with those of one list, set or series. It is false without any."""
+        # A tuple is a row.
+        is_literal = values and isinstance(values[0], str | bytes | bytearray | tuple | dict)
+        if len(values) == 1 and isinstance(values[0], Iterable) and not is_literal:
+            values = tuple(values[0])
         return self._test(" IN (", _list(values), ")") if values else lit(False)
 
     def in_table(self, table: Table) -> Expression:
@@ -265,7 +269,7 @@ class Expression:
         return Expression(sql(self._operand(_Form.SUM), *rest), _Form.COMPARISON)
 
     def _is_integer(self) -> bool:
-        return re.fullmatch(r"-?\d+", str(self._sql)) is not None
+        return re.fullmatch(r"-?\d+", self._sql.text()) is not None
 
 
 def col(name: str) -> Expression:
@@ -353,7 +357,8 @@ _functions: dict[str, list[UserFunction]] = {}
 
 def _name_of(function: UserFunction) -> str:
     """Numbers the functions of one name, so that none hides a built-in function or another lambda."""
-    namesakes = _functions.setdefault(function.name, [])
+    # SQL ignores the case of a function's name.
+    namesakes = _functions.setdefault(function.name.lower(), [])
     if id(function) not in map(id, namesakes):
         namesakes.append(function)
     return identifier(f"{function.name}${list(map(id, namesakes)).index(id(function)) + 1}")
@@ -364,7 +369,8 @@ def _columns(columns: Iterable[Column]) -> list[Expression]:
     for column in found:
         if not isinstance(column, Expression):
             kind = type(column).__name__
-            raise TypeError(f"expected a column's name or an expression, not `{kind}`: use `*list` or `lit`")
+            advice = "call it, as in `col(name).sum()`" if callable(column) else "use `*list` or `lit`"
+            raise TypeError(f"expected a column's name or an expression, not `{kind}`: {advice}")
     return found
 
 

@@ -10,6 +10,7 @@ import dataclasses
 import datetime
 import decimal
 import inspect
+import pickle
 import sys
 import types
 import typing
@@ -44,7 +45,7 @@ class Signature(TypedDict):
 
 @dataclasses.dataclass(frozen=True)
 class UserFunction:
-    """A decorated function. Calling it calls the plain function.
+    """A decorated function. Calling it with an expression gives an expression, and else the plain result.
 
     Lasting catalogs hold these fields by name, so a new one needs a default wherever it is read.
     """
@@ -58,16 +59,27 @@ class UserFunction:
     concurrency: int = 1
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        # A worker has only this file, and then there are no expressions.
+        expressions = sys.modules.get("thalweg.expressions")
+        if expressions and any(isinstance(argument, expressions.Expression) for argument in args):
+            return expressions.call(self, *args, **kwargs)
         return self.function(*args, **kwargs)
 
     def create_statement(self, name: str | None = None, *, temporary: bool = True) -> str:
         """Returns the `CREATE OR REPLACE FUNCTION` statement that carries this function. `name` is SQL."""
+        return self._statement("TEMPORARY FUNCTION" if temporary else "FUNCTION", name or _quote(self.name))
+
+    def _statement(self, what: str, name: str) -> str:
         import cloudpickle
 
-        pickled = base64.b64encode(cloudpickle.dumps(vars(self))).decode()
+        try:
+            pickled = base64.b64encode(cloudpickle.dumps(vars(self))).decode()
+        except (TypeError, pickle.PicklingError) as error:
+            raise TypeError(
+                f"`{self.name}` cannot be sent to the engine: {error}; create that object inside the function"
+            ) from error
         identifier = f"pickle:{sys.version_info.major}.{sys.version_info.minor}:{pickled}"
-        what = "TEMPORARY FUNCTION" if temporary else "FUNCTION"
-        return f"CREATE OR REPLACE {what} {name or _quote(self.name)} AS '{identifier}' LANGUAGE PYTHON"
+        return f"CREATE OR REPLACE {what} {name} AS '{identifier}' LANGUAGE PYTHON"
 
 
 class AggregateFunction:
@@ -83,7 +95,16 @@ class AggregateFunction:
 
 
 @overload
-def udf(function: Callable[..., Any], /) -> UserFunction: ...
+def udf(
+    function: Callable[..., Any],
+    /,
+    *,
+    input_types: Sequence[str] | None = None,
+    result_type: str | None = None,
+    deterministic: bool = True,
+    func_type: FuncType = "general",
+    concurrency: int = 16,
+) -> UserFunction: ...
 
 
 @overload
@@ -131,7 +152,14 @@ def udf(
 
 
 @overload
-def udtf(function: Callable[..., Any], /) -> UserFunction: ...
+def udtf(
+    function: Callable[..., Any],
+    /,
+    *,
+    input_types: Sequence[str] | None = None,
+    result_type: str | None = None,
+    deterministic: bool = True,
+) -> UserFunction: ...
 
 
 @overload
@@ -166,7 +194,14 @@ def udtf(
 
 
 @overload
-def udaf(cls: type[Any], /) -> UserFunction: ...
+def udaf(
+    cls: type[Any],
+    /,
+    *,
+    input_types: Sequence[str] | None = None,
+    result_type: str | None = None,
+    deterministic: bool = True,
+) -> UserFunction: ...
 
 
 @overload

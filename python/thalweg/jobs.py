@@ -40,9 +40,15 @@ class Job:
 
         Raises `JobError` if the job has failed or was cancelled.
         """
-        wait(
-            self._connection._process.send("wait", job=self.id), math.inf if timeout_s is None else timeout_s
-        )
+        self._connection._process.check_open()
+        # A loop with a timeout must not leave a request behind in each round.
+        waits = self._connection._waits
+        ended = waits.get(self.id)
+        if ended is None:
+            ended = waits[self.id] = self._connection._process.send("wait", job=self.id)
+            job_id = self.id
+            ended.add_done_callback(lambda _: waits.pop(job_id, None))
+        wait(ended, math.inf if timeout_s is None else timeout_s)
 
     def cancel(self) -> None:
         """Cancels the job unless it has ended, and waits until it has."""
@@ -120,7 +126,7 @@ class Result:
 
     def iter_pandas(self) -> Iterator[pandas.DataFrame]:
         """Yields the batches as they arrive."""
-        return (batch.to_pandas() for batch in self)
+        return (_frames.to_pandas(batch) for batch in self)
 
     def iter_polars(self) -> Iterator[polars.DataFrame]:
         """Yields the batches as they arrive."""
@@ -132,7 +138,7 @@ class Result:
 
     def to_pandas(self) -> pandas.DataFrame:
         """Waits for all rows."""
-        return self.to_arrow().to_pandas()
+        return _frames.to_pandas(self.to_arrow())
 
     def to_polars(self) -> polars.DataFrame:
         """Waits for all rows."""

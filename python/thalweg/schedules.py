@@ -6,7 +6,7 @@ import time
 import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
@@ -16,8 +16,8 @@ from thalweg.errors import JobError
 if TYPE_CHECKING:
     from thalweg.connection import Connection
 
-# Text, such as `2026-12-01 02:00`, and a naive `datetime` are in the schedule's time zone.
-Time = str | datetime
+# Text, such as `2026-12-01 02:00`, a `date` and a naive `datetime` are in the schedule's time zone.
+Time = str | date
 
 _POLL_INTERVAL_S = 0.2
 
@@ -93,5 +93,5 @@ class Run:
 
 def _time(at: Time | None) -> str | int | None:
     if not isinstance(at, datetime):
-        return at
+        return at.isoformat() if isinstance(at, date) else at
     return round(at.timestamp() * 1000) if at.tzinfo else at.isoformat(" ", "seconds")
