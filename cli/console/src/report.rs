@@ -41,6 +41,8 @@ pub fn reason(error: &anyhow::Error, script: &str) -> String {
             FailureKind::Deterministic | FailureKind::NoSlots | FailureKind::CommitFailed => {
                 format!("{message}{advice}")
             }
+            // The exceptions of user code have this kind too, and the message of a panic says that it is one.
+            FailureKind::Panic => format!("{message}{place}{advice}"),
             _ => format!("{message} [{}]{place}{advice}", failure.kind.code()),
         };
     }
@@ -69,6 +71,8 @@ mod tests {
         assert!(statement_error(&chain, "").ends_with("cannot read `x`: no such file"));
         let failure = JobError::Failed(Failure::new(FailureKind::Io, "disk is full"));
         assert!(statement_error(&failure.into(), "").ends_with("disk is full [io]"));
+        let thrown = JobError::Failed(Failure::new(FailureKind::Panic, "function `f` failed: KeyError"));
+        assert!(statement_error(&thrown.into(), "").ends_with("KeyError"));
         let planned = Failure::new(FailureKind::PlanRejected, "line 2, column 8: column `x` does not exist");
         let text = statement_error(&JobError::Failed(planned).into(), "\nSELECT x");
         assert!(text.ends_with("2 | SELECT x\n  |        ^"), "{text}");

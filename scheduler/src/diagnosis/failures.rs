@@ -57,7 +57,9 @@ fn describe(record: &FailureRecord) -> String {
 
 fn remedy(job: JobId, failure: &Failure) -> String {
     let remedy = match failure.kind {
-        FailureKind::Deterministic => "The same input would fail again, so correct the data or the query.",
+        FailureKind::Deterministic => {
+            "A restart would fail again, so correct the data, the query or the user code."
+        }
         FailureKind::PlanRejected => "Correct the statement or its options.",
         FailureKind::NoSlots => "Add workers, or lower `parallelism.default`.",
         FailureKind::Io | FailureKind::Unreachable | FailureKind::CommitFailed => {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use thalweg_graph::{TaskMetrics, TaskState, VertexOutput, task::SplitProgress};
+use thalweg_graph::{Failure, FailureKind, TaskMetrics, TaskState, VertexOutput, task::SplitProgress};
 
 use super::*;
 use crate::{
@@ -134,4 +134,19 @@ fn an_old_failure_explains_nothing() {
     assert_eq!(found(&facts), ["restarted"]);
     facts.now = Timestamp(facts.now.0 + 3_600_000);
     assert_eq!(found(&facts), ["healthy"]);
+}
+
+#[test]
+fn only_a_panic_outside_of_user_code_is_called_a_bug() {
+    for (message, advice) in [
+        ("function `f` failed: ZeroDivisionError (again after a restart)", "Correct the function"),
+        ("step `map` of program `p` failed: it panicked at `main.rs:7`: no", "Correct the function"),
+        ("the task panicked at `join.rs:7`: no (again after a restart)", "This is a bug in Thalweg"),
+    ] {
+        let mut job = JobDetails::clone(&ended_job(1).details);
+        (job.summary.status, job.failure) =
+            (JobStatus::Failed, Some(Failure::new(FailureKind::Panic, message)));
+        let findings = diagnose(&Facts::of_ended(Arc::new(job))).findings;
+        assert!(findings[0].advice.as_deref().is_some_and(|given| given.starts_with(advice)), "{message}");
+    }
 }

@@ -94,11 +94,13 @@ impl JobMaster {
     /// Returns the failure to end the job with, if a restart would not help. Remembers panics, to detect a
     /// repeat.
     fn permanent_failure(&mut self, failure: &Failure) -> Option<Failure> {
-        let vertex = failure.attempt.map(|attempt| attempt.subtask.vertex)?;
+        let Attempt { subtask, number, .. } = failure.attempt?;
         match failure.kind {
-            FailureKind::Panic if !self.panics.insert((vertex, failure.message.clone())) => {
-                let message = format!("{} (the same panic twice)", failure.message);
-                Some(Failure { message, ..failure.clone() })
+            FailureKind::Panic => {
+                // Subtasks that fail alike at the same time, as when a service is down, are no repeat.
+                let first = *self.panics.entry((subtask.vertex, failure.message.clone())).or_insert(number);
+                let message = format!("{} (again after a restart)", failure.message);
+                (number > first).then(|| Failure { message, ..failure.clone() })
             }
             FailureKind::Internal | FailureKind::CommitFailed => Some(failure.clone()),
             ref kind => kind.is_final().then(|| failure.clone()),

@@ -169,7 +169,8 @@ pub struct JobMaster {
     located_bytes: Option<u64>,
     /// Whether any task was deployed, and so may have staged output.
     deployed: bool,
-    panics: BTreeSet<(VertexId, String)>,
+    /// The number of the attempt in which each panic, or exception of user code, first happened.
+    panics: BTreeMap<(VertexId, String), u32>,
     failures: VecDeque<FailureRecord>,
     failures_dropped: bool,
     restarts: u32,
@@ -213,7 +214,7 @@ impl JobMaster {
             hosts: BTreeMap::new(),
             located_bytes: None,
             deployed: false,
-            panics: BTreeSet::new(),
+            panics: BTreeMap::new(),
             failures: VecDeque::new(),
             failures_dropped: false,
             restarts: 0,

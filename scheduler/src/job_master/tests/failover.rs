@@ -54,7 +54,19 @@ fn deterministic_failures_and_the_same_panic_twice_end_the_job() {
         world.wait();
     }
     assert_eq!(world.run_to_end(), JobStatus::Failed);
-    assert!(world.end.unwrap().1.unwrap().message.contains("the same panic twice"));
+    assert_eq!(world.end.unwrap().1.unwrap().message, "index out of bounds (again after a restart)");
+}
+
+#[test]
+fn subtasks_that_throw_the_same_exception_at_once_are_restarted() {
+    for edges in [&[][..], &[(0, 1, Pipelined)]] {
+        let mut world = World::start(graph(1, &[2, 1], edges, &[]), 3);
+        world.grant();
+        for attempt in [world.attempt(0, 0), world.attempt(0, 1)] {
+            world.fail(attempt, FailureKind::Panic, "connection refused");
+        }
+        assert_eq!(world.run_to_end(), JobStatus::Finished);
+    }
 }
 
 #[test]
