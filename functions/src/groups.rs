@@ -10,7 +10,7 @@ use arrow::{
         new_empty_array,
     },
     buffer::OffsetBuffer,
-    compute::take_arrays,
+    compute::{concat, take_arrays},
     datatypes::{DataType, FieldRef},
     row::{OwnedRow, RowConverter, SortField},
 };
@@ -26,7 +26,7 @@ use crate::{
     runtime::Error,
 };
 
-/// The most kept rows that one call gets.
+/// The most kept rows, or accumulators to evaluate, that one call gets. A child process holds them all at once.
 const CALL_ROWS_MAX: usize = 8192;
 
 /// The accumulators of one aggregate call, by group id.
@@ -141,8 +141,12 @@ impl Groups {
         if let Some(kept) = self.kept.clone() {
             self.accumulate_kept(&kept, groups)?;
         }
-        let (callable, accumulators) = (&self.callable, self.accumulators(groups));
-        callable.run(None, |instance| callable.checked(instance.values(&accumulators)?, groups.len()))
+        let evaluate = |groups: &[usize]| {
+            let (callable, accumulators) = (&self.callable, self.accumulators(groups));
+            callable.run(None, |instance| callable.checked(instance.values(&accumulators)?, groups.len()))
+        };
+        let parts: Vec<ArrayRef> = groups.chunks(CALL_ROWS_MAX).map(evaluate).collect::<Result<_>>()?;
+        Ok(concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<_>>())?)
     }
 
     /// Returns the state of each of `groups`.

@@ -178,7 +178,7 @@ pub fn batch(columns: &[ArrayRef], rows: usize) -> Result<RecordBatch, Error> {
 
 /// Most functions of pyarrow refuse string views, and IPC would copy all of the buffers that a view points
 /// into.
-fn without_views(data_type: &DataType) -> DataType {
+pub fn without_views(data_type: &DataType) -> DataType {
     let child =
         |field: &FieldRef| Arc::new(Field::clone(field).with_data_type(without_views(field.data_type())));
     match data_type {

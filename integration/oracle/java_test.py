@@ -135,6 +135,16 @@ class Answers(Case):
             misbehave(fault, {"pipeline.global-job-parameters": f"closed-file:{self.folder / fault}"})
             self.assertTrue((self.folder / fault).exists(), fault)
 
+    def test_a_command_waits_for_a_slow_close(self) -> None:
+        marker = self.folder / "closed"
+        source = f"""public class F extends org.apache.flink.table.functions.ScalarFunction {{
+            public Integer eval(Integer n) {{ return n; }}
+            public void close() throws Exception {{ Thread.sleep(500); new java.io.File("{marker}").createNewFile(); }}
+        }}"""
+        script = f"CREATE FUNCTION f AS 'F' USING JAR '{compiled(self.folder / 'slow', source)}'; SELECT f(1)"
+        subprocess.run([BINARY, "sql", "-e", script], capture_output=True, check=True)
+        self.assertTrue(marker.exists())
+
 
 class Faults(Case):
     def test_a_fault_names_the_function_and_the_row(self) -> None:

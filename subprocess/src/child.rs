@@ -34,6 +34,8 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long the last output of a dead child is awaited. A process that it has started may hold the pipe open.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the start of an executable is retried while it is open for writing.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a child may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +76,8 @@ pub enum Fault {
     TimedOut(Duration),
     /// The process used more than this many bytes.
     OutOfMemory(u64),
+    /// The task that made the call was cancelled.
+    Cancelled,
     /// The process did not keep to the protocol.
     Io(io::Error),
 }
@@ -83,9 +87,13 @@ impl Fault {
     pub fn kind(&self) -> FailureKind {
         match self {
             Fault::Ended { status, .. } if status.signal() == Some(libc::SIGKILL) => FailureKind::Io,
-            // These fail the job when they happen twice in the same way.
+            // A restart cancels the other tasks of its region, and their failures must not end the job.
+            Fault::Cancelled => FailureKind::Io,
+            // These fail the job when they happen again after a restart.
             Fault::Ended { .. } | Fault::TimedOut(_) | Fault::Io(_) => FailureKind::Panic,
-            Fault::OutOfMemory(_) => FailureKind::ResourceExhausted,
+            // Every worker has the same limit. A leak reaches it at another row each time, so the job master
+            // would not see a repeat.
+            Fault::OutOfMemory(_) => FailureKind::Deterministic,
         }
     }
 }
@@ -110,6 +118,7 @@ impl fmt::Display for Fault {
                 let (megabytes, option) = (bytes >> 20, USER_CODE_MEMORY.name);
                 write!(f, "its process used more than {megabytes} MB; look for a leak, or raise `{option}`")
             }
+            Fault::Cancelled => f.write_str("its task was cancelled"),
             Fault::Io(error) => write!(f, "its process gave no valid answer: {error}"),
         }
     }
@@ -157,7 +166,7 @@ impl Child {
         let (keep_thread, released) = mpsc::channel();
         // The kernel kills the child when the thread that started it ends, so that must be a thread of its own.
         thread::Builder::new().name("thalweg-child".to_owned()).spawn(move || {
-            let _ = report_start.send(command.spawn());
+            let _ = report_start.send(spawn_when_closed(&mut command));
             drop(command);
             span.in_scope(|| lines.follow(&name, output));
             drop(reading);
@@ -208,11 +217,38 @@ impl Child {
         self.status
     }
 
-    fn resident_bytes(&self) -> Option<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id())).ok()?;
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
-        Some(line.trim().trim_end_matches(" kB").parse::<u64>().ok()? << 10)
+    /// Unlike `try_wait`, this leaves the process's id reserved for [`Self::kill`].
+    fn has_ended(&self) -> bool {
+        let flags = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
+        // SAFETY: zeros are a valid `siginfo_t`, and `waitid` writes only to that.
+        unsafe {
+            let mut info: libc::siginfo_t = std::mem::zeroed();
+            libc::waitid(libc::P_PID, self.process.id(), &raw mut info, flags) == 0 && info.si_signo != 0
+        }
     }
+}
+
+/// An executable that this process has just written stays open in the children that other threads have forked
+/// meanwhile, until those call `exec`.
+fn spawn_when_closed(command: &mut Command) -> io::Result<process::Child> {
+    let start = Instant::now();
+    loop {
+        match command.spawn() {
+            Err(error)
+                if error.kind() == io::ErrorKind::ExecutableFileBusy && start.elapsed() < BUSY_TIMEOUT =>
+            {
+                thread::park_timeout(CHECK_INTERVAL);
+            }
+            spawned => return spawned,
+        }
+    }
+}
+
+/// Returns the anonymous memory of a process. `None` where the system does not tell.
+pub fn resident_bytes(process: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    Some(line.trim().trim_end_matches(" kB").parse::<u64>().ok()? << 10)
 }
 
 impl Drop for Child {
@@ -231,6 +267,8 @@ struct Call<'a> {
 
 impl Call<'_> {
     fn within_limits(&mut self, mut step: impl FnMut(&UnixStream) -> io::Result<usize>) -> io::Result<usize> {
+        // A process that the child has started may keep the socket open.
+        let mut has_ended = false;
         loop {
             if self.child.checked.elapsed() >= CHECK_INTERVAL {
                 self.exceeded = self.exceeded_limit();
@@ -239,7 +277,9 @@ impl Call<'_> {
                 }
             }
             match step(&self.child.socket) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock && !has_ended => {
+                    has_ended = self.child.has_ended();
+                }
                 done => return done,
             }
         }
@@ -249,13 +289,13 @@ impl Call<'_> {
         let Limits { timeout, memory_bytes } = self.child.limits;
         self.child.checked = Instant::now();
         if is_cancelled() {
-            return Some(Fault::Io(io::Error::other("its task was cancelled")));
+            return Some(Fault::Cancelled);
         }
         let progress = self.child.progress.get();
         if std::mem::replace(&mut self.progress, progress) != progress {
             self.moved = Instant::now();
         }
-        if self.child.resident_bytes().is_some_and(|bytes| bytes > memory_bytes) {
+        if resident_bytes(self.child.process.id()).is_some_and(|bytes| bytes > memory_bytes) {
             return Some(Fault::OutOfMemory(memory_bytes));
         }
         (!timeout.is_zero() && self.moved.elapsed() > timeout).then_some(Fault::TimedOut(timeout))
@@ -280,7 +320,10 @@ impl Write for Call<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::{fs::File, os::unix::fs::OpenOptionsExt as _};
+
     use super::*;
+    use crate::cancel::{IsCancelled, unless_cancelled};
 
     fn call(script: &str, limits: Limits) -> Result<Vec<Buffer>, Error> {
         let mut command = Command::new("sh");
@@ -311,5 +354,34 @@ mod tests {
         let leak = "a=x; for i in $(seq 25); do a=$a$a; done; while :; do :; done";
         let error = call(leak, Limits { memory_bytes: 16 << 20, ..WIDE }).unwrap_err();
         assert!(matches!(error.fault, Fault::OutOfMemory(_)), "{error}");
+        assert!(error.fault.kind().is_final());
+    }
+
+    #[test]
+    fn the_end_of_a_child_is_noticed_while_its_own_child_holds_the_socket() {
+        let error = call("exec 3<&0; sleep 100 & exit 3", WIDE).unwrap_err();
+        assert_eq!(error.to_string(), "its process ended (exit status: 3)");
+    }
+
+    #[test]
+    fn a_cancelled_call_does_not_end_the_job() {
+        let is_cancelled: IsCancelled = Arc::new(|| true);
+        let error = unless_cancelled(&is_cancelled, || call("sleep 100", WIDE)).unwrap_err();
+        assert_eq!(
+            (error.to_string().as_str(), error.fault.kind()),
+            ("its task was cancelled", FailureKind::Io)
+        );
+    }
+
+    #[test]
+    fn an_executable_starts_once_its_writer_has_closed_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("echo");
+        let mut file = File::options().write(true).create_new(true).mode(0o700).open(&path).unwrap();
+        file.write_all(b"#!/bin/sh\ncat >&0\n").unwrap();
+        let mut writer = Command::new("sleep").arg("0.3").stdout(file).spawn().unwrap();
+        let mut child = Child::spawn("the test", Command::new(&path), WIDE).unwrap();
+        assert_eq!(child.call(&[b"ping"]).unwrap()[0].as_slice(), b"ping");
+        writer.wait().unwrap();
     }
 }

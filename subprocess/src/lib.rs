@@ -12,5 +12,5 @@ mod cancel;
 mod child;
 
 pub use cancel::{IsCancelled, is_cancelled, unless_cancelled};
-pub use child::{Child, Error, Fault, Limits};
+pub use child::{Child, Error, Fault, Limits, resident_bytes};
 pub use progress::{PROGRESS_VARIABLE, Progress};

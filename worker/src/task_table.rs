@@ -280,8 +280,9 @@ impl TaskTable {
         let known = state.jobs.remove(&job);
         drop(state);
         if let Some(known) = known {
-            // Ending the processes of the job's functions takes a while.
-            self.compute.spawn_blocking(move || drop(known));
+            // Closing the job's functions takes a while. A process that exits waits for this runtime, but not
+            // for the compute runtime.
+            tokio::task::spawn_blocking(move || drop(known));
             tracing::info!(%job, "done with a job");
         }
         self.exchange.store.forget_job(job);

@@ -3,19 +3,18 @@
 //! An executable is `<SHA-256>/<file name>`. An upload in progress has a hidden name beside those directories.
 
 use std::{
-    env,
     net::IpAddr,
     path::PathBuf,
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Result, anyhow};
 use async_trait::async_trait;
 use bytes::Bytes;
-use tempfile::TempDir;
 use thalweg_connectors::{
     ConnectorRegistry, Error,
+    locked_dir::LockedDir,
     storage::{FileWriter, Location, parent},
 };
 use thalweg_graph::{Failure, FailureKind, Options, options};
@@ -44,7 +43,7 @@ pub struct LoneJobManager {
 pub struct ExecutableFiles {
     folder: Location,
     connectors: Arc<ConnectorRegistry>,
-    _temporary: Option<TempDir>,
+    _temporary: Option<LockedDir>,
 }
 
 impl ExecutableFiles {
@@ -66,8 +65,8 @@ impl ExecutableFiles {
                 (folder.join(FOLDER).display().to_string(), None)
             }
             (None, Some(_)) => {
-                let folder = temporary_folder(options)?;
-                (folder.path().display().to_string(), Some(folder))
+                let folder = connectors.user_code().create_dir()?;
+                (folder.path.display().to_string(), Some(folder))
             }
         };
         let folder = connectors.file_systems().locate_user_code(&url).map_err(|error| {
@@ -133,13 +132,6 @@ fn shared_url(options: &Options, lone: Option<&LoneJobManager>) -> Result<Option
     ];
     let cluster = Digest::of(cluster.join("\n").as_bytes()).to_string();
     Ok(Some(format!("{shared}/{FOLDER}/{cluster:.12}")))
-}
-
-fn temporary_folder(options: &Options) -> Result<TempDir> {
-    let within = options.tmp_dirs()?.into_iter().next().unwrap_or_else(env::temp_dir);
-    std::fs::create_dir_all(&within)
-        .and_then(|()| tempfile::Builder::new().prefix("thalweg-executables-").tempdir_in(&within))
-        .with_context(|| format!("cannot create a directory for executables in `{}`", within.display()))
 }
 
 fn path_of(folder: &Location, digest: Digest, name: &str) -> String {

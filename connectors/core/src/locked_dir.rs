@@ -4,8 +4,9 @@
 //! same prefix whose lock is free.
 
 use std::{
-    fs::{self, File, TryLockError},
+    fs::{self, File, Permissions, TryLockError},
     io,
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -27,8 +28,10 @@ impl LockedDir {
         remove_leftovers(parent, prefix);
         fs::create_dir_all(parent)?;
         let own_prefix = format!("{prefix}{}-", std::process::id());
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(&own_prefix).permissions(Permissions::from_mode(0o700));
         for _ in 0..TRIES {
-            let path = tempfile::Builder::new().prefix(&own_prefix).tempdir_in(parent)?.keep();
+            let path = builder.tempdir_in(parent)?.keep();
             let lock = File::create(path.join(LOCK))?;
             if lock.try_lock().is_ok() && path.join(LOCK).exists() {
                 return Ok(Self { path, _lock: lock });

@@ -14,7 +14,6 @@ use std::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{GetResultPayload, ObjectStoreExt as _, path::Path};
 use ring::digest::{Context, SHA256};
-use tempfile::TempDir;
 use thalweg_graph::options::USER_CODE_ENABLED;
 use tokio::{
     fs::File,
@@ -48,13 +47,12 @@ type Download = Arc<tokio::sync::Mutex<Weak<LocalCopy>>>;
 /// thus be replaced while a job runs.
 #[derive(Debug)]
 pub struct LocalCopy {
-    /// The copy, which is executable and has the file's name.
+    /// The copy, which is executable, has the file's name, and is alone in its directory.
     pub path: PathBuf,
     /// The SHA-256 of the content, in hexadecimal.
     pub digest: String,
-    /// Also has room for what is made from the file, such as an unpacked archive.
-    pub folder: TempDir,
-    _parent: LockedDir,
+    /// Is removed with the copy, and has room for what is made from it, such as an unpacked archive.
+    pub folder: LockedDir,
     is_retained: AtomicBool,
 }
 
@@ -63,12 +61,15 @@ impl UserCode {
         Self { is_enabled, file_systems, tmp_dir: Mutex::new(tmp_dir), copies: Mutex::default() }
     }
 
-    /// Returns the directory for the files that user code needs.
-    pub fn tmp_dir(&self) -> PathBuf {
-        self.tmp_dir.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Creates a directory for files that user code needs. If this process is killed, the next one removes it.
+    pub fn create_dir(&self) -> Result<LockedDir> {
+        let tmp_dir = self.tmp_dir.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        LockedDir::create(&tmp_dir, "thalweg-code-")
+            .map_err(|error| Error::from_io("write to", &tmp_dir.display().to_string(), error))
     }
 
-    /// Sets that directory to a worker's own, which is removed even if the worker is killed.
+    /// Moves later directories into a worker's own. A process that exits removes the worker's directory, but does
+    /// not wait for the tasks that still hold user code.
     pub fn set_tmp_dir(&self, dir: PathBuf) {
         *self.tmp_dir.lock().unwrap_or_else(PoisonError::into_inner) = dir;
     }
@@ -128,12 +129,12 @@ impl UserCode {
     }
 
     async fn download(&self, location: &Location, name: &str) -> Result<LocalCopy> {
-        let tmp_dir = self.tmp_dir();
-        let unwritten = |error| Error::from_io("write to", &tmp_dir.display().to_string(), error);
+        let folder = self.create_dir()?;
+        let unwritten = |error| Error::from_io("write to", &folder.path.display().to_string(), error);
         let unread = |error| Error::from_store("read", &location.url(), error);
-        let parent = LockedDir::create(&tmp_dir, "thalweg-code-").map_err(unwritten)?;
-        let folder = tempfile::tempdir_in(&parent.path).map_err(unwritten)?;
-        let path = folder.path().join(name);
+        let parent = folder.path.join("copy");
+        tokio::fs::create_dir(&parent).await.map_err(unwritten)?;
+        let path = parent.join(name);
         let opened = File::options().write(true).create_new(true).mode(0o700).open(&path).await;
         let (mut file, mut hash) = (opened.map_err(unwritten)?, Context::new(&SHA256));
         let source = Path::parse(&location.path).map_err(|error| unread(error.into()))?;
@@ -161,6 +162,30 @@ impl UserCode {
             let _ = write!(text, "{byte:02x}");
             text
         });
-        Ok(LocalCopy { path, digest, folder, _parent: parent, is_retained: AtomicBool::new(false) })
+        Ok(LocalCopy { path, digest, folder, is_retained: AtomicBool::new(false) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::PermissionsExt as _};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_copy_is_private_is_shared_and_goes_with_its_last_holder() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, tmp_dir) = (folder.path().join("lock"), folder.path().join("tmp"));
+        fs::write(&file, "code").unwrap();
+        let file_systems = FileSystems::new(Default::default(), Default::default(), None);
+        let user_code = UserCode::new(true, file_systems, tmp_dir.clone());
+        let url = file.to_str().unwrap();
+        let (first, second) = (user_code.fetch(url).await.unwrap(), user_code.fetch(url).await.unwrap());
+        assert_eq!(fs::metadata(&first.folder.path).unwrap().permissions().mode() & 0o777, 0o700);
+        assert_eq!(first.path, second.path);
+        drop(first);
+        assert_eq!(fs::read_to_string(&second.path).unwrap(), "code");
+        drop(second);
+        assert_eq!(fs::read_dir(&tmp_dir).unwrap().count(), 0);
     }
 }

@@ -13,7 +13,7 @@ use arrow::{
 };
 use thalweg_plan::sql_type::SqlType;
 
-use crate::runtime::Error;
+use crate::{ipc::without_views, runtime::Error};
 
 /// A request that is being written.
 pub struct Request(pub Vec<Buffer>);
@@ -106,18 +106,6 @@ fn cast(array: &dyn Array, to: &DataType) -> Result<ArrayRef, Error> {
 /// Returns the one Arrow type in which the JVM has the values of a SQL type.
 fn sent_type(data_type: &DataType) -> Result<DataType, Error> {
     Ok(without_views(&SqlType::from_arrow(data_type).map_err(Error::invalid)?.to_arrow()))
-}
-
-fn without_views(data_type: &DataType) -> DataType {
-    let field =
-        |field: &FieldRef| Arc::new(field.as_ref().clone().with_data_type(without_views(field.data_type())));
-    match data_type {
-        DataType::Utf8View => DataType::Utf8,
-        DataType::List(element) => DataType::List(field(element)),
-        DataType::Map(entries, is_sorted) => DataType::Map(field(entries), *is_sorted),
-        DataType::Struct(fields) => DataType::Struct(fields.iter().map(field).collect()),
-        other => other.clone(),
-    }
 }
 
 fn children(data_type: &DataType) -> Vec<FieldRef> {

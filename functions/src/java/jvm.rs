@@ -1,13 +1,12 @@
 //! Starts a JVM with the classes of `functions/java`, and turns its failures into errors.
 
 use std::{
-    env,
-    io::{self, Write as _},
+    env, fs, io,
     path::{Path, PathBuf},
     process::Command,
 };
 
-use tempfile::NamedTempFile;
+use thalweg_connector_core::locked_dir::LockedDir;
 use thalweg_graph::{
     Options,
     options::{JAVA_HOME, JAVA_OPTIONS, USER_CODE_MEMORY},
@@ -15,7 +14,7 @@ use thalweg_graph::{
 use thalweg_subprocess::{Child, Limits};
 
 use super::frame::{Request, Response};
-use crate::runtime::Error;
+use crate::runtime::{Error, Source};
 
 /// `make java-host` builds it.
 const HOST_JAR: &[u8] = include_bytes!("../../java/host.jar");
@@ -30,15 +29,15 @@ pub struct Jvm {
     heap_mb: u64,
     /// False once the process has ended.
     pub is_alive: bool,
-    _host_jar: NamedTempFile,
+    /// Holds [`HOST_JAR`].
+    _folder: LockedDir,
 }
 
 impl Jvm {
-    pub fn start(function: &str, options: &Options, tmp_dir: &Path) -> Result<Self, Error> {
-        std::fs::create_dir_all(tmp_dir)?;
-        let mut host_jar =
-            tempfile::Builder::new().prefix("thalweg-host-").suffix(".jar").tempfile_in(tmp_dir)?;
-        host_jar.write_all(HOST_JAR)?;
+    pub fn start(Source { name, options, user_code, .. }: &Source) -> Result<Self, Error> {
+        let folder = user_code.create_dir()?;
+        let host_jar = folder.path.join("host.jar");
+        fs::write(&host_jar, HOST_JAR)?;
         let (java, limits) = (executable(options)?, Limits::of(options)?);
         let heap_mb = (limits.memory_bytes >> 20) * HEAP_PERCENT / 100;
         let mut command = Command::new(&java);
@@ -50,10 +49,10 @@ impl Jvm {
         if further.split_whitespace().any(|option| option.starts_with("-XX:+Use") && option.ends_with("GC")) {
             command.arg("-XX:-UseSerialGC");
         }
-        command.args(further.split_whitespace()).arg("-cp").arg(host_jar.path()).arg("thalweg.Host");
-        let child = Child::spawn(&format!("function `{function}`"), command, limits);
+        command.args(further.split_whitespace()).arg("-cp").arg(host_jar).arg("thalweg.Host");
+        let child = Child::spawn(&format!("function `{name}`"), command, limits);
         let child = child.map_err(|error| not_started(&java, error))?;
-        Ok(Self { child, heap_mb, is_alive: true, _host_jar: host_jar })
+        Ok(Self { child, heap_mb, is_alive: true, _folder: folder })
     }
 
     /// Sends a request, and returns the rest of a response that reports success.
@@ -73,8 +72,7 @@ impl Jvm {
                 let (heap_mb, option) = (self.heap_mb, USER_CODE_MEMORY.name);
                 let message =
                     format!("{message}, with a heap of {heap_mb} MB; look for a leak, or raise `{option}`");
-                // Every worker has the same limit, so this gets no more restarts than an exception.
-                Error::thrown(message, row)
+                Error { row, ..Error::invalid(message) }
             }
             _ => Error::thrown(message, row),
         })

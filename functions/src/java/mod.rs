@@ -54,7 +54,7 @@ impl Class {
     fn start(&self, command: &str) -> Result<(Jvm, Request), Error> {
         let mut request = Request::new(command);
         request.text(&self.source.code.identifier).texts(self.jars.iter().map(|jar| jar.path.display()));
-        Ok((Jvm::start(&self.source.name, &self.source.options, &self.source.user_code.tmp_dir())?, request))
+        Ok((Jvm::start(&self.source)?, request))
     }
 }
 

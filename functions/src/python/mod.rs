@@ -10,8 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use tempfile::TempDir;
-use thalweg_connector_core::user_code::LocalCopy;
+use thalweg_connector_core::{locked_dir::LockedDir, user_code::LocalCopy};
 use thalweg_graph::{
     function::Description,
     options::{PYTHON_ARCHIVES, PYTHON_EXECUTABLE, PYTHON_FILES},
@@ -38,7 +37,7 @@ pub struct Python;
 struct Interpreter {
     source: Source,
     /// Holds [`HOST_FILES`].
-    host: TempDir,
+    host: LockedDir,
     /// Where the function's modules are.
     path: Vec<String>,
     /// Each with its name in the working directory.
@@ -61,22 +60,23 @@ impl Runtime for Python {
             let file = source.user_code.fetch(url).await?;
             // Python imports from zip files by itself.
             let is_module = file.path.extension().is_some_and(|extension| extension == "py");
-            path.push(if is_module { file.folder.path() } else { &file.path }.display().to_string());
+            path.push(file.path.parent().filter(|_| is_module).unwrap_or(&file.path).display().to_string());
             files.push(file);
         }
         for archive in list(&source.options.get(&PYTHON_ARCHIVES)?) {
             let (url, name) = archive.rsplit_once('#').unwrap_or((archive, archive));
-            archives.push((
-                source.user_code.fetch(url).await?,
-                name.rsplit('/').next().unwrap_or(name).to_owned(),
-            ));
+            let name = name.rsplit('/').next().unwrap_or(name).to_owned();
+            if matches!(name.as_str(), "" | "." | "..") || archives.iter().any(|(_, other)| *other == name) {
+                return Err(Error::invalid(format!(
+                    "`{archive}` of `{}` needs a directory of its own: name one with `#NAME`",
+                    PYTHON_ARCHIVES.name
+                )));
+            }
+            archives.push((source.user_code.fetch(url).await?, name));
         }
-        let tmp_dir = source.user_code.tmp_dir();
-        fs::create_dir_all(&tmp_dir)?;
-        let host =
-            tempfile::Builder::new().prefix("thalweg-python-").tempdir_in(std::path::absolute(tmp_dir)?)?;
-        fs::create_dir(host.path().join("thalweg"))?;
-        HOST_FILES.iter().try_for_each(|(name, text)| fs::write(host.path().join(name), text))?;
+        let host = source.user_code.create_dir()?;
+        fs::create_dir(host.path.join("thalweg"))?;
+        HOST_FILES.iter().try_for_each(|(name, text)| fs::write(host.path.join(name), text))?;
         Ok(Box::new(Interpreter { source, host, path, archives, _files: files }))
     }
 }
@@ -101,7 +101,7 @@ impl Interpreter {
         };
         let mut command = Command::new(executable);
         // Unbuffered, so that the last lines of a crash are not lost.
-        command.args(["-u", "-B"]).arg(self.host.path().join("host.py"));
+        command.args(["-u", "-B"]).arg(self.host.path.join("host.py"));
         if let Some(work) = work {
             command.current_dir(work);
         }
@@ -115,7 +115,7 @@ impl Interpreter {
         if self.archives.is_empty() {
             return Ok(None);
         }
-        let (work, _unpacking) = (self.host.path().join("working-directory"), UNPACKING.lock());
+        let (work, _unpacking) = (self.host.path.join("working-directory"), UNPACKING.lock());
         fs::create_dir_all(&work)?;
         for (archive, name) in self.archives.iter().filter(|(_, name)| !work.join(name).exists()) {
             symlink(unpacked(archive)?, work.join(name))?;
@@ -125,11 +125,11 @@ impl Interpreter {
 }
 
 fn unpacked(archive: &LocalCopy) -> Result<PathBuf, Error> {
-    let target = archive.folder.path().join(format!("unpacked-{}", archive.digest));
+    let target = archive.folder.path.join("unpacked");
     if target.exists() {
         return Ok(target);
     }
-    let partial = tempfile::tempdir_in(archive.folder.path())?;
+    let partial = tempfile::tempdir_in(&archive.folder.path)?;
     let failure = match zip::ZipArchive::new(fs::File::open(&archive.path)?) {
         Ok(mut zip) if archive.path.extension().is_none_or(|extension| extension != "tar") => {
             zip.extract(partial.path()).err().map(|error| error.to_string())

@@ -57,7 +57,7 @@ impl OnThread {
                     return Err(Error::thrown("its thread has ended", None));
                 }
                 Err(RecvTimeoutError::Timeout) if is_cancelled() => {
-                    return Err(Error::invalid("its task was cancelled"));
+                    return Err(thalweg_subprocess::Error { fault: Fault::Cancelled, progress: None }.into());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }

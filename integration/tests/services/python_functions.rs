@@ -97,6 +97,35 @@ async fn bad_code_gives_one_error_with_the_row_and_leaves_the_cluster_running() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_exception_gets_one_restart_and_a_leak_none() {
+    let mut client = Client::embedded(options()).await.unwrap();
+    let settings =
+        "SET 'restart-strategy.type' = 'fixed-delay'; SET 'restart-strategy.fixed-delay.attempts' = '5';
+                    SET 'user-code.memory.size' = '200mb';";
+    for (name, end) in [
+        ("raises", "(faulty.py, line 15) (again after a restart)"),
+        ("leaks", "raise `user-code.memory.size`"),
+    ] {
+        let error =
+            failure(&mut client, &format!("{settings} {} SELECT f(n) FROM {ROWS}", create(name))).await;
+        assert!(error.contains("`f` failed for the arguments (3)") && error.ends_with(end), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_aggregate_has_more_groups_than_one_call_takes() {
+    let mut client = Client::embedded(options()).await.unwrap();
+    let script = format!(
+        "SET 'parallelism.default' = '1'; {}
+         CREATE TABLE t (n BIGINT) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
+           'fields.n.kind' = 'sequence', 'fields.n.start' = '4', 'fields.n.end' = '20003');
+         SELECT COUNT(*), SUM(c) FROM (SELECT f(n) AS c FROM t GROUP BY n)",
+        create("Fails")
+    );
+    assert_eq!(text(&client.sql(&script).await.unwrap()), "20000,20000");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_function_that_cannot_be_loaded_is_refused_when_it_is_created() {
     let mut client = Client::embedded(options()).await.unwrap();
     for (setting, identifier, reason) in [
@@ -202,6 +231,8 @@ async fn archives_bring_data_modules_and_the_interpreter() {
         )
     };
     assert_eq!(text(&client.sql(&script("rate.zip")).await.unwrap()), "archive7");
+    let twice = script("rate.zip").replace("#data", "#env.tar.gz");
+    assert_contains(&failure(&mut client, &twice).await, &["needs a directory of its own"]);
     write("no-archive", &"text".repeat(1000));
     assert_contains(&failure(&mut client, &script("no-archive")).await, &["cannot unpack `no-archive`"]);
 }
