@@ -66,14 +66,13 @@ use axum::{
 };
 use thalweg_deploy::system::FILE_PATH;
 
-pub use self::api::Api;
 use self::{
     access::Permission,
     error::ApiError,
-    limits::Times,
     route::{Responder, Route, ServedBy},
     routes::ROUTES,
 };
+pub use self::{api::Api, limits::Times};
 use crate::access::Role;
 
 /// Builds the router of the control port: the public API, `/metrics` and the `/internal` routes.

@@ -33,6 +33,10 @@ use crate::{
 /// Limits the wait for the headers and for each chunk of the body, not the whole request.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A JobManager gives a request two minutes, and says so itself. To run an uploaded program, it first copies and
+/// starts the executable.
+const ARTIFACT_TIMEOUT: Duration = Duration::from_secs(130);
+
 /// A JobManager gives an upload ten minutes, and says so itself.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(660);
 
@@ -292,7 +296,7 @@ impl Rest {
     }
 
     async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Response> {
-        self.send_within(Some(READ_TIMEOUT), method, path, body).await
+        self.send_within(Some(read_timeout(&method, path)), method, path, body).await
     }
 
     async fn send_within(
@@ -369,6 +373,10 @@ impl Rest {
     fn broken(&self) -> String {
         format!("the connection to the JobManager at `{}` broke", self.address())
     }
+}
+
+fn read_timeout(method: &Method, path: &str) -> Duration {
+    if method == Method::POST && path.starts_with("/jars/") { ARTIFACT_TIMEOUT } else { READ_TIMEOUT }
 }
 
 /// Returns whether a client's option applies to its jobs on a session in containers. The configuration
@@ -508,6 +516,14 @@ mod tests {
         assert!(overrides_session("parallelism.default", "2"));
         assert!(!overrides_session("parallelism.default", "0"));
         assert!(!overrides_session("io.tmp.dirs", "/scratch"));
+    }
+
+    #[test]
+    fn the_run_of_an_artifact_is_awaited_for_as_long_as_the_job_manager_works_on_it() {
+        let times = thalweg_scheduler::rest::Times::default();
+        assert!(read_timeout(&Method::POST, "/jars/1_alerts/run") > times.answer);
+        assert!(UPLOAD_TIMEOUT > times.upload);
+        assert_eq!(read_timeout(&Method::GET, "/jars"), READ_TIMEOUT);
     }
 
     #[test]
