@@ -63,7 +63,8 @@ impl<'a> Caller<'a> {
         serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
     }
 
-    fn upload_as_client(&self, path: &Path) -> Result<String, String> {
+    /// Returns the URL of the executable.
+    pub fn upload_as_client(&self, path: &Path) -> Result<String, String> {
         let uploaded = self.runtime.block_on(self.rest.upload_executable(path, |_| ()));
         uploaded.map(|(url, _)| url).map_err(|error| error.to_string())
     }

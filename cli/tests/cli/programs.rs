@@ -1,15 +1,19 @@
 //! The command line of a program, with the example `totals`: in its own process and on a session cluster.
 
-use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use ::thalweg::remote::Method;
-use serde_json::json;
-use tempfile::TempDir;
+use serde_json::{Value, json};
 use thalweg_graph::BUILD_ID;
 
 use crate::{
     executables::Caller,
-    jobs::{job_ids, submit},
+    jobs::submit,
     site::{Process, Site, wait_until},
     thalweg::{Captured, binary, capture},
 };
@@ -17,25 +21,66 @@ use crate::{
 const FILES: [&str; 4] = ["-P", "input=in", "-P", "output=out"];
 const WATCH: [&str; 2] = ["-P", "watch=true"];
 
-/// The examples' executable under the name `totals`, and a site to run it in.
+/// A site with the example `totals`.
 struct Totals {
     site: Site,
-    folder: TempDir,
+}
+
+/// Compiles a launcher that runs the example `name`. Uploading the examples' own executable would take seconds,
+/// so the suite `yarn` does that.
+fn compile_launcher(site: &Site, name: &str) {
+    let examples = json!(binary().with_file_name("thalweg-examples"));
+    let main = format!("int main(int count, char **words) {{ return execv({examples}, words); }}");
+    site.write("launcher.c", &format!("#include <unistd.h>\n{main}\n"));
+    let compiled = capture(site.command_of(Path::new("cc"), &["-o", name, "launcher.c"]).output().unwrap());
+    assert_eq!(compiled.code, 0, "{}", compiled.stderr);
+}
+
+/// A session cluster that has one uploaded example.
+struct Session<'a> {
+    caller: Caller<'a>,
+    /// The example's path in the REST API.
+    artifact: String,
+    worker: Process,
+    _job_manager: Process,
+}
+
+impl<'a> Session<'a> {
+    fn start(site: &'a Site, example: &str) -> Self {
+        site.configure("security.user-code.enabled: true");
+        let job_manager = site.start_server("jobmanager", &["jobmanager"]);
+        let (worker, caller) = (site.start_server("worker", &["worker", "--slots", "4"]), Caller::new(site));
+        caller.upload_as_client(&site.path(example)).unwrap();
+        let artifact = format!("/jars/{}", caller.listed("id")[0]);
+        Self { caller, artifact, worker, _job_manager: job_manager }
+    }
+
+    /// Returns the id of the job.
+    fn run(&self, arguments: &str, options: &Value) -> Result<String, String> {
+        let body = json!({ "programArgs": arguments, "parallelism": 1, "flinkConfiguration": options });
+        let started = self.caller.ask(Method::POST, &format!("{}/run", self.artifact), Some(&body))?;
+        Ok(started["jobid"].as_str().unwrap().to_owned())
+    }
+
+    fn details(&self, job: &str) -> Value {
+        self.caller.ask(Method::GET, &format!("/jobs/{job}"), None).unwrap()
+    }
+
+    fn wait_for(&self, job: &str, state: &str) -> Value {
+        wait_until(state, || self.details(job), |details| details["state"] == state)
+    }
 }
 
 impl Totals {
     fn new() -> Self {
-        let examples = binary().with_file_name("thalweg-examples");
-        // A hard link costs nothing, and a symbolic one would not change the name under which it is uploaded.
-        let folder = tempfile::tempdir_in(examples.parent().unwrap()).unwrap();
-        fs::hard_link(examples, folder.path().join("totals")).unwrap();
-        let totals = Self { site: Site::for_cluster(), folder };
+        let totals = Self { site: Site::for_cluster() };
+        compile_launcher(&totals.site, "totals");
         totals.pay("first", "a,1\nb,10\n");
         totals
     }
 
     fn command(&self, arguments: &[&[&str]]) -> Command {
-        self.site.command_of(&self.folder.path().join("totals"), &arguments.concat())
+        self.site.command_of(&self.site.path("totals"), &arguments.concat())
     }
 
     fn run(&self, arguments: &[&[&str]]) -> Captured {
@@ -114,26 +159,20 @@ fn a_cluster_without_the_right_or_of_another_build_refuses_a_program() {
     assert!(refusal.contains("0.0.1+old") && refusal.contains(BUILD_ID), "{refusal}");
 }
 
-/// This is one test, because the upload takes seconds.
 #[test]
 fn an_uploaded_program_runs_in_child_processes_of_a_session() {
     let totals = Totals::new();
-    totals.site.configure("security.user-code.enabled: true");
-    let _job_manager = totals.site.start_server("jobmanager", &["jobmanager"]);
-    let worker = totals.site.start_server("worker", &["worker", "--slots", "4"]);
-    let address = totals.site.address();
-    let run = ["run", "-d", "-m", &address, "-p", "1", "-Drestart-strategy.type=none"];
+    let session = Session::start(&totals.site, "totals");
+    let options = json!({ "restart-strategy.type": "none" });
+    let refusal = session.run("--input in", &options).unwrap_err();
+    assert!(refusal.contains("needs the parameter `output`"), "{refusal}");
+    session.run("--input in output=batch", &options).unwrap();
+    totals.wait_for("batch", &["a,1", "b,10"]);
 
-    let submitted = totals.succeed(&[&run, &FILES, &WATCH]);
-    assert!(submitted.stderr.contains("uploading `totals`"), "{}", submitted.stderr);
-    let job = &job_ids(&submitted.stdout)[0];
+    let job = &session.run("input=in output=out watch=true", &options).unwrap();
     totals.wait_for("out", &["a,1", "b,10"]);
     assert!(totals.site.stdout(&["list"]).contains(&format!("{job} : totals (RUNNING)")));
-    let caller = Caller::new(&totals.site);
-    let artifact = format!("/jars/{}", caller.listed("id")[0]);
-    assert!(caller.ask(Method::DELETE, &artifact, None).unwrap_err().contains(job));
-
-    runs_by_rest_and_on_a_schedule(&totals, &caller, &artifact);
+    assert!(session.caller.ask(Method::DELETE, &session.artifact, None).unwrap_err().contains(job));
 
     totals.succeed(&[&["rescale", "-p", "2", job]]);
     totals.pay("second", "a,2\nb,20\n");
@@ -141,37 +180,20 @@ fn an_uploaded_program_runs_in_child_processes_of_a_session() {
     let savepoint = totals.succeed(&[&["savepoint", job]]).stdout;
     let savepoint = savepoint.split_whitespace().find(|word| word.starts_with("file:")).unwrap();
 
-    a_crash_fails_only_its_job(&totals, &caller, &worker, job);
+    a_crash_fails_only_its_job(&totals.site, &session, job);
     resumes_in_its_own_process(&totals, savepoint);
 }
 
-fn runs_by_rest_and_on_a_schedule(totals: &Totals, caller: &Caller, artifact: &str) {
-    let run = |arguments| {
-        caller.ask(Method::POST, &format!("{artifact}/run"), Some(&json!({ "programArgs": arguments })))
-    };
-    let refusal = run("--input in").unwrap_err();
-    assert!(refusal.contains("needs the parameter `output`"), "{refusal}");
-    run("--input in output=by-rest").unwrap();
-    totals.wait_for("by-rest", &["a,1", "b,10"]);
-
-    let add = ["schedule", "add", "nightly", "--cron", "@yearly", "-P", "input=in", "-P", "output=nightly"];
-    let added = totals.succeed(&[&add]).stderr;
-    assert!(!added.contains("uploading"), "{added}");
-    totals.site.stdout(&["schedule", "trigger", "nightly"]);
-    totals.wait_for("nightly", &["a,1", "b,10"]);
-}
-
-fn a_crash_fails_only_its_job(totals: &Totals, caller: &Caller, worker: &Process, job: &str) {
-    let other = submit(&totals.site, "INSERT INTO nowhere SELECT * FROM numbers");
-    let details = |job: &str| caller.ask(Method::GET, &format!("/jobs/{job}"), None).unwrap();
-    wait_until("the other job", || details(&other), |details| details["state"] == "RUNNING");
-    let child = *children(worker).first().expect("the program runs in a child process");
+fn a_crash_fails_only_its_job(site: &Site, session: &Session, job: &str) {
+    let other = submit(site, "INSERT INTO nowhere SELECT * FROM numbers");
+    session.wait_for(&other, "RUNNING");
+    let child = *children(&session.worker).first().expect("the program runs in a child process");
     // SAFETY: the call only sends a signal, to a child of the worker that this test has started.
     unsafe { libc::kill(child, libc::SIGKILL) };
-    let failed = wait_until("the failure", || details(job), |details| details["state"] == "FAILED");
+    let failed = session.wait_for(job, "FAILED");
     assert!(failed["failure"].to_string().contains("SIGKILL"), "{failed}");
-    wait_until("the end of the other children", || children(worker), BTreeSet::is_empty);
-    let other = details(&other);
+    wait_until("the end of the other children", || children(&session.worker), BTreeSet::is_empty);
+    let other = session.details(&other);
     assert_eq!(json!([other["state"], other["restarts"]]), json!(["RUNNING", 0]));
 }
 
@@ -197,39 +219,34 @@ fn children(process: &Process) -> BTreeSet<libc::pid_t> {
 
 #[test]
 fn the_functions_of_an_uploaded_program_run_in_child_processes() {
-    let Totals { site, folder } = Totals::new();
-    let executable = folder.path().join("functions");
-    fs::rename(folder.path().join("totals"), &executable).unwrap();
-    site.configure("security.user-code.enabled: true");
-    let [_job_manager, worker] = ["jobmanager", "worker"].map(|name| site.start_server(name, &[name]));
-    let ran = capture(site.command_of(&executable, &["run", "-m", &site.address()]).output().unwrap());
-    assert_eq!(ran.code, 0, "{}", ran.stderr);
-    worker.wait_for_output("+I[noitseuq]");
+    let site = Site::for_cluster();
+    compile_launcher(&site, "functions");
+    let session = Session::start(&site, "functions");
+    session.wait_for(&session.run("", &json!({})).unwrap(), "FINISHED");
+    session.worker.wait_for_output("+I[noitseuq]");
 }
 
 #[test]
 fn code_that_goes_wrong_gives_one_error_and_leaves_the_worker_running() {
-    let Totals { site, folder } = Totals::new();
-    let executable = folder.path().join("faults");
-    fs::rename(folder.path().join("totals"), &executable).unwrap();
-    site.configure("security.user-code.enabled: true");
-    let [_job_manager, worker] = ["jobmanager", "worker"].map(|name| site.start_server(name, &[name]));
-    let run = |fault: &str, limit: &str| {
-        let (address, fault) = (site.address(), format!("-Pfault={fault}"));
-        let arguments = ["run", "-m", &address, "-p", "1", "-Drestart-strategy.type=none", &fault, limit];
-        capture(site.command_of(&executable, &arguments).output().unwrap())
-    };
-    for (fault, limit, reason) in [
-        ("panic", "-Duser-code.timeout=1min", "this is wrong"),
-        ("loop", "-Duser-code.timeout=2s", "`user-code.timeout`"),
-        ("leak", "-Duser-code.memory.size=400mb", "`user-code.memory.size`"),
+    let site = Site::for_cluster();
+    compile_launcher(&site, "faults");
+    let session = Session::start(&site, "faults");
+    for (fault, options, reason, restarts) in [
+        ("panic", json!({}), "this is wrong (again after a restart)", 1),
+        (
+            "loop",
+            json!({ "user-code.timeout": "2s", "restart-strategy.type": "none" }),
+            "`user-code.timeout`",
+            0,
+        ),
+        ("leak", json!({ "user-code.memory.size": "400mb" }), "`user-code.memory.size`", 0),
     ] {
-        let Captured { code, stderr, .. } = run(fault, limit);
-        let parts = [reason, "`faulty`", "faults.rs:", "(3)"];
-        assert!(code == 1 && parts.iter().all(|part| stderr.contains(part)), "{fault}: {stderr}");
+        let failed = session.wait_for(&session.run(&format!("fault={fault}"), &options).unwrap(), "FAILED");
+        let (failure, parts) = (failed["failure"].to_string(), [reason, "`faulty`", "faults.rs:", "(3)"]);
+        assert!(parts.iter().all(|part| failure.contains(part)), "{fault}: {failure}");
+        assert_eq!(failed["restarts"], restarts, "{fault}");
     }
-    let printed = run("print", "-Duser-code.timeout=1min");
-    assert_eq!(printed.code, 0, "{}", printed.stderr);
-    worker.wait_for_output("+I[3]");
-    assert!(worker.output().contains("line 0 of") && !worker.output().contains("line 199999 of"));
+    session.wait_for(&session.run("fault=print", &json!({})).unwrap(), "FINISHED");
+    let output = session.worker.wait_for_output("+I[3]");
+    assert!(output.contains("line 0 of") && !output.contains("line 199999 of"));
 }

@@ -3,6 +3,7 @@
 
 mod application;
 mod programs;
+mod functions;
 mod faults;
 mod session;
 mod unmanaged;

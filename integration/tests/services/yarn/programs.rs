@@ -2,6 +2,7 @@
 
 use thalweg_integration::{
     binary::built,
+    wait,
     yarn::{Gateway, Yarn},
     yarn_drill::new_directory,
 };
@@ -40,14 +41,25 @@ async fn a_program_is_its_own_application() {
 }
 
 #[tokio::test]
-async fn a_session_that_was_started_with_the_right_runs_an_uploaded_program() {
+async fn a_session_with_the_right_runs_an_uploaded_program_at_once_and_on_a_schedule() {
     let yarn = Yarn::shared();
     let (program, directory) = totals(yarn).await;
     let operator = super::gateway(yarn);
     let options = [ONE_JOB_MANAGER, "-Dsecurity.user-code.enabled=true"];
     let session = operator.session(&[options, EXAMPLE].concat()).await.unwrap();
     let [input, output] = files(&directory);
-    program.succeed(&["run", "-yid", &session.id, "-p", "1", &input, &output]).await.unwrap();
+    let ran = program.succeed(&["run", "-yid", &session.id, "-p", "1", &input, &output]).await.unwrap();
+    assert!(ran.stderr.contains("uploading `thalweg`"), "{ran:?}");
     assert_eq!(yarn.lines(&format!("{directory}-out")).await.unwrap(), ["a,1", "b,10"]);
+
+    let output = format!("{output}-nightly");
+    let add = ["schedule", "add", "nightly", "--cron", "@yearly", "-yid", &session.id, &input, &output];
+    let added = program.succeed(&add).await.unwrap();
+    assert!(!added.stderr.contains("uploading"), "{added:?}");
+    operator.succeed(&["schedule", "trigger", "nightly", "-yid", &session.id]).await.unwrap();
+    let runs = ["schedule", "runs", "nightly", "-yid", &session.id];
+    let has_finished = async || Ok(operator.succeed(&runs).await?.stdout.contains("FINISHED"));
+    wait::until("the scheduled run", has_finished).await.unwrap();
+    assert_eq!(yarn.lines(&format!("{directory}-out-nightly")).await.unwrap(), ["a,1", "b,10"]);
     operator.stop(&session).await.unwrap();
 }
