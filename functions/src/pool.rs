@@ -113,7 +113,14 @@ impl Pool {
         let ExternalFunction { name, code, description, .. } = &self.function;
         let (options, user_code) = (Options::clone(&job.options), Arc::clone(&job.user_code));
         let source = Source { name: name.clone(), code: (**code).clone(), options, user_code };
-        let loaded: Arc<dyn Loaded> = futures::executor::block_on(load(source))?.into();
+        // The caller may be within `block_on`, as a streaming `OVER` is, and `block_on` does not nest.
+        let runtime = Handle::try_current().ok();
+        let loading = std::thread::Builder::new().name("thalweg-load".to_owned()).spawn(move || {
+            let _entered = runtime.as_ref().map(Handle::enter);
+            futures::executor::block_on(load(source))
+        });
+        let joined = loading.map_err(Error::invalid)?.join();
+        let loaded: Arc<dyn Loaded> = joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?.into();
         if code.language != Language::Java {
             return Ok((loaded, self.overload.index));
         }

@@ -103,3 +103,13 @@ class FullTotal(Total):
 
     def merge(self, total: list[int], others: list[list[int]]) -> None:
         total[0] += sum(other[0] for other in others)
+
+
+class EvenTotal(Total):
+    """Is NULL for an odd sum, and 0 for no rows."""
+
+    def accumulate(self, total: list[int], value: Any) -> None:
+        total[0] += value
+
+    def get_value(self, total: list[int]) -> int | None:  # type: ignore[override]
+        return None if total[0] % 2 else total[0]

@@ -101,7 +101,7 @@ class Table:
 
     def add_or_replace_columns(self, *columns: Expression) -> Table:
         """Replaces the columns that the aliases name, and adds those that do not exist."""
-        return self._change_columns("* REPLACE (", ")", _columns(columns))
+        return self._change_columns("* ADD OR REPLACE (", ")", _columns(columns))
 
     def rename_columns(self, *columns: Expression) -> Table:
         """Renames columns, each given as `col(old).alias(new)`."""
@@ -274,7 +274,7 @@ class Table:
     ) -> Table:
         """Consecutive changes of one kind share a `SELECT` if they are independent.
 
-        Planning a `SELECT *` for each of a few hundred added columns would take a minute.
+        A chain of `SELECT *` is slow to plan and has a limit.
         """
         if not columns:
             return self

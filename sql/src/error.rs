@@ -1,6 +1,7 @@
 //! Converts tokenizer, parser and DataFusion errors to `SqlError`, with a code, a position and, for unknown
 //! names, a suggestion.
 
+mod dumps;
 mod plan_error;
 mod syntax;
 
@@ -29,7 +30,9 @@ impl From<DataFusionError> for PlanError {
     fn from(error: DataFusionError) -> Self {
         let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
         let position = span.map(|span| Position { line: span.start.line, column: span.start.column });
-        let error = from_root(error.find_root()).unwrap_or_else(|| general(&error).into());
+        let root = error.find_root();
+        let error =
+            dumps::replace(root).or_else(|| from_root(root)).unwrap_or_else(|| general(&error).into());
         match position.filter(|position| position.line > 0) {
             Some(position) => error.at(position),
             None => error,

@@ -108,8 +108,7 @@ async fn known_names(client: &mut Client) -> Names {
     // This reads the lasting catalog. The prompt does not wait for a cluster that is out of reach.
     let _ = timeout(CATALOG_TIMEOUT, client.sql("SHOW CATALOGS;")).await;
     let catalogs = client.session().catalogs();
-    let mut functions =
-        catalogs.function_names(&catalogs.current_catalog, catalogs.current_database.as_deref());
+    let mut functions = catalogs.current_function_names();
     functions.extend(thalweg_plan::functions::names().into_iter().map(|function| function.name));
     functions.sort();
     functions.dedup();

@@ -1,7 +1,7 @@
 //! The operations that change some columns of a table and keep the others.
 //!
-//! Consecutive changes of one kind share a `SELECT` if they are independent. Planning a `SELECT *` for each
-//! of a few hundred added columns would take a minute.
+//! Consecutive changes of one kind share a `SELECT` if they are independent, because a chain of `SELECT *`
+//! is slow to plan and has a limit.
 
 use crate::{
     expr::{Expr, Form},
@@ -17,7 +17,7 @@ impl Table {
 
     /// Replaces the columns that the aliases name, and adds those that do not exist.
     pub fn add_or_replace_columns(&self, columns: impl IntoIterator<Item = Expr>) -> Table {
-        self.change_columns("* REPLACE (", ")", columns.into_iter().map(computed))
+        self.change_columns("* ADD OR REPLACE (", ")", columns.into_iter().map(computed))
     }
 
     /// Renames columns, each given as `col(old).alias(new)`.
@@ -67,7 +67,8 @@ impl Table {
     }
 }
 
-/// Without an alias, the planner chooses the name. Any text may read the empty name, so that stands for it.
+/// Without an alias, the planner chooses the name. The empty name stands for that name, because `may_read`
+/// finds the empty name in any text.
 fn computed(column: Expr) -> (Sql, Vec<String>) {
     let name = column.alias.clone().unwrap_or_default();
     (column.into_item(), vec![name])

@@ -2,7 +2,7 @@
 //!
 //! Before planning, `t` is wrapped in an `AsOf` node that only knows the name `a.time`. After planning, that
 //! name is resolved against the join's left side. Processing time makes a lookup join, and event time makes a
-//! temporal join.
+//! temporal join. A `WITH` query has no plan before planning, and gets its `AsOf` node afterwards.
 //!
 //! A `Dimension` holds the catalog's information about `t`. Its `async_lookup` field has the settings from a
 //! `LOOKUP` hint.
@@ -20,7 +20,7 @@ use datafusion::{
     logical_expr::{Expr, Extension, Join, LogicalPlan, LogicalPlanBuilder, SubqueryAlias},
 };
 use sqlparser::ast;
-use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 use thalweg_plan::{
     bare_expr::unaliased,
     functions::temporal::PROCTIME,
@@ -28,7 +28,12 @@ use thalweg_plan::{
     versions::{self, AsOf, AsOfTime, Dimension},
 };
 
-use super::{Binder, relations, type_name, versioned_view::Versions};
+use super::{
+    Binder,
+    relations::{self, HintedTable},
+    type_name,
+    versioned_view::Versions,
+};
 use crate::{
     catalog::{Entry, Name},
     error::PlanError,
@@ -43,27 +48,9 @@ impl Binder<'_> {
         as_of: &relations::AsOf,
         provider: Arc<dyn TableProvider>,
     ) -> Result<Arc<dyn TableProvider>, PlanError> {
-        let named = match &as_of.time {
-            ast::Expr::Identifier(ident) => vec![ident.value.clone()],
-            ast::Expr::CompoundIdentifier(idents) => idents.iter().map(|ident| ident.value.clone()).collect(),
-            other => {
-                let message = format!(
-                    "`FOR SYSTEM_TIME AS OF` takes a time column of the join's left side, not `{other}`"
-                );
-                return Err(name.error(SqlErrorCode::Unsupported, message).into());
-            }
-        };
         let (path, entry) = self.catalogs.get(name)?;
         let scanned = TableReference::full(&*path.catalog, &*path.database, &*path.table);
-        let mut dimension = Dimension {
-            name: path.to_string(),
-            position: name.position,
-            table: None,
-            keys: Vec::new(),
-            time: None,
-            versions: None,
-            async_lookup: as_of.hint.as_ref().map(|hint| hint.async_lookup),
-        };
+        let mut dimension = Dimension { name: path.to_string(), ..unversioned(name, as_of) };
         match entry {
             Entry::Table(table) => {
                 dimension.table = Some(table.descriptor(&path, hint));
@@ -82,15 +69,63 @@ impl Binder<'_> {
         }
         let scan = LogicalPlanBuilder::scan(scanned, provider_as_source(provider), None);
         let input = scan.and_then(LogicalPlanBuilder::build)?;
-        let dimension = Arc::new(dimension);
-        let node = AsOf { input, dimension, time: AsOfTime::Named(named) };
-        Ok(Arc::new(ViewTable::new(LogicalPlan::Extension(Extension { node: Arc::new(node) }), None)))
+        Ok(Arc::new(ViewTable::new(unresolved(input, dimension, as_of)?, None)))
     }
 }
 
+fn unversioned(name: &Name, as_of: &relations::AsOf) -> Dimension {
+    Dimension {
+        name: name.to_string(),
+        position: name.position,
+        table: None,
+        keys: Vec::new(),
+        time: None,
+        versions: None,
+        async_lookup: as_of.hint.as_ref().map(|hint| hint.async_lookup),
+    }
+}
+
+fn unresolved(
+    input: LogicalPlan,
+    dimension: Dimension,
+    as_of: &relations::AsOf,
+) -> Result<LogicalPlan, PlanError> {
+    let named = match &as_of.time {
+        ast::Expr::Identifier(ident) => vec![ident.value.clone()],
+        ast::Expr::CompoundIdentifier(idents) => idents.iter().map(|ident| ident.value.clone()).collect(),
+        other => {
+            let message =
+                format!("`FOR SYSTEM_TIME AS OF` takes a time column of the join's left side, not `{other}`");
+            return Err(SqlError::new(SqlErrorCode::Unsupported, message).at(dimension.position).into());
+        }
+    };
+    let node = AsOf { input, dimension: Arc::new(dimension), time: AsOfTime::Named(named) };
+    Ok(LogicalPlan::Extension(Extension { node: Arc::new(node) }))
+}
+
+/// Returns the `AsOf` node that replaces the `SELECT *` around one of `with_queries`, if that has this input.
+fn with_query_as_of(
+    input: &LogicalPlan,
+    with_queries: &[HintedTable],
+) -> Result<Option<LogicalPlan>, PlanError> {
+    let LogicalPlan::SubqueryAlias(alias) = input else { return Ok(None) };
+    let found = with_queries.iter().find(|query| query.placeholder == alias.alias.table());
+    let Some(HintedTable { name, as_of: Some(as_of), .. }) = found else { return Ok(None) };
+    let mut dimension = unversioned(name, as_of);
+    if let Some(Versions { plan, keys, time }) = Versions::of(input) {
+        dimension = Dimension { keys, time: Some(time), versions: Some(plan), ..dimension };
+    }
+    unresolved(input.clone(), dimension, as_of).map(Some)
+}
+
 /// Resolves the time column of every `AsOf` node. Fails if one is not the right side of a join.
-pub fn resolve_times(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+pub fn resolve_times(plan: LogicalPlan, with_queries: &[HintedTable]) -> Result<LogicalPlan, PlanError> {
     let joined = plan.transform_up_with_subqueries(|node| match &node {
+        LogicalPlan::Projection(projection) => {
+            let as_of =
+                with_query_as_of(&projection.input, with_queries).map_err(PlanError::into_datafusion)?;
+            Ok(as_of.map_or(Transformed::no(node), Transformed::yes))
+        }
         LogicalPlan::Join(join) => match as_of_below(&join.right) {
             Some(AsOf { time: AsOfTime::Named(named), dimension, .. }) => {
                 let (named, dimension) = (named.clone(), Arc::clone(dimension));

@@ -61,8 +61,8 @@ impl Binder<'_> {
     fn find_in_query(&self, query: &Query, wanted: Wanted<'_>) -> Result<Option<TablePath>, SqlError> {
         let mut ast = query.ast.clone();
         paths::normalize(&mut ast, self.catalogs);
-        let hinted = relations::extract_hinted(&mut ast, &query.hints);
-        for HintedTable { name, options, .. } in &hinted {
+        let hinted = relations::extract_hinted(&mut ast, &query.hints).map_err(|error| error.sql)?;
+        for HintedTable { name, options, .. } in hinted.iter().filter(|table| !table.is_with_query) {
             if let Some(found) = self.find_in_relation(name, options, wanted)? {
                 return Ok(Some(found));
             }

@@ -10,15 +10,17 @@ use thalweg_graph::{
 use thalweg_plan::functions;
 
 use crate::{
+    catalog::Catalogs,
     error::PlanError,
     file_name,
     parser::{Source, tokenise},
 };
 
 /// Adds a "did you mean" suggestion to an unknown-function error.
-pub(crate) fn suggest_function(mut error: PlanError) -> PlanError {
+pub(crate) fn suggest_function(mut error: PlanError, catalogs: &Catalogs) -> PlanError {
     let (SqlErrorCode::UnknownFunction, Some(name)) = (error.sql.code, &error.subject) else { return error };
-    let known: Vec<String> = functions::names().into_iter().map(|function| function.name).collect();
+    let mut known = catalogs.current_function_names();
+    known.extend(functions::names().into_iter().map(|function| function.name));
     if let Some(suggestion) = nearest(name, known.iter().map(String::as_str)) {
         error.sql.message = format!("{}: did you mean `{suggestion}`?", error.sql.message);
     }
@@ -81,6 +83,9 @@ mod tests {
     #[test]
     fn the_suggestion_follows_the_subject() {
         let error = PlanError::new(SqlErrorCode::UnknownFunction, "no such function").about("UPER");
-        assert_eq!(suggest_function(error).sql.message, "no such function: did you mean `UPPER`?");
+        assert_eq!(
+            suggest_function(error, &Catalogs::default()).sql.message,
+            "no such function: did you mean `UPPER`?"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the users' functions that a query or an expression calls, and gives each call the name under which
+//! Finds the user functions that a query or an expression calls, and gives each call the name under which
 //! DataFusion's planner gets its function. A table function returns an array of rows, and so becomes an
 //! `UNNEST`.
 
@@ -16,7 +16,7 @@ use sqlparser::ast::{
 use thalweg_graph::{
     function::{self, Function, Kind},
     sql_error::SqlErrorCode,
-    table::TablePath,
+    table::{TablePath, nearest},
 };
 use thalweg_plan::{
     functions::user::{ExternalFunction, Overloads, SqlFunction},
@@ -25,11 +25,11 @@ use thalweg_plan::{
     words::NOT_YET,
 };
 
-use super::{Binder, subqueries::subquery_of};
+use super::{Binder, subqueries::subquery_of, window_functions::is_window_function};
 use crate::{
     catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, FoundFunction, FunctionScope},
     error::PlanError,
-    parser::{self, dialect::call, refuse::is_window_function},
+    parser::{self, dialect::call},
 };
 
 /// How deep SQL functions may call each other.
@@ -41,7 +41,7 @@ pub struct UserFunctions {
     pub scalar: HashMap<String, Arc<ScalarUDF>>,
     pub aggregate: HashMap<String, Arc<AggregateUDF>>,
     /// The SQL functions whose bodies are being planned, outermost first.
-    open: Vec<(String, TablePath)>,
+    callers: Vec<(String, TablePath)>,
 }
 
 impl UserFunctions {
@@ -64,7 +64,7 @@ impl<'a> Binder<'a> {
         self
     }
 
-    /// Rewrites the calls of users' functions, and adds those to `functions`.
+    /// Renames the calls of user functions, and adds the called functions to `functions`.
     pub(super) fn resolve_functions(
         &self,
         tree: &mut impl VisitMut,
@@ -88,13 +88,13 @@ impl<'a> Binder<'a> {
     fn find_function(&self, name: &ObjectName, functions: &UserFunctions) -> Option<FoundFunction> {
         let name = name_parts(name);
         let from = |path: &TablePath| self.catalogs.function_from(&name, &path.catalog, Some(&path.database));
-        match functions.open.last() {
+        match functions.callers.last() {
             Some((_, caller)) if !caller.catalog.is_empty() => from(caller),
             _ => self.name_scope.table.and_then(from).or_else(|| self.catalogs.function(&name)),
         }
     }
 
-    /// Returns the function's name in the plan. It is part of what a savepoint says about its state.
+    /// Returns the function's name in the plan. Savepoints identify the function's state by this name.
     fn name_in_plan(&self, FoundFunction { path, scope, .. }: &FoundFunction) -> String {
         let (state, name) = (self.state, &path.table);
         let is_taken = state.scalar_functions().contains_key(name)
@@ -110,7 +110,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// Returns the function's name in the plan.
+    /// Adds a function and the functions that its body calls. Returns its name in the plan.
     fn add_function(
         &self,
         found: &FoundFunction,
@@ -133,19 +133,19 @@ impl<'a> Binder<'a> {
                 return Ok(name);
             }
         };
-        if functions.open.iter().any(|(open, _)| *open == name) {
+        if functions.callers.iter().any(|(caller, _)| *caller == name) {
             return Err(invalid(
                 format!("function `{name}` calls itself, which a SQL function cannot"),
                 &name,
             ));
         }
-        if functions.open.len() == DEPTH_MAX {
+        if functions.callers.len() == DEPTH_MAX {
             return Err(invalid(format!("SQL functions call each other more than {DEPTH_MAX} deep"), &name));
         }
-        functions.open.push((name.clone(), found.path.clone()));
+        functions.callers.push((name.clone(), found.path.clone()));
         let body = self.function_body(definition, functions);
-        functions.open.pop();
-        let body = body.map_err(|error| match functions.open.is_empty() {
+        functions.callers.pop();
+        let body = body.map_err(|error| match functions.callers.is_empty() {
             // Discard the position: it refers to the function's text, not to the script.
             true => PlanError::new(error.sql.code, format!("in function `{name}`: {}", error.sql.message))
                 .about(error.subject.as_deref().unwrap_or(&name)),
@@ -212,33 +212,37 @@ impl VisitorMut for Resolver<'_> {
 
 impl Resolver<'_> {
     fn table_factor(&mut self, factor: &mut TableFactor) -> Result<(), PlanError> {
-        let (call, mut alias, with_ordinality, must_exist) = match &*factor {
+        let (call, mut alias, with_ordinality) = match &*factor {
             TableFactor::TableFunction { expr: Expr::Function(call), alias } => {
-                (call.clone(), alias.clone(), false, true)
+                (call.clone(), alias.clone(), false)
             }
             TableFactor::Function { name, args, alias, with_ordinality, .. } => match &args[..] {
                 [FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Function(call)))]
                     if name.to_string().eq_ignore_ascii_case("TABLE") =>
                 {
-                    (call.clone(), alias.clone(), *with_ordinality, true)
+                    (call.clone(), alias.clone(), *with_ordinality)
                 }
-                _ => (call_of(name, args)?, alias.clone(), *with_ordinality, false),
+                _ if name.to_string().eq_ignore_ascii_case("UNNEST") => return Ok(()),
+                _ => (call_of(name, args)?, alias.clone(), *with_ordinality),
             },
             TableFactor::Table { name, args: Some(args), alias, with_ordinality, .. } => {
-                (call_of(name, &args.args)?, alias.clone(), *with_ordinality, false)
+                (call_of(name, &args.args)?, alias.clone(), *with_ordinality)
             }
             _ => return Ok(()),
         };
         let name = name_parts(&call.name).join(".");
         let Some(found) = self.binder.find_function(&call.name, self.functions) else {
-            if !must_exist || is_window_function(&call.name) {
+            if is_window_function(&call.name) {
                 return Ok(());
             }
-            let message = format!(
-                "table function `{name}` does not exist: declare it with CREATE FUNCTION, or use `UNNEST` to \
-                 get rows from an array or map"
-            );
-            return Err(invalid(message, &name));
+            let known = self.binder.catalogs.current_function_names();
+            let advice = match nearest(&name, known.iter().map(String::as_str)) {
+                Some(similar) => format!("did you mean `{similar}`?"),
+                None => {
+                    "declare it with CREATE FUNCTION, or use `UNNEST` to get rows from an array or map".into()
+                }
+            };
+            return Err(invalid(format!("table function `{name}` does not exist: {advice}"), &name));
         };
         let description = found.function.description();
         if description.kind != Kind::Table {

@@ -68,7 +68,7 @@ pub(crate) use columns::validate_plain_table;
 pub(crate) use diagnose::{suggest_function, with_position};
 pub use insert::InsertInto;
 pub use program::BoundOperator;
-pub use public::{locate, name_function};
+pub use public::locate;
 pub(crate) use view_inputs::ViewInputs;
 
 /// Turns parsed queries and inserts into logical plans.
@@ -121,27 +121,29 @@ impl<'a> Binder<'a> {
         let written_names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
         group_windows::rewrite(&mut ast)?;
-        let with_options = relations::extract_hinted(&mut ast, &query.hints);
-        relations::check_lookup_hints(&query.hints.lookups, &with_options)?;
+        let hinted = relations::extract_hinted(&mut ast, &query.hints)?;
+        relations::check_lookup_hints(&query.hints.lookups, &hinted)?;
+        let (with_queries, with_options): (Vec<_>, _) =
+            hinted.into_iter().partition(|table| table.is_with_query);
         self.rewrite_query_syntax(&mut ast);
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables, &functions);
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
-        self.resolve_names(&mut ast, &planner).map_err(suggest_function)?;
+        let suggest = |error| suggest_function(error, self.catalogs);
+        self.resolve_names(&mut ast, &planner).map_err(suggest)?;
         let names = if written_names.is_empty() { names::output_names(&ast) } else { written_names };
         sort_aliases::hide(&mut ast)?;
         if !self.has_legacy_state() {
             comma_joins::pad_earlier_tables(&mut ast);
         }
         let statement = ast::Statement::Query(ast);
-        let plan =
-            planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest_function)?;
+        let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
         let plan = crate::window::add_group_windows(plan)?;
         let plan = self.float_rules().apply(self.rewrite_sets(self.rewrite_nested(plan)?)?)?;
-        let plan =
-            self.analyze(as_of::resolve_times(query_hints::insert_hint_nodes(plan, &relation_hints)?)?)?;
+        let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;
+        let plan = self.analyze(as_of::resolve_times(plan, &with_queries)?)?;
         if self.mode == RuntimeMode::Streaming {
             for hint in &query.hints.joins {
                 tracing::warn!(strategy = hint.strategy, tables = ?hint.tables, "ignoring the join hint: strategy hints apply only to batch jobs");

@@ -9,7 +9,7 @@ use thalweg_graph::{
     table::{Column, TablePath},
 };
 
-use super::{Binder, InsertInto, suggest_function, with_position};
+use super::{Binder, InsertInto, with_position};
 use crate::{
     catalog::Table,
     parser::{
@@ -54,11 +54,6 @@ impl Binder<'_> {
     pub fn check_table(&self, table: &Table) -> Result<(), SqlError> {
         self.validate_table(table).map_err(|error| error.sql)
     }
-}
-
-/// Adds a "did you mean" suggestion to an unknown-function error.
-pub fn name_function(error: SqlError) -> SqlError {
-    suggest_function(error.into()).sql
 }
 
 /// Points an error without a position at the first name that it quotes, or else at the statement's start.

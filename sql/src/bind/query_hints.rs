@@ -204,7 +204,7 @@ fn can_wrap(relation: &TableFactor) -> bool {
 }
 
 /// Rewrites `t AS a` to `(SELECT * FROM t AS unique_alias) AS a`.
-fn wrap_in_subquery(relation: &mut TableFactor, unique_alias: &str) -> Result<(), PlanError> {
+pub fn wrap_in_subquery(relation: &mut TableFactor, unique_alias: &str) -> Result<(), PlanError> {
     let (name, alias) = match relation {
         TableFactor::Table { name, alias, .. } => {
             (name.0.last().and_then(|part| part.as_ident()).cloned(), alias)

@@ -1,7 +1,11 @@
 //! Collects the table names in a query, and singles out references that have an `OPTIONS` hint or
 //! `FOR SYSTEM_TIME AS OF`.
 
-use std::{collections::BTreeMap, ops::ControlFlow};
+use std::{
+    collections::{BTreeMap, HashMap},
+    ops::ControlFlow,
+    ptr,
+};
 
 use sqlparser::{
     ast::{
@@ -15,9 +19,10 @@ use thalweg_graph::{
 };
 use thalweg_plan::walk;
 
-use super::window_functions::table_argument;
+use super::{query_hints::wrap_in_subquery, window_functions::table_argument};
 use crate::{
     catalog::Name,
+    error::PlanError,
     parser::{
         LookupHint,
         hint::{Hints, TableHint},
@@ -34,6 +39,8 @@ pub struct HintedTable {
     /// The options from the `OPTIONS` hint.
     pub options: BTreeMap<String, String>,
     pub as_of: Option<AsOf>,
+    /// A `WITH` query has no provider. It keeps its name in the query, and `placeholder` is its alias.
+    pub is_with_query: bool,
 }
 
 /// The `FOR SYSTEM_TIME AS OF` clause of a table reference.
@@ -45,10 +52,10 @@ pub struct AsOf {
 
 /// Gives a unique name to each reference with a hint or an `AS OF` clause, so that other references to the
 /// same table are not affected.
-pub fn extract_hinted(query: &mut Query, hints: &Hints) -> Vec<HintedTable> {
-    let mut extractor = HintExtractor { hints, found: Vec::new() };
-    let _: ControlFlow<()> = walk::nodes_mut(query, &mut extractor);
-    extractor.found
+pub fn extract_hinted(query: &mut Query, hints: &Hints) -> Result<Vec<HintedTable>, PlanError> {
+    let mut extractor =
+        HintExtractor { hints, found: Vec::new(), definitions: HashMap::new(), scopes: Vec::new() };
+    walk::nodes_mut(query, &mut extractor).break_value().map_or(Ok(extractor.found), Err)
 }
 
 /// Rejects a `LOOKUP` hint that matches no `FOR SYSTEM_TIME AS OF` table.
@@ -69,12 +76,32 @@ pub fn check_lookup_hints(hints: &[LookupHint], hinted: &[HintedTable]) -> Resul
 struct HintExtractor<'a> {
     hints: &'a Hints,
     found: Vec<HintedTable>,
+    /// The names of the `WITH` queries that have not been visited yet.
+    definitions: HashMap<*const Query, String>,
+    /// For each enclosing query, the names that its `WITH` clause has defined so far.
+    scopes: Vec<Vec<String>>,
 }
 
 impl VisitorMut for HintExtractor<'_> {
-    type Break = ();
+    type Break = PlanError;
 
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {
+        let tables = query.with.iter().flat_map(|with| &with.cte_tables);
+        self.definitions
+            .extend(tables.map(|table| (ptr::from_ref(&*table.query), table.alias.name.value.clone())));
+        self.scopes.push(Vec::new());
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {
+        self.scopes.pop();
+        if let Some(scope) = self.scopes.last_mut() {
+            scope.extend(self.definitions.remove(&ptr::from_ref::<Query>(query)));
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<PlanError> {
         if let TableFactor::Table { name, alias, args: None, version, .. } = factor {
             let hint = last_location(name).and_then(|place| self.hints.options.get(&place));
             let as_of = match version.take() {
@@ -86,9 +113,15 @@ impl VisitorMut for HintExtractor<'_> {
                     None
                 }
             };
-            if hint.is_some() || as_of.is_some() {
-                self.extract(name, alias, hint, as_of);
+            if hint.is_none() && as_of.is_none() {
+                return ControlFlow::Continue(());
             }
+            let written = to_name(name);
+            if matches!(&written.parts[..], [only] if self.scopes.iter().any(|scope| scope.contains(only))) {
+                let wrapped = self.wrap_with_query(factor, written, hint, as_of);
+                return wrapped.map_or_else(ControlFlow::Break, ControlFlow::Continue);
+            }
+            self.extract(name, alias, hint, as_of);
         }
         ControlFlow::Continue(())
     }
@@ -123,7 +156,31 @@ impl HintExtractor<'_> {
         let placeholder = format!("__hinted_{}", self.found.len());
         *name = ObjectName::from(vec![Ident::with_quote_and_span('`', span, placeholder.clone())]);
         let options = hint.map(|hint| hint.options.clone()).unwrap_or_default();
-        self.found.push(HintedTable { placeholder, name: original, options, as_of });
+        self.found.push(HintedTable { placeholder, name: original, options, as_of, is_with_query: false });
+    }
+
+    fn wrap_with_query(
+        &mut self,
+        factor: &mut TableFactor,
+        name: Name,
+        hint: Option<&TableHint>,
+        as_of: Option<AsOf>,
+    ) -> Result<(), PlanError> {
+        if hint.is_some() {
+            let message =
+                format!("`{name}` is a `WITH` query: a hint with options must follow a table's name");
+            return Err(name.error(SqlErrorCode::Invalid, message).into());
+        }
+        let placeholder = format!("__as_of_{}", self.found.len());
+        wrap_in_subquery(factor, &placeholder)?;
+        self.found.push(HintedTable {
+            placeholder,
+            name,
+            options: BTreeMap::new(),
+            as_of,
+            is_with_query: true,
+        });
+        Ok(())
     }
 }
 

@@ -71,7 +71,7 @@ impl Binder<'_> {
         hinted: Vec<HintedTable>,
     ) -> Result<HashMap<TableReference, ResolvedTable>, PlanError> {
         let mut tables = HashMap::new();
-        for HintedTable { placeholder, name, options, as_of } in hinted {
+        for HintedTable { placeholder, name, options, as_of, .. } in hinted {
             let mut found = self.provider(&name, &options).await?;
             if let Some(as_of) = as_of {
                 found = self.as_of(&name, &options, &as_of, found)?;

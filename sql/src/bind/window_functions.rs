@@ -53,7 +53,8 @@ pub fn table_argument(expr: &SqlExpr) -> Option<ObjectName> {
     }
 }
 
-fn table_factor(name: ObjectName) -> TableFactor {
+/// Builds a plain reference to a table.
+pub fn table_factor(name: ObjectName) -> TableFactor {
     TableFactor::Table {
         name,
         alias: None,
@@ -99,6 +100,17 @@ const SIGNATURES: &[Signature] = &[
     Signature { name: "SESSION", intervals: &["GAP"] },
 ];
 
+fn signature_of(name: &ObjectName) -> Option<&'static Signature> {
+    let [part] = &name.0[..] else { return None };
+    let name = &part.as_ident()?.value;
+    SIGNATURES.iter().find(|signature| signature.name.eq_ignore_ascii_case(name))
+}
+
+/// Returns whether `name` is that of a window table function.
+pub fn is_window_function(name: &ObjectName) -> bool {
+    signature_of(name).is_some()
+}
+
 struct Call {
     signature: &'static Signature,
     position: Position,
@@ -116,10 +128,7 @@ impl Call {
             TableFactor::Function { name, args, alias, .. } => (name, args, alias),
             _ => return None,
         };
-        let [part] = &name.0[..] else { return None };
-        let known = part.as_ident()?;
-        let signature =
-            SIGNATURES.iter().find(|known_as| known_as.name.eq_ignore_ascii_case(&known.value))?;
+        let signature = signature_of(name)?;
         let start = name.span().start;
         let position = Position { line: start.line, column: start.column };
         let mut names = ["DATA", "TIMECOL"].iter().chain(signature.intervals).chain(&["OFFSET"]);
@@ -253,15 +262,13 @@ impl Call {
     fn interval(&self, context: &mut dyn RelationPlannerContext, name: &str) -> Result<i64> {
         let empty = DFSchema::empty();
         let expr = context.sql_to_expr(self.argument(name)?.clone(), &empty)?;
-        interval_ms(&expr)?.ok_or_else(|| self.not_an_interval(name, &expr.human_display().to_string()))
-    }
-
-    fn not_an_interval(&self, name: &str, found: &str) -> DataFusionError {
-        self.invalid(format!(
-            "argument `{name}` of `{}` must be an interval of days or less, such as `INTERVAL '10' MINUTE`, \
-             not `{found}`",
-            self.signature.name
-        ))
+        interval_ms(&expr)?.ok_or_else(|| {
+            self.invalid(format!(
+                "argument `{name}` of `{}` must be an interval of days or less: write a literal such as \
+                 `INTERVAL '10' MINUTE`",
+                self.signature.name
+            ))
+        })
     }
 
     fn invalid(&self, message: String) -> DataFusionError {

@@ -72,7 +72,12 @@ impl Catalogs {
         Ok(())
     }
 
-    /// Returns the names of the users' functions that are visible in a database, unsorted.
+    /// Returns the names of the user functions that are visible in the current database, unsorted.
+    pub fn current_function_names(&self) -> Vec<String> {
+        self.function_names(&self.current_catalog, self.current_database.as_deref())
+    }
+
+    /// Returns the names of the user functions that are visible in a database, unsorted.
     pub fn function_names(&self, catalog: &str, database: Option<&str>) -> Vec<String> {
         let is_visible = |path: &&TablePath| {
             path.catalog.is_empty() || (path.catalog == catalog && Some(path.database.as_str()) == database)

@@ -21,11 +21,13 @@ mod split;
 mod literals;
 mod parameters;
 mod short_queries;
+mod add_or_replace;
 mod tokens;
 #[cfg(test)]
 mod nesting_tests;
 
 pub use self::{
+    add_or_replace::ADD_OR_REPLACE,
     command::Command,
     lookup_hint::LookupHint,
     parse::{parse, parse_expression, parse_name},

@@ -19,8 +19,6 @@ use crate::file_name;
 const TABLE_FUNCTIONS: &[&str] =
     &["ML_PREDICT", "ML_EVALUATE", "VECTOR_SEARCH", "FROM_CHANGELOG", "TO_CHANGELOG"];
 
-const WINDOW_FUNCTIONS: &[&str] = &["TUMBLE", "HOP", "CUMULATE", "SESSION"];
-
 /// Fails if the query uses unsupported syntax. Otherwise returns the locations of its table names, which are
 /// needed to validate `OPTIONS` hints.
 pub fn unsupported_parts(query: &Query) -> Result<BTreeSet<Location>, ParserError> {
@@ -132,11 +130,6 @@ fn unsupported_table_factor(factor: &TableFactor) -> Option<String> {
 fn table_call(call: &Expr) -> Option<String> {
     let Expr::Function(Function { name, .. }) = call else { return Some("`TABLE(...)`".to_owned()) };
     table_function(name)
-}
-
-/// Returns whether `name` is that of a window table function.
-pub fn is_window_function(name: &ObjectName) -> bool {
-    known_name(name, WINDOW_FUNCTIONS).is_some()
 }
 
 fn table_function(name: &ObjectName) -> Option<String> {

@@ -5,6 +5,7 @@ use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 use thalweg_plan::sql_type::split_shift_right;
 
 use super::{
+    add_or_replace,
     hint::{self, Hints},
     limits, literals, parameters, short_queries,
     source::{Source, position},
@@ -50,7 +51,7 @@ pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
     }
     let merged = split_shift_right(literals::merge(&tokens.list)?);
     limits::check_tokens(&merged)?;
-    tokens.list = short_queries::expand(&merged);
+    tokens.list = add_or_replace::mark(short_queries::expand(&merged));
     check_names(&tokens.list)?;
     Ok(tokens)
 }

@@ -63,7 +63,7 @@ impl Session {
         Ok(Outcome::Ok { message: is_hidden.then_some(message) })
     }
 
-    /// Returns the error for a function that exists and must not, or the reverse.
+    /// Returns the error for `CREATE` of an existing function, or `ALTER` or `DROP` of a missing one.
     fn conflict(&self, FunctionDdl { name, scope, .. }: &FunctionDdl, exists: bool) -> SqlError {
         if exists {
             let message =
@@ -71,9 +71,7 @@ impl Session {
             return name.error(SqlErrorCode::AlreadyExists, message);
         }
         let Some(FoundFunction { path, scope: other, .. }) = self.catalogs.function(&name.parts) else {
-            let known = self
-                .catalogs
-                .function_names(&self.catalogs.current_catalog, self.catalogs.current_database.as_deref());
+            let known = self.catalogs.current_function_names();
             let similar = nearest(name.last(), known.iter().map(String::as_str));
             let advice = similar.map(|similar| format!(": did you mean `{similar}`?")).unwrap_or_default();
             let advice = if is_callable(name.last()) { ": that name is built in" } else { &advice };
@@ -131,7 +129,7 @@ pub(super) fn describe(found: &FoundFunction, extended: bool) -> Result<Outcome,
     rows.outcome()
 }
 
-/// Returns each dotted name in `text` that a parenthesis follows. Most are calls.
+/// Returns each dotted name in `text` that a parenthesis follows: the calls, but also some types and aliases.
 pub(super) fn called_names(text: &str) -> Vec<Vec<String>> {
     let (mut called, mut name, mut after_period) = (Vec::new(), Vec::new(), false);
     for token in parser::tokenise(Source::unbound(text)).unwrap_or_default().list {

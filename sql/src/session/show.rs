@@ -84,9 +84,7 @@ impl Session {
                 self.catalogs.list(&catalog, &database).map_err(|error| error.at(name.position))?;
                 self.catalogs.function_names(&catalog, Some(&database))
             }
-            None => self
-                .catalogs
-                .function_names(&self.catalogs.current_catalog, self.catalogs.current_database.as_deref()),
+            None => self.catalogs.current_function_names(),
         };
         if !only_users {
             names.extend(functions::names().into_iter().map(|function| function.name));

@@ -24,6 +24,8 @@ use crate::functions::{conversion::cast_expr, declared::TypedCall};
 
 /// The most terms that one call in a query may produce, counted at each level of functions that call others.
 const TERMS_MAX: usize = 20_000;
+/// The parser's limit on an expression. Planning time grows faster than the square of the depth.
+const DEPTH_MAX: usize = 1_000;
 
 /// Must run after type coercion, which settles the types of the arguments.
 #[derive(Debug)]
@@ -163,7 +165,14 @@ impl Rewriter {
                 None => self.call(part),
             }
         });
-        Ok(inlined?.data)
+        let inlined = inlined?.data;
+        if depth(&inlined)? > DEPTH_MAX {
+            return plan_err!(
+                "inlining function `{name}` makes an expression more than {DEPTH_MAX} levels deep: compute \
+                 it in steps that are written to tables"
+            );
+        }
+        Ok(inlined)
     }
 
     fn compute_below(&mut self, name: &str, argument: Expr) -> Result<Expr> {
@@ -200,4 +209,13 @@ fn terms(expr: &Expr) -> Result<usize> {
         Ok(TreeNodeRecursion::Continue)
     })?;
     Ok(count)
+}
+
+fn depth(expr: &Expr) -> Result<usize> {
+    let mut deepest = 0;
+    expr.apply_children(|operand| {
+        deepest = deepest.max(depth(operand)?);
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(deepest + 1)
 }

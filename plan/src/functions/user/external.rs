@@ -11,15 +11,16 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef, Fields},
 };
 use datafusion::{
-    common::{Result, exec_datafusion_err, plan_datafusion_err},
+    common::{Result, ScalarValue, exec_datafusion_err, plan_datafusion_err},
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, GroupsAccumulator, ScalarFunctionArgs,
-        ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+        Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, Expr, GroupsAccumulator,
+        ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
         function::{AccumulatorArgs, StateFieldsArgs},
+        lit,
         utils::format_state_name,
     },
 };
-use thalweg_graph::function::{Code, Description};
+use thalweg_graph::function::{Code, Description, Kind};
 
 use super::overloads::Overloads;
 
@@ -28,7 +29,7 @@ pub trait Runner: fmt::Debug + Send + Sync {
     /// Calls a scalar or table function for `rows` rows.
     fn call(&self, function: &ExternalFunction, arguments: &[ArrayRef], rows: usize) -> Result<ArrayRef>;
 
-    /// Creates the state of one group. Rows leave a sliding one again.
+    /// Creates the accumulator of one group. A sliding accumulator must also retract rows.
     fn accumulator(
         &self,
         function: &ExternalFunction,
@@ -36,7 +37,7 @@ pub trait Runner: fmt::Debug + Send + Sync {
         is_sliding: bool,
     ) -> Result<Box<dyn Accumulator>>;
 
-    /// Creates the state of many groups.
+    /// Creates the accumulators of many groups.
     fn groups(
         &self,
         function: &ExternalFunction,
@@ -51,7 +52,7 @@ pub struct TaskRunner(pub Arc<dyn Runner>);
 /// A user's function whose code is not SQL.
 #[derive(Clone)]
 pub struct ExternalFunction {
-    /// Differs from that of every other function in the plan, also from those that are built in.
+    /// Unique among the user functions and built-in functions of the plan.
     pub name: String,
     pub code: Arc<Code>,
     pub description: Description,
@@ -71,12 +72,12 @@ impl ExternalFunction {
         Ok(Self { name, code: Arc::new(code), description, overloads, signature, runner: None })
     }
 
-    /// Returns the user's function behind a scalar function, if it is one.
+    /// Downcasts a scalar function of DataFusion.
     pub fn of_scalar(function: &ScalarUDF) -> Option<&Self> {
         function.inner().downcast_ref()
     }
 
-    /// Returns the user's function behind an aggregate function, if it is one.
+    /// Downcasts an aggregate function of DataFusion.
     pub fn of_aggregate(function: &AggregateUDF) -> Option<&Self> {
         function.inner().downcast_ref()
     }
@@ -89,6 +90,13 @@ impl ExternalFunction {
     /// Returns an aggregate function for DataFusion.
     pub fn into_udaf(self) -> Arc<AggregateUDF> {
         Arc::new(AggregateUDF::new_from_impl(self))
+    }
+
+    /// Returns a scalar call that gives this aggregate function's result for no rows, which only a worker can
+    /// compute.
+    pub fn empty_result(&self, arguments: &[DataType]) -> Result<Expr> {
+        let nulls = arguments.iter().map(|argument| ScalarValue::try_from(argument).map(lit));
+        Ok(self.clone().into_udf().call(nulls.collect::<Result<_>>()?))
     }
 
     /// Returns the element of the lists that are the state of an aggregate function without `merge`: the
@@ -140,6 +148,12 @@ impl ScalarUDFImpl for ExternalFunction {
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let (runner, rows) = (self.runner()?, call.number_rows);
+        // The call is that of `empty_result`.
+        if self.description.kind == Kind::Aggregate {
+            let result = call.return_type();
+            let value = if rows == 0 { ScalarValue::try_from(result) } else { self.default_value(result) };
+            return value.map(ColumnarValue::Scalar);
+        }
         let arguments =
             call.args.into_iter().map(|value| value.into_array(rows)).collect::<Result<Vec<_>>>()?;
         runner.call(self, &arguments, rows).map(ColumnarValue::Array)
@@ -177,6 +191,11 @@ impl AggregateUDFImpl for ExternalFunction {
 
     fn create_sliding_accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
         self.runner()?.accumulator(self, &types(call.expr_fields), true)
+    }
+
+    /// DataFusion takes this for an empty `OVER` frame or subquery, instead of asking an accumulator.
+    fn default_value(&self, result: &DataType) -> Result<ScalarValue> {
+        self.runner()?.accumulator(self, &self.overloads.arguments_for(result), false)?.evaluate()
     }
 
     fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {

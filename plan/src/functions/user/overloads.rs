@@ -1,4 +1,4 @@
-//! Chooses among the signatures of a user's function, by the casts that Flink adds to a call by itself.
+//! Chooses among the signatures of a user function, by Flink's implicit casts.
 
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, plan_datafusion_err, plan_err};
@@ -6,7 +6,7 @@ use thalweg_graph::function::{ANY, Description, Kind};
 
 use crate::sql_type::{Element, SqlType};
 
-/// Any cast is preferred to an `ANY` parameter, and that to a variable number of arguments.
+/// Any cast is preferred to an `ANY` parameter, and an `ANY` parameter to a variable number of arguments.
 const ANY_COST: usize = 100;
 const VARIADIC_COST: usize = 100_000;
 
@@ -84,6 +84,13 @@ impl Overloads {
         Ok(Choice { index, arguments, result: chosen.result.clone() })
     }
 
+    /// Returns the argument types of a call that has this result type.
+    pub(super) fn arguments_for(&self, result: &DataType) -> Vec<DataType> {
+        let overload = self.all.iter().find(|overload| overload.result.to_arrow() == *result);
+        let parameters = overload.into_iter().flat_map(|overload| &overload.parameters);
+        parameters.map(|parameter| parameter.as_ref().map_or(DataType::Null, SqlType::to_arrow)).collect()
+    }
+
     /// Returns the columns of a table function, if all signatures agree on their names.
     pub fn column_names(&self) -> Option<Vec<&str>> {
         let mut names = self.all.iter().map(|overload| match overload.result.child(0)? {
@@ -111,7 +118,7 @@ impl Overload {
     }
 }
 
-/// Returns `None` if the cast must be written.
+/// Returns `None` if there is no implicit cast.
 fn cast_cost(from: &SqlType, to: &SqlType) -> Option<usize> {
     use SqlType::*;
     match (from, to) {

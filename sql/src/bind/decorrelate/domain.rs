@@ -11,21 +11,24 @@ use datafusion::{
         alias::AliasGenerator,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
+    functions_aggregate::expr_fn::count,
     logical_expr::{
-        Aggregate, Distinct, Expr, Join, Limit, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr, Union,
-        binary_expr, lit, when,
+        Aggregate, Distinct, Expr, ExprSchemable as _, Join, Limit, LogicalPlan, LogicalPlanBuilder,
+        Operator, SortExpr, Union, binary_expr, lit, when,
     },
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::words::NOT_YET;
+use thalweg_plan::{bare_expr::unaliased, functions::user::ExternalFunction, words::NOT_YET};
 
-use super::{outer_references, pull_up::empty_results};
+use super::{outer_references, pull_up::empty_result};
 use crate::{
-    bind::{columns_of, lateral},
+    bind::{column, columns_of, lateral},
     error::PlanError,
 };
 
 const KEY_PREFIX: &str = "__outer";
+/// The number of rows in a group. After the join with the domain, it is NULL if there is no group.
+const GROUP_SIZE: &str = "__outer_group_size";
 
 /// Returns the rows of `subquery` for each value of the `outer` columns in `rows`, and the added columns that
 /// hold those values.
@@ -106,24 +109,19 @@ impl Domain<'_> {
             return unsupported("with grouping sets");
         }
         let keys = aggregate.group_expr.iter().cloned().chain(self.keys());
-        let groups = self.push(&aggregate.input)?.aggregate(keys, aggregate.aggr_expr.clone())?;
+        let (rows, mut calls) = (self.push(&aggregate.input)?, aggregate.aggr_expr.clone());
         if !aggregate.group_expr.is_empty() {
-            return Ok(groups);
+            return rows.aggregate(keys, calls);
+        }
+        if calls.iter().any(|call| user_call(call).is_some()) {
+            calls.push(count(lit(1_i64)).alias(GROUP_SIZE));
         }
         // A value of the domain that has no group gets the results of an empty input.
-        let (groups, their_keys) = self.with_fresh_keys(groups)?;
+        let (groups, their_keys) = self.with_fresh_keys(rows.aggregate(keys, calls)?)?;
         let all = LogicalPlanBuilder::from(self.values.clone());
         let all = all.join_on(groups, JoinType::Left, self.keys().zip(their_keys).map(same))?;
-        let mut results = Vec::new();
-        for (column, empty) in aggregate.schema.columns().into_iter().zip(empty_results(aggregate)?) {
-            let result = Expr::Column(column.clone());
-            results.push(if empty.is_null() {
-                result
-            } else {
-                or_else(result, lit(empty))?.alias(column.name)
-            });
-        }
-        self.project(all, results)
+        let results = (0..aggregate.aggr_expr.len()).map(|at| result_or_empty(aggregate, at));
+        self.project(all, results.collect::<Result<Vec<_>>>()?)
     }
 
     fn join(&self, join: Join) -> Result<LogicalPlanBuilder> {
@@ -214,6 +212,25 @@ impl Domain<'_> {
     fn is_read_by(&self, plan: &LogicalPlan) -> Result<bool> {
         Ok(outer_references::of(plan)?.iter().any(|column| self.keys.contains(column)))
     }
+}
+
+/// Reads the result of a call, or gives the call's result for no rows if the group is missing.
+fn result_or_empty(aggregate: &Aggregate, at: usize) -> Result<Expr> {
+    let (call, field) = (&aggregate.aggr_expr[at], aggregate.schema.field(at));
+    let result = Expr::Column(aggregate.schema.qualified_field(at).into());
+    // A user function may return NULL for a group that exists.
+    if let Some((function, arguments)) = user_call(call) {
+        let types = arguments.iter().map(|argument| argument.get_type(aggregate.input.schema()));
+        let empty = function.empty_result(&types.collect::<Result<Vec<_>>>()?)?;
+        return Ok(when(column(GROUP_SIZE).is_null(), empty).otherwise(result)?.alias(field.name()));
+    }
+    let empty = empty_result(call, field.data_type())?;
+    Ok(if empty.is_null() { result } else { or_else(result, lit(empty))?.alias(field.name()) })
+}
+
+fn user_call(call: &Expr) -> Option<(&ExternalFunction, &[Expr])> {
+    let Expr::AggregateFunction(call) = unaliased(call) else { return None };
+    Some((ExternalFunction::of_aggregate(&call.func)?, &call.params.args))
 }
 
 fn or_else(value: Expr, fallback: Expr) -> Result<Expr> {

@@ -3,6 +3,7 @@
 //! The main hazard is the count bug: an aggregation without keys has a row even for an outer row that matches
 //! nothing, but once it is grouped by the correlated columns it has none.
 
+use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         Column, DFSchema, Result, ScalarValue,
@@ -152,7 +153,9 @@ impl Pulled {
 
     fn aggregate(mut self, aggregate: &Aggregate) -> Option<Self> {
         if aggregate.group_expr.is_empty() {
-            self.unmatched = Unmatched::Row(empty_results(aggregate).ok()?);
+            let calls = aggregate.aggr_expr.iter().zip(aggregate.schema.fields());
+            let results = calls.map(|(call, field)| empty_result(call, field.data_type()).ok());
+            self.unmatched = Unmatched::Row(results.collect::<Option<_>>()?);
         }
         Some(self)
     }
@@ -165,14 +168,13 @@ impl Pulled {
     }
 }
 
-/// Returns the results of an aggregation without keys over no rows.
-pub fn empty_results(aggregate: &Aggregate) -> Result<Vec<ScalarValue>> {
-    let calls = aggregate.aggr_expr.iter().zip(aggregate.schema.fields());
-    let results = calls.map(|(call, field)| match unaliased(call) {
-        Expr::AggregateFunction(call) => call.func.default_value(field.data_type()),
-        _ => ScalarValue::try_from(field.data_type()),
-    });
-    results.collect()
+/// Returns the result of an aggregate call over no rows. Fails for a user function, which the planner cannot
+/// call.
+pub fn empty_result(call: &Expr, result: &DataType) -> Result<ScalarValue> {
+    match unaliased(call) {
+        Expr::AggregateFunction(call) => call.func.default_value(result),
+        _ => ScalarValue::try_from(result),
+    }
 }
 
 /// Returns whether the expression contains a subquery.

@@ -6,6 +6,7 @@
 
 mod fields;
 mod namespace;
+mod planned;
 mod scope;
 mod wildcard;
 
@@ -15,7 +16,7 @@ use datafusion::sql::planner::SqlToRel;
 use sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitorMut};
 use thalweg_plan::walk;
 
-use self::{namespace::implicit_constraint, scope::Scope};
+use self::{namespace::implicit_constraint, planned::PlannedSubqueries, scope::Scope};
 use super::{Binder, context::Context, names::is_wildcard};
 use crate::error::PlanError;
 
@@ -30,7 +31,10 @@ impl Binder<'_> {
         if self.has_legacy_state() && any_select(query, has_implicit_join) {
             return Ok(());
         }
-        Scope::new(planner).query(query)
+        let planned = PlannedSubqueries::default();
+        Scope::new(planner, &planned).query(query)?;
+        planned.restore(query);
+        Ok(())
     }
 }
 

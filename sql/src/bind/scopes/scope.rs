@@ -9,17 +9,24 @@ use datafusion::{
 };
 use sqlparser::ast::{
     Expr, JoinConstraint, JoinOperator, OrderBy, Query, Select, SelectItem, SetExpr, Statement, TableFactor,
-    TableWithJoins, VisitMut, VisitorMut,
+    TableWithJoins, Value, VisitMut, VisitorMut,
 };
+use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
 
 use super::{
     fields, may_repeat_names,
     namespace::{NamedColumn, Namespace, implicit_constraint},
-    needs_columns, wildcard,
+    needs_columns,
+    planned::PlannedSubqueries,
+    wildcard,
 };
 use crate::{
-    bind::{context::Context, names, sort_aliases, subqueries::select_all},
+    bind::{
+        context::Context,
+        names, sort_aliases,
+        subqueries::{query_with, select_all},
+    },
     error::PlanError,
 };
 
@@ -27,6 +34,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Scope<'a> {
     planner: &'a SqlToRel<'a, Context<'a>>,
+    planned: &'a PlannedSubqueries,
     /// Holds the tables of `WITH` clauses and the columns of the enclosing `FROM` clauses.
     context: PlannerContext,
     /// The keys of `USING` and `NATURAL` that an unqualified name can refer to.
@@ -35,8 +43,8 @@ pub struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     /// Creates the scope of a top-level query.
-    pub fn new(planner: &'a SqlToRel<'a, Context<'a>>) -> Self {
-        Self { planner, context: PlannerContext::new(), merged: Vec::new() }
+    pub fn new(planner: &'a SqlToRel<'a, Context<'a>>, planned: &'a PlannedSubqueries) -> Self {
+        Self { planner, planned, context: PlannerContext::new(), merged: Vec::new() }
     }
 
     /// Rewrites a query and its subqueries.
@@ -125,14 +133,28 @@ impl<'a> Scope<'a> {
             // The names in a window function's arguments refer to its own table.
             _ => Self { merged: Vec::new(), ..self.clone() }.expressions(table)?,
         }
-        Ok(Namespace::of(self.plan(table.clone())?.schema().as_ref().clone()))
+        let plan = self.plan(table.clone())?;
+        let namespace = Namespace::of(plan.schema().as_ref().clone());
+        if matches!(table, TableFactor::Derived { lateral: false, .. }) {
+            self.planned.replace(table, plan);
+        }
+        Ok(namespace)
     }
 
-    fn plan(&self, table: TableFactor) -> Result<LogicalPlan, PlanError> {
-        let mut query = select_all(table)?;
+    /// Plans `SELECT NULL FROM relation` and returns its input. DataFusion's time for a select list is
+    /// quadratic in the length of the list, so `*` would be slow.
+    fn plan(&self, relation: TableFactor) -> Result<LogicalPlan, PlanError> {
+        let mut query = query_with(|select| {
+            select.projection = vec![SelectItem::UnnamedExpr(Expr::value(Value::Null))];
+            select.from = vec![TableWithJoins { relation, joins: Vec::new() }];
+        })?;
         sort_aliases::hide(&mut query)?;
-        let statement = Statement::Query(query);
-        Ok(self.planner.sql_statement_to_plan_with_context(statement, &mut self.context.clone())?)
+        let mut context = self.context.clone();
+        self.planned.define(&query, &mut context);
+        match self.planner.sql_statement_to_plan_with_context(Statement::Query(query), &mut context)? {
+            LogicalPlan::Projection(projection) => Ok(Arc::unwrap_or_clone(projection.input)),
+            _ => Err(PlanError::new(SqlErrorCode::Internal, "a `SELECT` was not planned as a projection")),
+        }
     }
 
     /// Returns the scope in which these columns are visible too. They hide outer ones of the same name.

@@ -1,5 +1,5 @@
-//! Expands `* EXCLUDE (a) REPLACE (b + 1 AS b) RENAME (c AS d)`. With these clauses, the Table API changes
-//! some columns of a table without knowing the others.
+//! Expands `* EXCLUDE (a) REPLACE (b + 1 AS b) RENAME (c AS d)` and `* ADD OR REPLACE (1 AS e)`. With these
+//! clauses, the Table API changes some columns of a table without knowing the others.
 
 use sqlparser::ast::{
     ExcludeSelectItem, Expr, Ident, RenameSelectItem, SelectItem, WildcardAdditionalOptions,
@@ -7,7 +7,7 @@ use sqlparser::ast::{
 use thalweg_graph::{sql_error::SqlErrorCode, table::nearest};
 
 use super::{fields, namespace::Namespace};
-use crate::{bind::names, error::PlanError};
+use crate::{bind::names, error::PlanError, parser::ADD_OR_REPLACE};
 
 /// Returns whether the item is a `*` with any of the clauses.
 pub fn has_clauses(item: &SelectItem) -> bool {
@@ -55,12 +55,15 @@ fn apply(columns: &mut Vec<SelectItem>, clauses: WildcardAdditionalOptions) -> R
         let at = position(columns, &parts.join("."))?;
         columns.remove(at);
     }
-    for replacement in clauses.opt_replace.into_iter().flat_map(|replace| replace.items) {
+    let mut replacements = clauses.opt_replace.into_iter().flat_map(|replace| replace.items).peekable();
+    let adds = replacements.next_if(|first| first.column_name.value == ADD_OR_REPLACE).is_some();
+    for replacement in replacements {
         let found = position(columns, &replacement.column_name.value);
         let item = named(replacement.expr, &replacement.column_name);
         match found {
             Ok(at) => columns[at] = item,
-            Err(_) => columns.push(item),
+            Err(_) if adds => columns.push(item),
+            Err(error) => return Err(error),
         }
     }
     let renamed = match clauses.opt_rename {

@@ -28,6 +28,9 @@ impl StatementParser<'_> {
                 return Ok(Command::Show(Show { kind, scope: Some(self.name()?), filter: None }));
             }
         }
+        if self.take(&["CREATE"]) {
+            return self.expected("`TABLE`, `VIEW`, `CATALOG` or `SCHEDULE` after `SHOW CREATE`");
+        }
         self.expected(
             "`CATALOGS`, `DATABASES`, `TABLES`, `VIEWS`, `COLUMNS`, `PARTITIONS`, `FUNCTIONS`, `MODULES`, `JOBS`, `SCHEDULES`, `CREATE` or `CURRENT` after `SHOW`",
         )

@@ -42,7 +42,7 @@ impl Translator<'_> {
         let Some(table) = &dimension.table else {
             return Err(cannot_look_up(
                 dimension,
-                "is a view: name its table, and join the rest to the result",
+                "is a view or a `WITH` query: name its table, and join the rest to the result",
             ));
         };
         if join.on.is_empty() {

@@ -206,3 +206,28 @@ fn a_syntax_error_does_not_quote_a_secret() {
         assert!(!error.with_caret(statement).contains("hunter2"), "{statement}");
     }
 }
+
+#[tokio::test]
+async fn a_place_that_needs_a_constant_dumps_no_expression() {
+    let mut session = session_after(TABLES).await;
+    for (query, expected) in [
+        ("SELECT id FROM orders LIMIT CAST(RAND() AS INT)", "`LIMIT` must be a constant"),
+        ("SELECT id FROM orders OFFSET (SELECT 1)", "`OFFSET` must be a constant"),
+        ("SELECT NTILE(id) OVER (ORDER BY id) FROM orders", "NTILE must be a constant"),
+        ("SELECT INTERVAL ABS(1) SECOND", "`INTERVAL` takes a literal"),
+        (
+            "SELECT SUM(id) OVER (ORDER BY id RANGE INTERVAL ABS(1) DAY PRECEDING) FROM orders",
+            "takes a literal",
+        ),
+        ("SELECT name COLLATE x FROM orders", "this kind of expression is not supported"),
+        ("SELECT ROW(1, 2).ABS(1)", "dot access not supported"),
+        (
+            "WITH t AS (SELECT LOCALTIMESTAMP AS ts)
+             SELECT * FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' DAY * RAND())",
+            "must be an interval",
+        ),
+    ] {
+        let message = error_of(&mut session, query).await.message;
+        assert!(message.contains(expected) && !message.contains('{'), "{query}: {message}");
+    }
+}
