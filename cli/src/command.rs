@@ -7,7 +7,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcomm
 use thalweg_console::{output, report, runner::StatementFailed};
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
-use thalweg_process::interrupt::Interrupted;
+use thalweg_process::interrupt::{Interrupted, Terminated};
 use thalweg_program::Program;
 use thalweg_scheduler::LogRing;
 use thalweg_yarn::{launch::Manifest, login};
@@ -267,6 +267,7 @@ const CLIENT_LOG: &str = concat!(
 /// By shell convention, 128 plus the signal number.
 const SIGINT_CODE: u8 = 130;
 const SIGPIPE_CODE: u8 = 141;
+const SIGTERM_CODE: u8 = 143;
 
 /// Prints an error unless it needs no message, and returns its exit code.
 fn report(error: &anyhow::Error) -> u8 {
@@ -275,6 +276,9 @@ fn report(error: &anyhow::Error) -> u8 {
     }
     if error.is::<Interrupted>() {
         return SIGINT_CODE;
+    }
+    if error.is::<Terminated>() {
+        return SIGTERM_CODE;
     }
     if !error.is::<StatementFailed>() {
         eprintln!("error: {}", report::chain(error));

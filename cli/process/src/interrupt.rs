@@ -37,6 +37,11 @@ impl Shutdown {
 #[error("interrupted")]
 pub struct Interrupted;
 
+/// The error for a server that a signal has stopped, where the exit status must say so.
+#[derive(Debug, thiserror::Error)]
+#[error("terminated")]
+pub struct Terminated;
+
 /// Awaits `work`, or fails with [`Interrupted`] if a signal arrives first.
 #[doc(hidden)]
 pub async fn interruptible<T>(

@@ -90,8 +90,9 @@ pub async fn start_worker(
     }
 }
 
-/// Runs a worker until a signal or the JobManager stops it. If the first signal is SIGTERM, it drains.
-pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: Vec<String>) -> Result<()> {
+/// Runs a worker until a signal or the JobManager stops it. If the first signal is SIGTERM, it drains. Returns
+/// whether it has got a signal.
+pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: Vec<String>) -> Result<bool> {
     let mut shutdown = Shutdown::listen()?;
     let mut drain_timeout = Some(options.get(&options::WORKER_DRAIN_TIMEOUT)?);
     let (slots, address) = (config.slots, job_managers.join(","));
@@ -116,5 +117,5 @@ pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: V
     };
     let reason = reason.context("the worker stopped")?;
     tracing::info!(reason, "stopped");
-    Ok(())
+    Ok(drain_timeout.is_none())
 }

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use thalweg_graph::options;
+use thalweg_process::interrupt::Terminated;
 use thalweg_server::assembly;
 
 use super::{
@@ -41,5 +42,7 @@ pub async fn run(args: Args) -> Result<()> {
         address::check_bind(options::WORKER_BIND_HOST.name, bind, &config.security, args.insecure)?;
         address::warn_if_unencrypted(options::WORKER_BIND_HOST.name, bind, &config.security);
     }
-    assembly::run_worker(&options, config, job_managers).await
+    let got_signal = assembly::run_worker(&options, config, job_managers).await?;
+    // The kubelet forgets why it has evicted a pod that exits with 0 (kubernetes/kubernetes#120182).
+    if got_signal && std::env::var_os("THALWEG_POD_IP").is_some() { Err(Terminated.into()) } else { Ok(()) }
 }

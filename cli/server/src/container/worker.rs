@@ -13,7 +13,7 @@ use crate::{application::leader::wait_for_workers, assembly};
 pub async fn run(container: Container, job_managers: Vec<String>) -> Result<()> {
     let config = assembly::worker_config(&container.options)?;
     tokio::spawn(master::follow_tokens(container.manifest, config.security.clone(), job_managers.clone()));
-    assembly::run_worker(&container.options, config, job_managers).await
+    assembly::run_worker(&container.options, config, job_managers).await.map(drop)
 }
 
 /// Starts the worker of `yarn.appmaster.slots`, if any, for the anchor at `address`.

@@ -12,6 +12,8 @@ use crate::names;
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 /// The exit status after SIGKILL.
 const KILLED: i32 = 137;
+/// The exit status of a worker that has drained after SIGTERM.
+const TERMINATED: i32 = 143;
 /// How much of a failed process's log a message quotes.
 const LOG_LINES: usize = 8;
 
@@ -104,7 +106,8 @@ impl PodStatus {
         let State::Exited { reason, code, .. } = &self.state else { return false };
         // The fleet may delete such a pod before the kubelet reports why it has ended.
         let exceeded_limit = reason == "OOMKilled" || (reason == "Evicted" && self.disruption.is_none());
-        exceeded_limit || (*code != Some(0) && self.deletion.is_none() && self.disruption.is_none())
+        let was_told = self.deletion.is_some() || self.disruption.is_some();
+        exceeded_limit || !(was_told || matches!(code, Some(0 | TERMINATED)))
     }
 
     /// Says why the process does not run and what to do, as the predicate of a sentence about the pod.

@@ -256,3 +256,9 @@ fn an_eviction_for_local_disk_names_the_option_even_if_the_pod_is_being_deleted(
     assert!(evicted.trouble().unwrap().contains("1Gi. Raise `kubernetes.taskmanager.ephemeral-storage`"));
     assert!(PodStatus { deletion: Some(std::time::Duration::ZERO), ..evicted }.has_failed());
 }
+
+#[test]
+fn a_worker_that_has_drained_after_sigterm_has_not_failed() {
+    let container = json!({ "name": "thalweg", "state": { "terminated": { "exitCode": 143 } } });
+    assert!(!status(json!({ "phase": "Failed", "containerStatuses": [container] })).has_failed());
+}
