@@ -10,7 +10,7 @@ use std::{
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
 use proptest::prelude::*;
 
-use super::{KeyedState, KeyedStateOptions, TimeDomain};
+use super::{KeyedState, KeyedStateOptions, TimeDomain, Timers};
 use crate::state::{ChunkId, Restored, Snapshot, StateChunk, local_disk::LocalDisk};
 
 type State = KeyedState<String, Vec<i64>>;
@@ -174,4 +174,19 @@ fn a_checkpoint_stores_only_the_keys_that_have_changed() {
     state.update("new and empty".to_owned(), |_, _, _| {});
     assert_eq!(new_rows(&mut state), 2);
     assert_eq!((new_rows(&mut state), state.entries.len()), (0, 99));
+}
+
+/// A sorted list would move four terabytes for this.
+#[test]
+fn a_key_may_have_a_million_timers() {
+    const COUNT: i64 = 1_000_000;
+    let (mut timers, mut bytes) = (Timers::default(), Vec::new());
+    timers.register(TimeDomain::Processing, -1);
+    (0..COUNT).for_each(|at| timers.register(TimeDomain::Event, at * 7919 % COUNT));
+    timers.register(TimeDomain::Event, 0);
+    timers.write_to(&mut bytes);
+    let mut timers = Timers::read(&bytes);
+    assert_eq!(timers.firsts(), [Some(0), Some(-1), None]);
+    assert!(std::iter::from_fn(|| timers.pop_due(TimeDomain::Event, i64::MAX)).eq(0..COUNT));
+    assert_eq!((timers.firsts(), timers.heap_bytes()), ([None, Some(-1), None], 0));
 }

@@ -1,6 +1,8 @@
 //! The timers of one key.
 
-use smallvec::SmallVec;
+use std::collections::BTreeSet;
+
+use crate::state::heap::heap_bytes;
 
 /// The clock by which a timer fires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,39 +23,58 @@ const TIME_BITS: u32 = 62;
 /// Times beyond this, 73 million years from 1970, count as the first or the last time.
 const TIME_MAX: i64 = (1 << (TIME_BITS - 1)) - 1;
 
-/// A set of timers. Each is one number, with its domain in the top two bits, and they are sorted. Checkpoints
-/// store these numbers in little-endian order.
-#[derive(Debug, Default)]
-pub struct Timers(SmallVec<[u64; 1]>);
+/// Stands for no timer. It is in no domain, and after all timers.
+const NONE: u64 = u64::MAX;
+/// The size of a tree's node, and how many timers it has if they were added in order.
+const NODE_BYTES: usize = 104;
+const NODE_TIMERS: usize = 6;
+
+/// A set of timers. Each is one number, with its domain in the top two bits. Checkpoints store these numbers
+/// sorted, in little-endian order.
+#[derive(Debug)]
+pub struct Timers {
+    /// Most keys have only this one.
+    lowest: u64,
+    #[expect(clippy::box_collection, reason = "every key has this field, and few use it")]
+    others: Option<Box<BTreeSet<u64>>>,
+}
+
+impl Default for Timers {
+    fn default() -> Self {
+        Self { lowest: NONE, others: None }
+    }
+}
 
 impl Timers {
     /// Adds a timer, unless the key has it.
     #[inline]
     pub fn register(&mut self, domain: TimeDomain, time_ms: i64) {
-        let timer = pack(domain, time_ms);
-        if let Err(at) = self.0.binary_search(&timer) {
-            self.0.insert(at, timer);
-        }
+        self.insert(pack(domain, time_ms));
     }
 
     /// Removes a timer, if the key has it.
     pub fn delete(&mut self, domain: TimeDomain, time_ms: i64) {
-        if let Ok(at) = self.0.binary_search(&pack(domain, time_ms)) {
-            self.0.remove(at);
+        let timer = pack(domain, time_ms);
+        if timer == self.lowest {
+            self.lowest = self.others.as_mut().and_then(|others| others.pop_first()).unwrap_or(NONE);
+        } else if let Some(others) = &mut self.others {
+            others.remove(&timer);
         }
+        self.others.take_if(|others| others.is_empty());
     }
 
     /// Removes all timers of a domain.
     pub fn clear(&mut self, domain: TimeDomain) {
-        self.0.retain(|timer| *timer >> TIME_BITS != domain as u64);
+        while self.pop_due(domain, i64::MAX).is_some() {}
     }
 
     /// Returns the time of a domain's earliest timer.
     #[inline]
     pub fn first(&self, domain: TimeDomain) -> Option<i64> {
-        let at = self.0.partition_point(|timer| timer >> TIME_BITS < domain as u64);
-        let timer = self.0.get(at).filter(|timer| *timer >> TIME_BITS == domain as u64)?;
-        Some(match (timer & (u64::MAX >> (64 - TIME_BITS))) as i64 - TIME_MAX {
+        let start = pack(domain, i64::MIN);
+        let timer =
+            if self.lowest < start { *self.others.as_ref()?.range(start..).next()? } else { self.lowest };
+        (timer >> TIME_BITS == domain as u64).then(|| match (timer - start) as i64 - TIME_MAX {
             TIME_MAX => i64::MAX,
             time_ms if time_ms == -TIME_MAX => i64::MIN,
             time_ms => time_ms,
@@ -69,29 +90,42 @@ impl Timers {
 
     #[inline]
     pub(super) fn firsts(&self) -> [Option<i64>; 3] {
-        if self.is_empty() { [None; 3] } else { TimeDomain::ALL.map(|domain| self.first(domain)) }
+        TimeDomain::ALL.map(|domain| self.first(domain))
     }
 
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.lowest == NONE
     }
 
     #[inline]
     pub(super) fn heap_bytes(&self) -> usize {
-        if self.0.spilled() {
-            crate::state::heap::heap_bytes(self.0.capacity() * size_of::<u64>())
-        } else {
-            0
-        }
+        self.others.as_ref().map_or(0, |others| {
+            heap_bytes(size_of::<BTreeSet<u64>>())
+                + others.len().div_ceil(NODE_TIMERS) * heap_bytes(NODE_BYTES)
+        })
     }
 
     pub(super) fn write_to(&self, bytes: &mut Vec<u8>) {
-        self.0.iter().for_each(|timer| bytes.extend_from_slice(&timer.to_le_bytes()));
+        let others = self.others.iter().flat_map(|others| others.iter());
+        for timer in [&self.lowest].into_iter().chain(others).filter(|timer| **timer != NONE) {
+            bytes.extend_from_slice(&timer.to_le_bytes());
+        }
     }
 
     pub(super) fn read(bytes: &[u8]) -> Self {
-        Self(bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect())
+        let mut timers = Self::default();
+        bytes.as_chunks().0.iter().for_each(|timer| timers.insert(u64::from_le_bytes(*timer)));
+        timers
+    }
+
+    #[inline]
+    fn insert(&mut self, timer: u64) {
+        let higher = self.lowest.max(timer);
+        self.lowest = self.lowest.min(timer);
+        if higher != NONE && higher != self.lowest {
+            self.others.get_or_insert_default().insert(higher);
+        }
     }
 }
 
