@@ -14,8 +14,6 @@ use thalweg_program::{Env, Executable, Program};
 
 use crate::command;
 
-/// The only argument with which a worker starts a program.
-const HOST_COMMAND: &str = "program-host";
 /// The kernel still counts a thread for a moment after it has been joined.
 const THREAD_EXIT_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -36,7 +34,7 @@ pub fn program(name: &str, build: impl Fn(&Env) -> Result<()> + Send + Sync + 's
     memory::keep_freed_buffers();
     let program = Program::new(name, build);
     let command = env::args_os().nth(1).unwrap_or_default();
-    if command == HOST_COMMAND {
+    if command == thalweg_worker::program::HOST_COMMAND {
         let _registration = program.register();
         return Ok(thalweg_worker::program::serve()?);
     }

@@ -1,7 +1,6 @@
-//! Code that goes wrong at the third row, in the way that `-P fault=panic|loop|leak|print` names. Run it on a
-//! session cluster to see the errors.
+//! Code that goes wrong at the third row, in the way that `-P fault=panic|loop|leak|print` names.
 
-use std::hint::black_box;
+use std::{hint::black_box, thread, time::Duration};
 
 use anyhow::Result;
 use thalweg::stream::Env;
@@ -13,7 +12,10 @@ pub fn build(env: &Env) -> Result<()> {
             _ if number != 3 => {}
             "loop" => while black_box(true) {},
             // Bounded, in case the program runs without a limit.
-            "leak" => (0..2_000).for_each(|_| _ = black_box(vec![1_u8; 1 << 20].leak())),
+            "leak" => (0..2_000).for_each(|_| {
+                black_box(vec![1_u8; 1 << 20].leak());
+                thread::sleep(Duration::from_millis(1));
+            }),
             #[expect(clippy::print_stdout, reason = "this is the fault")]
             "print" => (0..200_000).for_each(|line| println!("line {line} of much output")),
             _ => panic!("this is wrong"),

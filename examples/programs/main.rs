@@ -25,7 +25,10 @@ mod windows;
 use std::{env, path::PathBuf};
 
 use anyhow::{Context as _, Result};
-use thalweg::stream::Env;
+use thalweg::{large_buffers::LargeBuffers, stream::Env};
+
+#[global_allocator]
+static ALLOCATOR: LargeBuffers = LargeBuffers;
 
 type Build = fn(&Env) -> Result<()>;
 

@@ -67,6 +67,7 @@ impl Worker {
         link: LeaderLink,
     ) -> Result<Worker, Error> {
         panic::note_locations();
+        crate::program::note_worker_memory(config.memory_bytes);
         let tmp_dirs = TmpDirs::create(&config.tmp_dirs)?;
         connectors.user_code().set_tmp_dir(tmp_dirs.paths().swap_remove(0));
         let compute = ComputeRuntime::start(config.slots)

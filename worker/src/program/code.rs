@@ -63,7 +63,7 @@ impl ProgramCode {
             Ok(match self {
                 Self::Linked(factory) => {
                     let progress = Arc::new(Progress::private()?);
-                    Box::new(registry::create(factory.as_ref(), spec, resources, progress, limits.timeout)?)
+                    Box::new(registry::create(factory.as_ref(), spec, resources, progress, Some(limits))?)
                 }
                 Self::Executable(copy) => {
                     Box::new(RemoteOperator::start(Arc::clone(copy), spec, resources, limits)?)

@@ -24,7 +24,7 @@ pub struct LocalOperator {
     pub operator: Box<dyn UserOperator>,
     pub definition: OperatorDefinition,
     pub progress: Arc<Progress>,
-    /// `None` if there is no time limit, or the parent process keeps it.
+    /// `None` if the parent process keeps the limits.
     pub watch: Option<Arc<Watch>>,
 }
 

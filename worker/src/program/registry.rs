@@ -1,15 +1,12 @@
 //! The programs whose operators this process can create. Closures are never shipped: each process builds the
 //! program, and a plan names an operator by its id.
 
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::sync::{Arc, Weak};
 
 use datafusion::error::Result;
 use parking_lot::Mutex;
 use thalweg_plan::program::ProgramSpec;
-use thalweg_subprocess::Progress;
+use thalweg_subprocess::{Limits, Progress};
 
 use super::{
     local::LocalOperator,
@@ -54,17 +51,16 @@ pub(super) fn find(program: &str) -> Option<Arc<dyn OperatorFactory>> {
         .find_map(|(_, factory)| factory.upgrade())
 }
 
-/// Creates an operator in this process. A `timeout` of zero means no limit.
+/// Creates an operator in this process. It needs `limits` unless a parent process keeps them.
 pub(super) fn create(
     factory: &dyn OperatorFactory,
     spec: &ProgramSpec,
     resources: Resources,
     progress: Arc<Progress>,
-    timeout: Duration,
+    limits: Option<Limits>,
 ) -> Result<LocalOperator> {
     let (operator, definition) =
         (factory.create(spec, resources, Arc::clone(&progress))?, spec.definition.clone());
-    let watch =
-        (!timeout.is_zero()).then(|| Watch::start(definition.clone(), Arc::clone(&progress), timeout));
+    let watch = limits.map(|limits| Watch::start(definition.clone(), Arc::clone(&progress), limits));
     Ok(LocalOperator { operator, definition, progress, watch })
 }

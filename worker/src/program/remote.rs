@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The argument with which an executable serves a worker.
-const HOST_COMMAND: &str = "program-host";
+pub const HOST_COMMAND: &str = "program-host";
 
 pub struct RemoteOperator {
     child: Child,

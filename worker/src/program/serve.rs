@@ -1,6 +1,6 @@
 //! The main of a program's child process: runs one operator for the worker that started the process.
 
-use std::{fs::File, io, os::fd::AsFd as _, sync::Arc, time::Duration};
+use std::{fs::File, io, os::fd::AsFd as _, sync::Arc};
 
 use arrow::array::RecordBatch;
 use datafusion::{
@@ -80,13 +80,7 @@ fn open(request: Request, progress: Arc<Progress>) -> Result<LocalOperator> {
     let is_lsm = options.get(&STATE_BACKEND) == Ok(StateBackend::Lsm);
     let disk = if is_lsm { disk } else { disk.map(LocalDisk::last_resort) };
     let memory = MemoryConsumer::new(format!("state, within `{}`", USER_CODE_MEMORY.name)).register(&pool);
-    registry::create(
-        factory.as_ref(),
-        &spec,
-        Resources { options, key_groups, disk, memory },
-        progress,
-        Duration::ZERO,
-    )
+    registry::create(factory.as_ref(), &spec, Resources { options, key_groups, disk, memory }, progress, None)
 }
 
 fn answer(Output { elements, has_more, wake_at_ms, late_rows }: Output) -> Answer {

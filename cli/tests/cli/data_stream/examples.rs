@@ -1,15 +1,18 @@
 //! Runs the example programs as a user would, in both modes.
 
-use std::path::Path;
+use std::process::Output;
 
 use super::sorted;
 use crate::thalweg::command_of;
 
+fn run(example: &str, arguments: &[&str]) -> Output {
+    let executable = crate::thalweg::binary().with_file_name("thalweg-examples");
+    let mut command = command_of(&executable, &[&["run", "-p", "1"], arguments].concat());
+    command.env("THALWEG_EXAMPLE", example).output().unwrap()
+}
+
 fn printed(example: &str, mode: &str) -> Vec<String> {
-    let executable = crate::thalweg::binary().with_file_name(Path::new("thalweg-examples"));
-    let mut command =
-        command_of(&executable, &["run", "-p", "1", "-D", &format!("execution.runtime-mode={mode}")]);
-    let output = command.env("THALWEG_EXAMPLE", example).output().unwrap();
+    let output = run(example, &["-D", &format!("execution.runtime-mode={mode}")]);
     assert!(output.status.success(), "{example}: {}", String::from_utf8_lossy(&output.stderr));
     sorted(String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect())
 }
@@ -37,4 +40,19 @@ fn the_examples_print_what_they_say() {
     assert_eq!(printed("functions", "BATCH"), ["+I[noitseuq]"]);
     // In a stream, a payment may come before the limits.
     assert_eq!(printed("rules", "BATCH"), ["+I[EUR, 120]"]);
+}
+
+#[test]
+fn a_loop_or_a_leak_ends_a_local_run_with_the_step_and_the_row() {
+    let mut faults = vec![("-Pfault=loop", "user-code.timeout", "1s")];
+    if cfg!(target_os = "linux") {
+        faults.push(("-Pfault=leak", "user-code.memory.size", "64mb"));
+    }
+    for (fault, option, limit) in faults {
+        let limit = format!("-D{option}={limit}");
+        let output = run("faults", &[fault, &limit, "-Dtaskmanager.memory.process.size=256mb"]);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let is_named = [option, "`faulty`", "(3)"].iter().all(|part| stderr.contains(part));
+        assert!(output.status.code() == Some(1) && is_named, "{fault}: {stderr}");
+    }
 }
