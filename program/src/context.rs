@@ -207,6 +207,20 @@ impl<'a, K, Out, B> KeyedContext<'a, K, Out, B> {
     }
 }
 
+// Through `DerefMut`, an argument could not use the context, as in `context.emit(context.key().clone())`.
+impl<K, Out: Row, B> KeyedContext<'_, K, Out, B> {
+    /// Emits a row.
+    #[inline]
+    pub fn emit(&mut self, row: Out) {
+        self.context.emit(row);
+    }
+
+    /// Emits a row to a side output. See [`Context::output`].
+    pub fn output<T: Row>(&mut self, tag: OutputTag<T>, row: T) {
+        self.context.output(tag, row);
+    }
+}
+
 impl<K, Out, B> Deref for KeyedContext<'_, K, Out, B> {
     type Target = Context<Out>;
 
