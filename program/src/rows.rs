@@ -1,15 +1,16 @@
 //! The rows that pass from step to step. They are converted between Arrow and Rust only when a step needs the other
-//! form, so a chain of steps converts them at most once each way.
+//! form. A step that only looks at rows leaves them as Arrow.
 
 use std::{any::Any, sync::Arc};
 
 use anyhow::{Context as _, Result, ensure};
 use arrow::{
-    array::{Array as _, ArrayRef, AsArray as _, RecordBatch, StructArray},
+    array::{Array as _, ArrayRef, AsArray as _, PrimitiveArray, RecordBatch, StructArray},
     buffer::ScalarBuffer,
-    datatypes::DataType,
+    compute::take,
+    datatypes::{DataType, UInt32Type},
 };
-use thalweg_row::{BadValue, Row, from_array, to_array};
+use thalweg_row::{BadValue, Rereader, Row, from_array, to_array};
 use thalweg_worker::program::Position;
 
 /// The event time of a row that has none.
@@ -17,6 +18,11 @@ pub const NO_TIME: i64 = i64::MIN;
 
 /// The name of the only column of a row that is no struct, as in Flink.
 pub const ONLY_COLUMN: &str = "f0";
+
+/// A step that makes rows of its own emits them in batches of about this size.
+pub const BATCH_ROWS: usize = 8 << 10;
+
+const OTHER_TYPE: &str = "a column has values of another type";
 
 /// A batch of rows.
 pub struct Rows {
@@ -56,6 +62,24 @@ impl Rows {
         self.times.len()
     }
 
+    /// Keeps the rows at these ascending indexes, without their keys.
+    pub fn select(self, kept: Vec<u32>) -> Result<Self> {
+        if kept.len() == self.len() {
+            return Ok(Self { keys: None, ..self });
+        }
+        let (Self { values: Column { array, mut values }, times, origins, .. }, kept) =
+            (self, ScalarBuffer::from(kept));
+        values.iter_mut().for_each(|values| values.select(&kept));
+        let indexes = PrimitiveArray::<UInt32Type>::new(kept.clone(), None);
+        let array = array.map(|array| take(&array, &indexes, None)).transpose()?;
+        let times = kept.iter().map(|at| times[*at as usize]).collect();
+        let origins = match origins {
+            Origins::Same => kept,
+            _ => kept.iter().map(|at| origins.of(*at as usize)).collect(),
+        };
+        Ok(Self { values: Column { array, values }, keys: None, times, origins: Origins::Listed(origins) })
+    }
+
     /// Returns the same rows for another consumer, which gets them as Arrow.
     pub fn share(&mut self) -> Result<Self> {
         let keys = self.keys.as_mut().map(|keys| keys.array().map(Column::of_array)).transpose()?;
@@ -72,11 +96,37 @@ pub struct Column {
 
 trait Values: Any + Send {
     fn to_array(&self) -> Result<ArrayRef>;
+
+    fn select(&mut self, kept: &[u32]);
 }
 
 impl<T: Row> Values for Vec<T> {
     fn to_array(&self) -> Result<ArrayRef> {
         to_array(self)
+    }
+
+    fn select(&mut self, kept: &[u32]) {
+        kept.iter().enumerate().for_each(|(to, from)| self.swap(to, *from as usize));
+        self.truncate(kept.len());
+    }
+}
+
+/// Lends a column's values, one at a time.
+pub enum Cursor<'a, T, R> {
+    Values(&'a [T]),
+    /// Each row is read into the same value, which saves allocating its strings.
+    Array(T, R),
+}
+
+impl<T, R: Rereader<T>> Cursor<'_, T, R> {
+    #[inline]
+    pub fn get(&mut self, row: usize) -> Result<&T, BadRow> {
+        match self {
+            Cursor::Values(values) => Ok(&values[row]),
+            Cursor::Array(value, read) => {
+                read(row, value).map(|()| &*value).map_err(|bad| BadRow { row, bad })
+            }
+        }
     }
 }
 
@@ -104,16 +154,26 @@ impl Column {
         self.array.clone().context("a column has no values")
     }
 
-    pub fn values<T: Row>(&mut self) -> Result<&mut Vec<T>> {
-        if let (None, Some(array)) = (&self.values, &self.array) {
-            let (read, mut values) = (T::reader(Arc::clone(array))?, Vec::with_capacity(array.len()));
-            for row in 0..array.len() {
-                values.push(read(row).map_err(|bad| BadRow { row, bad })?);
-            }
-            self.values = Some(Box::new(values));
+    pub fn into_values<T: Row>(self) -> Result<Vec<T>> {
+        if let Some(values) = self.values {
+            return Ok(*(values as Box<dyn Any>).downcast().ok().context(OTHER_TYPE)?);
         }
-        let values = self.values.as_deref_mut().map(|values| values as &mut dyn Any);
-        values.and_then(<dyn Any>::downcast_mut).context("a column has values of another type")
+        let array = self.array.context("a column has no values")?;
+        let (mut values, rows, read) = (Vec::with_capacity(array.len()), 0..array.len(), T::reader(array)?);
+        for row in rows {
+            values.push(read(row).map_err(|bad| BadRow { row, bad })?);
+        }
+        Ok(values)
+    }
+
+    /// The column must not be empty.
+    pub fn cursor<T: Row>(&self) -> Result<Cursor<'_, T, impl Rereader<T> + use<T>>> {
+        if let Some(values) = self.values.as_deref() {
+            return Ok(Cursor::Values((values as &dyn Any).downcast_ref::<Vec<T>>().context(OTHER_TYPE)?));
+        }
+        let array = self.array.clone().context("a column has no values")?;
+        let first = T::reader(Arc::clone(&array))?(0).map_err(|bad| BadRow { row: 0, bad })?;
+        Ok(Cursor::Array(first, T::rereader(array)?))
     }
 }
 

@@ -4,14 +4,14 @@ use std::any::TypeId;
 
 use anyhow::Result;
 use datafusion::error::DataFusionError;
-use thalweg_row::Row;
+use thalweg_row::{Rereader, Row};
 use thalweg_subprocess::Progress;
 use thalweg_worker::{
     program::{Position, Resources},
     state::{Restored, Snapshot},
 };
 
-use crate::rows::{BadRow, Column, Origins, Rows};
+use crate::rows::{BadRow, Column, Cursor, Origins, Rows};
 
 /// Creates one subtask's instance of a step. The step with state takes the resources.
 pub type StepFactory = Box<dyn Fn(&mut dyn FnMut() -> Resources) -> Box<dyn Step> + Send + Sync>;
@@ -108,16 +108,33 @@ impl Call<'_> {
     }
 
     /// Returns a column's values. If one does not fit its type, the error is at its row.
-    pub fn values<'c, T: Row>(&self, column: &'c mut Column, origins: &Origins) -> Result<&'c mut Vec<T>> {
-        column.values().map_err(|error| {
-            error.downcast_ref::<BadRow>().inspect(|bad| self.enter(origins.of(bad.row)));
-            final_error(format!("{error:#}"))
-        })
+    pub fn take<T: Row>(&self, column: Column, origins: &Origins) -> Result<Vec<T>> {
+        column.into_values().map_err(|error| self.unreadable(error, origins))
     }
 
-    /// Like [`Self::values`], and takes them.
-    pub fn take<T: Row>(&self, mut column: Column, origins: &Origins) -> Result<Vec<T>> {
-        self.values(&mut column, origins).map(std::mem::take)
+    pub fn cursor<'c, T: Row>(
+        &self,
+        column: &'c Column,
+        origins: &Origins,
+    ) -> Result<Cursor<'c, T, impl Rereader<T> + use<T>>> {
+        column.cursor().map_err(|error| self.unreadable(error, origins))
+    }
+
+    /// Lets `visit` look at each row, with its index.
+    #[inline]
+    pub fn visit<T: Row>(&self, rows: &Rows, mut visit: impl FnMut(usize, &T) -> Result<()>) -> Result<()> {
+        let mut values = self.cursor::<T>(&rows.values, &rows.origins)?;
+        for at in 0..rows.len() {
+            self.enter(rows.origins.of(at));
+            visit(at, values.get(at).map_err(|bad| self.unreadable(bad.into(), &rows.origins))?)?;
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn unreadable(&self, error: anyhow::Error, origins: &Origins) -> anyhow::Error {
+        error.downcast_ref::<BadRow>().inspect(|bad| self.enter(origins.of(bad.row)));
+        final_error(format!("{error:#}"))
     }
 }
 

@@ -17,8 +17,8 @@ use crate::{
     sql_text::{are_positional, column_list, columns, own_name, quoted, table_name},
     step::Step,
     steps::{
-        AssignTime, AsyncMap, AsyncOptions, BroadcastState, FilterBatches, Identity, MapBatches, RowByRow,
-        SinkStep, WithBroadcast,
+        AssignTime, AsyncMap, AsyncOptions, BroadcastState, Filter, FilterBatches, Identity, MapBatches,
+        RowByRow, SinkStep, WithBroadcast,
     },
     traits::Sink,
     window::millis,
@@ -92,13 +92,9 @@ impl<T: Row> Stream<T> {
 
     /// Keeps the rows for which the function returns `true`.
     #[track_caller]
-    pub fn filter(&self, mut keeps: impl FnMut(&T) -> bool + Clone + Send + 'static) -> Self {
-        self.row_by_row("filter", move |row, context| {
-            if keeps(&row) {
-                context.emit(row);
-            }
-            Ok(())
-        })
+    pub fn filter(&self, keeps: impl FnMut(&T) -> bool + Clone + Send + 'static) -> Self {
+        let keeps = clones(keeps);
+        self.chain("filter", self.port.has_time, move || Filter(keeps(), PhantomData))
     }
 
     /// Emits any number of rows for each.

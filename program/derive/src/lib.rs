@@ -117,6 +117,16 @@ fn of_struct(columns: &[Column<'_>]) -> Result<TokenStream> {
             })
         }
 
+        fn rereader(array: __derived::ArrayRef) -> __derived::Result<impl __row::Rereader<Self>> {
+            let columns = __derived::Columns::of::<Self>(array)?;
+            #(let #readers = columns.rereader::<#types>(#names)?;)*
+            ::std::result::Result::Ok(move |at: usize, row: &mut Self| {
+                columns.check(at)?;
+                #(#readers(at, &mut row.#fields)?;)*
+                ::std::result::Result::Ok(())
+            })
+        }
+
         fn heap_bytes(&self) -> usize {
             0 #(+ __row::Row::heap_bytes(&self.#fields))*
         }

@@ -15,7 +15,7 @@ use arrow::{
 
 use crate::{
     derived::{Columns, nulls_of, struct_type, typed, write_field, write_struct},
-    row::{BadValue, Reader, Row, describe, to_array},
+    row::{BadValue, Reader, Rereader, Row, describe, to_array},
     scalars::allocation_bytes,
 };
 
@@ -39,6 +39,15 @@ impl<T: Row> Row for Option<T> {
     fn reader(array: ArrayRef) -> Result<impl Reader<Self>> {
         let (nulls, read) = (array.logical_nulls(), T::reader(array)?);
         Ok(move |at| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(at)).then(|| read(at)).transpose())
+    }
+
+    fn rereader(array: ArrayRef) -> Result<impl Rereader<Self>> {
+        let (nulls, reread) = (array.logical_nulls(), T::rereader(Arc::clone(&array))?);
+        let read = Self::reader(array)?;
+        Ok(move |at, value: &mut Self| match value {
+            Some(value) if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(at)) => reread(at, value),
+            _ => read(at).map(|new| *value = new),
+        })
     }
 
     fn heap_bytes(&self) -> usize {
@@ -73,6 +82,16 @@ macro_rules! tuples {
                 Ok(move |at| -> Result<Self, BadValue> {
                     columns.check(at)?;
                     Ok(($(readers.$at(at)?,)*))
+                })
+            }
+
+            fn rereader(array: ArrayRef) -> Result<impl Rereader<Self>> {
+                let columns = Columns::of_tuple::<Self>(array)?;
+                let readers = ($(columns.rereader::<$item>($name)?,)*);
+                Ok(move |at, row: &mut Self| {
+                    columns.check(at)?;
+                    $(readers.$at(at, &mut row.$at)?;)*
+                    Ok(())
                 })
             }
 

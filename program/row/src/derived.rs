@@ -12,7 +12,7 @@ use arrow::{
     datatypes::Field,
 };
 
-use crate::row::{BadValue, Reader, Row};
+use crate::row::{BadValue, Reader, Rereader, Row};
 
 /// Returns the type of a struct with these fields.
 pub fn struct_type(fields: impl IntoIterator<Item = (&'static str, DataType)>) -> DataType {
@@ -92,6 +92,13 @@ impl Columns {
             Some(default) => Ok(default()),
             None => read(at).map_err(|bad| bad.in_field(name)),
         })
+    }
+
+    /// Like [`Self::reader`], for a stream's rows, which have all fields.
+    pub fn rereader<F: Row>(&self, name: &'static str) -> Result<impl Rereader<F> + use<F>> {
+        let column = self.0.column_by_name(name).with_context(|| format!("there is no field `{name}`"))?;
+        let read = F::rereader(Arc::clone(column))?;
+        Ok(move |at, value: &mut F| read(at, value).map_err(|bad| bad.in_field(name)))
     }
 
     /// Fails if the struct at an index is NULL.

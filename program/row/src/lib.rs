@@ -11,7 +11,7 @@ pub mod derived;
 mod scalars;
 mod collections;
 
-pub use row::{BadValue, Reader, Row, describe, from_array, to_array};
+pub use row::{BadValue, Reader, Rereader, Row, describe, from_array, to_array};
 pub use scalars::Decimal;
 pub use thalweg_derive::Row;
 pub use time::Timestamp;

@@ -42,6 +42,13 @@ pub trait Row: Sized + Send + 'static {
     #[doc(hidden)]
     fn reader(array: ArrayRef) -> Result<impl Reader<Self>>;
 
+    /// Like `reader`, for reading into an earlier value, whose strings then need no new memory.
+    #[doc(hidden)]
+    fn rereader(array: ArrayRef) -> Result<impl Rereader<Self>> {
+        let read = Self::reader(array)?;
+        Ok(move |at, value: &mut Self| read(at).map(|new| *value = new))
+    }
+
     /// Estimates the memory that the value owns outside of itself.
     #[doc(hidden)]
     fn heap_bytes(&self) -> usize {
@@ -68,6 +75,11 @@ pub trait Row: Sized + Send + 'static {
 pub trait Reader<T>: Fn(usize) -> Result<T, BadValue> + 'static {}
 
 impl<T, F: Fn(usize) -> Result<T, BadValue> + 'static> Reader<T> for F {}
+
+/// Replaces a value with the one at an index of one array.
+pub trait Rereader<T>: Fn(usize, &mut T) -> Result<(), BadValue> + 'static {}
+
+impl<T, F: Fn(usize, &mut T) -> Result<(), BadValue> + 'static> Rereader<T> for F {}
 
 /// A value that its Rust type cannot hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

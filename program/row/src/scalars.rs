@@ -16,7 +16,7 @@ use chrono::{DateTime, NaiveDate, NaiveDateTime, Utc};
 
 use crate::{
     derived::{converted, nulls_of, text_reader, write_text},
-    row::{BadValue, Reader, Row},
+    row::{BadValue, Reader, Rereader, Row},
     time::Timestamp,
 };
 
@@ -199,6 +199,14 @@ impl Row for String {
 
     fn reader(array: ArrayRef) -> Result<impl Reader<Self>> {
         text_reader(array, |text| Some(text.to_owned()))
+    }
+
+    fn rereader(array: ArrayRef) -> Result<impl Rereader<Self>> {
+        let array = converted(array, &DataType::Utf8View)?.as_string_view().clone();
+        Ok(move |at, text: &mut Self| {
+            text.clear();
+            array.is_valid(at).then(|| text.push_str(array.value(at))).ok_or(BadValue::NULL)
+        })
     }
 
     fn heap_bytes(&self) -> usize {

@@ -18,7 +18,7 @@ pub use interval_join::IntervalJoin;
 pub use keyed::{KeyedLogic, KeyedStep, PerBatch, PerRow, Unit, UserFunction};
 pub use partial::PartialAggregate;
 pub use rolling::{CountWindows, Rolling};
-pub use row_by_row::{AssignTime, KeyBy, MapKeyed, RowByRow};
+pub use row_by_row::{AssignTime, Filter, KeyBy, MapKeyed, RowByRow};
 pub use sink::SinkStep;
 pub use source::{Collection, SourceOperator};
 pub use whole_batches::{Conform, DropValues, FilterBatches, Identity, KeyByField, MapBatches, times_of};

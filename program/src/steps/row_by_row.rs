@@ -11,7 +11,7 @@ use crate::{
     step::{Call, Step},
 };
 
-/// Calls a function that emits any number of rows. `map`, `filter` and `flat_map` are such functions.
+/// Calls a function that emits any number of rows. `map` and `flat_map` are such functions.
 pub struct RowByRow<T, U, F>(pub F, pub PhantomData<fn(T) -> U>);
 
 impl<T: Row, U: Row, F: FnMut(T, &mut Context<U>) -> Result<()> + Send> Step for RowByRow<T, U, F> {
@@ -36,20 +36,37 @@ pub(super) fn each_row<T: Row, U: Row>(
 }
 
 /// Returns a value for each row, which stays as it is.
-fn derive<T: Row, U>(rows: &mut Rows, call: &Call<'_>, mut function: impl FnMut(&T) -> U) -> Result<Vec<U>> {
-    let values = call.values::<T>(&mut rows.values, &rows.origins)?.iter().enumerate();
-    let derived = values.map(|(at, row)| {
-        call.enter(rows.origins.of(at));
-        function(row)
-    });
-    Ok(derived.collect())
+fn derive<T: Row, U>(rows: &Rows, call: &Call<'_>, mut function: impl FnMut(&T) -> U) -> Result<Vec<U>> {
+    let mut derived = Vec::with_capacity(rows.len());
+    call.visit(rows, |_, row| {
+        derived.push(function(row));
+        Ok(())
+    })?;
+    Ok(derived)
+}
+
+pub struct Filter<T, F>(pub F, pub PhantomData<fn(T)>);
+
+impl<T: Row, F: FnMut(&T) -> bool + Send> Step for Filter<T, F> {
+    fn process(&mut self, rows: Rows, call: &mut Call<'_>) -> Result<()> {
+        // Without a branch, which would be as hard to predict as the rows.
+        let (mut kept, mut count) = (vec![0; rows.len()], 0);
+        call.visit(&rows, |at, row| {
+            kept[count] = at as u32;
+            count += usize::from(self.0(row));
+            Ok(())
+        })?;
+        kept.truncate(count);
+        call.emit(rows.select(kept)?);
+        Ok(())
+    }
 }
 
 pub struct KeyBy<T, F>(pub F, pub PhantomData<fn(T)>);
 
 impl<T: Row, K: Row, F: FnMut(&T) -> K + Send> Step for KeyBy<T, F> {
     fn process(&mut self, mut rows: Rows, call: &mut Call<'_>) -> Result<()> {
-        rows.keys = Some(Column::of_values(derive(&mut rows, call, &mut self.0)?));
+        rows.keys = Some(Column::of_values(derive(&rows, call, &mut self.0)?));
         call.emit(rows);
         Ok(())
     }
@@ -59,7 +76,7 @@ pub struct AssignTime<T, F>(pub F, pub PhantomData<fn(T)>);
 
 impl<T: Row, F: FnMut(&T) -> Timestamp + Send> Step for AssignTime<T, F> {
     fn process(&mut self, mut rows: Rows, call: &mut Call<'_>) -> Result<()> {
-        rows.times = derive(&mut rows, call, |row| self.0(row).as_millis())?.into();
+        rows.times = derive(&rows, call, |row| self.0(row).as_millis())?.into();
         call.emit(rows);
         Ok(())
     }

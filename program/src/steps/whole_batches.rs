@@ -6,7 +6,7 @@ use anyhow::Result;
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, BooleanArray, RecordBatch, StructArray},
     buffer::ScalarBuffer,
-    compute::{CastOptions, FilterBuilder, cast, cast_with_options, prep_null_mask_filter},
+    compute::{CastOptions, cast, cast_with_options, prep_null_mask_filter},
     datatypes::{DataType, TimeUnit, TimestampMillisecondType},
 };
 use thalweg_row::Row;
@@ -96,19 +96,14 @@ pub struct FilterBatches<T, F>(pub F, pub PhantomData<fn(T)>);
 
 impl<T: Row, F: FnMut(&RecordBatch) -> Result<BooleanArray> + Send> Step for FilterBatches<T, F> {
     fn process(&mut self, mut rows: Rows, call: &mut Call<'_>) -> Result<()> {
-        let array = rows.values.array()?;
-        let is_kept = self.0(&array_to_batch::<T>(Arc::clone(&array))?)?;
+        let is_kept = self.0(&array_to_batch::<T>(rows.values.array()?)?)?;
         if is_kept.len() != rows.len() {
             return Err(final_error(format!("it returned {} values for {} rows", is_kept.len(), rows.len())));
         }
         let is_kept = if is_kept.null_count() > 0 { prep_null_mask_filter(&is_kept) } else { is_kept };
-        let values = Column::of_array(FilterBuilder::new(&is_kept).optimize().build().filter(&array)?);
-        let (mut times, mut origins) = (Vec::with_capacity(rows.len()), Vec::with_capacity(rows.len()));
-        for (start, end) in is_kept.values().set_slices() {
-            times.extend_from_slice(&rows.times[start..end]);
-            origins.extend((start..end).map(|at| rows.origins.of(at)));
-        }
-        call.emit(Rows { origins: Origins::Listed(origins.into()), ..Rows::new(values, times) });
+        let mut kept = Vec::with_capacity(rows.len());
+        kept.extend(is_kept.values().set_indices_u32());
+        call.emit(rows.select(kept)?);
         Ok(())
     }
 }

@@ -77,6 +77,24 @@ fn every_type_survives_an_exchange_a_view_and_a_table() {
     assert_eq!(rows, samples());
 }
 
+/// A step that only borrows rows reads each into the value of the row before it.
+#[test]
+fn a_filter_sees_nothing_of_the_row_before() {
+    type Pair = (Option<String>, Everything);
+    let rows = || -> Vec<Pair> {
+        let texts = [Some("a text of more than twelve bytes"), Some("b"), None, Some("")];
+        texts.map(|text| text.map(str::to_owned)).into_iter().zip(samples().into_iter().cycle()).collect()
+    };
+    let run = TestRun::new(move |env| {
+        let is_known = move |row: &Pair| rows().contains(row);
+        let kept = env.from_rows(rows())?.filter(is_known).filter(|(text, _)| text.as_deref() != Some("b"));
+        kept.map(|(text, _)| (text,)).filter(|(text,)| text.is_some()).insert_into("kept")
+    });
+    let mut kept = run.streaming().output::<String>("kept").run().unwrap().rows::<String>("kept").unwrap();
+    kept.sort();
+    assert_eq!(kept, ["", "a text of more than twelve bytes"]);
+}
+
 #[test]
 fn rust_values_are_those_that_sql_writes() {
     let mut result =
