@@ -10,7 +10,7 @@ use thalweg_row::{Row, Timestamp};
 use thalweg_worker::state::keyed::{TimeDomain, Timers};
 
 use crate::{
-    rows::{Column, NO_TIME, Origins, Rows},
+    rows::{BATCH_ROWS, Column, NO_TIME, Origins, Rows},
     step::{Call, Clocks, Tag},
 };
 
@@ -151,6 +151,11 @@ impl<Out: Row> Context<Out> {
     pub(crate) fn new(call: &Call<'_>, capacity: usize) -> Self {
         let main = Collected::with_capacity(capacity);
         Self { main, sides: Vec::new(), clocks: call.clocks, time_ms: NO_TIME, origin: 0, late_rows: 0 }
+    }
+
+    /// Returns whether the rows so far make a batch.
+    pub(crate) fn is_full(&self) -> bool {
+        self.main.values.len() >= BATCH_ROWS
     }
 
     /// Moves on to the next row or timer.

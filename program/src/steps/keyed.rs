@@ -186,10 +186,13 @@ impl<K: Key, U: Unit<K>, B: Row + Default, L: KeyedLogic<K, U::Item, B>> KeyedSt
         if keys.is_empty() {
             return Ok(false);
         }
-        let (mut context, broadcast) = (Context::new(call, keys.len()), &self.broadcast.value);
+        let (mut context, broadcast) = (Context::new(call, 0), &self.broadcast.value);
         // Processing time stops at the end of the input: the timers that a key has then fire, but no later ones.
         let ignores_new = domain == TimeDomain::Processing && call.clocks.is_at_end();
         for key in keys {
+            if context.is_full() {
+                std::mem::replace(&mut context, Context::new(call, 0)).finish(call);
+            }
             self.state.fire(key, domain, |key, state, timers| {
                 let mut last = Timers::default();
                 while ignores_new && let Some(time_ms) = timers.pop_due(domain, until_ms) {

@@ -14,8 +14,10 @@ use super::{
 };
 use crate::state::{local_disk::LocalDisk, lsm::LsmTable, state_log::StateLog};
 
-/// How many keys one call fires timers for.
-const DUE_KEYS_MAX: usize = 8 << 10;
+/// How many keys one call fires timers for, while all are in memory.
+const DUE_KEYS: usize = 8 << 10;
+/// Due keys that are on disk may fill this part of the memory. The more are looked up at once, the more share a read.
+const DUE_DIVISOR: usize = 4;
 
 /// The settings of a [`KeyedState`].
 pub struct KeyedStateOptions<V> {
@@ -44,6 +46,8 @@ pub struct KeyedState<K, V> {
     pub(super) queues: [TimerQueue<K>; 3],
     /// `None` until the first spill.
     pub(super) table: Option<LsmTable>,
+    /// The highest average size in memory of the entries of a flush.
+    pub(super) flushed_entry_bytes: usize,
     pub(super) log: StateLog,
     /// Whether the log is incomplete.
     pub(super) needs_full_snapshot: bool,
@@ -61,6 +65,7 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
             live: 0,
             queues: [(); 3].map(|()| TimerQueue::new()),
             table: None,
+            flushed_entry_bytes: 1,
             log: StateLog::outside(0),
             needs_full_snapshot: false,
             now_ms: 0,
@@ -90,7 +95,10 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
 
     /// Returns and loads some keys that may have timers up to `until_ms`. Each must be passed to [`Self::fire`].
     pub fn due_keys(&mut self, domain: TimeDomain, until_ms: i64) -> Result<Vec<K>> {
-        let keys = self.queues[domain as usize].pop_due(until_ms, DUE_KEYS_MAX)?;
+        let disk = self.options.disk.as_ref().filter(|_| self.table.is_some());
+        let room = disk.map(|disk| disk.keyed_bytes_max(&self.options.memory) / DUE_DIVISOR);
+        let count = room.map_or(DUE_KEYS, |room| (room / self.flushed_entry_bytes).max(1));
+        let keys = self.queues[domain as usize].pop_due(until_ms, count)?;
         self.load(&keys)?;
         Ok(keys)
     }

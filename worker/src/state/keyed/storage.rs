@@ -162,6 +162,8 @@ impl<K: Key, V: Row + Default> KeyedState<K, V> {
 
     /// Brings the LSM table up to date, and returns it.
     fn flush(&mut self, disk: &LocalDisk) -> Result<&LsmTable> {
+        let entry_bytes = 2 * size_of::<Entry<K, V>>() + self.heap_bytes / self.entries.len().max(1);
+        self.flushed_entry_bytes = self.flushed_entry_bytes.max(entry_bytes);
         let table = match self.table.take() {
             Some(table) => table,
             None => LsmTable::create(disk, Entry::<K, V>::schema(), 1, false)?,

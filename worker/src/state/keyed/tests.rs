@@ -155,7 +155,9 @@ fn values_expire_after_their_last_row_and_leave_the_disk() {
     assert_eq!(read(&mut state, "7"), [7]);
     state.set_time(100);
     assert_eq!(read(&mut state, "8"), [0; 0], "an expired value is not seen, even before it is freed");
-    state.remove_expired().unwrap();
+    while state.next_timer_ms(TimeDomain::Expiry) == Some(100) {
+        state.remove_expired().unwrap();
+    }
     assert_eq!((state.key_count(), state.next_timer_ms(TimeDomain::Expiry)), (1, Some(199)));
     assert_eq!(read(&mut state, "7"), [7]);
 }
