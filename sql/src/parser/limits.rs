@@ -6,7 +6,7 @@
 use std::{collections::HashMap, ops::ControlFlow, ptr};
 
 use sqlparser::{
-    ast::{Expr, ObjectName, Query, Select, SelectItem, Visit, Visitor},
+    ast::{Expr, ObjectName, Query, Select, Visit, Visitor},
     parser::ParserError,
     tokenizer::{Token, TokenWithSpan},
 };
@@ -27,9 +27,6 @@ const EXPRESSION_DEPTH_MAX: usize = 1_000;
 /// The limit on `SELECT`s and tables together. A `WITH` query is planned anew for each use, so a few of them
 /// that each read the previous one twice come to millions.
 const RELATIONS_MAX: usize = 10_000;
-/// The limit on a chain of `SELECT *, x` in which each reads the previous one. DataFusion's time for a select
-/// list is quadratic in its length, and so cubic for the chain.
-const WILDCARD_CHAIN_MAX: usize = 200;
 
 /// Checks the limits that a statement's tokens show.
 pub(super) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
@@ -102,19 +99,9 @@ struct TreeCounts {
     starts: Vec<usize>,
     /// The relations of each `WITH` query.
     sizes: HashMap<String, usize>,
-    /// For each enclosing query and `SELECT`, the longest chain of `SELECT *, x` that it reads.
-    chains: Vec<usize>,
-    /// The chain of each `WITH` query.
-    named_chains: HashMap<String, usize>,
 }
 
 impl TreeCounts {
-    fn read_chain(&mut self, length: usize) {
-        if let Some(longest) = self.chains.last_mut() {
-            *longest = length.max(*longest);
-        }
-    }
-
     fn add_relations(&mut self, count: usize) -> ControlFlow<String> {
         self.relations += count;
         if self.relations <= RELATIONS_MAX {
@@ -125,15 +112,6 @@ impl TreeCounts {
              write a part to a table and query that table"
         ))
     }
-}
-
-/// Returns the length of the chain that ends with a select list. A list without `*` ends a chain.
-fn chain_after(items: &[SelectItem], input: usize) -> usize {
-    let wildcard = items.iter().find_map(|item| match item {
-        SelectItem::Wildcard(clauses) | SelectItem::QualifiedWildcard(_, clauses) => Some(clauses),
-        _ => None,
-    });
-    wildcard.map_or(0, |clauses| input + usize::from(items.len() > 1 || clauses.opt_replace.is_some()))
 }
 
 fn levels(expr: &Expr) -> usize {
@@ -168,46 +146,28 @@ impl Visitor for TreeCounts {
         self.definitions
             .extend(tables.map(|table| (ptr::from_ref(&*table.query), table.alias.name.value.clone())));
         self.starts.push(self.relations);
-        self.chains.push(0);
         ControlFlow::Continue(())
     }
 
     fn post_visit_query(&mut self, query: &Query) -> ControlFlow<String> {
         let start = self.starts.pop().unwrap_or_default();
-        let chain = self.chains.pop().unwrap_or_default();
         let Some(name) = self.definitions.remove(&ptr::from_ref(query)) else {
-            self.read_chain(chain);
             return ControlFlow::Continue(());
         };
-        self.named_chains.insert(name.clone(), chain);
         self.sizes.insert(name, self.relations - start);
         self.relations = start;
         self.add_relations(1)
     }
 
     fn pre_visit_select(&mut self, _: &Select) -> ControlFlow<String> {
-        self.chains.push(0);
         self.add_relations(1)
     }
 
-    fn post_visit_select(&mut self, select: &Select) -> ControlFlow<String> {
-        let chain = chain_after(&select.projection, self.chains.pop().unwrap_or_default());
-        if chain > WILDCARD_CHAIN_MAX {
-            return ControlFlow::Break(format!(
-                "the query has a chain of more than {WILDCARD_CHAIN_MAX} SELECTs that add columns to `*`: \
-                 add several columns in one SELECT, or write a part to a table and query that table"
-            ));
-        }
-        self.read_chain(chain);
-        ControlFlow::Continue(())
-    }
-
     fn pre_visit_relation(&mut self, name: &ObjectName) -> ControlFlow<String> {
-        let name = match &name.0[..] {
-            [only] => only.as_ident().map(|name| &name.value),
+        let size = match &name.0[..] {
+            [only] => only.as_ident().and_then(|name| self.sizes.get(&name.value)).copied(),
             _ => None,
         };
-        self.read_chain(name.and_then(|name| self.named_chains.get(name)).copied().unwrap_or(0));
-        self.add_relations(name.and_then(|name| self.sizes.get(name)).copied().unwrap_or(1).max(1))
+        self.add_relations(size.unwrap_or(1).max(1))
     }
 }

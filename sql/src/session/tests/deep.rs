@@ -65,27 +65,6 @@ async fn views_do_not_add_up_to_more_than_the_limits() {
 }
 
 #[tokio::test]
-async fn a_chain_that_adds_columns_to_a_wildcard_has_a_limit() {
-    let nested = |n: usize| format!("{}(VALUES 1){}", "(SELECT *, 1 FROM ".repeat(n), ")".repeat(n));
-    let named = |n: usize| {
-        let steps = (1..=n).map(|step| format!(", s{step} AS (SELECT *, 1 FROM s{})", step - 1));
-        format!("(WITH s0 AS (SELECT 1){} SELECT * FROM s{n})", steps.collect::<String>())
-    };
-    let parse = |from: &str| {
-        let query = format!("SELECT * FROM {from}");
-        crate::parser::parse(crate::parser::Source::new(&query)).map(drop)
-    };
-    crate::deep_stack::call(|| {
-        for chain in [&nested as &dyn Fn(usize) -> String, &named] {
-            parse(&chain(200)).unwrap();
-            parse(&format!("{0} AS a, (SELECT *, 1 FROM (SELECT 1 FROM {0})) AS b", chain(200))).unwrap();
-            assert!(parse(&chain(201)).unwrap_err().message.contains("a chain of more than 200 SELECTs"));
-        }
-    });
-    run(&mut session(), &format!("SELECT * FROM {}", nested(20))).await.unwrap();
-}
-
-#[tokio::test]
 async fn inlined_functions_do_not_add_up_to_a_deeper_expression() {
     let body = vec!["y"; 300].join(" OR ");
     let mut session =
