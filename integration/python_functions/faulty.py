@@ -81,6 +81,11 @@ def texts(n: Any) -> Any:
     return n.cast("string")
 
 
+@udf(func_type="pandas", result_type="BIGINT")
+def pandas_texts(n: Any) -> Any:
+    return n.astype("string")
+
+
 def too_wide(n: int) -> Iterator[tuple[int, int]]:
     yield (n, n, n) if n == 3 else (n, n)  # type: ignore[misc]
 

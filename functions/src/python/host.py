@@ -22,6 +22,8 @@ NO_ROW = 2**64 - 1
 MESSAGE_CHARS_MAX = 1000
 # Accumulators are in checkpoints, which must outlive an upgrade of Python.
 PICKLE_PROTOCOL = 4
+# Parts of the names of files that lie between this one and the user's in a traceback.
+LIBRARY_FILES = ("/asyncio/", "/importlib/", "<frozen", "/thalweg/functions.py")
 
 # pyarrow, which is imported only when the function runs.
 pa: Any = None
@@ -150,7 +152,9 @@ class Host:
             result = result.combine_chunks()
         try:
             if hasattr(result, "__array__") and not isinstance(result, pa.Array):
-                result = pa.array(result, self.type, from_pandas=self.fields["func_type"] == "pandas")
+                # With a type given, pandas would parse its strings as numbers.
+                wanted = None if str(getattr(result, "dtype", "")).startswith("str") else self.type
+                result = pa.array(result, wanted, from_pandas=self.fields["func_type"] == "pandas")
             if isinstance(result, list):
                 return self._column(result)
             if not isinstance(result, pa.Array):
@@ -331,9 +335,7 @@ def may_cast(source: Any, target: Any) -> bool:
 def describe(error: BaseException) -> str:
     """Returns an exception's class and text, and the line of the user's file that raised it."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
-    frames = [
-        frame for frame in frames if "/asyncio/" not in frame.filename and "<frozen" not in frame.filename
-    ]
+    frames = [frame for frame in frames if not any(part in frame.filename for part in LIBRARY_FILES)]
     own = [frame for frame in frames if frame.filename == frames[0].filename]
     place = f" ({os.path.basename(own[-1].filename)}, line {own[-1].lineno})" if own else ""
     text = " ".join(str(error).split())[:MESSAGE_CHARS_MAX]

@@ -85,6 +85,7 @@ async fn bad_code_gives_one_error_with_the_row_and_leaves_the_cluster_running() 
             "SELECT f(n) FROM ROWS",
             "function `f` failed: it returned a column of string, which is not BIGINT",
         ),
+        ("pandas_texts", "SELECT f(n) FROM ROWS", "string, which is not BIGINT"),
     ] {
         let error = failure(&mut client, &format!("{} {}", create(name), query.replace("ROWS", ROWS))).await;
         assert_contains(&error, &[reason]);
@@ -131,6 +132,7 @@ async fn a_function_that_cannot_be_loaded_is_refused_when_it_is_created() {
     for (setting, identifier, reason) in [
         ("", "absent.f", "has no module `absent`: install it, add its file to `python.files`"),
         ("", "faulty.absent", "module `faulty` has no function `absent`"),
+        ("", "unloadable.f", "NameError: name 'absent' is not defined (unloadable.py, line 3)"),
         ("", "faulty", "is not of the form `module.function`"),
         ("", "faulty.untyped", "`untyped` has no annotation: give the decorator result_type"),
         ("", "pickle:2.7:AAAA", "it was pickled by Python 2.7"),

@@ -1,0 +1,3 @@
+"""A module whose import fails."""
+
+f = absent  # type: ignore[name-defined]  # noqa: F821
