@@ -35,7 +35,7 @@ FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(`at`), INTERVAL '1' MINUTE))
 WHERE url <> '/health'
 GROUP BY `user`, window_start, window_end;
 """
-# What the source alone costs, which is part of every figure for Thalweg.
+# Only makes the clicks.
 SOURCE_SQL = """
 CREATE TABLE nowhere (`user` BIGINT, url STRING, `at` TIMESTAMP(3)) WITH ('connector' = 'blackhole');
 INSERT INTO nowhere SELECT `user`, url, `at` FROM events;
@@ -130,10 +130,13 @@ class Bench:
         return run(command, env={"THALWEG_EXAMPLE": "benchmark"})
 
 
-def report(title: str, method: str, costs: Mapping[str, Cost], expected: str) -> None:
-    """Prints the costs, and exits unless all runs have given the expected answer."""
+def check(costs: Mapping[str, Cost], expected: str) -> None:
+    """Exits unless all runs have given the expected answer."""
     if wrong := [name for name, cost in costs.items() if not expected or cost.output != expected]:
-        raise SystemExit(f"{title}: the answers of {wrong} are empty or differ from that of SQL")
+        raise SystemExit(f"the answers of {wrong} are empty or differ from that of SQL")
+
+
+def report(title: str, method: str, costs: Mapping[str, Cost]) -> None:
     print_table(
         title,
         method,
@@ -143,19 +146,21 @@ def report(title: str, method: str, costs: Mapping[str, Cost], expected: str) ->
 
 
 def count(bench: Bench, size: Size) -> list[Goal]:
-    costs = {
-        SQL: bench.thalweg(COUNT_SQL, size),
-        BATCHES: bench.thalweg("batches", size),
-        ROWS: bench.thalweg("rows", size),
-        FLINK: bench.flink("count", size, 2048),
+    # The jobs take turns, so that a slow minute of the machine hits all of them.
+    jobs, once = {SQL: COUNT_SQL, BATCHES: "batches", ROWS: "rows"}, replace(bench, rounds=1)
+    rounds = [{name: once.thalweg(job, size) for name, job in jobs.items()} for _ in range(bench.rounds)]
+    costs = {name: typical([it[name] for it in rounds]) for name in jobs}
+    costs[FLINK] = bench.flink("count", size, 2048)
+    check(costs, costs[SQL].output)
+    sources = {
+        "making the clicks in Thalweg": bench.thalweg(SOURCE_SQL, size),
+        "making the clicks in Flink": bench.flink("source", size, 2048),
     }
-    source_s = bench.thalweg(SOURCE_SQL, size).cpu_s
     report(
         "Filter, key by and count per minute",
-        f"{size.rows:,} clicks of {size.keys:,} users at parallelism {bench.engines.threads}. Thalweg's figures "
-        f"are medians of {bench.rounds} rounds, and include {source_s:.2f} CPU s for making the clicks.",
-        costs,
-        costs[SQL].output,
+        f"{size.rows:,} clicks of {size.keys:,} users at parallelism {bench.engines.threads}. Each job includes "
+        f"making the clicks. Thalweg's figures are medians of {bench.rounds} rounds.",
+        costs | sources,
     )
     cpu_s = {name: cost.cpu_s for name, cost in costs.items()}
     goals = [
@@ -168,7 +173,9 @@ def count(bench: Bench, size: Size) -> list[Goal]:
         )
         for name, factor_max in ((BATCHES, 1.5), (ROWS, 4))
     ]
-    return [*goals, beside_flink(f"Count per minute, {ROWS}", costs[ROWS], costs[FLINK], 8)]
+    return goals + [
+        beside_flink(f"Count per minute, {it}", costs[it], costs[FLINK], 8) for it in (BATCHES, ROWS)
+    ]
 
 
 def timers(bench: Bench, size: Size, memory_mb: int) -> list[Goal]:
@@ -182,13 +189,13 @@ def timers(bench: Bench, size: Size, memory_mb: int) -> list[Goal]:
     sums = (
         "INSERT INTO totals SELECT `user`, SUM(amount) FROM events WHERE MOD(`user`, 997) = 0 GROUP BY `user`"
     )
+    check(costs, replace(bench, rounds=1).thalweg(sums, size, "execution.runtime-mode=BATCH").output)
     what = f"A value and a timer for {size.keys / 1e6:g} M keys in {memory_mb} MB"
     report(
         what,
         f"{size.rows:,} payments, in no order of keys, at parallelism {bench.engines.threads}. Flink keeps values "
         f"and timers in RocksDB. Thalweg's figures are medians of {bench.rounds} rounds.",
         costs,
-        replace(bench, rounds=1).thalweg(sums, size, "execution.runtime-mode=BATCH").output,
     )
     peak = Goal(
         what=f"{what}, peak",

@@ -24,7 +24,7 @@ import org.apache.flink.util.Collector;
  * The DataStream jobs of integration/bench/programs.py, which describes them and their input. Runs one job once
  * for each size in this process, and prints the CPU and wall seconds of each run.
  *
- * <p>usage: Programs count|timers FOLDER [key=value]... ROWS,KEYS...
+ * <p>usage: Programs count|source|timers FOLDER [key=value]... ROWS,KEYS...
  */
 public class Programs {
     private static final long STRIDE = 2_654_435_761L;
@@ -66,7 +66,11 @@ public class Programs {
             long cpu = system.getProcessCpuTime();
             long wall = System.nanoTime();
             StreamExecutionEnvironment env = StreamExecutionEnvironment.createLocalEnvironment(configuration);
-            DataStream<String> lines = arguments[0].equals("count") ? count(env, rows, keys) : timers(env, rows, keys);
+            DataStream<String> lines = switch (arguments[0]) {
+                case "count" -> count(clicks(env, rows, keys));
+                case "source" -> clicks(env, rows, keys).filter(click -> click.user < 0).map(click -> click.url);
+                default -> timers(env, rows, keys);
+            };
             var folder = new org.apache.flink.core.fs.Path(Path.of(arguments[1], String.valueOf(runs++)).toUri());
             lines.sinkTo(FileSink.forRowFormat(folder, new SimpleStringEncoder<String>())
                     .withBucketAssigner(new BasePathBucketAssigner<>())
@@ -83,7 +87,7 @@ public class Programs {
         return env.fromSequence(0, rows - 1).map(number -> number % share * subtasks + number / share);
     }
 
-    private static DataStream<String> count(StreamExecutionEnvironment env, long rows, long keys) {
+    private static DataStream<Click> clicks(StreamExecutionEnvironment env, long rows, long keys) {
         return ids(env, rows)
                 .map(id -> {
                     Click click = new Click();
@@ -93,8 +97,11 @@ public class Programs {
                     return click;
                 })
                 .assignTimestampsAndWatermarks(
-                        WatermarkStrategy.<Click>forMonotonousTimestamps().withTimestampAssigner((it, old) -> it.at))
-                .filter(click -> !click.url.equals("/health"))
+                        WatermarkStrategy.<Click>forMonotonousTimestamps().withTimestampAssigner((it, old) -> it.at));
+    }
+
+    private static DataStream<String> count(DataStream<Click> clicks) {
+        return clicks.filter(click -> !click.url.equals("/health"))
                 .map(click -> click.user)
                 .keyBy(user -> user, Types.LONG)
                 .window(TumblingEventTimeWindows.of(Duration.ofMinutes(1)))
