@@ -14,7 +14,7 @@ pub fn build(env: &Env) -> Result<()> {
             // Bounded, in case the program runs without a limit.
             "leak" => (0..2_000).for_each(|_| {
                 black_box(vec![1_u8; 1 << 20].leak());
-                thread::sleep(Duration::from_millis(1));
+                thread::park_timeout(Duration::from_millis(1));
             }),
             #[expect(clippy::print_stdout, reason = "this is the fault")]
             "print" => (0..200_000).for_each(|line| println!("line {line} of much output")),
