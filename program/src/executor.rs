@@ -13,7 +13,7 @@ use thalweg_worker::{
 use crate::{
     graph::{Graph, NodeInput, Port},
     rows::Rows,
-    step::{Call, Clocks, Step, Tag},
+    step::{Call, Clocks, Step, Tag, final_error},
 };
 
 /// Some of a program's steps, of which each comes after those that it reads.
@@ -166,6 +166,15 @@ impl Executor {
         let result = work(step.step.as_mut(), &mut call)?;
         self.late_rows += call.late_rows;
         for (tag, mut rows) in std::mem::take(&mut call.outputs) {
+            let mut read = self.steps[index].consumers.iter().filter_map(|(wanted, _)| wanted.zip(tag));
+            if let Some((tag, _)) = read.find(|(wanted, tag)| wanted.name == tag.name && wanted != tag) {
+                call.leave();
+                return Err(final_error(format!(
+                    "the side output `{}` is read with another row type than it is written with: use one `OutputTag` \
+                     for both",
+                    tag.name
+                )));
+            }
             let consumers = self.steps[index].consumers.iter().filter(|(wanted, _)| *wanted == tag);
             let mut consumers: Vec<Consumer> = consumers.map(|(_, consumer)| *consumer).collect();
             let Some(last) = consumers.pop() else {

@@ -62,6 +62,9 @@ fn remedy(job: JobId, failure: &Failure) -> String {
         }
         FailureKind::PlanRejected => "Correct the statement or its options.",
         FailureKind::NoSlots => "Add workers, or lower `parallelism.default`.",
+        FailureKind::Io if failure.message.contains(" of program `") => {
+            "Correct the program or its input, or check the service that it calls."
+        }
         FailureKind::Io | FailureKind::Unreachable | FailureKind::CommitFailed => {
             "Check the storage or service that the message names."
         }

@@ -67,7 +67,9 @@ impl Binder<'_> {
         while let Some((id, mut operator)) = waiting.pop_last() {
             let definition = Arc::clone(&operator.node.definition);
             let in_operator = |error: PlanError| {
-                PlanError::new(error.sql.code, format!("the input of {definition}: {}", error.sql.message))
+                let step = definition.steps.first().map_or("an operator", String::as_str);
+                let place = format!("the input of {step} of program `{}`", definition.program);
+                PlanError::new(error.sql.code, format!("{place}: {}", error.sql.message))
             };
             if let Some(input) = definition.input() {
                 operator.inputs = self.bind_inputs(input).await.map_err(in_operator)?;
@@ -150,7 +152,7 @@ fn check_type(column: &Field, field: &Field) -> Result<(), PlanError> {
         return Ok(());
     }
     Err(invalid(format!(
-        "column `{}` is {}, which the field `{}`, a {}, cannot hold: change the field's type, or cast the column",
+        "column `{}` is {}, which the field `{}` of type {} cannot hold: change the field's type, or cast the column",
         column.name(),
         type_name(column.data_type()),
         field.name(),

@@ -10,7 +10,7 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
 };
 
-use super::claims::{self, Stored, differences, is_program, items, name, type_conflict};
+use super::claims::{self, Stored, changed_fields, differences, is_program, items, name, type_conflict};
 
 const KEPT: &str = "kept";
 const UNCHECKED: &str = "unchecked";
@@ -163,7 +163,10 @@ fn restored(state: &StateMeaning, stored: Option<&Aspects>) -> RestoreOutcome {
         return new_outcome(UNCHECKED, &state.uid, why);
     };
     match change(stored, &state.aspects) {
-        None if is_program(stored) => new_outcome(KEPT, &state.uid, "the program can read its state"),
+        None if is_program(stored) => RestoreOutcome {
+            change: changed_fields(stored, &state.aspects),
+            ..new_outcome(KEPT, &state.uid, "the program can read its state")
+        },
         None => new_outcome(KEPT, &state.uid, "it computes the same as before"),
         change => RestoreOutcome {
             change,

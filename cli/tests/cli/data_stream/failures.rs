@@ -50,7 +50,7 @@ struct Misspelt {
 
 #[test]
 fn a_row_type_that_does_not_fit_its_query_is_refused() {
-    let parts = ["column `amount` is BIGINT, which the field `amount`, a INT, cannot hold"];
+    let parts = [file!(), "column `amount` is BIGINT, which the field `amount` of type INT cannot hold"];
     assert_fails(|env| env.sql::<Narrow>("SELECT * FROM events")?.print(), &parts);
     assert_fails(|env| env.sql::<Misspelt>("SELECT * FROM events")?.print(), &["did you mean `amount`?"]);
     assert_fails(
@@ -118,5 +118,13 @@ fn a_program_that_cannot_be_meant_is_refused() {
         |env| events(env)?.key_by_field::<i32>("amount").count_window(1, 1).print(),
         &["no field `amount` of the key's type, INT"],
     );
+    let other_type = |env: &Env| {
+        let written = events(env)?.process::<i64>(|row, context| {
+            context.output(OutputTag::new("x"), row);
+            Ok(())
+        });
+        written.side_output(OutputTag::<i64>::new("x")).print()
+    };
+    assert_fails(other_type, &["`process` at", "the side output `x` is read with another row type"]);
     assert_fails(|env| env.parameter::<i64>("day").map(drop), &["pass `-P day=VALUE`"]);
 }

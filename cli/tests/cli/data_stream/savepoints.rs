@@ -169,6 +169,10 @@ async fn state_goes_to_a_later_version_that_can_read_it_and_to_no_other() {
     let second = program("upgrade 3", keys, Count(add_second), &report);
     let _second = second.register();
     let (mut client, job) = prepare(&second, folder.path(), "3", &savepoint).await;
+    let explained = client.sql(&format!("EXPLAIN UPGRADE '{savepoint}' FOR {job}")).await.unwrap();
+    let explained = pretty_format_batches(&explained).unwrap().to_string();
+    let changes = "count 1: `state.note` is dropped, `state.since_upgrade` starts with its default; ";
+    assert!(explained.contains(changes), "{explained}");
     client.sql(&job).await.unwrap();
     assert_eq!(latest(2 * KEYS), (0..KEYS).map(|key| (key, (6, 2))).collect());
     assert!(reported.try_recv().is_err(), "a row was read twice");
