@@ -129,10 +129,12 @@ async fn an_aggregate_has_more_groups_than_one_call_takes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_function_that_cannot_be_loaded_is_refused_when_it_is_created() {
     let mut client = Client::embedded(options()).await.unwrap();
+    let unloadable = checkout::integration("python_functions/unloadable.py");
+    let with_unloadable = format!("SET 'python.files' = '{}';", unloadable.display());
     for (setting, identifier, reason) in [
         ("", "absent.f", "has no module `absent`: install it, add its file to `python.files`"),
         ("", "faulty.absent", "module `faulty` has no function `absent`"),
-        ("", "unloadable.f", "NameError: name 'absent' is not defined (unloadable.py, line 3)"),
+        (&with_unloadable, "unloadable.f", "NameError: name 'absent' is not defined (unloadable.py, line 3)"),
         ("", "faulty", "is not of the form `module.function`"),
         ("", "faulty.untyped", "`untyped` has no annotation: give the decorator result_type"),
         ("", "pickle:2.7:AAAA", "it was pickled by Python 2.7"),
