@@ -39,7 +39,7 @@ pub fn message(payload: &(dyn Any + Send)) -> String {
     format!("the task {}", describe(payload))
 }
 
-/// Like [`message`], for a sentence that has another subject.
+/// Like `message`, for a sentence that has another subject.
 pub fn describe(payload: &(dyn Any + Send)) -> String {
     let text = text(payload);
     let recent = RECENT.lock();
