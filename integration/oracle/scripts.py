@@ -47,6 +47,9 @@ def tests() -> Iterator[Script]:
 def examples() -> Iterator[Script]:
     """Yields the `sql` blocks of each page of the manual, with their tables in a temporary directory."""
     for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]:
+        # Their functions need files, or are not in Flink. java_test.py compares those in Java.
+        if page.name in ("user-functions.md", "java-functions.md"):
+            continue
         if statements := list(_examples(page.read_text(encoding="utf-8"))):
             yield from (_script(page, mode, statements) for mode in MODES)
 
