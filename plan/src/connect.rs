@@ -82,6 +82,16 @@ pub trait Connectors: Debug + Send + Sync {
     /// Returns whether the table is bounded. Only a streaming job can read an unbounded table.
     fn is_bounded(&self, table: &TableDescriptor) -> bool;
 
+    /// Returns whether a stream can read the rows before a completed checkpoint again.
+    fn can_replay(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
+    /// Returns whether a number that is too large for a DECIMAL column fails the job, instead of becoming NULL.
+    fn refuses_overflow(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
     /// Returns whether the table generates its rows. An option bounds such a table, which is easy to overlook.
     fn is_generator(&self, _table: &TableDescriptor) -> bool {
         false

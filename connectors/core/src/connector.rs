@@ -113,6 +113,12 @@ pub trait Connector: Debug + Send + Sync {
         true
     }
 
+    /// Returns whether a stream can read the rows before a completed checkpoint again. If not, its job retains
+    /// the newest checkpoint, and never falls back to an older one.
+    fn can_replay(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     /// Returns whether the rows are generated, so that only an option makes the table end.
     fn is_generator(&self) -> bool {
         false
@@ -194,6 +200,11 @@ pub trait Connector: Debug + Send + Sync {
     /// Returns the changelog mode that the sink accepts.
     fn sink_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {
         Ok(ChangelogMode::Append)
+    }
+
+    /// Returns whether a number that is too large for a DECIMAL column fails the job, instead of becoming NULL.
+    fn refuses_overflow(&self) -> bool {
+        false
     }
 
     /// Returns whether nothing that a batch job writes is visible before the job's commit.

@@ -183,6 +183,14 @@ impl Connectors for ConnectorRegistry {
         self.of(table).ok().is_none_or(|connector| connector.is_bounded(table))
     }
 
+    fn can_replay(&self, table: &TableDescriptor) -> bool {
+        self.of(table).ok().is_none_or(|connector| connector.can_replay(table))
+    }
+
+    fn refuses_overflow(&self, table: &TableDescriptor) -> bool {
+        self.of(table).is_ok_and(Connector::refuses_overflow)
+    }
+
     fn is_generator(&self, table: &TableDescriptor) -> bool {
         self.of(table).is_ok_and(Connector::is_generator)
     }
@@ -246,6 +254,10 @@ impl Connectors for ConnectorRegistry {
     ) -> Result<Arc<dyn TableProvider>, SqlError> {
         let connector = self.of(table)?;
         if table.columns.is_empty() {
+            // A table that may be a base for `LIKE` is created even if its inference fails.
+            if connector.can_infer_schema(table) {
+                connector.infer_schema(&self.env, table).await?;
+            }
             return Err(without_columns(table).into());
         }
         Ok(connector.table_provider(&self.env, table, schema).await?)

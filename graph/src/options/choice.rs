@@ -105,6 +105,13 @@ choices! {
         RowsAndCollections = "ROWS_AND_COLLECTIONS",
     }
 
+    /// Whether an upsert sink gets an operator that puts the changes of each key in order.
+    UpsertMaterialize expects "`AUTO`, `FORCE` or `NONE`" {
+        Auto = "AUTO",
+        Force = "FORCE",
+        None = "NONE",
+    }
+
     /// How the SQL client shows the result of a streaming query.
     ResultMode expects "`table`, `tableau` or `changelog`" {
         /// Redraw the current result in place.

@@ -11,6 +11,7 @@ use thalweg_graph::Options;
 use thalweg_integration::{
     checkout,
     deployment::{Deployment, Exchange},
+    expect::{assert_contains, text},
     nexmark::{Events, queries},
 };
 use thalweg_plan::functions::zone::Zone;
@@ -167,4 +168,13 @@ async fn a_join_keeps_only_the_columns_that_are_used() {
     for columns in into_the_join {
         assert!(text.contains(columns), "{text}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_aggregation_reads_only_the_fields_that_it_names() {
+    let script = "CREATE TABLE events (bid ROW<auction BIGINT, price BIGINT, url STRING>)
+        WITH ('connector' = 'nexmark', 'events.num' = '100');
+        EXPLAIN SELECT SUM(e.bid.price) FROM events AS e GROUP BY e.bid.auction";
+    let plan = text(&Deployment::Embedded(1).client().await.sql(script).await.unwrap());
+    assert_contains(&plan, &["bid(auction, price)"]);
 }

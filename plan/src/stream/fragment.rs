@@ -200,6 +200,13 @@ pub enum OperatorKind {
         /// The output schema, encoded as an `EmptyExec`.
         columns: Bytes,
     },
+    /// Keeps the rows of each primary key of a sink, and emits the newest one that is not retracted.
+    SinkUpsertMaterializer {
+        /// The expressions by which the input is partitioned.
+        keys: Vec<Bytes>,
+        /// Indices of the columns by which a retraction finds its row.
+        identity: Vec<u32>,
+    },
 }
 
 /// An aggregation by keys and `TUMBLE`, `HOP` or `CUMULATE` windows.
@@ -384,6 +391,7 @@ impl OperatorKind {
             | OperatorKind::OverByArrival(_)
             | OperatorKind::NetWindowChanges { .. }
             | OperatorKind::MatchRetractions { .. }
+            | OperatorKind::SinkUpsertMaterializer { .. }
             | OperatorKind::FinalResult(_) => true,
             OperatorKind::Program { spec, .. } => spec.definition.state().is_some(),
             // Rows with pending lookups are checkpointed.

@@ -16,6 +16,7 @@ mod name;
 mod read_fields;
 mod physical;
 mod recovery;
+mod retention;
 mod stream_report;
 mod streaming;
 
@@ -122,6 +123,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         growth::check(plan)?;
         joins::check(plan)?;
     }
+    let mut job_options = request.options.clone();
     let (vertices, edges, meanings) = match request.mode {
         RuntimeMode::Batch => {
             let (vertices, edges) = batch(request).await?;
@@ -140,7 +142,14 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
                 reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
             };
             let (roots, late) = (&request.roots, request.late.as_ref());
-            streaming::plan(roots, late, &request.operators, request.state, &assigner, settings).await?
+            let plan = streaming::plan(roots, late, &request.operators, request.state, &assigner, settings);
+            let streaming::StreamPlan { vertices, edges, meanings, tables } = plan.await?;
+            if roots.iter().any(|root| matches!(root.output, RootOutput::Sink(_)))
+                && let Some(table) = tables.iter().find(|table| !request.connectors.can_replay(table))
+            {
+                retention::keep_newest_checkpoint(&mut job_options, table)?;
+            }
+            (vertices, edges, meanings)
         }
     };
     let result_columns = request.roots.iter().find_map(|root| match &root.output {
@@ -154,7 +163,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         mode: request.mode,
         vertices,
         edges,
-        options: result_types::record(request.options.clone(), result_columns.as_deref().unwrap_or_default()),
+        options: result_types::record(job_options, result_columns.as_deref().unwrap_or_default()),
         statement: request.statement.clone(),
         result_columns,
     };

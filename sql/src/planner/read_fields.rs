@@ -62,6 +62,13 @@ fn push_down(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
             add(&filter.predicate, &Read::All, filter.input.schema(), &mut below);
             with_input(plan, &below)
         }
+        LogicalPlan::Aggregate(aggregate) => {
+            let mut below = nothing(aggregate.input.schema());
+            for expr in aggregate.group_expr.iter().chain(&aggregate.aggr_expr) {
+                add(expr, &Read::All, aggregate.input.schema(), &mut below);
+            }
+            with_input(plan, &below)
+        }
         LogicalPlan::SubqueryAlias(_) => with_input(plan, read),
         LogicalPlan::Extension(Extension { node }) => match node.as_any().downcast_ref::<WatermarkNode>() {
             Some(watermark) => {

@@ -54,6 +54,7 @@ pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
                     ("the last rows of each key", "")
                 }
                 OperatorKind::MatchRetractions { .. } if !has_ttl => ("every row that may be retracted", ""),
+                OperatorKind::SinkUpsertMaterializer { .. } if !has_ttl => ("every row of the sink", ""),
                 OperatorKind::OverPartitions(over)
                     if over.event_time.is_none_or(|event_time| event_time.history != Some(0)) =>
                 {

@@ -123,7 +123,7 @@ impl Session {
         let inferred = match self.connectors.infer_columns(&descriptor).await {
             Err(SqlError { message, .. }) if may_be_base => {
                 return Ok(Some(format!(
-                    "`{path}` has no columns, and can only be a base for LIKE: {message}"
+                    "{message}; so `{path}` has no columns, and can only be a base for LIKE"
                 )));
             }
             inferred => inferred?,

@@ -108,6 +108,9 @@ keys! {
     /// Whether the sink's constraints also apply to nested values: `IGNORE`, `ROWS` or
     /// `ROWS_AND_COLLECTIONS`.
     NESTED_ENFORCER: NestedEnforcer = "table.exec.sink.nested-constraint-enforcer", "IGNORE";
+    /// Whether an updating query keeps its rows by the sink's primary key, to put their changes in order:
+    /// `AUTO` (if the changes of one key can overtake each other), `FORCE` or `NONE`.
+    UPSERT_MATERIALIZE: UpsertMaterialize = "table.exec.sink.upsert-materialize", "AUTO";
     /// Whether to apply the rewrites that only make a query faster. Turn it off to see whether one of them
     /// changes a result.
     OPTIMIZER_ENABLED: bool = "table.optimizer.enabled", "true";
@@ -181,9 +184,10 @@ keys! {
     /// Who must present a client certificate: `none`, `cluster` (JobManagers and workers) or `all` (REST
     /// clients too).
     SSL_CLIENT_AUTHENTICATION: ClientAuthentication = "security.ssl.client-authentication", "none";
-    /// Comma-separated path prefixes that jobs may access, such as `hdfs://nn:8020/data, /srv/shared`. `/`
-    /// allows the whole local file system and `hdfs://` any HDFS. Checkpoints and savepoints may also use the
-    /// configured directories. A JobManager bound to loopback allows everything by default.
+    /// Comma-separated path prefixes that jobs may access, such as
+    /// `hdfs://nn:8020/data, s3://lake/shop, /srv/shared`. `/` allows the whole local file system, `hdfs://`
+    /// any HDFS, and `s3://`, `gs://` or `abfs://` any bucket of that store. Checkpoints and savepoints may
+    /// also use the configured directories. A JobManager bound to loopback allows everything by default.
     PATHS_ALLOW: String = "security.paths.allow", "";
     /// The JobManager's audit log, off by default. It gets one JSON line, with the caller and address, for
     /// each request that changes something or is rejected.

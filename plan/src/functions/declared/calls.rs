@@ -6,6 +6,7 @@ use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray},
     buffer::BooleanBuffer,
     datatypes::{DataType, Field, FieldRef},
+    util::display::array_value_to_string,
 };
 use datafusion::{
     common::{Result, ScalarValue, exec_err, plan_err},
@@ -37,12 +38,16 @@ pub enum TypedCall {
     Format,
     /// Fails if [`Fit`](Self::Fit) would change the value. A third argument names the column.
     CheckLength,
+    /// Fails if the value is NULL although the fourth argument, which was cast to it, is not. The third names
+    /// the column.
+    CheckOverflow,
     /// Tests that no nested value is NULL where the type says `NOT NULL`.
     IsComplete,
 }
 
 impl TypedCall {
-    pub const ALL: [Self; 5] = [Self::Fit, Self::Declare, Self::Format, Self::CheckLength, Self::IsComplete];
+    pub const ALL: [Self; 6] =
+        [Self::Fit, Self::Declare, Self::Format, Self::CheckLength, Self::CheckOverflow, Self::IsComplete];
 
     /// Returns the function.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
@@ -70,6 +75,7 @@ impl ScalarUDFImpl for TypedCall {
             Self::Declare => "declare_type",
             Self::Format => "format_type",
             Self::CheckLength => "check_length",
+            Self::CheckOverflow => "check_overflow",
             Self::IsComplete => "is_complete",
         }
     }
@@ -127,6 +133,21 @@ impl ScalarUDFImpl for TypedCall {
                      `table.exec.sink.type-length-enforcer` to `TRIM_PAD` or `IGNORE`",
                     constant(2)
                 );
+            }
+            Self::CheckOverflow => {
+                let given = args.args.last().unwrap_or(&args.args[0]).to_array(args.number_rows)?;
+                let nulls = given.logical_nulls();
+                let is_given = |row: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
+                match (0..column.len()).find(|row| column.is_null(*row) && is_given(*row)) {
+                    None => column,
+                    Some(row) => {
+                        let (name, value) = (constant(2), array_value_to_string(&given, row)?);
+                        return exec_err!(
+                            "column `{name}` is {sql_type}, which cannot hold {value}; widen the column, or use \
+                             CAST to store NULL instead"
+                        );
+                    }
+                }
             }
             Self::IsComplete => Arc::new(BooleanArray::new(complete(&column, &sql_type, true), None)),
         }))

@@ -23,13 +23,15 @@ pub struct Assignment<'a> {
     pub source: &'a SqlType,
     pub column: &'a str,
     pub target: &'a SqlType,
+    /// Whether a number that is too large for a DECIMAL column fails the job. It becomes NULL otherwise.
+    pub refuses_overflow: bool,
 }
 
 impl Assignment<'_> {
     /// Returns the value as the sink gets it. As in Flink, the length enforcer comes after the implicit cast,
     /// so it only finds values that already violate their own declared type.
     pub fn converted(self, options: &Options) -> Result<Expr, PlanError> {
-        let Self { mut value, stored, source, column, target } = self;
+        let Self { mut value, stored, source, column, target, refuses_overflow } = self;
         if !is_assignable(source, target) {
             let message = format!(
                 "column `{column}` is {target}, but the query returns {source}: use CAST(... AS {target}) if that \
@@ -40,7 +42,16 @@ impl Assignment<'_> {
         if source.limits_digits() && target.to_arrow().is_string() {
             value = TypedCall::Format.on(value, source);
         } else if *stored != target.to_arrow() {
-            value = cast_expr(value, stored, &target.to_arrow())?;
+            let cast = cast_expr(value.clone(), stored, &target.to_arrow())?;
+            value = match refuses_overflow && matches!(target, SqlType::Decimal(..)) {
+                true => TypedCall::CheckOverflow.into_udf().call(vec![
+                    cast,
+                    lit(target.to_string()),
+                    lit(column),
+                    value,
+                ]),
+                false => cast,
+            };
         }
         if !target.admits(source) {
             return Ok(TypedCall::Fit.on(value, target));

@@ -230,6 +230,7 @@ fn project_to_table(
         return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(path.to_string()));
     }
     let (declared, options) = (binder.declared().columns(&plan), binder.options());
+    let refuses_overflow = binder.connectors.refuses_overflow(&table.descriptor(path, &BTreeMap::new()));
     let (mut exprs, mut conditions) = (Vec::new(), Vec::new());
     for ((name, sql_type, nullable), given) in writable(table).into_iter().zip(given) {
         let target = sql_type.to_arrow();
@@ -242,6 +243,7 @@ fn project_to_table(
                     source: &declared[*position],
                     column: &name,
                     target: &sql_type,
+                    refuses_overflow,
                 };
                 conditions.extend(assignment.condition(&options)?);
                 assignment.converted(&options)?
@@ -249,7 +251,10 @@ fn project_to_table(
             ColumnSource::Static(Some(text)) => static_value(text, &name, &sql_type)?,
             ColumnSource::Static(None) | ColumnSource::Missing if nullable => null(&target)?,
             ColumnSource::Static(None) | ColumnSource::Missing => {
-                let message = format!("column `{name}` of `{path}` is NOT NULL and gets no value");
+                let message = format!(
+                    "column `{name}` of `{path}` is NOT NULL and gets no value; give it one, or if a database \
+                     generates it, declare the table without the column"
+                );
                 return Err(PlanError::new(SqlErrorCode::Invalid, message).about(name));
             }
         };

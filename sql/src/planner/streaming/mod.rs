@@ -36,6 +36,7 @@ mod timed_join;
 mod top_n;
 mod translate;
 mod unnest;
+mod upsert_sink;
 mod version_side;
 mod vertex;
 mod watermarks;
@@ -50,6 +51,7 @@ use thalweg_graph::{
     exchange::{ExchangeKind, Partitioning},
     options::LEGACY_STATE,
     sql_error::SqlErrorCode,
+    table::TableDescriptor,
 };
 
 pub(super) use self::group_aggregate::MiniBatchOptions;
@@ -59,7 +61,7 @@ use self::{
     stream::Stream,
     subplan_reuse::SharedSubplans,
     translate::Translator,
-    vertex::{StreamVertex, Uids, VertexInput},
+    vertex::{StreamVertex, Uids, VertexInput, scanned_table},
 };
 use super::{Root, RootOutput, split_assigner::SplitAssigner};
 use crate::{bind::BoundOperator, error::PlanError};
@@ -89,8 +91,17 @@ pub(super) struct JobSettings {
     pub reuse_sources: bool,
 }
 
-/// Plans the vertices, in topological order, the edges and the meanings of the state of a job. `late` is the
-/// insert into the late rows table.
+/// A planned streaming job.
+pub(super) struct StreamPlan {
+    /// In topological order.
+    pub vertices: Vec<JobVertex>,
+    pub edges: Vec<JobEdge>,
+    pub meanings: Vec<StateMeaning>,
+    /// The tables that its sources read through a connector.
+    pub tables: Vec<TableDescriptor>,
+}
+
+/// Plans a job. `late` is the insert into the late rows table.
 pub(super) async fn plan(
     roots: &[Root],
     late: Option<&Root>,
@@ -98,7 +109,7 @@ pub(super) async fn plan(
     state: &SessionState,
     assigner: &SplitAssigner<'_>,
     JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, reuse_sources }: JobSettings,
-) -> Result<(Vec<JobVertex>, Vec<JobEdge>, Vec<StateMeaning>), PlanError> {
+) -> Result<StreamPlan, PlanError> {
     let reports_late_rows = late.is_some();
     let legacy_state = state.config().get_extension::<Options>().unwrap_or_default().get(&LEGACY_STATE)?;
     let mut graph = GraphBuilder::default();
@@ -144,6 +155,7 @@ pub(super) async fn plan(
                     return Err(translate::overwrite(sink));
                 }
                 result::check_sink(&stream, sink, assigner.connectors)?;
+                let stream = translator.materialize_upserts(stream, plan, sink)?;
                 translator.graph.vertices[stream.vertex].updating = stream.updating;
                 translator.graph.vertices[stream.vertex].output = VertexOutput::Sink(sink.clone());
             }
@@ -167,7 +179,8 @@ pub(super) async fn plan(
     for (position, vertex) in graph.vertices.iter().enumerate() {
         vertices.push(job_vertex(position, vertex, &mut uids, assigner).await?);
     }
-    Ok((vertices, graph.edges, uids.meanings))
+    let tables = graph.scanned_tables()?;
+    Ok(StreamPlan { vertices, edges: graph.edges, meanings: uids.meanings, tables })
 }
 
 /// Returns whether the sink accepts only inserts, and the plan has nothing that could absorb updates, as a
@@ -216,6 +229,16 @@ async fn job_vertex(
 }
 
 impl GraphBuilder {
+    fn scanned_tables(&self) -> Result<Vec<TableDescriptor>, PlanError> {
+        let mut tables = Vec::new();
+        for vertex in &self.vertices {
+            if let VertexInput::Source { plan, .. } = &vertex.input {
+                tables.extend(scanned_table(plan)?);
+            }
+        }
+        Ok(tables)
+    }
+
     /// Adds a vertex that reads `stream` through a new edge, and returns its index.
     fn exchange(
         &mut self,

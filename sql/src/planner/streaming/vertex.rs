@@ -15,6 +15,7 @@ use datafusion::{
 use thalweg_graph::{
     EdgeId, VertexOutput,
     checkpoint::{Aspect, Aspects, StateMeaning},
+    table::TableDescriptor,
 };
 use thalweg_plan::{
     exec::{ConnectorSourceExec, codec},
@@ -215,17 +216,24 @@ impl Uids {
 /// Only the connector that wrote a source's positions can read them. Its options may change: a position names
 /// its split.
 fn source_meaning(plan: &Arc<dyn ExecutionPlan>, updating: bool) -> Result<Aspects> {
-    let mut connector = "filesystem".to_owned();
-    plan.apply(|node| {
-        if let Some(source) = node.downcast_ref::<ConnectorSourceExec>() {
-            source.scan.table.connector().clone_into(&mut connector);
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
+    let mut connector =
+        scanned_table(plan)?.as_ref().map_or("filesystem", TableDescriptor::connector).to_owned();
     if updating {
         connector.push_str(" with a changelog");
     }
     Ok([(Aspect::Connector, vec![connector])].into())
+}
+
+/// Returns the table of a source. DataFusion's own file scans name none.
+pub(super) fn scanned_table(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<TableDescriptor>> {
+    let mut table = None;
+    plan.apply(|node| {
+        if let Some(source) = node.downcast_ref::<ConnectorSourceExec>() {
+            table = Some(source.scan.table.clone());
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(table)
 }
 
 /// Returns the unindented lines of a plan. A `Calc`'s placeholder input is omitted.

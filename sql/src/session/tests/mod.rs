@@ -15,6 +15,7 @@ mod query;
 mod schedule;
 mod subplan_reuse;
 mod upgrade;
+mod upsert_sink;
 
 use arrow::{
     datatypes::{Schema, SchemaRef},
@@ -102,8 +103,8 @@ impl Connectors for StubConnectors {
         sink.table.connector() == "filesystem"
     }
 
-    fn sink_changes(&self, _: &SinkDescriptor) -> Result<ChangelogMode, SqlError> {
-        Ok(ChangelogMode::All)
+    fn sink_changes(&self, sink: &SinkDescriptor) -> Result<ChangelogMode, SqlError> {
+        Ok(if sink.table.connector() == "upserts" { ChangelogMode::Upsert } else { ChangelogMode::All })
     }
 
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>> {

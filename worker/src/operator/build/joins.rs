@@ -17,20 +17,16 @@ use thalweg_plan::{
 };
 
 use super::{BuildContext, PairSpec};
-use crate::{
-    evaluate::sort_order::SortOrder,
-    operator::{
-        broadcast::PassBoth,
-        calc::Calc,
-        interval_join::{Bounds, IntervalJoin},
-        join::{Join, JoinPlan},
-        lookup_join::{FoundRows, LookupClient, LookupJoin, LookupJoinByKey, LookupPlan},
-        temporal_join::{TemporalJoin, TemporalPlan, Versions},
-        top_n::{TopN, TopNPlan},
-        traits::{Operator, PairOperator},
-        two_sides::{self, BatchJoin, TwoSides},
-        window_join::WindowJoin,
-    },
+use crate::operator::{
+    broadcast::PassBoth,
+    calc::Calc,
+    interval_join::{Bounds, IntervalJoin},
+    join::{Join, JoinPlan},
+    lookup_join::{FoundRows, LookupClient, LookupJoin, LookupJoinByKey, LookupPlan},
+    temporal_join::{TemporalJoin, TemporalPlan, Versions},
+    traits::{Operator, PairOperator},
+    two_sides::{self, BatchJoin, TwoSides},
+    window_join::WindowJoin,
 };
 
 impl BuildContext<'_> {
@@ -77,33 +73,6 @@ impl BuildContext<'_> {
         }
         let table = self.lookups.whole.get(&spec.uid).cloned().ok_or_else(|| not_opened(spec))?;
         Ok((Box::new(LookupJoin::new(plan, table, self.memory(&spec.name))), schema))
-    }
-
-    /// Builds a Top-N without a limit, which stores all rows and emits the stored row when one is retracted.
-    pub(super) fn match_retractions(
-        &self,
-        name: &str,
-        keys: &[Bytes],
-        identity: &[Bytes],
-        columns: &[u8],
-        input: &SchemaRef,
-    ) -> Result<(Box<dyn Operator>, SchemaRef)> {
-        let schema = codec::decode(columns, self.context)?.schema();
-        let plan = TopNPlan {
-            partition_by: self.expressions(&[keys, identity].concat(), input)?,
-            order_by: SortOrder::new(Vec::new()),
-            skip: 0,
-            fetch: usize::MAX,
-            with_rank: false,
-            schema: Arc::clone(&schema),
-        };
-        let mut operator = TopN::new(plan, input, self.key_groups, self.memory(name))?;
-        operator.retract_by_partition(keys.len());
-        if let Some(expiry) = self.expiry(None) {
-            operator.forget_after(expiry);
-        }
-        self.enable_spilling(name, |disk| operator.keep_on_disk(disk))?;
-        Ok((Box::new(operator), schema))
     }
 
     fn batch_join(&self, plan: &[u8], columns: &[u8]) -> Result<(BatchJoin, SchemaRef)> {

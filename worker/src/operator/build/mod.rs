@@ -5,6 +5,7 @@
 //! spilling, `forget_after` sets the state TTL, and `set_late_output` sets the side output for late rows.
 
 mod joins;
+mod retractions;
 mod windows;
 
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
@@ -277,6 +278,9 @@ impl BuildContext<'_> {
             }
             OperatorKind::MatchRetractions { keys, identity, columns } => {
                 self.match_retractions(&spec.name, keys, identity, columns, input)?
+            }
+            OperatorKind::SinkUpsertMaterializer { keys, identity } => {
+                (self.upsert_materializer(&spec.name, keys, identity, input)?, Arc::clone(input))
             }
             OperatorKind::AddWeights => {
                 let schema = with_weight(input);

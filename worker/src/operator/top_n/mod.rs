@@ -1,5 +1,5 @@
 //! Top-N per partition, which implements `ROW_NUMBER() <= n`, deduplication and `LIMIT`. `EXPLAIN` calls it
-//! `Rank`, or `Limit` if there is no order.
+//! `Rank`, or `Limit` if there is no order. `MatchRetractions` and `SinkUpsertMaterializer` are built on it.
 //!
 //! With insert-only input, each partition keeps only its first `OFFSET + LIMIT` rows. With updating input it
 //! keeps all rows, because a retraction can move any of them up. When memory is short, `spill` moves the

@@ -143,6 +143,12 @@ impl TopN {
         (self.retracts, self.routing_keys) = (Retracts::OldestInsertion, routing_keys);
     }
 
+    /// Ranks the newest row first, and lets a retraction find its row by the columns `identity`. Call it before
+    /// [`Self::keep_on_disk`].
+    pub fn materialize_upserts(&mut self, identity: Vec<usize>) {
+        (self.retracts, self.newest_first) = (Retracts::EqualColumns(identity), true);
+    }
+
     /// Sets the state TTL, which applies to whole partitions.
     pub fn forget_after(&mut self, expiry: StateTtl) {
         self.expiry = Some(expiry);
@@ -227,15 +233,23 @@ impl TopN {
             batch: &rows,
         };
         let mut before = PreviousTop::default();
+        let passes_unknown: Vec<bool> = match self.retracts {
+            Retracts::EqualColumns(_) => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
+            Retracts::EqualRow | Retracts::OldestInsertion => Vec::new(),
+        };
         for (row, partition) in partitions.iter().enumerate() {
             for _ in 0..changelog::weight(&weights, row).max(0) {
                 self.insert(row, *partition, &new, &mut before);
             }
         }
         // Apply retractions last, so that they find rows inserted by the same batch.
+        let mut changes = Vec::new();
         for (row, partition) in partitions.iter().enumerate() {
             for _ in changelog::weight(&weights, row)..0 {
-                self.remove(row, *partition, &new, &mut before);
+                if !self.remove(row, *partition, &new, &mut before) && passes_unknown.get(row) == Some(&true)
+                {
+                    changes.push(Change { row: (self.rows.len() + row) as u32, rank: 0, weight: -1 });
+                }
             }
         }
         let touched = self.touched.take();
@@ -245,7 +259,8 @@ impl TopN {
         self.store(&new, &partitions, &touched, next.is_some(), batch)?;
         // A restore must leave the log alone, because later chunks would precede the rewritten rows.
         let Some(next) = next else { return self.compact() };
-        self.emit(&self.changes(&touched, &before), next)?;
+        changes.extend(self.changes(&touched, &before));
+        self.emit(&changes, next)?;
         self.compact()?;
         if self.spilled.is_none() && self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
     }
@@ -280,14 +295,16 @@ impl TopN {
         }
     }
 
-    fn remove(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) {
+    /// Returns whether the partition had the retracted row.
+    fn remove(&mut self, row: usize, partition: usize, new: &NewRows<'_>, before: &mut PreviousTop) -> bool {
         self.touch(partition, before);
         let list = &mut self.lists[partition];
-        let retracted = self.rows.find_retracted(self.retracts, list, row, new);
-        for row in list.drain(retracted.unwrap_or_default()) {
+        let Some(retracted) = self.rows.find_retracted(&self.retracts, list, row, new) else { return false };
+        for row in list.drain(retracted) {
             self.live -= 1;
             self.spilled.iter_mut().for_each(|spilled| spilled.mark_removed(row));
         }
+        true
     }
 
     fn touch(&mut self, partition: usize, before: &mut PreviousTop) {

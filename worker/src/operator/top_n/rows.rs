@@ -14,21 +14,24 @@ use thalweg_plan::stream::MATCHES;
 use crate::state::{key_group::hashes, row_store::RowStore};
 
 /// What a retraction removes from its partition.
-#[derive(Clone, Copy)]
 pub enum Retracts {
     EqualRow,
+    /// The oldest row that is equal in these columns. An unknown row's retraction from an empty partition is
+    /// passed on, because a sink may hold rows that are older than the operator's state.
+    EqualColumns(Vec<usize>),
     /// The oldest row, whatever its columns are. After a lookup join, all [`MATCHES`] of that row.
     OldestInsertion,
 }
 
 impl Retracts {
     /// Returns what a retraction must know of each row: its hash, or the number of rows of its insertion.
-    pub fn tags(self, rows: &RecordBatch) -> Result<Vec<u64>> {
+    pub fn tags(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
         match (
             self,
             rows.column_by_name(MATCHES).and_then(|matches| matches.as_primitive_opt::<UInt64Type>()),
         ) {
             (Retracts::EqualRow, _) => hashes(rows.columns(), rows.num_rows()),
+            (Retracts::EqualColumns(columns), _) => hashes(rows.project(columns)?.columns(), rows.num_rows()),
             (Retracts::OldestInsertion, Some(matches)) => {
                 Ok(matches.values().iter().map(|matches| 1.max(*matches)).collect())
             }
@@ -105,13 +108,17 @@ impl RankedRows {
     /// Returns the part of a partition's sorted `list` that the batch's `row` retracts.
     pub fn find_retracted(
         &self,
-        retracts: Retracts,
+        retracts: &Retracts,
         list: &[u32],
         row: usize,
         new: &NewRows<'_>,
     ) -> Option<Range<usize>> {
         if let Retracts::OldestInsertion = retracts {
             return Some(0..list.len().min(self.tag(*list.first()?, new) as usize));
+        }
+        if let Retracts::EqualColumns(_) = retracts {
+            let at = list.iter().rposition(|number| self.tag(*number, new) == new.tags[row])?;
+            return Some(at..at + 1);
         }
         let key = new.sort_key(row);
         let first = list.partition_point(|number| self.sort_key(*number, new) < key);

@@ -267,3 +267,43 @@ fn idle_partitions_expire() {
         );
     }
 }
+
+#[test]
+fn the_materializer_keeps_a_row_whose_predecessor_is_retracted_late() {
+    let input = schema(&["k", "v", "now"], true);
+    let make = || {
+        let plan = TopNPlan {
+            partition_by: vec![Arc::new(Column::new("k", 0))],
+            order_by: SortOrder::new(Vec::new()),
+            skip: 0,
+            fetch: 1,
+            with_rank: false,
+            schema: Arc::clone(&input),
+        };
+        let mut operator = TopN::new(plan, &input, KEY_GROUPS, memory()).unwrap();
+        operator.materialize_upserts(vec![0, 1]);
+        Any::One(Box::new(operator))
+    };
+    let mut run = Run::new([Some(0), None], make);
+    let row = |values: [i64; 3]| values.map(Some).to_vec();
+    let steps = [
+        ([1, 10, 100], 1, Some([1, 10, 100])),
+        ([1, 11, 101], 1, Some([1, 11, 101])),
+        ([1, 12, 102], 1, Some([1, 12, 102])),
+        ([1, 10, 103], -1, Some([1, 12, 102])),
+        ([1, 12, 104], -1, Some([1, 11, 101])),
+        ([1, 9, 105], -1, Some([1, 11, 101])),
+        ([1, 11, 106], 1, Some([1, 11, 106])),
+        ([1, 11, 106], -1, Some([1, 11, 106])),
+        ([1, 11, 106], -1, None),
+    ];
+    for (values, weight, expected) in steps {
+        run.rows(Side::Left, &batch(&input, &[(row(values), weight)]));
+        assert_eq!(run.total, expected.into_iter().map(|values| (row(values), 1)).collect(), "{values:?}");
+        run.inject(Event::Restart);
+    }
+    // The sink may have these rows from before the operator was added.
+    let changes = [(row([2, 20, 107]), -1), (row([3, 30, 107]), -1), (row([3, 31, 107]), 1)];
+    run.rows(Side::Left, &batch(&input, &changes));
+    assert_eq!(run.total, ZSet::from(changes));
+}
