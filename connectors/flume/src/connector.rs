@@ -53,6 +53,10 @@ impl Connector for FlumeConnector {
         FlumeOptions::of(table).is_err()
     }
 
+    fn can_replay(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
     fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         Ok(if FlumeOptions::of(table)?.format.is_changelog() {
             ChangelogMode::All

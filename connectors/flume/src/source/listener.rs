@@ -29,7 +29,7 @@ const REQUESTS_MAX: usize = 8;
 const CONNECTIONS_MAX: usize = 1024;
 /// The unanswered requests of one connection. An agent's sink has one, but threads may share a client of the SDK.
 const PIPELINED_MAX: usize = 64;
-/// A peer that stalls within a request holds one of the [`REQUESTS_MAX`] places for this long.
+/// A peer that stalls within a request holds one of the [`REQUESTS_MAX`] permits for this long.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// After a restart, the previous attempt may hold the port for a moment.
 const BIND_TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,7 +41,7 @@ pub struct Batch {
     pub peer: SocketAddr,
     /// Acknowledges the batch. It is closed once the agent has hung up.
     pub reply: oneshot::Sender<()>,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// An open port. Dropping it closes the port and all connections, and acknowledges nothing.
@@ -57,7 +57,7 @@ struct Server {
     table: TablePath,
     options: SourceOptions,
     tls: Option<TlsAcceptor>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     batches: mpsc::UnboundedSender<Batch>,
 }
 
@@ -92,8 +92,9 @@ impl Listener {
             }
         };
         tracing::info!("table {table} listens for Flume agents on {address}");
-        let ((sender, batches), places) = (mpsc::unbounded_channel(), Arc::new(Semaphore::new(REQUESTS_MAX)));
-        let server = Server { table: table.clone(), options: options.clone(), tls, places, batches: sender };
+        let ((sender, batches), permits) =
+            (mpsc::unbounded_channel(), Arc::new(Semaphore::new(REQUESTS_MAX)));
+        let server = Server { table: table.clone(), options: options.clone(), tls, permits, batches: sender };
         let mut accepting = JoinSet::new();
         accepting.spawn(Arc::new(server).accept_all(socket));
         Ok(Self { batches, address, _accepting: accepting })
@@ -179,24 +180,24 @@ impl Server {
     ) -> io::Result<()> {
         let too_large = "its request exceeds `scan.max-request-size`, or it is no Avro sink of Flume; raise that \
                          option, or lower the agent's `batch-size`";
-        let mut has_shaken_hands = false;
+        let mut is_handshake_done = false;
         while !input.fill_buf().await?.is_empty() {
             let Ok(slot) = responses.reserve().await else { break };
-            let place =
-                Arc::clone(&self.places).acquire_owned().await.expect("the semaphore is never closed");
+            let permit =
+                Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
             let reading =
                 timeout(REQUEST_TIMEOUT, frame::read(&mut input, self.options.request_bytes_max, too_large));
             let (serial, request) = reading.await.map_err(|_| invalid("its request has stalled"))??;
             let mut call = &request[..];
             let mut response = Response { serial, message: Vec::new(), acknowledged: None };
-            if !std::mem::replace(&mut has_shaken_hands, true) {
+            if !std::mem::replace(&mut is_handshake_done, true) {
                 response.message = message::answer_handshake(&mut call)?;
             }
             if let Some(events) = message::parse_call(&request.slice_ref(call))? {
                 let (reply, acknowledged) = oneshot::channel();
                 response.message.extend_from_slice(message::OK);
                 response.acknowledged = Some(acknowledged);
-                _ = self.batches.send(Batch { events, peer, reply, _place: place });
+                _ = self.batches.send(Batch { events, peer, reply, _permit: permit });
             }
             slot.send(response);
         }

@@ -42,6 +42,13 @@ impl Testbed {
         (client, job)
     }
 
+    pub fn newest_checkpoint(&self, job: JobId) -> String {
+        let entries = fs::read_dir(self.folder.path().join(format!("checkpoints/{job}"))).unwrap().flatten();
+        let complete = entries.map(|entry| entry.path()).filter(|path| path.join("_metadata").exists());
+        let newest = complete.max_by_key(|path| (path.as_os_str().len(), path.clone())).unwrap();
+        format!("file://{}", newest.display())
+    }
+
     pub async fn kill_worker(&self) {
         self.cluster.kill_worker(0);
         self.cluster.replace_worker(0).await.unwrap();

@@ -87,3 +87,35 @@ async fn a_job_that_could_lose_events_or_cannot_listen_says_so() {
     );
     assert_contains(&failure(&mut client, &script).await, &[&format!("cannot listen on `127.0.0.1:{port}`")]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cancelled_job_keeps_the_events_in_its_state() {
+    let port = free_port();
+    let flow = flow_to(port, "");
+    let (_agent, testbed) = (Agent::start([&flow]).unwrap(), Testbed::start().await);
+    let pairs = "INSERT INTO output SELECT id FROM events WHERE id < 10
+        UNION ALL SELECT a.id FROM events AS a JOIN events AS b ON a.id + 100 = b.id";
+    let table = events(&port.to_string());
+    let (mut client, job) = testbed.submit(&table, pairs).await;
+    // The agent sends its second batch only when the first is acknowledged.
+    for (count, batch) in [[50, 1], [51, 2]].into_iter().enumerate() {
+        flow.post(batch).await.unwrap();
+        testbed.output(count + 1).await;
+    }
+    client.jobs().cancel(job).await.unwrap();
+    client.wait(job).await.unwrap_err();
+
+    for (option, value) in
+        [("num-retained", "2"), ("externalized-checkpoint-retention", "DELETE_ON_CANCELLATION")]
+    {
+        let option = format!("execution.checkpointing.{option}");
+        let error = failure(&mut client, &format!("SET '{option}' = '{value}'; {pairs}")).await;
+        assert_contains(&error, &["events", "only copy", &option]);
+        client.sql(&format!("RESET '{option}'")).await.unwrap();
+    }
+    let restore =
+        format!("SET 'execution.state-recovery.path' = '{}'; {table}", testbed.newest_checkpoint(job));
+    let _job = testbed.submit(&restore, pairs).await;
+    flow.post([150]).await.unwrap();
+    assert!(testbed.output(3).await.contains(&50));
+}
