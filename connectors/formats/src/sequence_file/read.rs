@@ -146,7 +146,6 @@ impl Input {
 
 struct Reader {
     input: Input,
-    /// The end of the range.
     end: u64,
     records: Records,
     /// For each wanted column, the part of the record that it holds.

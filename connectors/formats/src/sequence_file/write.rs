@@ -96,7 +96,7 @@ impl SequenceFileEncoder {
             let name = class.name();
             return refuse(
                 row,
-                &format!("is NULL, which a {name} cannot hold; use COALESCE, or filter such rows out"),
+                &format!("is NULL, which {name} cannot hold; use COALESCE, or filter such rows out"),
             );
         }
         let stored = schema::cast(array, &class.data_type()).map_err(|error| Error::Rows(error.into()))?;

@@ -83,11 +83,25 @@ fn statistics_cover_the_values_of_all_stripes() {
 #[test]
 fn early_times_keep_their_calendar_and_their_fraction() {
     let t = table(Orc, "d DATE, t TIMESTAMP(6)");
-    let times =
-        ["0001-01-01 00:00:00", "1582-10-10 12:00:00.5", "1969-12-31 23:59:58.5", "1969-12-31 23:59:59.999"];
+    let times = [
+        "0001-01-01 00:00:00",
+        "1582-10-10 12:00:00.5",
+        "1969-12-31 23:59:58.5",
+        "1969-12-31 23:59:59.000999",
+    ];
     let objects = times.map(|time| format!("{{\"d\":\"{}\",\"t\":\"{time}\"}}\n", &time[..10]));
     let batch = t.json(&objects.concat());
     assert_eq!(t.batch(t.write(std::slice::from_ref(&batch)).unwrap()), batch);
+}
+
+#[test]
+fn a_timestamp_that_readers_would_take_for_a_second_later_is_refused() {
+    for (precision, fraction) in [(3, "001"), (3, "999"), (6, "001"), (9, "999999999")] {
+        let t = table(Orc, &format!("r ROW<t TIMESTAMP({precision})>"));
+        let time = format!("1969-12-31 23:59:59.{fraction}");
+        let error = t.write(&[t.json(&format!("{{\"r\":{{\"t\":\"{time}\"}}}}\n"))]).unwrap_err();
+        assert!(error.contains(&format!("column `r.t` has the timestamp `{time}`")), "{error}");
+    }
 }
 
 #[test]

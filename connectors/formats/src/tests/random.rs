@@ -14,7 +14,7 @@ use arrow::{
 };
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 
-use crate::schema::children;
+use crate::{epoch_time::NANOS_PER_SECOND, schema::children};
 
 /// Returns a batch, and the same rows in slices of several sizes.
 pub fn rows(schema: &SchemaRef, count: usize, seed: u64) -> (RecordBatch, Vec<RecordBatch>) {
@@ -76,8 +76,14 @@ impl Random {
             DataType::Time64(_) => {
                 typed(&mut integers(64).map(|value| value.rem_euclid(DAY_MS * 1000)), DataType::Int64)
             }
-            DataType::Timestamp(TimeUnit::Millisecond, _) => typed(&mut integers(46), DataType::Int64),
-            DataType::Timestamp(..) => typed(&mut integers(56), DataType::Int64),
+            DataType::Timestamp(unit, _) => {
+                // ORC cannot hold the second before 1970.
+                let earlier = |ticks: i64| {
+                    if (-NANOS_PER_SECOND..0).contains(&ticks) { ticks - NANOS_PER_SECOND } else { ticks }
+                };
+                let bits = if *unit == TimeUnit::Millisecond { 46 } else { 56 };
+                typed(&mut integers(bits).map(earlier), DataType::Int64)
+            }
             DataType::Interval(IntervalUnit::YearMonth) => {
                 Arc::new(IntervalYearMonthArray::from_iter_values(integers(32).map(|value| value as i32)))
             }

@@ -21,7 +21,7 @@ use super::{
     },
     statistics::Statistics,
     stream::{Bits, Chunker, Finished},
-    values::Values,
+    values::{UnencodableTimestamp, Values},
 };
 use crate::schema;
 
@@ -133,7 +133,15 @@ impl Column {
         }
         statistics.values += array.len() as u64;
         if !array.is_empty() {
-            self.values.extend(&array, statistics);
+            self.values.extend(&array, statistics).map_err(|UnencodableTimestamp { nanos }| {
+                let (name, fraction) = (&self.name, format!("{nanos:09}"));
+                let fraction = fraction.trim_end_matches('0');
+                Error::Invalid(format!(
+                    "column `{name}` has the timestamp `1969-12-31 23:59:59.{fraction}`, and format `orc` \
+                     cannot hold that second with a fraction of 1 ms or more; cut off the fraction, or use \
+                     format `parquet`"
+                ))
+            })?;
         }
         let within = |offsets: &[i32], child: &ArrayRef| {
             child.slice(offsets[0] as usize, (offsets[array.len()] - offsets[0]) as usize)

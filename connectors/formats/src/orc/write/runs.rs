@@ -5,7 +5,6 @@
 
 use crate::varint;
 
-/// The most integers in one run.
 const RUN_MAX: usize = 512;
 /// Repeats are looked for in windows of this many values. Shorter ones save little over packed bits.
 const WINDOW: usize = 16;

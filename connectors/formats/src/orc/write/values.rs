@@ -25,6 +25,12 @@ const EPOCH_SECONDS: i64 = 1_420_070_400;
 /// Readers take a second off a time before 1970 that has at least this fraction.
 const BORROWING_NANOS_MIN: i64 = 1_000_000;
 
+/// A time in the second before 1970 with a fraction of at least [`BORROWING_NANOS_MIN`]. It would be stored
+/// with 0 seconds, and so be read a second late (ORC-763, ORC-771).
+pub struct UnencodableTimestamp {
+    pub nanos: i64,
+}
+
 /// The streams of one stripe, apart from the one that marks NULLs.
 pub enum Values {
     Rows,
@@ -71,7 +77,11 @@ impl Values {
     }
 
     /// Appends an array of the column's type that is not empty and has no NULL.
-    pub fn extend(&mut self, array: &ArrayRef, statistics: &mut Statistics) {
+    pub fn extend(
+        &mut self,
+        array: &ArrayRef,
+        statistics: &mut Statistics,
+    ) -> Result<(), UnencodableTimestamp> {
         match (self, array.data_type()) {
             (Self::Rows, _) => {}
             (Self::Booleans(bits), _) => {
@@ -98,7 +108,7 @@ impl Values {
                     }
                     _ => timestamps::<TimestampNanosecondType, NANOS_PER_SECOND>,
                 };
-                put(array, seconds, nanos, statistics);
+                put(array, seconds, nanos, statistics)?;
             }
             (Self::Direct(direct), DataType::Binary) => {
                 let (offsets, bytes) =
@@ -117,6 +127,7 @@ impl Values {
                 add_strings(array, statistics);
             }
         }
+        Ok(())
     }
 
     /// Notes that a row group starts here.
@@ -233,13 +244,16 @@ fn timestamps<T: ArrowPrimitiveType<Native = i64>, const TICKS_PER_SECOND: i64>(
     seconds: &mut Integers,
     nanos: &mut Integers,
     statistics: &mut Statistics,
-) {
+) -> Result<(), UnencodableTimestamp> {
     let ticks = array.as_primitive::<T>().values().iter().copied();
+    let nanos_of = |ticks: i64| ticks.rem_euclid(TICKS_PER_SECOND) * (NANOS_PER_SECOND / TICKS_PER_SECOND);
+    let in_last_second = ticks.clone().filter(|ticks| (-TICKS_PER_SECOND..0).contains(ticks));
+    if let Some(nanos) = in_last_second.map(nanos_of).find(|nanos| *nanos >= BORROWING_NANOS_MIN) {
+        return Err(UnencodableTimestamp { nanos });
+    }
     let stored = ticks.clone().map(|ticks| {
-        let nanos = ticks.rem_euclid(TICKS_PER_SECOND) * (NANOS_PER_SECOND / TICKS_PER_SECOND);
+        let nanos = nanos_of(ticks);
         match ticks.div_euclid(TICKS_PER_SECOND) {
-            // Java and C++ store 0 seconds here, and so read the time back a second late.
-            -1 if nanos >= BORROWING_NANOS_MIN => (-1, nanos + NANOS_PER_SECOND),
             seconds @ ..-1 if nanos >= BORROWING_NANOS_MIN => (seconds + 1, nanos),
             seconds => (seconds, nanos),
         }
@@ -247,6 +261,7 @@ fn timestamps<T: ArrowPrimitiveType<Native = i64>, const TICKS_PER_SECOND: i64>(
     seconds.extend(stored.clone().map(|(seconds, _)| seconds.wrapping_sub(EPOCH_SECONDS)));
     nanos.extend(stored.map(|(_, nanos)| without_zeros(nanos as u32)));
     statistics.add_integers(ticks);
+    Ok(())
 }
 
 /// Cuts off trailing decimal zeros. The low three bits hold their number less one. Any number of them may
