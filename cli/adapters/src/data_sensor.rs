@@ -4,7 +4,7 @@
 mod tables;
 mod verdict;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use thalweg_connectors::{ConnectorRegistry, awaited, condition::Found};
@@ -13,7 +13,7 @@ use thalweg_scheduler::{
     Sensor,
     catalogs::CatalogAccess,
     clock::Timestamp,
-    schedules::{Condition, KnownMatches, Look, Match, Probe, ProbeResult, partition_values},
+    schedules::{Condition, FirstSeen, KnownMatches, Look, Match, Probe, ProbeResult, partition_values},
 };
 
 use self::tables::Tables;
@@ -23,6 +23,7 @@ use self::tables::Tables;
 pub struct DataSensor {
     connectors: Arc<ConnectorRegistry>,
     tables: Tables,
+    first_seen: Mutex<FirstSeen>,
 }
 
 /// The reason why a look has no answer.
@@ -48,7 +49,7 @@ impl From<thalweg_connectors::Error> for ProbeError {
 impl DataSensor {
     /// Creates a sensor for a cluster with these options.
     pub fn new(connectors: Arc<ConnectorRegistry>, cluster: &Options) -> Self {
-        Self { tables: Tables::new(connectors.clone(), cluster), connectors }
+        Self { tables: Tables::new(connectors.clone(), cluster), connectors, first_seen: Mutex::default() }
     }
 
     async fn see(
@@ -83,7 +84,12 @@ impl DataSensor {
                 return Err(ProbeError::permanent("only the dispatcher knows watermarks"));
             }
         };
-        let matches = found.into_iter().map(as_match).collect();
+        let mut matches: Vec<_> = found.into_iter().map(as_match).collect();
+        // A check has no time, and must not replace the listing of a run that waits for the same path.
+        if now > Timestamp(0) {
+            let mut first_seen = self.first_seen.lock().unwrap_or_else(PoisonError::into_inner);
+            first_seen.update(&probe.condition, &mut matches, now);
+        }
         Ok(if known.is_some() {
             ProbeResult::Found(matches)
         } else {
@@ -114,5 +120,6 @@ impl Sensor for DataSensor {
 }
 
 fn as_match(Found { path, partition, modified_ms }: Found) -> Match {
-    Match { path, partition, modified: Timestamp(modified_ms.try_into().unwrap_or(0)) }
+    let modified = Timestamp(modified_ms.try_into().unwrap_or(0));
+    Match { path, partition, modified, first_seen: Timestamp(0) }
 }

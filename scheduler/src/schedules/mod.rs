@@ -55,7 +55,7 @@ pub(crate) use self::keys::KEY_LIFETIME;
 pub(crate) use self::schedule::is_name;
 pub use self::{
     after::After,
-    arrivals::{Arrival, Arrivals, KnownMatches, MATCHES_MAX, Match, Report},
+    arrivals::{Arrival, Arrivals, FirstSeen, KnownMatches, MATCHES_MAX, Match, Report},
     command::Command,
     condition::{Condition, partition_values, quiet_period},
     delivery_queue::{Delivery, DeliveryQueue, OutboxAction},

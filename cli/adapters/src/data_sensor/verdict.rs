@@ -10,7 +10,7 @@ use thalweg_scheduler::{
 };
 
 pub(super) fn of_matches(condition: &Condition, matches: &[Match], now: Timestamp) -> ProbeResult {
-    let newest = matches.iter().max_by_key(|found| found.modified);
+    let newest = matches.iter().max_by_key(|found| found.changed());
     ProbeResult::NotYet(match (condition, newest) {
         (Condition::Exists { path }, None) => format!("`{path}` does not exist"),
         (Condition::Files { path, .. } | Condition::Quiet { path, .. }, None) => {
@@ -20,10 +20,10 @@ pub(super) fn of_matches(condition: &Condition, matches: &[Match], now: Timestam
         (Condition::Files { path, at_least }, _) if matches.len() < *at_least as usize => {
             format!("`{path}` has {} of {at_least} files", matches.len())
         }
-        (Condition::Quiet { period, .. }, Some(Match { path, modified, .. })) => match quiet_period(period) {
-            Ok(quiet) if modified.after(quiet) <= now => return ProbeResult::Holds,
+        (Condition::Quiet { period, .. }, Some(newest)) => match quiet_period(period) {
+            Ok(quiet) if newest.changed().after(quiet) <= now => return ProbeResult::Holds,
             Ok(_) => {
-                let (path, time) = (path.escape_debug(), shown_in_utc(modified.0 as i64));
+                let (path, time) = (newest.path.escape_debug(), shown_in_utc(newest.changed().0 as i64));
                 format!("`{path}` changed at {time}, less than {period} ago")
             }
             Err(why) => return ProbeResult::Failed(why),

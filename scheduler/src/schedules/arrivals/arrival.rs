@@ -28,6 +28,8 @@ pub struct Match {
     /// When it was last written. It may be left at zero for a match that is in
     /// [`KnownMatches`](super::KnownMatches).
     pub modified: Timestamp,
+    /// When a look first found it with this `modified`. Zero unless [`FirstSeen`](super::FirstSeen) sets it.
+    pub first_seen: Timestamp,
 }
 
 /// The data that has started a run.
@@ -49,6 +51,11 @@ pub enum Arrival {
 }
 
 impl Match {
+    /// Returns the time from which a quiet period counts.
+    pub fn changed(&self) -> Timestamp {
+        self.modified.max(self.first_seen)
+    }
+
     /// Returns the hash by which the ledger remembers it.
     pub(super) fn id(&self) -> u64 {
         id_of(&self.path, &self.partition)

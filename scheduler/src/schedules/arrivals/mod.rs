@@ -5,6 +5,7 @@
 //! proposes the difference. One command records a match and creates its run, so that happens exactly once.
 
 mod arrival;
+mod first_seen;
 mod literal;
 mod pattern;
 mod ledger;
@@ -14,6 +15,7 @@ mod tests;
 
 pub use self::{
     arrival::{Arrival, Match},
+    first_seen::FirstSeen,
     ledger::{Arrivals, KnownMatches, MATCHES_MAX, Report},
 };
 pub(super) use self::{

@@ -160,8 +160,8 @@ impl Source {
         for (time, found) in new {
             by_time.entry(time).or_default().push(found);
         }
-        let is_settled = |file: &Match| quiet.is_none_or(|period| file.modified.after(period) <= now);
-        by_time.retain(|_, files| files.iter().all(is_settled));
+        let is_quiet = |file: &Match| quiet.is_none_or(|period| file.changed().after(period) <= now);
+        by_time.retain(|_, files| files.iter().all(is_quiet));
         let groups = by_time.iter().flat_map(|(time, files)| {
             let groups = files.chunks(GROUP_MAX).filter(move |group| group.len() >= at_least);
             groups.map(|group| (*time, Arrival::of_group(group)))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{super::tests::schedule, ledger::Stale, pattern::Pattern, source::GROUP_MAX, *};
-use crate::clock::Timestamp;
+use crate::{clock::Timestamp, schedules::Condition};
 
 /// When the schedule was added: 2027-01-15 08:00 UTC.
 const ADDED: Timestamp = Timestamp(1_800_000_000_000);
@@ -41,7 +41,7 @@ impl Folder {
 }
 
 fn file(path: &str, modified: Timestamp) -> Match {
-    Match { path: path.to_owned(), partition: Vec::new(), modified }
+    Match { path: path.to_owned(), partition: Vec::new(), modified, first_seen: Timestamp(0) }
 }
 
 fn numbered(numbers: std::ops::Range<usize>, modified: Timestamp) -> Vec<Match> {
@@ -135,6 +135,35 @@ fn files_form_a_group_when_there_are_enough_or_when_they_are_quiet() {
 
     let mut quiet = Folder::of(json!({ "kind": "quiet", "path": "/${scheduled.year}", "for": "30 s" }));
     assert_eq!(quiet.list(&[("/2025/a", LATER), ("/2026/a", LATER), ("/2026/b", NOW)]), ["/2025/a"]);
+}
+
+#[test]
+fn a_quiet_period_counts_from_when_a_file_with_an_old_time_appears() {
+    let at = |minutes: u64| Timestamp(ADDED.0 + minutes * 60_000);
+    let mut first_seen = FirstSeen::default();
+    let mut changed = |path: &str, files: &[(&str, u64)], now: u64| {
+        let condition = Condition::Quiet { path: path.to_owned(), period: "1 min".to_owned() };
+        let mut matches: Vec<_> = files.iter().map(|(name, modified)| file(name, at(*modified))).collect();
+        first_seen.update(&condition, &mut matches, at(now));
+        Vec::from_iter(matches.iter().map(|found| found.changed().since_ms(ADDED) / 60_000))
+    };
+    assert_eq!(changed("/in", &[("a", 1)], 10), [1]);
+    assert_eq!(changed("/in", &[("a", 1), ("renamed", 2)], 11), [1, 11]);
+    assert_eq!(changed("/in", &[("a", 3), ("renamed", 2)], 12), [12, 11]);
+    assert_eq!(changed("/in", &[("before the next run", 20)], 100), [20]);
+    for now in [2000, 2001] {
+        assert_eq!(changed("s3://b/in", &[("old", 0), ("uploaded", 1900)], now), [24 * 60, 2000]);
+    }
+
+    let mut quiet = Folder::of(json!({ "kind": "quiet", "path": "/in", "for": "30 s" }));
+    let listing = |first_seen| {
+        vec![
+            Match { first_seen, ..file("/in/old", Timestamp(5)) },
+            Match { first_seen, ..file("/in/a", LATER) },
+        ]
+    };
+    assert!(quiet.admit(listing(NOW)).is_empty());
+    assert_eq!(value(Some(&quiet.admit(listing(LATER))[0].1), "path").unwrap(), "/in/a");
 }
 
 #[test]

@@ -73,6 +73,7 @@ impl World {
     fn see(&self, look: &Look) -> Option<ProbeResult> {
         let path = look.probe.condition.path().filter(|path| !path.starts_with("hdfs://hung"))?;
         let found = |(path, modified): (&String, &Timestamp)| Match {
+            first_seen: Timestamp(0),
             path: path.clone(),
             partition: Vec::new(),
             modified: *modified,
