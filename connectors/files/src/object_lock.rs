@@ -57,16 +57,16 @@ pub async fn acquire(table: &Location, job: JobId) -> Result<Acquired> {
         if own.iter().any(Entry::holds) {
             break;
         }
-        let Some(rival) = others.iter().max_by_key(|entry| (entry.count, Reverse(entry.job))) else {
+        let Some(other) = others.iter().max_by_key(|entry| (entry.count, Reverse(entry.job))) else {
             write(table, job, if own.is_empty() { "0" } else { "1" }).await?;
             if own.is_empty() { continue } else { break }
         };
         // Of the jobs that ask at once, the one with the lowest id goes first.
-        if !own.is_empty() && (rival.holds() || rival.job < job) {
+        if !own.is_empty() && (other.holds() || other.job < job) {
             delete(table, own).await?;
         }
-        if waiter.has_expired(&rival.path).await {
-            return Ok(Acquired::Abandoned(rival.job));
+        if waiter.has_expired(&other.path).await {
+            return Ok(Acquired::Abandoned(other.job));
         }
     }
     Ok(Acquired::Held(Renewal::start(table, job, renew)))
@@ -101,9 +101,9 @@ where
         let (before, replaced) = wait_for_commit(table).await?;
         let mut files = list_files().await?;
         // A confirmed commit can still be undone. Its new files then go, and the replaced ones stay.
-        let after = match replaced.is_empty() {
-            true => list_if_allowed(table).await?,
-            false => wait_for_commit(table).await?.0,
+        let after = match before.iter().any(Entry::holds) {
+            true => wait_for_commit(table).await?.0,
+            false => list_if_allowed(table).await?,
         };
         if version(&after) == version(&before) {
             files.retain(|file| !replaced.contains(&file.path));

@@ -16,7 +16,7 @@ use crate::{
     bucket::{Api, StoreBucket},
     client::ClientSettings,
     diagnosis::{Diagnosis, unusable},
-    settings::{Family, Scope, Setting, Settings, Unsupported, Variables},
+    settings::{Scope, Setting, SettingNames, Settings, Unsupported, Variables},
     transport::Transport,
 };
 
@@ -25,7 +25,7 @@ const DOMAINS: [&str; 4] =
     ["core.windows.net", "core.chinacloudapi.cn", "core.usgovcloudapi.net", "fabric.microsoft.com"];
 const USE_ACCOUNTS_KEY: &str = "give the account a key in Key Vault";
 
-const FAMILY: Family = Family {
+const SETTING_NAMES: SettingNames = SettingNames {
     prefixes: &["fs.azure."],
     keys: &[
         "endpoint",
@@ -103,7 +103,7 @@ pub fn open(container: &Container, process: &StorageSettings, variables: Variabl
     let (root, host) = (container.root(), container.host("dfs"));
     let suffixes = [container.host("blob"), host.clone(), format!("{}.{host}", container.name)];
     let scopes = suffixes.map(|suffix| Scope { before: String::new(), after: format!(".{suffix}") });
-    let settings = Settings::collect(&FAMILY, &scopes, process, variables)?;
+    let settings = Settings::collect(&SETTING_NAMES, &scopes, process, variables)?;
     let endpoint = match settings.get("endpoint") {
         Some(endpoint) => endpoint.url("https")?,
         None if DOMAINS.contains(&container.domain) => format!("https://{}", container.host("blob")),

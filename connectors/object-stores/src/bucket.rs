@@ -5,6 +5,7 @@ use std::{fmt, sync::Arc};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use http::Method;
 use object_store::{
     GetOptions, GetResult, GetResultPayload, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode,
     PutPayload,
@@ -16,7 +17,7 @@ use object_store::{
 use thalweg_connector_core::{
     error::{Error, Result},
     storage::{
-        FileStatus,
+        FileStatus, concurrently,
         objects::bucket::{Bucket, ListRequest, Page},
     },
 };
@@ -71,9 +72,7 @@ impl StoreBucket {
             "{bucket_url}?uploads=&prefix={}",
             byte_serialize(key.as_ref().as_bytes()).collect::<String>()
         );
-        let mut request = HttpRequest::new(HttpRequestBody::empty());
-        *request.uri_mut() =
-            url.parse().map_err(|_| Error::Invalid(format!("the path `{path}` is too long")))?;
+        let request = empty_request(&url, path)?;
         let body = match self.transport.send(request).await {
             Ok(response) => response.into_body().bytes().await.unwrap_or_default(),
             // Listing uploads is a right of its own. Such an upload has no parts, and so costs nothing.
@@ -89,6 +88,23 @@ impl StoreBucket {
             }
         }
         Ok(())
+    }
+
+    /// `object_store` cannot name a key that ends in a slash. Hadoop writes no such keys to Azure.
+    async fn delete_marker(&self, path: &str) -> Result<()> {
+        let Api::S3 { bucket_url } = &self.api else { return Ok(()) };
+        // The request would be one about the bucket.
+        if self.key(path)?.as_ref().is_empty() {
+            return Ok(());
+        }
+        // Signatures need exactly the encoding of RFC 3986.
+        let key: String = byte_serialize(path.as_bytes()).collect();
+        let key = key.replace('+', "%20").replace('*', "%2A").replace("%7E", "~").replace("%2F", "/");
+        let mut request = empty_request(&format!("{bucket_url}{key}"), path)?;
+        *request.method_mut() = Method::DELETE;
+        let deleted = self.transport.send(request).await;
+        unless_missing(deleted.map_err(|failure| self.diagnosis.of_failure("delete", path, &failure)))
+            .map(drop)
     }
 
     async fn abort(&self, path: &str, upload: String) -> Result<()> {
@@ -167,12 +183,13 @@ impl Bucket for StoreBucket {
     }
 
     async fn delete(&self, paths: &[String]) -> Result<()> {
+        let (markers, paths): (Vec<_>, Vec<_>) = paths.iter().cloned().partition(|path| path.ends_with('/'));
         let keys = paths.iter().map(|path| self.key(path).map(Ok)).collect::<Result<Vec<_>>>()?;
         let results: Vec<_> = self.store.delete_stream(stream::iter(keys).boxed()).collect().await;
-        for (deleted, path) in results.into_iter().zip(paths) {
+        for (deleted, path) in results.into_iter().zip(&paths) {
             unless_missing(deleted.map_err(self.failed("delete", path)))?;
         }
-        Ok(())
+        concurrently(markers.iter().map(|marker| self.delete_marker(marker)).collect()).await.map(drop)
     }
 
     async fn start_upload(&self, path: &str) -> Result<String> {
@@ -209,6 +226,12 @@ impl fmt::Debug for StoreBucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("StoreBucket").field(&self.diagnosis.root).finish()
     }
+}
+
+fn empty_request(url: &str, path: &str) -> Result<HttpRequest> {
+    let mut request = HttpRequest::new(HttpRequestBody::empty());
+    *request.uri_mut() = url.parse().map_err(|_| Error::Invalid(format!("the path `{path}` is too long")))?;
+    Ok(request)
 }
 
 fn file_status(meta: ObjectMeta) -> FileStatus {

@@ -149,19 +149,19 @@ impl Client {
         }
         let has_sent = Arc::new(AtomicBool::new(false));
         let request = self.http.request(parts.method, parts.uri.to_string()).headers(parts.headers);
-        let mut sending = pin!(request.body(watched(body, Arc::clone(&has_sent))).send());
+        let mut sending = pin!(request.body(with_progress_flag(body, Arc::clone(&has_sent))).send());
         loop {
             match timeout(limit, &mut sending).await {
                 Ok(response) => return Ok(response?),
                 Err(_) if has_sent.swap(false, Ordering::Relaxed) => {}
-                Err(_) => return Err(silence(limit)),
+                Err(_) => return Err(timed_out(limit)),
             }
         }
     }
 }
 
 /// Returns the same bytes, uncopied, and sets `has_sent` whenever the connection takes a slice of them.
-fn watched(body: HttpRequestBody, has_sent: Arc<AtomicBool>) -> reqwest::Body {
+fn with_progress_flag(body: HttpRequestBody, has_sent: Arc<AtomicBool>) -> reqwest::Body {
     if let Some(bytes) = body.as_bytes() {
         return bytes.clone().into();
     }
@@ -186,9 +186,9 @@ fn streamed(response: reqwest::Response, limit: Duration) -> HttpResponseBody {
 }
 
 async fn next_chunk(response: &mut reqwest::Response, limit: Duration) -> Result<Option<Bytes>, Failure> {
-    Ok(timeout(limit, response.chunk()).await.map_err(|_| silence(limit))??)
+    Ok(timeout(limit, response.chunk()).await.map_err(|_| timed_out(limit))??)
 }
 
-fn silence(limit: Duration) -> Failure {
+fn timed_out(limit: Duration) -> Failure {
     Failure::Connection(format!("no answer for {} s", limit.as_secs_f64()))
 }

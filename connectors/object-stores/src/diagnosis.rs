@@ -78,6 +78,16 @@ impl Diagnosis {
                     source: failure.clone().into(),
                 };
             }
+            Failure::TokenServiceUnavailable { host, reason } => {
+                return Error::Unreachable {
+                    service: host.clone(),
+                    action: "get the credentials for",
+                    path: url,
+                    seconds: self.retry_timeout.as_secs(),
+                    advice: "check that service and the network, or raise the store's `retry-timeout`",
+                    source: reason.clone().into(),
+                };
+            }
             Failure::Tls(reason) if reason.contains("certificate") => format!(
                 "`{endpoint}` is not trusted ({reason}); set `{prefix}ca-file` to the certificate of its authority, \
                  and use a host name that the server's certificate has"

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::request_kind::RequestKind;
 
 /// The codes that ask for another try, although their status does not.
-const TRANSIENT_CODES: [&str; 9] = [
+const TRANSIENT_CODES: [&str; 11] = [
     "InternalError",
     "SlowDown",
     "ServerBusy",
@@ -22,6 +22,8 @@ const TRANSIENT_CODES: [&str; 9] = [
     "OperationAborted",
     "PendingCopyOperation",
     "IDPCommunicationError",
+    "Throttling",
+    "temporarily_unavailable",
 ];
 const WRONG_REGION_CODES: [&str; 3] =
     ["PermanentRedirect", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException"];
@@ -45,9 +47,13 @@ pub enum Failure {
     /// The server's certificate is not trusted, or the server does not speak TLS.
     #[error("{0}")]
     Tls(String),
-    /// The credentials could not be obtained.
+    /// The source of the credentials is set up wrongly, or refuses to issue them.
     #[error("{0}")]
     Credentials(String),
+    /// The service that issues credentials was unavailable for the whole retry timeout. The request is not
+    /// repeated any further, but the job may restart.
+    #[error("the request to `{host}` failed: {reason}")]
+    TokenServiceUnavailable { host: String, reason: String },
 }
 
 impl Failure {
@@ -75,7 +81,7 @@ impl Failure {
                     || TRANSIENT_CODES.contains(&refusal.code.as_str())
             }
             Failure::Connection(_) => true,
-            Failure::Tls(_) | Failure::Credentials(_) => false,
+            Failure::Tls(_) | Failure::Credentials(_) | Failure::TokenServiceUnavailable { .. } => false,
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::{
     diagnosis::{Diagnosis, unusable},
     failure::Failure,
     request_kind::RequestKind,
-    settings::{Family, Scope, Setting, Settings, Unsupported, Variables},
+    settings::{Scope, Setting, SettingNames, Settings, Unsupported, Variables},
     transport::{Signer, Transport},
 };
 
@@ -30,7 +30,7 @@ const DEFAULT_ENDPOINT: &str = "https://storage.googleapis.com";
 const KEY_FILE: &str = "auth.service.account.json.keyfile";
 const USE_KEY_FILE: &str = "use `gs.auth.service.account.json.keyfile`";
 
-const FAMILY: Family = Family {
+const SETTING_NAMES: SettingNames = SettingNames {
     prefixes: &["google.cloud.", "fs.gs.", "gs."],
     keys: &["auth.type", KEY_FILE, "storage.root.url", "proxy.address", "proxy.username", "proxy.password"],
     aliases: &[],
@@ -48,7 +48,7 @@ const FAMILY: Family = Family {
 
 pub fn open(name: &str, process: &StorageSettings, variables: Variables) -> Result<StoreBucket> {
     let scope = Scope { before: format!("bucket.{name}."), after: String::new() };
-    let settings = Settings::collect(&FAMILY, &[scope], process, variables)?;
+    let settings = Settings::collect(&SETTING_NAMES, &[scope], process, variables)?;
     let (root, client) = (format!("gs://{name}"), client_settings(&settings)?);
     let endpoint =
         settings.get("storage.root.url").map_or(Ok(DEFAULT_ENDPOINT.to_owned()), |url| url.url("https"))?;

@@ -15,8 +15,8 @@ use url::Url;
 /// The keys that all kinds of store have.
 const COMMON_KEYS: [&str; 3] = ["ca-file", "connection.timeout", "retry-timeout"];
 
-/// The settings of one kind of store. A key is a name without its prefix.
-pub struct Family {
+/// The setting names of one kind of store. A key is a name without its prefix.
+pub struct SettingNames {
     /// Later prefixes override earlier ones. Messages use the last.
     pub prefixes: &'static [&'static str],
     pub keys: &'static [&'static str],
@@ -98,7 +98,7 @@ impl Variables {
 /// The settings of one bucket.
 pub struct Settings<'a> {
     pub process: &'a StorageSettings,
-    family: &'static Family,
+    names: &'static SettingNames,
     by_key: BTreeMap<&'a str, Setting>,
     variables: Variables,
 }
@@ -106,7 +106,7 @@ pub struct Settings<'a> {
 impl<'a> Settings<'a> {
     /// Collects the general settings and those of the `scopes`, of which later ones override earlier ones.
     pub fn collect(
-        family: &'static Family,
+        names: &'static SettingNames,
         scopes: &[Scope],
         process: &'a StorageSettings,
         variables: Variables,
@@ -115,14 +115,14 @@ impl<'a> Settings<'a> {
         for scope in [&general].into_iter().chain(scopes) {
             for (given, is_option) in [(&process.hadoop_conf.0, false), (&process.options.0, true)] {
                 rank += 1;
-                for prefix in family.prefixes {
+                for prefix in names.prefixes {
                     for (name, value) in given {
                         let key = name.strip_prefix(prefix).and_then(|rest| rest.strip_prefix(&scope.before));
                         let Some(key) = key.and_then(|rest| rest.strip_suffix(&scope.after)) else {
                             continue;
                         };
                         let key =
-                            family.aliases.iter().find(|alias| alias.0 == key).map_or(key, |alias| alias.1);
+                            names.aliases.iter().find(|alias| alias.0 == key).map_or(key, |alias| alias.1);
                         let value = value.trim().to_owned();
                         by_key.insert(key, Setting { name: name.clone(), value, is_option, rank });
                     }
@@ -130,7 +130,7 @@ impl<'a> Settings<'a> {
             }
         }
         by_key.retain(|_, setting| !setting.value.is_empty());
-        let settings = Self { process, family, by_key, variables };
+        let settings = Self { process, names, by_key, variables };
         settings.refuse_unsupported()?;
         settings.warn_of_unknown_options();
         Ok(settings)
@@ -138,12 +138,12 @@ impl<'a> Settings<'a> {
 
     /// Returns the prefix with which messages name options, such as `s3.`.
     pub fn prefix(&self) -> &'static str {
-        self.family.prefixes.last().expect("a family has a prefix")
+        self.names.prefixes.last().expect("every store has a prefix")
     }
 
     pub fn get(&self, key: &str) -> Option<Setting> {
         debug_assert!(
-            self.family.keys.contains(&key) || COMMON_KEYS.contains(&key),
+            self.names.keys.contains(&key) || COMMON_KEYS.contains(&key),
             "`{key}` is not declared"
         );
         self.by_key.get(key).cloned()
@@ -179,7 +179,7 @@ impl<'a> Settings<'a> {
     }
 
     fn refuse_unsupported(&self) -> Result<()> {
-        for Unsupported { key, off, advice } in self.family.unsupported {
+        for Unsupported { key, off, advice } in self.names.unsupported {
             if let Some(setting) =
                 self.by_key.get(key).filter(|setting| !setting.value.eq_ignore_ascii_case(off))
             {
@@ -191,7 +191,7 @@ impl<'a> Settings<'a> {
 
     /// A site's properties also tune Hadoop's own client, so only options are checked.
     fn warn_of_unknown_options(&self) {
-        let Family { keys, aliases, unsupported, .. } = self.family;
+        let SettingNames { keys, aliases, unsupported, .. } = self.names;
         let known = keys.iter().chain(&COMMON_KEYS).chain(aliases.iter().map(|alias| &alias.0));
         let known = known.chain(unsupported.iter().map(|unsupported| &unsupported.key));
         for (key, setting) in &self.by_key {

@@ -68,7 +68,7 @@ impl Transport {
         Ok(Self { root: Some(root.into()), signer, ..Self::over(client, settings) })
     }
 
-    /// Creates a transport whose failures are all [`Failure::Credentials`].
+    /// Creates a transport that fails with [`Failure::Credentials`] or [`Failure::TokenServiceUnavailable`].
     pub fn to_credentials(settings: &ClientSettings) -> Result<Self> {
         Ok(Self::over(Client::new(settings, true)?, settings))
     }
@@ -95,8 +95,9 @@ impl Transport {
         let Some(root) = &self.root else {
             let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
             let sent = self.repeat(&host, RequestKind::Credentials, &request).await;
-            return sent.map_err(|failure| {
-                Failure::Credentials(format!("the request to `{host}` failed: {failure}"))
+            return sent.map_err(|failure| match failure.is_transient() {
+                true => Failure::TokenServiceUnavailable { host, reason: failure.to_string() },
+                false => Failure::Credentials(format!("the request to `{host}` failed: {failure}")),
             });
         };
         self.repeat(root, RequestKind::of(&request), &request).await
@@ -151,8 +152,12 @@ impl Transport {
         *get.method_mut() = Method::GET;
         get.headers_mut().insert(RANGE, HeaderValue::from_static("bytes=0-0"));
         match self.try_once(RequestKind::Get, get).await {
-            Err(told) if told.is_transient() || told.refusal().is_some_and(|told| told.status == status) => {
-                told
+            Err(explained @ Failure::TokenServiceUnavailable { .. }) => explained,
+            Err(explained)
+                if explained.is_transient()
+                    || explained.refusal().is_some_and(|explained| explained.status == status) =>
+            {
+                explained
             }
             _ => failure,
         }

@@ -28,7 +28,6 @@ pub enum Prefix {
     },
 }
 
-/// The spellings of each kind of object store.
 const BUCKET_SCHEMES: [&[&str]; 3] = [&["s3://", "s3a://"], &["gs://"], &["abfs://", "abfss://"]];
 
 impl Prefix {

@@ -5,7 +5,7 @@
 //! the requests that it is about to make anyway. Until the flat listing is complete, directories are listed
 //! singly.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::{FileStatus, FileSystem, parent};
 use crate::error::Result;
@@ -22,12 +22,14 @@ pub struct FlatListing<'a> {
     files: usize,
     /// The entries of each directory, in any order.
     folders: HashMap<String, Vec<FileStatus>>,
+    empty_files: HashSet<String>,
 }
 
 impl<'a> FlatListing<'a> {
     /// Lists nothing yet.
     pub fn new(file_system: &'a dyn FileSystem, base: &'a str) -> Self {
-        Self { file_system, base, token: None, is_complete: false, files: 0, folders: HashMap::new() }
+        let (folders, empty_files) = (HashMap::new(), HashSet::new());
+        Self { file_system, base, token: None, is_complete: false, files: 0, folders, empty_files }
     }
 
     /// Lists everything, for a caller that needs all directories.
@@ -44,6 +46,8 @@ impl<'a> FlatListing<'a> {
             let page = self.file_system.list_flat(self.base, self.token.clone()).await?;
             (self.is_complete, self.token) = (page.next.is_none(), page.next);
             self.files += page.files.len();
+            self.empty_files
+                .extend(page.files.iter().filter(|file| file.bytes == 0).map(|file| file.path.clone()));
             page.files.into_iter().for_each(|file| self.add(file));
         }
         Ok(())
@@ -57,6 +61,12 @@ impl<'a> FlatListing<'a> {
     /// Returns whether [`list`](Self::list) needs no request.
     pub fn is_complete(&self) -> bool {
         self.is_complete
+    }
+
+    /// Returns whether another tool's directory marker, the object `<path>/`, may exist. A flat listing shows
+    /// a marker as an empty file, and the listing of a single directory does not show it.
+    pub fn may_have_marker(&self, path: &str, is_dir: bool) -> bool {
+        if self.is_complete { self.empty_files.contains(path) } else { is_dir }
     }
 
     /// Like [`FileSystem::list`], for the base or a directory below it. One that does not exist may count as

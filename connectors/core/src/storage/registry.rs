@@ -23,6 +23,8 @@ use super::{
 };
 use crate::error::{Error, Result};
 
+const REMOTE_SCHEMES: [&str; 7] = ["hdfs", "viewfs", "s3", "s3a", "gs", "abfs", "abfss"];
+
 /// The registry of the file systems that a process uses.
 #[derive(Debug)]
 pub struct FileSystems {
@@ -122,6 +124,14 @@ impl FileSystems {
     fn find(&self, text: &str) -> Result<Location> {
         let text = text.trim();
         let (file_system, path) = match text.split_once("://") {
+            None if let Some((scheme, rest)) = text.split_once(":/")
+                && REMOTE_SCHEMES.contains(&scheme) =>
+            {
+                let slashes = if matches!(scheme, "hdfs" | "viewfs") { "///" } else { "//" };
+                return Err(Error::InvalidOption(format!(
+                    "`{text}` lacks a slash: write `{scheme}:{slashes}{rest}`"
+                )));
+            }
             None => (Arc::clone(&self.local), self.local_path(text.strip_prefix("file:").unwrap_or(text))?),
             Some(("file", rest)) => {
                 (Arc::clone(&self.local), rest.strip_prefix("localhost").unwrap_or(rest).to_owned())
@@ -268,6 +278,9 @@ mod tests {
         assert_eq!(url("hdfs:///a"), "hdfs://ns/a");
         assert_eq!(url("hdfs://nn:8020"), "hdfs://nn:8020/");
         assert!(url("relative").starts_with("file:///"));
+        for (given, meant) in [("s3:/lake/a", "`s3://lake/a`"), ("hdfs:/a", "`hdfs:///a`")] {
+            assert!(all.locate(given).is_err_and(|error| error.to_string().ends_with(meant)), "{given}");
+        }
     }
 
     #[test]

@@ -106,6 +106,8 @@ impl Search {
     }
 
     fn found(&self, mut entries: Vec<FileStatus>) -> Vec<Found> {
+        // EMR marks a directory with an empty object beside it.
+        entries.retain(|entry| !entry.path.ends_with("_$folder$"));
         entries.sort_unstable();
         entries.dedup_by(|a, b| a.path == b.path);
         let found = |entry: FileStatus| Found {

@@ -155,7 +155,7 @@ pub async fn undo(table: &Location, job: JobId) -> Result<()> {
     let undoing = async {
         // Without the lock the commit is over, and other jobs may have built on it.
         let is_held = object_lock::is_held_by(table, job).await?;
-        Ok::<_, Error>(settle(table, job, is_held, is_held).await? && is_held)
+        Ok::<_, Error>(finish_or_undo(table, job, is_held, is_held).await? && is_held)
     };
     match undoing.await.map_err(|error| error.with_advice(&what_is_left(table, job)))? {
         false => Ok(()),
@@ -171,7 +171,7 @@ pub async fn undo(table: &Location, job: JobId) -> Result<()> {
 pub async fn abort(table: &Location, job: JobId) -> Result<()> {
     if !manifests(table, job).await?.is_empty() {
         let is_held = object_lock::is_held_by(table, job).await?;
-        settle(table, job, is_held, false)
+        finish_or_undo(table, job, is_held, false)
             .await
             .map_err(|error| error.with_advice(&what_is_left(table, job)))?;
     }
@@ -182,7 +182,7 @@ pub async fn abort(table: &Location, job: JobId) -> Result<()> {
 /// Ends the commit of a job whose lock has expired. An abort stays decided, in case that job is still alive.
 async fn take_over(table: &Location, job: JobId) -> Result<()> {
     tracing::warn!(%job, table = table.url(), "taking over the lock of a job whose commit has stopped");
-    match settle(table, job, true, false).await? {
+    match finish_or_undo(table, job, true, false).await? {
         true => decision::delete(table, job).await,
         false => Ok(()),
     }
@@ -190,7 +190,12 @@ async fn take_over(table: &Location, job: JobId) -> Result<()> {
 
 /// Decides an unfinished commit, carries the decision out and releases the lock. Returns whether the commit
 /// stands.
-async fn settle(table: &Location, job: JobId, is_held: bool, even_if_confirmed: bool) -> Result<bool> {
+async fn finish_or_undo(
+    table: &Location,
+    job: JobId,
+    is_held: bool,
+    even_if_confirmed: bool,
+) -> Result<bool> {
     if !is_staged(table, job).await? {
         return object_lock::release(table, job).await.map(|()| false);
     }

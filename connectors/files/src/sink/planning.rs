@@ -91,10 +91,16 @@ pub async fn complete(table: &Location, mut manifest: Manifest) -> Result<Manife
     Ok(manifest)
 }
 
-/// Returns the names of the files among some entries, and below those that are directories.
+/// Returns the names of the files among some entries, and below those that are directories. They include the
+/// markers of other tools, which would keep a directory in existence.
 async fn files_of(table: &Location, listing: &FlatListing<'_>, mut level: Vec<Entry>) -> Result<Vec<String>> {
     let mut files = Vec::new();
     while !level.is_empty() {
+        for (name, is_dir) in &level {
+            if !is_hidden(file_name(name)) && listing.may_have_marker(&inside(&table.path, name), *is_dir) {
+                files.push(format!("{name}/"));
+            }
+        }
         files.extend(level.extract_if(.., |(_, is_dir)| !*is_dir).map(|(name, _)| name));
         let listings = level.iter().map(|(folder, _)| async move {
             let found = listed(listing, &inside(&table.path, folder)).await?;
@@ -107,6 +113,7 @@ async fn files_of(table: &Location, listing: &FlatListing<'_>, mut level: Vec<En
         level = concurrently(listings.collect()).await?.concat();
     }
     files.sort();
+    files.dedup();
     Ok(files)
 }
 

@@ -37,6 +37,7 @@ pub struct State {
     pub uploads: BTreeMap<String, (String, BTreeMap<usize, Bytes>)>,
     /// The number of requests of each kind.
     pub requests: BTreeMap<&'static str, usize>,
+    pub denied_head: Option<&'static str>,
     clock: i64,
 }
 
@@ -101,6 +102,10 @@ impl ObjectStores for MemoryBucket {
 #[async_trait]
 impl Bucket for MemoryBucket {
     async fn head(&self, path: &str) -> Result<Option<FileStatus>> {
+        if self.state().denied_head == Some(path) {
+            let (user, path, source) = ("the test".to_owned(), path.to_owned(), "AccessDenied".into());
+            return Err(Error::PermissionDenied { user, action: "read", path, advice: "", source });
+        }
         self.request("head", path, |state| Ok(state.status(path))).await
     }
 

@@ -2,13 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use arrow::array::{ArrayRef, Int32Array, RecordBatch};
+use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
 use bytes::Bytes;
 use thalweg_connector_core::{
     ConnectorRegistry, ConnectorsConfig, Error, commit,
     storage::{FileSystem, listing::list_files},
 };
-use thalweg_plan::{Connectors as _, mutation::Mutation};
+use thalweg_graph::table::{SinkDescriptor, SinkOutput};
+use thalweg_plan::{
+    Connectors as _,
+    mutation::{ID_COLUMN, Mutation},
+};
 
 use super::{
     faulty::Fault,
@@ -16,7 +20,10 @@ use super::{
     memory_bucket::MemoryBucket,
     write::batch,
 };
-use crate::awaited;
+use crate::{
+    awaited,
+    decision::{self, Decision, Step},
+};
 
 /// Returns a table in a bucket with the page and part sizes of S3.
 fn table(columns: &[&str], keys: &[&str], format: &str) -> Fixture {
@@ -184,6 +191,80 @@ async fn the_directory_markers_of_other_tools_are_no_files() {
     assert!(found.len() == 1 && found[0].modified_ms > 0, "{found:?}");
     t.insert(&t.overwrite(), job(1), &[batch(&[(2, Some("x"))])]).await;
     assert_eq!(t.query("SELECT a, b FROM t").await.unwrap(), ["2|x"]);
+}
+
+#[tokio::test]
+async fn a_removed_partition_takes_the_markers_of_other_tools_with_it() {
+    // With short pages, the flat listing is not complete and directories are listed singly.
+    for page_entries in [2, 1000] {
+        let mut t = Storage::Objects.fixture(&["a INT", "b STRING"], &["b"], &[("format", "csv")]);
+        let bucket = MemoryBucket::new(Arc::clone(&t.faults), 8 << 20, page_entries);
+        t.use_bucket(bucket, ConnectorsConfig::default());
+        ["b=w/", "b=x/", "b=x/empty/", "b=x_$folder$", "b=y/", "b=z/"]
+            .iter()
+            .for_each(|name| t.file(name, ""));
+        ["b=x/f", "b=y/f"].iter().for_each(|name| t.file(name, "1\n"));
+        let partitions = async || {
+            let partitions = t.connectors.partitions(&t.table).await.unwrap();
+            Vec::from_iter(partitions.into_iter().map(|partition| partition.name))
+        };
+        assert_eq!(partitions().await, ["b=w", "b=x", "b=y", "b=z"]);
+        let found =
+            awaited::paths(t.connectors.file_systems(), "s3://b/t/b=x*", &|_, _| false).await.unwrap();
+        assert_eq!(Vec::from_iter(found.iter().map(|found| found.path.as_str())), ["s3://b/t/b=x"]);
+
+        let names: ArrayRef = Arc::new(StringArray::from(vec!["b=w", "b=x"]));
+        let names = RecordBatch::try_from_iter([(ID_COLUMN, names)]).unwrap();
+        t.insert(&Mutation::Delete.sink(t.table.clone()), job(1), &[names]).await;
+        assert_eq!(partitions().await, ["b=y", "b=z"]);
+        t.insert(&Mutation::Truncate.sink(t.table.clone()), job(2), &[]).await;
+        assert_eq!(t.files(), [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn a_directory_is_found_although_a_policy_denies_the_key_of_its_name() {
+    let t = table(&["a INT"], &[], "csv");
+    t.bucket().state().denied_head = Some("/t");
+    assert!(matches!(file_system(&t).status("/t").await, Err(Error::PermissionDenied { .. })));
+    t.file("f", "1\n");
+    assert_eq!(t.query("SELECT a FROM t").await.unwrap(), ["1"]);
+}
+
+/// Stages a row for a table that has the file `old`.
+async fn staged_beside_old_file(t: &Fixture, sink: SinkDescriptor) -> [SinkOutput; 1] {
+    t.file("old", "1,x\n");
+    let staged = t.stage(&sink, attempt(job(1), 0, 0), &[batch(&[(2, None)])]).await.unwrap();
+    [SinkOutput { sink: Box::new(sink), committables: vec![staged] }]
+}
+
+#[tokio::test]
+async fn a_former_leader_deletes_no_files_after_an_abort() {
+    let t = table(&["a INT", "b STRING"], &[], "csv");
+    let outputs = staged_beside_old_file(&t, t.overwrite()).await;
+    let committed = commit::commit_all(&t.connectors, job(1), &outputs).await.unwrap();
+    commit::undo(&t.connectors, job(1), &t.overwrite()).await.unwrap();
+    commit::abort(&t.connectors, job(1), &t.overwrite()).await.unwrap();
+    let late = Decision::Commit { replaced: vec!["old".to_owned()] };
+    decision::decide(&t.location(), job(1), Step::Confirm, late).await.unwrap();
+    committed.clean_up().await;
+    assert_eq!(t.files(), ["old"]);
+}
+
+#[tokio::test]
+async fn a_scan_does_not_use_a_listing_during_which_an_undo_has_begun() {
+    for overwrite in [false, true] {
+        let t = table(&["a INT", "b STRING"], &[], "csv");
+        let outputs = staged_beside_old_file(&t, SinkDescriptor { overwrite, ..t.sink() }).await;
+        drop(commit::commit_all(&t.connectors, job(1), &outputs).await.unwrap());
+        let location = t.location();
+        let list = || async {
+            decision::decide(&location, job(1), Step::Finish, Decision::Abort).await.unwrap();
+            list_files(&location).await
+        };
+        let error = crate::object_lock::between_commits(&location, list).await.unwrap_err().to_string();
+        assert!(error.contains("has stopped in the middle of its commit"), "{error}");
+    }
 }
 
 #[tokio::test]

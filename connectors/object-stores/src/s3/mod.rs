@@ -21,13 +21,13 @@ use crate::{
     bucket::{Api, StoreBucket},
     client::ClientSettings,
     diagnosis::{Diagnosis, unusable},
-    settings::{Family, Scope, Settings, Unsupported, Variables},
+    settings::{Scope, SettingNames, Settings, Unsupported, Variables},
     transport::Transport,
 };
 
 const USE_ENCRYPTION: &str = "use `s3.encryption.algorithm` and `s3.encryption.key`";
 
-const FAMILY: Family = Family {
+const SETTING_NAMES: SettingNames = SettingNames {
     prefixes: &["fs.s3.", "fs.s3a.", "s3a.", "s3."],
     keys: &[
         "endpoint",
@@ -165,7 +165,7 @@ pub fn open(name: &str, process: &StorageSettings, variables: Variables) -> Resu
 
 fn collect<'a>(name: &str, process: &'a StorageSettings, variables: Variables) -> Result<Settings<'a>> {
     let scope = Scope { before: format!("bucket.{name}."), after: String::new() };
-    Settings::collect(&FAMILY, &[scope], process, variables)
+    Settings::collect(&SETTING_NAMES, &[scope], process, variables)
 }
 
 fn client_settings(settings: &Settings) -> Result<ClientSettings> {

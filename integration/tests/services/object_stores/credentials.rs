@@ -7,14 +7,14 @@ use std::{collections::BTreeMap, fs, future::ready, process::Command, sync::Arc}
 use chrono::{TimeDelta, Utc};
 use parking_lot::Mutex;
 use serde_json::json;
-use thalweg_graph::Options;
+use thalweg_graph::{FailureKind, Options};
 use thalweg_integration::{
     expect::assert_contains,
     object_stores::{Fault, GCS_TOKEN, Minio, Proxy, Request, Server, Store, azurite, error, gcs, ok},
     wait,
 };
 
-use super::{DEAD_PROXY, open_bucket, outcome, round_trip, sql_command, with};
+use super::{DEAD_PROXY, csv, open_bucket, outcome, round_trip, sql_command, with};
 
 const ROLE: &str = "arn:aws:iam::1:role/etl";
 
@@ -245,6 +245,47 @@ fn a_web_identity_is_exchanged_again_with_the_current_token() {
         &errors,
         &["cannot get the credentials from `AWS_WEB_IDENTITY_TOKEN_FILE`", "InvalidIdentityToken"],
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_outage_of_a_token_service_is_transient_and_a_refusal_is_final() {
+    let (s3, azure) = (&Minio::shared().store, azurite().await);
+    for (status, kind) in [(503, FailureKind::Unreachable), (400, FailureKind::Deterministic)] {
+        let service = Server::start(move |_| ready(error(status, "Any")));
+        let oauth_endpoint = format!("{}/tenant/oauth2/token", service.url);
+        let settings = [
+            ("s3.retry-timeout", "1 s"),
+            ("s3.assumed.role.arn", ROLE),
+            ("s3.assumed.role.sts.endpoint", service.url.as_str()),
+            ("fs.azure.retry-timeout", "1 s"),
+            ("fs.azure.account.auth.type", "OAuth"),
+            ("fs.azure.account.oauth.provider.type", "ClientCredsTokenProvider"),
+            ("fs.azure.account.oauth2.client.endpoint", oauth_endpoint.as_str()),
+            ("fs.azure.account.oauth2.client.id", "app"),
+            ("fs.azure.account.oauth2.client.secret", "app-secret"),
+        ];
+        for store in [s3, azure] {
+            let failed = open_bucket(store, &with(&store.options, &settings)).head("/t").await.unwrap_err();
+            assert_eq!(failed.kind(), kind, "{}", failed.chain());
+        }
+    }
+
+    let service = Server::start(|_| ready(error(503, "Any")));
+    let host = service.url.trim_start_matches("http://");
+    for store in [s3, gcs()] {
+        let settings = [
+            ("s3.retry-timeout", "1 s"),
+            ("s3.aws.credentials.provider", "metadata-service"),
+            ("gs.retry-timeout", "1 s"),
+            ("gs.auth.type", "COMPUTE_ENGINE"),
+        ];
+        let query = csv("t", "n INT", &store.url("outage"), "") + "SELECT * FROM t";
+        let mut command = sql_command(&with(&only_endpoint(store, &store.options), &settings), &query);
+        command.env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &service.url);
+        command.envs([("GCE_METADATA_HOST", host), ("GCE_METADATA_IP", host)]);
+        let expected = format!("cannot reach `{host}` to get the credentials for");
+        assert_contains(&outcome(&mut command).unwrap_err(), &[expected.as_str()]);
+    }
 }
 
 /// MinIO issues real temporary credentials, for at least 15 minutes. So the proxy ends them earlier.

@@ -3,12 +3,13 @@
 use bytes::Bytes;
 use object_store::{GetOptions, GetRange};
 use thalweg_connectors::{Error, storage::objects::bucket::ListRequest};
-use thalweg_integration::object_stores::Store;
+use thalweg_integration::object_stores::{Fault, Proxy, Store};
 
 use super::{for_each_store, open_bucket};
 
 for_each_store!(
     awkward_keys_are_written_read_listed_copied_and_deleted,
+    the_deletion_of_a_directory_marker_spares_the_files_below_it,
     listings_come_in_pages,
     one_of_many_creators_wins,
     another_client_completes_or_aborts_an_upload,
@@ -40,6 +41,18 @@ async fn awkward_keys_are_written_read_listed_copied_and_deleted(store: &Store) 
         assert!(matches!(bucket.get(&path, GetOptions::default()).await, Err(Error::NotFound { .. })));
     }
     assert_eq!(store.keys("keys").await.unwrap(), [""; 0]);
+}
+
+async fn the_deletion_of_a_directory_marker_spares_the_files_below_it(store: &Store) {
+    let proxy = Proxy::start(store, |_| Fault::None);
+    let bucket = open_bucket(store, &proxy.options);
+    for name in NAMES.into_iter().chain(["*~"]) {
+        store.put(&format!("markers/{name}/f"), "x").await.unwrap();
+        bucket.delete(&[format!("/markers/{name}/")]).await.unwrap();
+    }
+    assert_eq!(store.keys("markers").await.unwrap().len(), NAMES.len() + 1);
+    let deletes_marker = proxy.seen().iter().any(|request| request.uri.path().ends_with("/markers/k%3Dv/"));
+    assert_eq!(deletes_marker, !store.root.starts_with("abfs"));
 }
 
 async fn listings_come_in_pages(store: &Store) {

@@ -91,7 +91,7 @@ pub trait Bucket: Debug + Send + Sync {
     /// Copies an object of up to 5 GiB within the store, replacing `to`. Returns when the copy is complete.
     async fn copy(&self, from: &str, to: &str) -> Result<()>;
     /// Deletes 1 to 1000 objects, in as few requests as the store allows. Succeeds for one that does not
-    /// exist.
+    /// exist. A path that ends in a slash names the directory marker of another tool, and nothing below it.
     async fn delete(&self, paths: &[String]) -> Result<()>;
 
     /// Returns the size of an upload's parts. A file of at most this size is written with one request.
