@@ -13,6 +13,7 @@ use datafusion::{
     physical_plan::collect,
 };
 use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::connect::LookupKind;
 
 use crate::{
     error::{Error, Result},
@@ -87,8 +88,7 @@ const CACHED_ROWS: u64 = 100_000;
 const PERIODIC_ONLY: &str = "set `lookup.full-cache.periodic-reload.interval`";
 const FULL_ONLY: &str = "this connector cannot fetch rows by key: set `lookup.cache` to `FULL`";
 
-/// The default value of `lookup.max-retries`.
-const RETRIES: u64 = 3;
+const DEFAULT_MAX_RETRIES: u64 = 3;
 
 /// A lookup table that is loaded completely into the join's cache.
 #[async_trait]
@@ -124,6 +124,14 @@ pub trait KeyedSource: Send + Sync {
     /// `keys` has one array per key column, in the table's type, and no duplicate keys. The result may have
     /// extra rows if the external system's equality is looser than the engine's.
     async fn rows_of(&self, keys: &[ArrayRef]) -> Result<Vec<RecordBatch>>;
+}
+
+/// Returns the kind of lookup that a table's [`KEYED_OPTIONS`] select.
+pub fn by_key_or_whole(table: &TableDescriptor) -> Result<LookupKind> {
+    match KeyedLookup::of(table) {
+        Some(_) => Ok(LookupKind::ByKey),
+        None => FullCache::of(table).map(|_| LookupKind::Whole),
+    }
 }
 
 /// The cache and retry settings for lookups by key.
@@ -170,7 +178,7 @@ impl KeyedLookup {
             expire_after_access: given.value("lookup.partial-cache.expire-after-access"),
             keeps_missing: keeps_missing.unwrap_or(true),
         };
-        let max_retries = given.value("lookup.max-retries").unwrap_or(RETRIES);
+        let max_retries = given.value("lookup.max-retries").unwrap_or(DEFAULT_MAX_RETRIES);
         Some(Self { cache: is_cached.then_some(cache), max_retries })
     }
 }
@@ -209,7 +217,7 @@ impl FullCache {
         Ok(Self {
             reload_interval: interval.filter(|interval| !interval.is_zero()),
             at_fixed_rate: is("lookup.full-cache.periodic-reload.schedule-mode", "FIXED_RATE"),
-            max_retries: given.value("lookup.max-retries").unwrap_or(RETRIES),
+            max_retries: given.value("lookup.max-retries").unwrap_or(DEFAULT_MAX_RETRIES),
         })
     }
 }
@@ -239,7 +247,7 @@ mod tests {
 
     #[test]
     fn legacy_cache_options_equal_the_current_ones() {
-        assert_eq!(keyed(&[]), Some(KeyedLookup { cache: None, max_retries: RETRIES }));
+        assert_eq!(keyed(&[]), Some(KeyedLookup { cache: None, max_retries: DEFAULT_MAX_RETRIES }));
         assert_eq!(keyed(&[("lookup.cache", "full")]), None);
         let new = keyed(&[
             ("lookup.cache", "PARTIAL"),

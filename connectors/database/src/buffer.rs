@@ -132,7 +132,8 @@ impl BufferedWriter {
         target: impl FlushTarget,
     ) -> Box<dyn SinkWriter> {
         let (table, target) = (table.path.to_string(), Box::new(target));
-        let buffer = Buffer { table, columns, key, options, target, held: Held::default(), bytes_written: 0 };
+        let buffer =
+            Buffer { table, columns, key, options, target, pending: Pending::default(), bytes_written: 0 };
         let (commands, receiver) = mpsc::channel(QUEUED_BATCHES_MAX);
         let mut task = JoinSet::new();
         task.spawn(buffer.run(receiver));
@@ -185,7 +186,7 @@ impl SinkWriter for BufferedWriter {
 }
 
 #[derive(Default)]
-struct Held {
+struct Pending {
     batches: Vec<RecordBatch>,
     rows: usize,
     bytes: usize,
@@ -199,14 +200,14 @@ struct Buffer {
     key: Vec<usize>,
     options: FlushOptions,
     target: Box<dyn FlushTarget>,
-    held: Held,
+    pending: Pending,
     bytes_written: u64,
 }
 
 impl Buffer {
     async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> Result<SinkOutcome> {
         loop {
-            let due = self.held.since.zip(self.options.interval).map(|(since, interval)| since + interval);
+            let due = self.pending.since.zip(self.options.interval).map(|(since, interval)| since + interval);
             let command = tokio::select! {
                 command = commands.recv() => command,
                 () = until(due) => {
@@ -232,24 +233,24 @@ impl Buffer {
     }
 
     async fn add(&mut self, batch: RecordBatch) -> Result<()> {
-        let held = &mut self.held;
-        held.rows += batch.num_rows();
-        held.bytes += batch.get_array_memory_size();
-        held.since.get_or_insert_with(Instant::now);
-        held.batches.push(batch);
-        if held.rows >= self.options.max_rows || held.bytes >= self.options.max_bytes {
+        let pending = &mut self.pending;
+        pending.rows += batch.num_rows();
+        pending.bytes += batch.get_array_memory_size();
+        pending.since.get_or_insert_with(Instant::now);
+        pending.batches.push(batch);
+        if pending.rows >= self.options.max_rows || pending.bytes >= self.options.max_bytes {
             self.flush().await?;
         }
         Ok(())
     }
 
     async fn flush(&mut self) -> Result<()> {
-        let held = std::mem::take(&mut self.held);
-        if held.rows == 0 {
+        let pending = std::mem::take(&mut self.pending);
+        if pending.rows == 0 {
             return Ok(());
         }
-        let changes = Changes::of(&held.batches, &self.columns, &self.key)?;
-        drop(held);
+        let changes = Changes::of(&pending.batches, &self.columns, &self.key)?;
+        drop(pending);
         let (mut delay, mut retries_left) = (self.options.retry_delay, self.options.max_retries);
         loop {
             let error = match self.target.write(&changes).await {

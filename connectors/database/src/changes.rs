@@ -28,15 +28,16 @@ impl Changes {
     /// not deadlock. Without a key, every row is inserted.
     pub fn of(batches: &[RecordBatch], schema: &SchemaRef, key: &[usize]) -> Result<Self> {
         let arrow = |error: arrow::error::ArrowError| Error::Rows(error.into());
-        let own: Vec<usize> = (0..schema.fields().len()).collect();
-        let given = batches.first().map_or_else(|| Arc::clone(schema), RecordBatch::schema);
-        let all = concat_batches(&given, batches).map_err(arrow)?;
-        let rows = all.project(&own).map_err(arrow)?;
+        let unweighted: Vec<usize> = (0..schema.fields().len()).collect();
+        let input_schema = batches.first().map_or_else(|| Arc::clone(schema), RecordBatch::schema);
+        let all = concat_batches(&input_schema, batches).map_err(arrow)?;
+        let rows = all.project(&unweighted).map_err(arrow)?;
         let keys = rows.project(key).map_err(arrow)?;
         if key.is_empty() {
             return Ok(Self { upserts: rows, deletes: keys.slice(0, 0) });
         }
-        let weights = is_updating(&given).then(|| all.column(own.len()).as_primitive::<Int64Type>());
+        let weights =
+            is_updating(&input_schema).then(|| all.column(unweighted.len()).as_primitive::<Int64Type>());
         let key_rows = encoded(keys.columns())?;
         let key_rows: Vec<Row<'_>> = key_rows.iter().collect();
         let mut last = if weights.is_some() {

@@ -16,7 +16,10 @@ use datafusion::{
     physical_plan::{ExecutionPlan, stream::RecordBatchStreamAdapter},
 };
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use thalweg_connector_core::{error::Result, source::OpenScan};
+use thalweg_connector_core::{
+    error::Result,
+    source::{OpenScan, SplitPosition, Subtask},
+};
 use thalweg_graph::{SqlError, source::Split, table::TableDescriptor};
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
@@ -90,6 +93,13 @@ where
     Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&request.schema), batches))
 }
 
+/// Returns the restored positions that a subtask reads: round-robin in the order of their names.
+pub fn positions_of(subtask: Subtask, restored: &[SplitPosition]) -> Vec<&SplitPosition> {
+    let mut sorted = Vec::from_iter(restored);
+    sorted.sort_by(|a, b| a.split.cmp(&b.split));
+    sorted.into_iter().skip(subtask.index as usize).step_by(subtask.parallelism as usize).collect()
+}
+
 #[derive(Debug)]
 struct Provider {
     table: TableDescriptor,
@@ -150,14 +160,29 @@ impl TableProvider for Provider {
         let scan = ConnectorScan { taken: plan.filter, ..scan };
         let num_rows = plan.rows.map_or(Precision::Absent, Precision::Inexact);
         let statistics = Statistics { num_rows, ..Statistics::new_unknown(&columns) };
-        let splits = assigned(plan.splits, parallelism);
+        let assign = if is_streaming { assign_by_name } else { assign_by_size };
+        let splits = assign(plan.splits, parallelism);
         Ok(Arc::new(ConnectorSourceExec::new(scan, columns, splits).with_statistics(statistics)))
     }
 }
 
+/// Assigns a stream's splits as [`positions_of`] does. A subtask may restart alone, and must then get the splits
+/// that it had, because the other subtasks go on reading theirs.
+fn assign_by_name(splits: Vec<Split>, parallelism: usize) -> Vec<Vec<Split>> {
+    let mut names: Vec<String> = splits.iter().map(|split| split.display.clone()).collect();
+    names.sort_unstable();
+    let count = parallelism.min(splits.len()).max(1);
+    let mut partitions = vec![Vec::new(); count];
+    for split in splits {
+        let rank = names.partition_point(|name| *name < split.display);
+        partitions[rank % count].push(split);
+    }
+    partitions
+}
+
 /// Gives each split to the partition with the fewest bytes so far. Splits of one size go round-robin. Splits
 /// with hosts are grouped by host.
-fn assigned(splits: Vec<Split>, parallelism: usize) -> Vec<Vec<Split>> {
+fn assign_by_size(splits: Vec<Split>, parallelism: usize) -> Vec<Vec<Split>> {
     if splits.iter().any(|split| !split.hosts.is_empty()) {
         let count = parallelism.min(splits.len());
         return locality::group(splits, count);
@@ -170,4 +195,56 @@ fn assigned(splits: Vec<Split>, parallelism: usize) -> Vec<Vec<Split>> {
         }
     }
     partitions.into_iter().map(|(_, splits)| splits).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::prelude::{SessionConfig, SessionContext};
+    use thalweg_graph::table::TablePath;
+
+    use super::*;
+
+    /// Not in the order of their text.
+    const NAMES: [&str; 5] = ["t[8]", "t[9]", "t[10]", "t[11]", "t[12]"];
+
+    /// Plans a split for each name, on the host `a` or `b`.
+    #[derive(Debug)]
+    struct Regions;
+
+    #[async_trait]
+    impl ScanPlanner for Regions {
+        async fn plan(&self, _request: ScanRequest<'_>) -> Result<ScanPlan> {
+            let splits = NAMES.into_iter().zip(["a", "a", "b", "b", "b"]).map(|(name, host)| Split {
+                display: name.to_owned(),
+                descriptor: Bytes::new(),
+                size_bytes: 1,
+                hosts: vec![host.to_owned()],
+            });
+            Ok(ScanPlan { splits: splits.collect(), ..ScanPlan::default() })
+        }
+    }
+
+    #[tokio::test]
+    async fn a_subtask_that_restarts_alone_gets_the_splits_that_it_had() {
+        let table = TableDescriptor {
+            path: TablePath::of_files("t"),
+            columns: Vec::new(),
+            metadata: Vec::new(),
+            partition_keys: Vec::new(),
+            primary_key: Vec::new(),
+            options: Default::default(),
+        };
+        let provider = provider(&table, Arc::new(arrow::datatypes::Schema::empty()), Regions);
+        let state = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(2)).state();
+        let scan = provider.scan(&state, None, &[], None).await.unwrap();
+        let planned = &scan.downcast_ref::<ConnectorSourceExec>().unwrap().splits;
+        let checkpoint = NAMES.map(|name| SplitPosition { split: name.to_owned(), position: Bytes::new() });
+        for (index, expected) in [(0, &["t[10]", "t[12]", "t[9]"][..]), (1, &["t[11]", "t[8]"][..])] {
+            let mut names = Vec::from_iter(planned[index].iter().map(|split| split.display.as_str()));
+            names.sort_unstable();
+            assert_eq!(names, expected);
+            let restored = positions_of(Subtask { index: index as u32, parallelism: 2 }, &checkpoint);
+            assert_eq!(Vec::from_iter(restored.iter().map(|at| at.split.as_str())), expected);
+        }
+    }
 }

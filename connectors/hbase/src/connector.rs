@@ -8,7 +8,7 @@ use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
     error::Result,
-    lookup::{FullCache, KeyedLookup, KeyedSource},
+    lookup::{KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
     writer::{OpenWriter, SinkWriter},
@@ -72,10 +72,7 @@ impl Connector for HBaseConnector {
     }
 
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
-        match KeyedLookup::of(table) {
-            Some(_) => Ok(Some(LookupKind::ByKey)),
-            None => FullCache::of(table).map(|_| Some(LookupKind::Whole)),
-        }
+        by_key_or_whole(table).map(Some)
     }
 
     fn open_keyed_lookup(

@@ -4,14 +4,14 @@
 //! and not from its plan, so it repeats no row and skips none, even if rows or regions have changed.
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use futures::{TryStreamExt as _, stream::BoxStream};
 use thalweg_connector_core::{
     Environment,
     error::Result,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
-use thalweg_hbase_client::{self as client, KeyRange, cell::Cells};
+use thalweg_database::table::positions_of;
+use thalweg_hbase_client::{KeyRange, cell::ROW_BYTES_MAX};
 
 use crate::{
     key_ranges,
@@ -30,16 +30,14 @@ pub struct RangeReader {
 
 impl RangeReader {
     pub fn new(env: &Environment, request: &OpenReader<'_>) -> Result<Self> {
-        let own: Vec<_> = match request.restored.filter(|restored| !restored.is_empty()) {
-            Some(restored) => {
-                let mut all: Vec<_> = restored.iter().map(|at| (&at.split, &at.position)).collect();
-                all.sort();
-                let (index, parallelism) = (request.subtask.index, request.subtask.parallelism);
-                all.into_iter().skip(index as usize).step_by(parallelism as usize).collect()
-            }
+        let assigned: Vec<_> = match request.restored.filter(|restored| !restored.is_empty()) {
+            Some(restored) => positions_of(request.subtask, restored)
+                .into_iter()
+                .map(|at| (&at.split, &at.position))
+                .collect(),
             None => request.splits.iter().map(|split| (&split.display, &split.descriptor)).collect(),
         };
-        let splits = own.into_iter().map(|(name, ranges)| Ok((name.clone(), scan::decoded(ranges)?)));
+        let splits = assigned.into_iter().map(|(name, ranges)| Ok((name.clone(), scan::decoded(ranges)?)));
         Ok(Self {
             scan: Scan::new(env, request.scan, request.schema.clone(), request.batch_rows)?,
             splits: splits.collect::<Result<_>>()?,
@@ -60,52 +58,51 @@ impl SourceReader for RangeReader {
             return Ok(Some(event));
         }
         let split = self.current as u32;
-        let Some((_, left)) = self.splits.get_mut(self.current) else { return Ok(None) };
-        let pages = self.pages.get_or_insert_with(|| self.scan.pages(left));
-        if let Some(Page { batch, blocks }) = pages.try_next().await? {
-            *left = left_after(left, &blocks).map_err(|error| self.scan.table.failed("read", &error))?;
+        let Some((_, unread)) = self.splits.get_mut(self.current) else { return Ok(None) };
+        let pages = self.pages.get_or_insert_with(|| self.scan.pages(unread));
+        if let Some(Page { batch, last_row }) = pages.try_next().await? {
+            *unread = ranges_after(unread, &last_row);
             return Ok(Some(SourceEvent::Rows { split, batch }));
         }
-        (*left, self.pages) = (Vec::new(), None);
+        (*unread, self.pages) = (Vec::new(), None);
         self.current += 1;
         Ok(Some(SourceEvent::End { split }))
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {
-        let position = |(name, left): &(String, Vec<KeyRange>)| SplitPosition {
+        let position = |(name, unread): &(String, Vec<KeyRange>)| SplitPosition {
             split: name.clone(),
-            position: scan::encoded(left.clone()),
+            position: scan::encoded(unread.clone()),
         };
         Ok(self.splits.iter().map(position).collect())
     }
 }
 
-/// Returns the parts of `ranges` after the last row of `blocks`.
-fn left_after(ranges: &[KeyRange], blocks: &[Bytes]) -> Result<Vec<KeyRange>, client::Error> {
-    let last = blocks.iter().flat_map(|block| Cells(block)).try_fold(None, |_, cell| cell.map(Some))?;
-    let start = last.map(|cell| key_ranges::after(cell.row)).unwrap_or_default();
-    Ok(key_ranges::within(ranges, &KeyRange::new(&start, &[])))
+fn ranges_after(ranges: &[KeyRange], row: &[u8]) -> Vec<KeyRange> {
+    let mut next = key_ranges::after(row);
+    // HBase refuses a start that is longer than a key can be.
+    if next.len() > ROW_BYTES_MAX {
+        let Some(last) = row.iter().rposition(|byte| *byte < u8::MAX) else { return Vec::new() };
+        next.truncate(last + 1);
+        next[last] += 1;
+    }
+    key_ranges::within(ranges, &KeyRange::new(&next, &[]))
 }
 
 #[cfg(test)]
 mod tests {
-    use thalweg_hbase_client::cell::{Cell, Kind};
-
     use super::*;
 
     #[test]
     fn a_position_has_the_keys_after_the_last_row() {
         let position = |ranges: &[KeyRange], row: &[u8]| {
-            let mut block = Vec::new();
-            for row in [b"a", row] {
-                Cell { row, family: b"f", qualifier: b"q", value: b"" }.write(Kind::Put, &mut block);
-            }
-            let left = left_after(ranges, &[block.into(), Bytes::new()]).unwrap();
-            scan::decoded(&scan::encoded(left)).unwrap()
+            scan::decoded(&scan::encoded(ranges_after(ranges, row))).unwrap()
         };
         let ranges = [KeyRange::new(b"", b"c"), KeyRange::new(b"x", b"x\0")];
         assert_eq!(position(&ranges, b"b"), [KeyRange::new(b"b\0", b"c"), ranges[1].clone()]);
         assert!(position(&ranges, b"x").is_empty());
+        let longest = [&b"a"[..], &[u8::MAX; ROW_BYTES_MAX - 1]].concat();
+        assert_eq!(position(&ranges, &longest)[0], KeyRange::new(b"b", b"c"));
         assert_eq!(scan::decoded(&scan::encoded(vec![KeyRange::default()])).unwrap(), [KeyRange::default()]);
     }
 }

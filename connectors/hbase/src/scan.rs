@@ -84,7 +84,7 @@ pub fn open(env: &Environment, request: &OpenScan<'_>) -> Result<SendableRecordB
 
 /// What the splits of one scan have in common.
 pub struct Scan {
-    pub table: Table,
+    table: Table,
     shape: Shape,
     schema: SchemaRef,
     read_fields: Vec<Option<Vec<String>>>,
@@ -92,10 +92,10 @@ pub struct Scan {
     batch_rows: usize,
 }
 
-/// The rows of one response, and the cell blocks that they were decoded from.
+/// The rows of one response, and the key of the last row.
 pub struct Page {
     pub batch: RecordBatch,
-    pub blocks: Vec<Bytes>,
+    pub last_row: Bytes,
 }
 
 impl Scan {
@@ -136,6 +136,6 @@ impl SplitReader {
         let Some(blocks) = blocks else { return Ok(None) };
         let batch = self.decoder.decode(&blocks)?;
         self.rows_left = self.rows_left.saturating_sub(batch.num_rows());
-        Ok(Some((Page { batch, blocks }, self)))
+        Ok(Some((Page { batch, last_row: self.scanner.last_row().clone() }, self)))
     }
 }

@@ -13,6 +13,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
+use thalweg_database::table::positions_of;
 
 use crate::{
     collection::Collection,
@@ -37,11 +38,7 @@ impl RangeReader {
     pub fn new(collection: Collection, query: Query, request: &OpenReader<'_>) -> Result<Self> {
         let splits = match request.restored.filter(|restored| !restored.is_empty()) {
             Some(restored) => {
-                let mut all: Vec<&SplitPosition> = restored.iter().collect();
-                all.sort_by_key(|at| &at.split);
-                let (index, parallelism) =
-                    (request.subtask.index as usize, request.subtask.parallelism as usize);
-                let own = all.into_iter().skip(index).step_by(parallelism);
+                let own = positions_of(request.subtask, restored).into_iter();
                 own.map(|at| Ok((at.split.clone(), restored_range(at)?))).collect::<Result<_>>()?
             }
             None => (request.splits.iter())

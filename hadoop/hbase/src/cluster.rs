@@ -71,7 +71,7 @@ impl Cluster {
     ) -> Result<(R, Bytes)> {
         let limit = self.settings.call_timeout;
         let mut connection = self.connection(server).await?;
-        let outcome = within(limit, server, connection.call(method, request, cells, limit)).await;
+        let outcome = with_timeout(limit, server, connection.call(method, request, cells, limit)).await;
         match &outcome {
             Ok(_) => {
                 self.has_answered.store(true, Ordering::Relaxed);
@@ -88,12 +88,12 @@ impl Cluster {
             return Ok(connection);
         }
         let cluster_id = self.registry().await?.cluster_id;
-        within(self.settings.connect_timeout, server, Connection::open(server, &cluster_id, &self.settings))
-            .await
+        let opening = Connection::open(server, &cluster_id, &self.settings);
+        with_timeout(self.settings.connect_timeout, server, opening).await
     }
 }
 
-async fn within<T>(limit: Duration, server: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
+async fn with_timeout<T>(limit: Duration, server: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(limit, work).await.unwrap_or_else(|_| {
         Err(Error::Unreachable { server: server.to_owned(), reason: format!("no answer within {limit:?}") })
     })

@@ -1,4 +1,4 @@
-//! The ways in which a call to HBase fails, and which of them a retry can mend.
+//! The ways in which a call to HBase fails, and which failures are transient.
 
 use std::{fmt, io};
 
@@ -35,6 +35,12 @@ pub enum Error {
          `hbase.rpc.tls.keystore.location` and that the server has TLS"
     )]
     Tls { server: String, reason: String },
+    /// A container may start before its application's leader has obtained the token.
+    #[error(
+        "there is no valid delegation token for this HBase cluster and no Kerberos login; on YARN, submit \
+         with a keytab, and with HBASE_CONF_DIR set to the folder of the cluster's `hbase-site.xml`"
+    )]
+    NoToken,
     #[error("cannot authenticate with HBase: {0}")]
     Authentication(String),
     #[error("HBase sent an invalid response: {0}; check that the cluster runs HBase 2")]
@@ -49,7 +55,11 @@ impl Error {
     /// Returns whether the same call may succeed later.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
-            Self::ZooKeeper(_) | Self::Unassigned(_) | Self::Unreachable { .. } | Self::Closed { .. } => true,
+            Self::ZooKeeper(_)
+            | Self::Unassigned(_)
+            | Self::Unreachable { .. }
+            | Self::Closed { .. }
+            | Self::NoToken => true,
             Self::Remote(exception) => exception.is_transient(),
             _ => false,
         }
@@ -92,7 +102,7 @@ const TRANSIENT: [&str; 5] = [
     "ThrottlingException",
 ];
 
-/// Exceptions that no retry mends, each with advice. The result of a batch names only the class.
+/// Exceptions that are never retried, each with advice. The result of a batch names only the class.
 const FINAL: [(&str, &str); 13] = [
     ("NoSuchColumnFamilyException", "each ROW column must have the name of a column family"),
     ("AccessDeniedException", "ask HBase's administrator for the permission"),
@@ -154,11 +164,7 @@ impl From<conf::Error> for Error {
 impl From<kerberos::Error> for Error {
     fn from(error: kerberos::Error) -> Self {
         match error {
-            kerberos::Error::NoLogin => Self::Authentication(
-                "there is no delegation token for this cluster and no Kerberos login; on YARN, submit with \
-                 HBASE_CONF_DIR set to the folder of the cluster's `hbase-site.xml`"
-                    .to_owned(),
-            ),
+            kerberos::Error::NoLogin => Self::NoToken,
             other => Self::Authentication(other.to_string()),
         }
     }
@@ -198,6 +204,12 @@ mod tests {
         assert!(thrown("NotServingRegionException", "", false).is_transient());
         assert!(!thrown("CorruptHFileException", "", true).is_transient());
         assert!(!thrown("security.AccessDeniedException", "", false).is_transient());
+    }
+
+    #[test]
+    fn a_missing_token_is_retried_and_an_expired_ticket_is_not() {
+        assert!(Error::from(kerberos::Error::NoLogin).is_transient());
+        assert!(!Error::from(kerberos::Error::Expired).is_transient());
     }
 
     #[test]

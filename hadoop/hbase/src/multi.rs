@@ -61,12 +61,13 @@ struct Batch<'a> {
 }
 
 impl Table {
-    /// Applies the actions, each of them atomically and at least once. Sorted keys make smaller requests.
+    /// Applies the actions, each atomically and at least once. The actions must be sorted by key.
     pub async fn mutate(&self, actions: &[Action<'_>]) -> Result<()> {
         Batch::run(self, actions, None).await.map(drop)
     }
 
-    /// Returns cell blocks with the rows that exist, in no order. Each block has whole rows.
+    /// Returns cell blocks with the rows that exist, in no order. Each block has whole rows. The keys must be
+    /// sorted.
     pub async fn get(&self, selection: &Selection, keys: &[&[u8]]) -> Result<Vec<Bytes>> {
         let get =
             Get { row: Vec::new(), column: selection.columns.clone(), filter: selection.filter.clone() };
@@ -78,6 +79,7 @@ impl Table {
 
 impl<'a> Batch<'a> {
     async fn run(table: &'a Table, actions: &'a [Action<'a>], get: Option<Vec<u8>>) -> Result<Vec<Bytes>> {
+        assert!(actions.is_sorted_by_key(|action| action.key), "the actions are sorted by key");
         let is_done = vec![false; actions.len()];
         let mut batch = Self { table, actions, get, is_done, blocks: Vec::new(), failure: None };
         let (mut waiting, mut retry) = (Vec::from_iter(0..actions.len()), Retry::default());
@@ -86,7 +88,7 @@ impl<'a> Batch<'a> {
             let responses =
                 join_all(requests.iter().map(|(server, request)| batch.send(server, request))).await;
             for (request, response) in requests.values().zip(responses) {
-                batch.take_response(request, response)?;
+                batch.handle_response(request, response)?;
             }
             let count = waiting.len();
             waiting.retain(|index| !batch.is_done[*index]);
@@ -95,7 +97,7 @@ impl<'a> Batch<'a> {
             }
             match batch.failure.take() {
                 Some(error) if !error.is("MultiActionResultTooLarge") || waiting.len() == count => {
-                    batch.resize(&error, requests.values());
+                    batch.shrink_requests(&error, requests.values());
                     retry.after(error, &table.cluster).await?;
                 }
                 None if waiting.len() == count => {
@@ -118,10 +120,9 @@ impl<'a> Batch<'a> {
         while let Some(first) = rest.first() {
             let region = match self.table.locate(self.actions[*first].key).await {
                 Ok(region) => region,
-                Err(error) => return self.fail(error).map(|()| requests),
+                Err(error) => return self.record_failure(error).map(|()| requests),
             };
-            let count =
-                rest.iter().take_while(|index| region.keys.contains(self.actions[**index].key)).count();
+            let count = rest.partition_point(|index| region.keys.ends_after(self.actions[*index].key));
             let request = requests.entry(region.server.clone()).or_default();
             let mut taken = Vec::new();
             for &index in &rest[..count] {
@@ -167,12 +168,12 @@ impl<'a> Batch<'a> {
         action
     }
 
-    fn take_response(&mut self, request: &Request, response: Result<(MultiResponse, Bytes)>) -> Result<()> {
+    fn handle_response(&mut self, request: &Request, response: Result<(MultiResponse, Bytes)>) -> Result<()> {
         let (response, cells) = match response {
             Ok(response) => response,
             Err(error) => {
                 request.regions.iter().for_each(|(region, _)| self.table.forget(region, &error));
-                return self.fail(error);
+                return self.record_failure(error);
             }
         };
         self.blocks.extend(Some(cells).filter(|cells| !cells.is_empty()));
@@ -185,22 +186,22 @@ impl<'a> Batch<'a> {
             let mut failed =
                 outcomes.iter().filter_map(|outcome| Some((outcome.index, outcome.exception.as_ref()?)));
             let error = match (&result.exception, failed.next()) {
-                (Some(thrown), _) => remote(thrown, None),
+                (Some(thrown), _) => remote_error(thrown, None),
                 // One bad row can fail all rows of its region, and then the server does not say which it is.
                 (None, Some((index, thrown))) => {
-                    let is_to_blame = outcomes.len() == 1 || 1 + failed.count() < outcomes.len();
-                    remote(thrown, self.actions.get(index as usize).filter(|_| is_to_blame))
+                    let is_row_known = outcomes.len() == 1 || 1 + failed.count() < outcomes.len();
+                    remote_error(thrown, self.actions.get(index as usize).filter(|_| is_row_known))
                 }
                 (None, None) => continue,
             };
             self.table.forget(region, &error);
-            self.fail(error)?;
+            self.record_failure(error)?;
         }
         Ok(())
     }
 
     /// Returns a final error, and notes any other for the end of the round.
-    fn fail(&mut self, error: Error) -> Result<()> {
+    fn record_failure(&mut self, error: Error) -> Result<()> {
         if !error.is_transient() {
             return Err(error);
         }
@@ -209,7 +210,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Halves requests that a quota has throttled, because one that exceeds the whole quota never passes.
-    fn resize<'r>(&self, error: &Error, requests: impl Iterator<Item = &'r Request>) {
+    fn shrink_requests<'r>(&self, error: &Error, requests: impl Iterator<Item = &'r Request>) {
         if let Some(largest) = requests.map(|request| request.actions).max().filter(|_| error.is_throttled())
         {
             self.table.actions_max.store(largest.div_ceil(2), Ordering::Relaxed);
@@ -217,7 +218,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-fn remote(thrown: &NameBytesPair, action: Option<&Action<'_>>) -> Error {
+fn remote_error(thrown: &NameBytesPair, action: Option<&Action<'_>>) -> Error {
     let mut exception = Exception::new(&thrown.name, &thrown.value, false);
     exception.row = action.map(|action| action.key.to_vec());
     Error::Remote(exception)

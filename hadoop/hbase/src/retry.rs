@@ -10,9 +10,9 @@ use crate::{
 };
 
 /// How long a failure is retried that is more likely a wrong setting than an outage.
-const FIRST_CONTACT: Duration = Duration::from_secs(10);
+const FIRST_CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// A region that moves or splits is back sooner, and is not worth a warning.
-const QUIET: Duration = Duration::from_secs(3);
+const WARN_AFTER: Duration = Duration::from_secs(3);
 /// The longest wait, as a multiple of `hbase.client.pause`.
 const PAUSES_MAX: u32 = 20;
 
@@ -32,7 +32,7 @@ impl Retry {
         let settings = &cluster.settings;
         let limit = match &error {
             Error::ZooKeeper(_) | Error::Closed { .. } if !cluster.has_answered() => {
-                settings.retry_for.min(FIRST_CONTACT)
+                settings.retry_for.min(FIRST_CONNECTION_TIMEOUT)
             }
             _ if error.is_throttled() => settings.operation_timeout,
             _ => settings.retry_for,
@@ -42,7 +42,7 @@ impl Retry {
             return Err(Error::GaveUp { seconds: elapsed.as_secs(), last: Box::new(error) });
         }
         tracing::debug!(%error, "a call to HBase has failed: trying again");
-        if elapsed >= QUIET {
+        if elapsed >= WARN_AFTER {
             (cluster.on_outage)(format!("HBase at `{}`", settings.quorum.join(",")), &error, limit - elapsed);
         }
         self.pauses = (self.pauses * 2).clamp(1, PAUSES_MAX);

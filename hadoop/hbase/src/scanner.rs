@@ -1,6 +1,6 @@
 //! Reads ranges of keys from region to region, and returns whole rows.
 //!
-//! After any failure that a retry can mend, a new scanner starts after the last row that was returned. That
+//! After a transient failure, a new scanner starts after the last row that was returned. That
 //! covers a region that has moved or split, a server that has died, and a lease that has expired.
 
 use std::{mem, sync::Arc};
@@ -27,6 +27,7 @@ pub struct Scanner {
     page_rows: u32,
     open: Option<(Arc<Region>, RegionScanner)>,
     assembler: RowAssembler,
+    last_row: Bytes,
 }
 
 impl Scanner {
@@ -42,7 +43,19 @@ impl Scanner {
             ..Scan::default()
         });
         let page_rows = page_rows.clamp(1, settings.scan_rows as usize) as u32;
-        Self { table, rest, page_rows, open: None, assembler: RowAssembler::default() }
+        Self {
+            table,
+            rest,
+            page_rows,
+            open: None,
+            assembler: RowAssembler::default(),
+            last_row: Bytes::new(),
+        }
+    }
+
+    /// Returns the key of the last row that [`next`](Self::next) has returned. It is empty before the first.
+    pub fn last_row(&self) -> &Bytes {
+        &self.last_row
     }
 
     /// Returns the next rows in order, as cell blocks. A row may continue from one of the blocks into the next.
@@ -87,15 +100,17 @@ impl Scanner {
         };
         let page = scanner.next().await?;
         let (blocks, last_row) = self.assembler.add(&page)?;
+        if let Some(row) = last_row {
+            (rest.start_row, rest.include_start_row) = (row.clone(), Some(false));
+            self.last_row = row;
+        }
         if page.is_last {
             (rest.start_row, rest.include_start_row) = (region.keys.end.clone(), None);
-            let is_left = rest.stop_row.is_empty() || rest.start_row < rest.stop_row;
-            if rest.start_row.is_empty() || !is_left {
+            let is_before_stop = rest.stop_row.is_empty() || rest.start_row < rest.stop_row;
+            if rest.start_row.is_empty() || !is_before_stop {
                 self.rest = None;
             }
             self.open = None;
-        } else if let Some(row) = last_row {
-            (rest.start_row, rest.include_start_row) = (row, Some(false));
         }
         Ok(blocks)
     }
@@ -111,9 +126,9 @@ struct RowAssembler {
 impl RowAssembler {
     /// Returns the blocks of the rows that are now complete, and the key of the last of these rows.
     fn add(&mut self, page: &Page) -> Result<(Vec<Bytes>, Option<Bytes>)> {
-        let held_row = self.partial_row.take();
+        let partial_row = self.partial_row.take();
         // The last row so far, where its cells start in this page, and the row before it.
-        let (mut last, mut start, mut previous) = (held_row.as_deref(), 0, None);
+        let (mut last, mut start, mut previous) = (partial_row.as_deref(), 0, None);
         let (mut cells, mut offset) = (Cells(&page.cells), 0);
         while let Some(cell) = cells.next().transpose()? {
             if last != Some(cell.row) {

@@ -1,12 +1,15 @@
 //! Tests that jobs lose no row while regions move, processes die or a quota throttles them.
 
-use thalweg::Client;
+use thalweg::{Client, Execution};
+use thalweg_graph::JobId;
 use thalweg_integration::{
     binary::binary,
     hbase::HBase,
     processes::{Cluster, ClusterConfig},
-    wait::{until, until_some},
+    wait::{TIMEOUT, until, until_some},
 };
+use thalweg_sql::Session;
+use tokio::time::timeout;
 
 use super::{STREAMING, numbers, rows, session, table};
 
@@ -75,6 +78,49 @@ async fn a_stream_loses_no_row_when_its_worker_is_killed() {
     }
 }
 
+/// The sums are in the job's state, so a row that is read twice doubles its value in the target.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_scan_reads_each_row_once_after_a_merge_a_move_and_a_split() {
+    let hbase = HBase::shared().await;
+    hbase.run(r"create restored_source f \x00\x00\x01\xF4").await.unwrap();
+    hbase.run("create restored_target f").await.unwrap();
+    let tables =
+        table(&hbase, "restored_source", COLUMNS, "") + &table(&hbase, "restored_target", COLUMNS, "");
+    let fill = "INSERT INTO restored_source SELECT n, ROW(2 * n) FROM numbers";
+    let mut batch = session(&format!("{tables} {} {fill}", numbers(1_000, ""))).await;
+
+    let cluster = Cluster::start(ClusterConfig::new(binary(), 1, 2)).await.unwrap();
+    let mut stream = Client::remote(&cluster.address, cluster.client_options()).await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let script = format!(
+        "{STREAMING} {NO_RESTARTS} SET 'parallelism.default' = '2';
+         SET 'table.exec.source.rows-per-second' = '10'; SET 'execution.checkpointing.interval' = '200 ms';
+         SET 'execution.checkpointing.dir' = 'file://{0}/checkpoints';
+         SET 'execution.checkpointing.savepoint-dir' = 'file://{0}/savepoints'; {tables}",
+        folder.path().display()
+    );
+    rows(&mut stream, &script).await;
+    let insert = "INSERT INTO restored_target SELECT k, ROW(total)
+        FROM (SELECT k, CAST(SUM(f.v) AS INT) AS total FROM restored_source GROUP BY k) AS sums";
+    for commands in [
+        ["merge restored_source", "move restored_source 1"],
+        ["move restored_source 2", r"split restored_source \x00\x00\x02\xEE"],
+    ] {
+        let job = submit(&mut stream, insert).await;
+        wait_for_progress(&hbase, "restored_target").await;
+        let savepoint = rows(&mut stream, &format!("STOP JOB '{job}' WITH SAVEPOINT")).await;
+        rows(&mut stream, &format!("SET 'execution.state-recovery.path' = '{savepoint}'")).await;
+        for command in commands {
+            hbase.run(command).await.unwrap();
+        }
+    }
+    rows(&mut stream, "SET 'table.exec.source.rows-per-second' = '0'").await;
+    let job = submit(&mut stream, insert).await;
+    let ended = timeout(TIMEOUT, stream.wait(job)).await;
+    assert!(matches!(ended, Ok(Ok(()))), "{ended:?}\n{}", cluster.logs());
+    assert_eq!(rows(&mut batch, "SELECT COUNT(*) FROM restored_target WHERE f.v = 2 * k").await, "1000");
+}
+
 /// One flush has more rows than the quota allows at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_quota_only_slows_a_job_down() {
@@ -130,6 +176,13 @@ async fn run_during(hbase: &HBase, [source, target]: [&str; 2], disturb: impl Fu
         ended = stream.sql(&insert) => panic!("the stream has ended: {:?}", ended.err()),
         () = scan => {}
         () = watch => {}
+    }
+}
+
+async fn submit(client: &mut Client, insert: &str) -> JobId {
+    match client.execute(&Session::parse(insert).unwrap()[0]).await.unwrap() {
+        Execution::Job { job, .. } => job,
+        _ => panic!("`{insert}` started no job"),
     }
 }
 
