@@ -307,6 +307,14 @@ pub async fn updates_and_deletions_are_applied_or_refused(subject: &dyn Subject)
     session.run(&insert).await;
     assert_eq!(session.stored().await, [0, 6, 7, 8, 9].map(|id| (id, Some("3000".to_owned()))));
 
+    // Each update moves its row to another subtask of the join, and its retraction may arrive last.
+    let moving = "(SELECT MOD(i, 100) + 100 AS k, COUNT(*) AS c FROM numbers GROUP BY MOD(i, 100)) AS g
+        JOIN (SELECT i FROM numbers WHERE i <= 300) AS d ON g.c = d.i";
+    let moving = rows_of("k", "FLOOR(RAND() * 1000)", "CAST(c AS STRING)", moving);
+    session.run(&format!("INSERT INTO t {}", session.rows_for_table(&moving))).await;
+    let kept = (100..200).filter(|id| !(101..=105).contains(id)).map(|id| (id, Some("300".to_owned())));
+    assert_eq!(session.stored().await[5..], Vec::from_iter(kept));
+
     session.run(BATCH).await;
     session.insert(&rows_of("6", "1", "CAST(NULL AS STRING)", "(VALUES (1))")).await;
     assert_eq!(session.run("SELECT n, txt FROM v WHERE id = 6").await, "1,NULL");

@@ -8,7 +8,7 @@ use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
     error::Result,
-    lookup::{FullCache, KEYED_OPTIONS, KeyedLookup, KeyedSource},
+    lookup::{KEYED_OPTIONS, KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
     source::OpenScan,
     writer::{CommitOutcome, OpenWriter, SinkWriter},
@@ -86,10 +86,7 @@ impl Connector for JdbcConnector {
     }
 
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
-        match KeyedLookup::of(table) {
-            Some(_) => Ok(Some(LookupKind::ByKey)),
-            None => FullCache::of(table).map(|_| Some(LookupKind::Whole)),
-        }
+        by_key_or_whole(table).map(Some)
     }
 
     fn open_keyed_lookup(
@@ -108,6 +105,10 @@ impl Connector for JdbcConnector {
 
     fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
+    }
+
+    fn refuses_overflow(&self) -> bool {
+        true
     }
 
     fn stages_output(&self, table: &TableDescriptor) -> bool {

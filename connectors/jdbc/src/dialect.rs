@@ -122,6 +122,12 @@ pub trait Dialect: Send + Sync {
     /// case. The prefix has only lower-case letters, digits and `_`, which `LIKE` would take for a wildcard.
     fn find_staging(&self, prefix: &str) -> String;
 
+    /// Returns the query for the publications that would send a staging table's rows to subscribers, which do
+    /// not get the DDL that creates it.
+    fn find_publications(&self, _table: &str) -> Option<String> {
+        None
+    }
+
     /// Returns the statement that upserts `rows`, which have the target's columns and distinct keys.
     fn upsert_staged(&self, target: &Target, rows: &str) -> String;
 

@@ -53,12 +53,14 @@ pub const OPTIONS: &[OptionSpec] = &[
         ValueType::OneOf(&["none", "at-least-once", "exactly-once"]),
         "How often a row may be written",
     ),
+    option(MAY_PUBLISH_STAGING, ValueType::Bool, "Whether a publication may include the staging tables"),
     option("sink.buffer-flush.max-rows", ValueType::Number, "Buffered rows that trigger a flush"),
     option("sink.buffer-flush.interval", ValueType::Duration, "The longest time in the buffer"),
     option("sink.max-retries", ValueType::Number, "Retries after a connection failure or a conflict"),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
 ];
 
+pub const MAY_PUBLISH_STAGING: &str = "sink.staging.allow-publication";
 const COLUMN: &str = "scan.partition.column";
 const COUNT: &str = "scan.partition.num";
 const LOWER: &str = "scan.partition.lower-bound";
@@ -84,6 +86,7 @@ pub struct JdbcOptions {
     /// The most rows in a batch of a scan.
     pub fetch_rows: usize,
     pub flush: FlushOptions,
+    pub may_publish_staging: bool,
 }
 
 /// The `scan.partition.*` options: ranges of a column that are read in parallel.
@@ -118,6 +121,7 @@ impl JdbcOptions {
                 max_retries: given.value("sink.max-retries").unwrap_or(default.max_retries),
                 ..default
             },
+            may_publish_staging: given.is_set(MAY_PUBLISH_STAGING),
         })
     }
 

@@ -52,9 +52,9 @@ impl ScanPlanner for JdbcPlanner {
         let filter = filter::condition(request.filter, request.schema, &relation, request.is_streaming);
         let splits = match &options.partitions {
             Some(partitions) if partitions.count > 1 || partitions.bounds.is_some() => {
-                let column = split_column(&relation, request.schema, partitions)?;
+                let (column, is_integer) = split_column(&relation, request.schema, partitions)?;
                 match partitions.bounds {
-                    Some(bounds) => within(&options.table, &column, bounds, partitions.count),
+                    Some(bounds) => within(&options.table, &column, is_integer, bounds, partitions.count),
                     // A restored job would find other ends, and apply its positions to other rows.
                     None if request.is_streaming => vec![split(options.table.clone(), String::new())],
                     None => {
@@ -70,8 +70,8 @@ impl ScanPlanner for JdbcPlanner {
     }
 }
 
-/// Returns the quoted name of the column whose ranges are the splits.
-fn split_column(relation: &Relation, schema: &Schema, partitions: &Partitions) -> Result<String> {
+/// Returns the quoted name of the column whose ranges are the splits, and whether it holds only integers.
+fn split_column(relation: &Relation, schema: &Schema, partitions: &Partitions) -> Result<(String, bool)> {
     let Some(name) = partitions.column.as_ref().or(relation.table.primary_key.first()) else {
         return Err(Error::InvalidOption(format!(
             "{} has no primary key to split by: set `scan.partition.column`",
@@ -86,7 +86,9 @@ fn split_column(relation: &Relation, schema: &Schema, partitions: &Partitions) -
             relation.described()
         )));
     }
-    Ok(relation.dialect.quote(&column.name))
+    let is_integer =
+        |inferred: &DataType| inferred.is_integer() || matches!(inferred, DataType::Decimal128(_, 0));
+    Ok((relation.dialect.quote(&column.name), column.inferred.as_ref().is_some_and(is_integer)))
 }
 
 /// Returns about the least and the greatest value of a column.
@@ -105,14 +107,19 @@ async fn ends(
     Ok(end(0).zip(end(1)).filter(|(least, greatest)| least <= greatest).unwrap_or_default())
 }
 
-/// Splits the rows within `bounds`. Checkpoints know a split by its name, so the names must not change.
-fn within(table: &str, column: &str, bounds: (i64, i64), count: u64) -> Vec<Split> {
-    let of_range = |(first, last): (i64, i64)| {
-        // A decimal may lie between `last` and the next range.
-        let end = if last == bounds.1 { format!("<= {last}") } else { format!("< {}", last + 1) };
-        split(format!("{table}[{first}..{last}]"), format!("{column} >= {first} AND {column} {end}"))
+/// Splits the rows within `bounds`. Checkpoints count the rows of a split under its name, so neither a name nor
+/// its condition may change. The fractions between two ranges are therefore a split of their own.
+fn within(table: &str, column: &str, is_integer: bool, bounds: (i64, i64), count: u64) -> Vec<Split> {
+    let ranges = ranges(bounds, count);
+    let of_range = |(first, last): &(i64, i64)| {
+        split(format!("{table}[{first}..{last}]"), format!("{column} BETWEEN {first} AND {last}"))
     };
-    ranges(bounds, count).into_iter().map(of_range).collect()
+    let before = |(first, _): &(i64, i64)| {
+        let last = first - 1;
+        split(format!("{table}({last}..{first})"), format!("{column} > {last} AND {column} < {first}"))
+    };
+    let gaps = ranges.iter().skip(1).filter(|_| !is_integer).map(before);
+    ranges.iter().map(of_range).chain(gaps).collect()
 }
 
 /// Splits all rows, also those with NULL and those that lie beyond `ends` by the time that they are read.
@@ -162,8 +169,12 @@ mod tests {
 
     #[test]
     fn splits_leave_no_gaps_and_keep_their_names() {
-        let bounded = shown(&within("t", "n", (1, 10), 2));
-        assert_eq!(bounded, ["t[1..5]: n >= 1 AND n < 6", "t[6..10]: n >= 6 AND n <= 10"]);
+        let bounded = shown(&within("t", "n", false, (1, 10), 2));
+        assert_eq!(
+            bounded,
+            ["t[1..5]: n BETWEEN 1 AND 5", "t[6..10]: n BETWEEN 6 AND 10", "t(5..6): n > 5 AND n < 6"]
+        );
+        assert_eq!(within("t", "n", true, (1, 10), 2).len(), 2);
         let all = shown(&covering("t", "n", (1, 9), 3));
         assert_eq!(
             all,

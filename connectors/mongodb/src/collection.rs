@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    error::{BadValue, Failure, Outlook, UNAUTHORIZED},
+    error::{BadValue, Failure, FailureClass, UNAUTHORIZED},
     options::MongoDbOptions,
     text::shown,
 };
@@ -65,7 +65,7 @@ impl Collection {
     where
         F: Future<Output = mongodb::error::Result<T>>,
     {
-        self.retrying(&[Outlook::NoServer, Outlook::Interrupted], send).await
+        self.retrying(&[FailureClass::NoServer, FailureClass::Interrupted], send).await
     }
 
     /// Waits for a server, and sends it a request once.
@@ -73,10 +73,14 @@ impl Collection {
     where
         F: Future<Output = mongodb::error::Result<T>>,
     {
-        self.retrying(&[Outlook::NoServer], send).await
+        self.retrying(&[FailureClass::NoServer], send).await
     }
 
-    async fn retrying<T, F>(&self, retried: &[Outlook], send: impl Fn(Database) -> F) -> Result<T, Failure>
+    async fn retrying<T, F>(
+        &self,
+        retried: &[FailureClass],
+        send: impl Fn(Database) -> F,
+    ) -> Result<T, Failure>
     where
         F: Future<Output = mongodb::error::Result<T>>,
     {
@@ -88,11 +92,11 @@ impl Collection {
                 Err(failure) => Err(failure),
             };
             let failure = match outcome {
-                Err(failure) if retried.contains(&failure.outlook) => failure,
+                Err(failure) if retried.contains(&failure.class) => failure,
                 outcome => return outcome,
             };
             // The time that a server has worked on the request is no part of an outage.
-            let since = if failure.outlook == Outlook::NoServer { started } else { Instant::now() };
+            let since = if failure.class == FailureClass::NoServer { started } else { Instant::now() };
             let left =
                 self.options.retry_timeout.saturating_sub(first_failure.get_or_insert(since).elapsed());
             if left.is_zero() {
@@ -109,7 +113,8 @@ impl Collection {
         request: impl Future<Output = mongodb::error::Result<T>>,
     ) -> Result<T, Failure> {
         let Some(limit) = self.options.uri.request_timeout else { return Ok(request.await?) };
-        let late = |_| Failure::new(Outlook::Interrupted, "no answer within `socketTimeoutMS` of the `uri`");
+        let late =
+            |_| Failure::new(FailureClass::Interrupted, "no answer within `socketTimeoutMS` of the `uri`");
         Ok(timeout(limit, request).await.map_err(late)??)
     }
 
@@ -121,7 +126,7 @@ impl Collection {
             options.app_name.get_or_insert_with(|| "thalweg".to_owned());
             // Only a file of the URI can cause an I/O error here.
             let client = Client::with_options(options).map_err(|error| {
-                Failure::new(Outlook::Refused, format!("the `uri` cannot be used: {}", error.kind))
+                Failure::new(FailureClass::Refused, format!("the `uri` cannot be used: {}", error.kind))
             })?;
             Ok(client.database(&self.options.database))
         };
@@ -152,7 +157,7 @@ impl Collection {
                 }
                 false => "it does not exist; check `database` and `collection`",
             };
-            return Err(self.error("read", Failure::new(Outlook::Refused, reason)));
+            return Err(self.error("read", Failure::new(FailureClass::Refused, reason)));
         };
         let has = |path: &[&str]| field(found, path).is_some();
         Ok(Description {

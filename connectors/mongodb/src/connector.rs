@@ -10,7 +10,7 @@ use thalweg_connector_core::{
     Connector, Environment,
     connector::UndoableCommit,
     error::Result,
-    lookup::{FullCache, KEYED_OPTIONS, KeyedLookup, KeyedSource},
+    lookup::{KEYED_OPTIONS, KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
@@ -102,10 +102,7 @@ impl Connector for MongoDbConnector {
     }
 
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
-        match KeyedLookup::of(table) {
-            Some(_) => Ok(Some(LookupKind::ByKey)),
-            None => FullCache::of(table).map(|_| Some(LookupKind::Whole)),
-        }
+        by_key_or_whole(table).map(Some)
     }
 
     fn open_keyed_lookup(

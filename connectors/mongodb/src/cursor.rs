@@ -20,7 +20,7 @@ use thalweg_connector_core::error::Result;
 use crate::{
     collection::{Collection, malformed},
     decode::Decoder,
-    error::{Failure, Outlook},
+    error::{Failure, FailureClass},
     types::is_plain_name,
 };
 
@@ -141,7 +141,7 @@ impl Cursor {
                     }
                 }
                 // A new cursor comes with its first batch, so this loop always advances.
-                Err(failure) if self.query.is_ordered && failure.outlook != Outlook::Refused => {}
+                Err(failure) if self.query.is_ordered && failure.class != FailureClass::Refused => {}
                 Err(failure) => return Err(self.collection.error("read", failure)),
             }
         }
@@ -163,7 +163,7 @@ impl Cursor {
         // A dropped collection would look like the end of the range.
         if query.uuid.is_some() && collection.describe().await?.uuid != query.uuid {
             let reason = "it was replaced since the query was planned; run the query again";
-            return Err(collection.error("read", Failure::new(Outlook::Refused, reason)));
+            return Err(collection.error("read", Failure::new(FailureClass::Refused, reason)));
         }
         Ok(open)
     }

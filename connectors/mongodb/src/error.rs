@@ -25,7 +25,7 @@ const REASON_CHARACTERS_MAX: usize = 400;
 
 /// What a failed request means for a retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outlook {
+pub enum FailureClass {
     /// No server was found, so the request was not sent.
     NoServer,
     /// The request may or may not have taken effect, and may succeed if it is repeated.
@@ -37,7 +37,7 @@ pub enum Outlook {
 /// A failed request.
 #[derive(Debug, Clone)]
 pub struct Failure {
-    pub outlook: Outlook,
+    pub class: FailureClass,
     /// The server's code, if the server has answered.
     pub code: Option<i32>,
     pub reason: String,
@@ -45,8 +45,8 @@ pub struct Failure {
 
 impl Failure {
     /// Creates a failure that has no code.
-    pub fn new(outlook: Outlook, reason: impl Into<String>) -> Self {
-        Self { outlook, code: None, reason: reason.into() }
+    pub fn new(class: FailureClass, reason: impl Into<String>) -> Self {
+        Self { class, code: None, reason: reason.into() }
     }
 
     /// Classifies an error that the server has answered.
@@ -65,21 +65,22 @@ impl Failure {
             }
             _ => shortened(message, REASON_CHARACTERS_MAX),
         };
-        let outlook = if TRANSIENT_CODES.contains(&code) { Outlook::Interrupted } else { Outlook::Refused };
-        Self { outlook, code: Some(code), reason }
+        let class =
+            if TRANSIENT_CODES.contains(&code) { FailureClass::Interrupted } else { FailureClass::Refused };
+        Self { class, code: Some(code), reason }
     }
 
     /// Converts the failure. `action` is a phrase such as "read collection `shop.users`".
     pub fn into_error(self, action: &str, hosts: &str) -> Error {
         let (action, hosts, reason) = (action.to_owned(), hosts.to_owned(), self.reason);
-        match self.outlook {
-            Outlook::NoServer => {
+        match self.class {
+            FailureClass::NoServer => {
                 Error::external(FailureKind::Unreachable, RequestError::NoServer { action, hosts, reason })
             }
-            Outlook::Interrupted => {
+            FailureClass::Interrupted => {
                 Error::external(FailureKind::Io, RequestError::Failed { action, hosts, reason })
             }
-            Outlook::Refused => {
+            FailureClass::Refused => {
                 Error::external(FailureKind::Deterministic, RequestError::Failed { action, hosts, reason })
             }
         }
@@ -92,38 +93,39 @@ impl From<mongodb::error::Error> for Failure {
             ErrorKind::Command(command) => Self::of_server(command.code, &command.message),
             ErrorKind::ServerSelection { message, .. } => match quoted_cause(message) {
                 Some(cause) if cause.contains("certificate") => Self::new(
-                    Outlook::Refused,
+                    FailureClass::Refused,
                     format!("{cause}; check `tlsCAFile` and the host's name in `uri`"),
                 ),
-                Some(cause) => Self::new(Outlook::NoServer, cause),
+                Some(cause) => Self::new(FailureClass::NoServer, cause),
                 None => Self::new(
-                    Outlook::NoServer,
+                    FailureClass::NoServer,
                     "no server answers that fits the read preference and `replicaSet`, or none is the primary",
                 ),
             },
-            ErrorKind::DnsResolve { message, .. } => Self::new(Outlook::NoServer, message),
-            ErrorKind::ConnectionPoolCleared { message, .. } => {
-                Self::new(Outlook::Interrupted, quoted_cause(message).unwrap_or("the connection was closed"))
-            }
+            ErrorKind::DnsResolve { message, .. } => Self::new(FailureClass::NoServer, message),
+            ErrorKind::ConnectionPoolCleared { message, .. } => Self::new(
+                FailureClass::Interrupted,
+                quoted_cause(message).unwrap_or("the connection was closed"),
+            ),
             ErrorKind::Io(cause) => {
-                Self::new(Outlook::Interrupted, format!("the connection failed: {cause}"))
+                Self::new(FailureClass::Interrupted, format!("the connection failed: {cause}"))
             }
             // A login keeps only the text of the server's error.
             ErrorKind::Authentication { message, .. } if message.to_lowercase().contains("shutdown") => {
-                Self::new(Outlook::Interrupted, message)
+                Self::new(FailureClass::Interrupted, message)
             }
             ErrorKind::Authentication { message, .. } => Self::new(
-                Outlook::Refused,
+                FailureClass::Refused,
                 format!(
                     "the login was refused ({}); check `username`, `password`, and `authSource` in `uri`",
                     message.trim_end_matches('.')
                 ),
             ),
-            other => Self::new(Outlook::Refused, shortened(&other.to_string(), REASON_CHARACTERS_MAX)),
+            other => Self::new(FailureClass::Refused, shortened(&other.to_string(), REASON_CHARACTERS_MAX)),
         };
-        match failure.outlook {
-            Outlook::Refused if error.contains_label(RETRYABLE_ERROR) => {
-                Self { outlook: Outlook::Interrupted, ..failure }
+        match failure.class {
+            FailureClass::Refused if error.contains_label(RETRYABLE_ERROR) => {
+                Self { class: FailureClass::Interrupted, ..failure }
             }
             _ => failure,
         }

@@ -40,6 +40,8 @@ INSTEAD_OF_ORAFCE = """
 # with more digits than the driver has room for.
 STALL_S = 30
 MALFORMED = Decimal("424242.424242")
+# The character set lacks this character. Oracle's Globalization Support Guide says that such a one is replaced.
+UNSUPPORTED = "\ua66e"
 
 # The driver's packets have 8,192 bytes, of which 10 are the header.
 FULL_PACKET_BYTES = 8182
@@ -72,6 +74,7 @@ class Backend(postgres.PostgresBackend):
     def execute(self, sql: str, binds: Sequence[Any] = ()) -> Any:
         if sql.endswith('."STALLED"'):
             time.sleep(STALL_S)
+        binds = [value.replace(UNSUPPORTED, "?") if isinstance(value, str) else value for value in binds]
         while True:
             try:
                 return super().execute(rewritten(sql, [binds]), binds)

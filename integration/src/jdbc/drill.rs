@@ -53,7 +53,7 @@ pub async fn run(database: &dyn Database) {
     let (of_batches, of_stream) = faults.split_at(kills.div_ceil(5));
     drill.stream(of_stream).await;
     drill.overwrite(of_batches).await;
-    assert_eq!(database.staging_tables().await.unwrap(), [""; 0]);
+    assert_eq!(database.staging_tables().await.unwrap(), ["thalweg_commits"]);
     wait::until("all transactions to end", async || Ok(database.open_transactions().await? == 0))
         .await
         .unwrap();

@@ -19,9 +19,11 @@ macro_rules! jdbc_tests {
             tables::splits_without_bounds_read_each_row_once
             tables::names_that_need_quotes_stay_names
             writes::a_value_that_is_too_long_is_shown_with_its_row
+            writes::a_number_that_is_too_large_is_not_stored_as_null
             writes::a_batch_job_writes_all_or_nothing
             writes::readers_see_an_overwrite_all_at_once
             commits::a_repeated_commit_changes_nothing
+            commits::a_staging_table_that_is_dropped_early_fails_the_commit
             drill::a_stream_is_exact_across_rescaling_and_savepoints
         );
     };

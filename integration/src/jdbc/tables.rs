@@ -65,6 +65,8 @@ pub async fn splits_without_bounds_read_each_row_once(database: &dyn Database) {
     for query in [totals.to_owned(), by("k"), by("d")] {
         assert_eq!(rows(&mut client, &query).await, "1000,200500", "{query}");
     }
+    let bounds = "'d', 'scan.partition.lower-bound' = '0', 'scan.partition.upper-bound' = '100'";
+    assert_eq!(rows(&mut client, &by("d").replace("'d'", bounds)).await, "1000,200500");
     assert_contains(&failure(&mut client, &by("v")).await, &["`v`", "not a numeric column"]);
 }
 

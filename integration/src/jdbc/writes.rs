@@ -32,6 +32,7 @@ pub async fn a_value_that_is_too_long_is_shown_with_its_row(database: &dyn Datab
             );
             let error = failure(&mut Deployment::Embedded(1).client().await, &script).await;
             assert_contains(&error, &["`shared_narrow`", "too long", "(id = 777, word = longer)"]);
+            assert!(!error.contains("'c1'"), "{error}");
             assert_eq!(database.run("SELECT COUNT(*) FROM shared_narrow WHERE id = 777").await, "0");
         }
     }
@@ -86,4 +87,16 @@ pub async fn readers_see_an_overwrite_all_at_once(database: &dyn Database) {
     assert_eq!(database.run(TOTALS).await, "29900,2,2");
     assert_eq!(run_job(database, &mut client, "INSERT OVERWRITE t SELECT * FROM t WHERE FALSE").await, None);
     assert_eq!(database.run(TOTALS).await, "0,NULL,NULL");
+}
+
+/// Inserts numbers into an inferred `DECIMAL(6, 2)`.
+pub async fn a_number_that_is_too_large_is_not_stored_as_null(database: &dyn Database) {
+    database.run("CREATE TABLE shared_amounts (amount DECIMAL(6, 2))").await;
+    let mut client = Deployment::Embedded(1).client().await;
+    let insert = "INSERT INTO t VALUES (9999.991), (CAST(NULL AS DECIMAL(7, 3)))";
+    rows(&mut client, &(database.declare("t", "", "shared_amounts", "") + insert)).await;
+    for insert in ["INSERT INTO t VALUES (19999.98)", "INSERT INTO t SELECT a * 2 FROM t AS s (a)"] {
+        assert_contains(&failure(&mut client, insert).await, &["DECIMAL(6, 2)", "cannot hold 19999.98"]);
+    }
+    assert_eq!(database.run("SELECT COUNT(*), COUNT(amount) FROM shared_amounts").await, "2,1");
 }

@@ -52,8 +52,9 @@ impl From<Error> for DriverError {
 /// Returns the error for a user whose authentication plugin the client lacks.
 pub fn unsupported_login(plugin: &str) -> DriverError {
     permanent(format!(
-        "the user logs in with {plugin}, which is not supported: ask the administrator for a user with \
-         `caching_sha2_password` or `mysql_native_password`"
+        "the server asks for a login with {plugin}, which is not supported: check `username`, because an \
+         unknown user may get that answer, or ask the administrator for a user with `caching_sha2_password` or \
+         `mysql_native_password`"
     ))
 }
 

@@ -10,11 +10,13 @@ use futures::{
 };
 
 use super::{
+    character_set,
     decode::{fetch_rows, next_batch},
     describe,
     encode::Binds,
     statements,
     thread::{Session, SessionThread},
+    types::Kind,
     url::OracleUrl,
     write,
 };
@@ -139,6 +141,12 @@ fn lookup(
 ) -> DriverResult<Vec<RecordBatch>> {
     let columns = key.iter().zip(values).map(|(mapped, array)| Binds::of(mapped, array));
     let columns = columns.collect::<DriverResult<Vec<_>>>()?;
+    for (mapped, binds) in key.iter().zip(&columns) {
+        // Only a national column can hold a key that its bind cannot express.
+        if matches!(Kind::of(&mapped.column), Kind::Text { is_national: true, .. }) {
+            character_set::check(session, mapped, binds)?;
+        }
+    }
     // No column that can be compared holds a long value.
     let is_possible = |row: &usize| !columns.iter().any(|column| column.is_long(*row));
     let rows: Vec<usize> = (0..values.first().map_or(0, |array| array.len())).filter(is_possible).collect();

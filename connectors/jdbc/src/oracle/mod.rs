@@ -12,6 +12,7 @@ mod thread;
 mod describe;
 mod decode;
 mod encode;
+mod character_set;
 mod write;
 mod connection;
 mod dialect;

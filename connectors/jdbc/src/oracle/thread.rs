@@ -5,6 +5,7 @@
 //! in the [`Session`], outside of what unwinds.
 
 use std::{
+    collections::HashSet,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, mpsc},
 };
@@ -80,6 +81,8 @@ pub struct Session {
     connection: oracledb::Connection,
     /// Outside of a transaction, each call that writes commits.
     pub is_in_transaction: bool,
+    /// The characters beyond ASCII that the database's character set was found to have.
+    pub known_characters: HashSet<char>,
 }
 
 impl Session {
@@ -92,7 +95,13 @@ impl Session {
         let connected = catch_unwind(AssertUnwindSafe(|| oracledb::connect(url.config.clone())));
         let connection = connected.map_err(|payload| panicked(&*payload, advice))??;
         connection.set_call_timeout(url.read_timeout)?;
-        Ok(Self { statement: None, cursor: None, connection, is_in_transaction: false })
+        Ok(Self {
+            statement: None,
+            cursor: None,
+            connection,
+            is_in_transaction: false,
+            known_characters: HashSet::new(),
+        })
     }
 
     /// Runs a statement once for each row of binds, and returns the number of rows that it has matched.

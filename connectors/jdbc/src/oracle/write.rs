@@ -3,7 +3,7 @@
 use arrow::array::RecordBatch;
 use oracledb::ToDbValue;
 
-use super::{encode::Binds, error::permanent, statements, thread::Session};
+use super::{character_set, encode::Binds, error::permanent, statements, thread::Session};
 use crate::{
     driver::DriverResult,
     schema::{Mapped, Target},
@@ -14,14 +14,14 @@ const ARRAY_ROWS_MAX: usize = 10_000;
 
 /// Inserts rows, and returns about their size.
 pub fn insert(session: &mut Session, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {
-    let columns = checked_binds(target, rows)?;
+    let columns = checked_binds(session, target, rows)?;
     execute(session, &statements::insert(target), columns.iter(), 0..rows.num_rows())?;
     Ok(size(&columns, rows))
 }
 
 /// Upserts rows, and returns about their size.
 pub fn upsert(session: &mut Session, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {
-    let columns = checked_binds(target, rows)?;
+    let columns = checked_binds(session, target, rows)?;
     let is_long = |row: &usize| target.value_columns().any(|(at, _)| columns[at].is_long(*row));
     let (long, short): (Vec<usize>, _) = (0..rows.num_rows()).partition(is_long);
     execute(session, &statements::upsert(target), columns.iter(), short)?;
@@ -37,22 +37,31 @@ pub fn upsert(session: &mut Session, target: &Target, rows: &RecordBatch) -> Dri
 
 /// Deletes the rows of `keys`, and returns about the keys' size.
 pub fn delete(session: &mut Session, target: &Target, keys: &RecordBatch) -> DriverResult<u64> {
-    let columns = binds(target.key_columns(), keys)?;
+    let columns = binds(session, target.key_columns(), keys)?;
     execute(session, &statements::delete(target), columns.iter(), 0..keys.num_rows())?;
     Ok(size(&columns, keys))
 }
 
 fn binds<'a, 'b>(
+    session: &mut Session,
     columns: impl Iterator<Item = &'b Mapped>,
     rows: &'a RecordBatch,
 ) -> DriverResult<Vec<Binds<'a>>> {
-    columns.zip(rows.columns()).map(|(mapped, array)| Binds::of(mapped, array)).collect()
+    let convert = |(mapped, array)| {
+        let binds = Binds::of(mapped, array)?;
+        character_set::check(session, mapped, &binds).map(|()| binds)
+    };
+    columns.zip(rows.columns()).map(convert).collect()
 }
 
 /// An empty key would match no row, so each upsert would add one. In a `NOT NULL` column, the server would
 /// complain of a NULL that the query never had.
-fn checked_binds<'a>(target: &Target, rows: &'a RecordBatch) -> DriverResult<Vec<Binds<'a>>> {
-    let columns = binds(target.columns.iter(), rows)?;
+fn checked_binds<'a>(
+    session: &mut Session,
+    target: &Target,
+    rows: &'a RecordBatch,
+) -> DriverResult<Vec<Binds<'a>>> {
+    let columns = binds(session, target.columns.iter(), rows)?;
     for (at, (mapped, values)) in target.columns.iter().zip(&columns).enumerate() {
         let needs_value = !mapped.column.is_nullable || target.key.contains(&at);
         if needs_value && (0..rows.num_rows()).any(|row| values.length(row) == Some(0)) {

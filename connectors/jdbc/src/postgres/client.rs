@@ -81,7 +81,14 @@ impl From<tokio_postgres::Error> for DriverError {
             }
             None => ErrorKind::Permanent,
         };
-        Self::new(kind, message(&error))
+        let advice = match error.code().map(SqlState::code) {
+            Some("42P01") => "; a name with capitals needs double quotes in `table-name`",
+            Some("42P10") => "; give the declared primary key a unique index in the database",
+            Some("428C9") => "; to let the database fill the column, declare the table without it",
+            None if message(&error).ends_with(" missing") => "; set the options `username` and `password`",
+            _ => "",
+        };
+        Self::new(kind, message(&error) + advice)
     }
 }
 

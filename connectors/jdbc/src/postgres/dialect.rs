@@ -80,6 +80,13 @@ impl Dialect for Postgres {
         )
     }
 
+    fn find_publications(&self, table: &str) -> Option<String> {
+        Some(format!(
+            "SELECT pubname FROM pg_catalog.pg_publication_tables \
+             WHERE schemaname = current_schema() AND tablename = '{table}'"
+        ))
+    }
+
     fn upsert_staged(&self, target: &Target, rows: &str) -> String {
         write::upsert_from(target, rows)
     }

@@ -14,7 +14,10 @@ use thalweg_graph::{
 use thalweg_plan::mutation::Mutation;
 use tokio::time::timeout;
 
-use super::staging::{self, Staged};
+use super::{
+    commit_log,
+    staging::{self, Staged},
+};
 use crate::{
     driver::{Connection, DriverError, ErrorKind},
     options::JdbcOptions,
@@ -25,6 +28,18 @@ use crate::{
 /// What errors say that the commit tried to do.
 const ACTION: &str = "change table";
 
+/// What a transaction commits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    Checkpoint,
+    /// The end of a job. A crash empties an unlogged table, so only its absence records a commit, and the
+    /// commit must drop it.
+    Job {
+        clears: bool,
+        is_unlogged: bool,
+    },
+}
+
 /// Commits the rows of a checkpoint. The writers go on using their staging tables.
 pub async fn checkpoint(
     options: &JdbcOptions,
@@ -32,9 +47,13 @@ pub async fn checkpoint(
     committables: &[Committable],
 ) -> Result<CommitOutcome> {
     let all = decoded(committables)?;
-    if let Some(commit) = Commit::begin(options, &all, false, false).await? {
+    if let Some(commit) = Commit::begin(options, &all, Scope::Checkpoint).await? {
+        if let Some(incomplete) = commit.find_incomplete().await? {
+            require_record(options, &*commit.connection, &commit.relation, incomplete).await?;
+        }
         commit.insert(&sink.table).await.map_err(|error| stuck(error, &commit.staged))?;
         commit.run(commit.staged.iter().flat_map(|staged| staged.removals()).collect()).await?;
+        commit.run(commit.staged.iter().flat_map(|staged| commit_log::record(staged)).collect()).await?;
         commit.end().await?;
     }
     Ok(outcome(&all))
@@ -47,8 +66,11 @@ pub async fn last(
     committables: &[Committable],
 ) -> Result<CommitOutcome> {
     let all = decoded(committables)?;
-    if let Some(commit) = Commit::begin(options, &all, sink.overwrite, false).await? {
-        commit.check_rows().await?;
+    let scope = Scope::Job { clears: sink.overwrite, is_unlogged: false };
+    if let Some(commit) = Commit::begin(options, &all, scope).await? {
+        if let Some(incomplete) = commit.find_incomplete().await? {
+            return Err(rows_lost(incomplete, &commit.relation));
+        }
         if sink.overwrite {
             commit.check_complete(&all)?;
             commit.run(commit.relation.dialect.clear(&commit.relation.table.sql)).await?;
@@ -70,7 +92,8 @@ pub async fn mutation(
     let all = decoded(committables)?;
     let dialect = options.database.dialect;
     let is_unlogged = dialect.has_unlogged_tables();
-    if let Some(commit) = Commit::begin(options, &all, mutation == Mutation::Truncate, is_unlogged).await? {
+    let scope = Scope::Job { clears: mutation == Mutation::Truncate, is_unlogged };
+    if let Some(commit) = Commit::begin(options, &all, scope).await? {
         commit.check_complete(&all)?;
         match mutation {
             Mutation::Truncate => {
@@ -102,26 +125,27 @@ struct Commit<'a> {
 impl<'a> Commit<'a> {
     /// Returns `None` if all committables have been committed before. Deleting a marker waits for a commit
     /// that a former leader still has under way.
-    ///
-    /// A crash empties an unlogged table, so only its absence records a commit. The commit must drop it.
-    async fn begin(
-        options: &'a JdbcOptions,
-        all: &'a [Staged],
-        clears: bool,
-        is_unlogged: bool,
-    ) -> Result<Option<Self>> {
+    async fn begin(options: &'a JdbcOptions, all: &'a [Staged], scope: Scope) -> Result<Option<Self>> {
         let Some(first) = all.first() else { return Ok(None) };
         let (connection, relation) = Relation::open(options, ACTION).await?;
         let (prefix, failed) = (staging::sink_prefix(&first.table), options.failed(ACTION));
         let tables = staging::find(&*connection, relation.dialect, &prefix).await.map_err(failed)?;
+        let (present, missing): (Vec<_>, Vec<_>) = all.iter().partition(|one| tables.contains(&one.table));
+        let (clears, is_unlogged) = match scope {
+            Scope::Job { clears, is_unlogged } => (clears, is_unlogged),
+            Scope::Checkpoint => {
+                // Writers create it too, but a restored job commits before they start.
+                commit_log::create(&*connection, relation.dialect).await.map_err(failed)?;
+                for one in &missing {
+                    require_record(options, &*connection, &relation, one).await?;
+                }
+                (false, false)
+            }
+        };
         let begun = if clears { connection.begin_to_clear().await } else { connection.begin().await };
         begun.map_err(failed)?;
         let mut staged = Vec::new();
-        for one in all {
-            // A staging table is dropped only when none of its rows is left to commit.
-            if !tables.contains(&one.table) {
-                continue;
-            }
+        for one in present {
             let deletion = async {
                 // Waiting for the marker's row would deadlock with the former leader's `DROP TABLE`.
                 if is_unlogged {
@@ -131,6 +155,9 @@ impl<'a> Commit<'a> {
             };
             match deletion.await {
                 Ok(0) if is_unlogged => return Err(rows_lost(one, &relation)),
+                Ok(0) if scope == Scope::Checkpoint => {
+                    require_record(options, &*connection, &relation, one).await?
+                }
                 Ok(0) => {}
                 Ok(_) => staged.push(one),
                 // The former leader has just finished. The retry will not find the table.
@@ -140,7 +167,16 @@ impl<'a> Commit<'a> {
                 Err(error) => return Err(failed(error)),
             }
         }
-        Ok((!staged.is_empty()).then_some(Self { options, connection, relation, staged }))
+        if staged.is_empty() {
+            return Ok(None);
+        }
+        // A job's tables are dropped only after its commit, which would have left no marker.
+        for one in missing {
+            if !commit_log::contains(&*connection, relation.dialect, one).await.map_err(failed)? {
+                return Err(rows_lost(one, &relation));
+            }
+        }
+        Ok(Some(Self { options, connection, relation, staged }))
     }
 
     /// Fails unless all committables are still to be committed, as they must be if they are committed at
@@ -152,8 +188,8 @@ impl<'a> Commit<'a> {
         }
     }
 
-    /// Fails if the database has lost a flush, as an asynchronous replica does that has taken over.
-    async fn check_rows(&self) -> Result<()> {
+    /// Finds a committable that has lost a flush, as in an asynchronous replica that has taken over.
+    async fn find_incomplete(&self) -> Result<Option<&Staged>> {
         for staged in &self.staged {
             let mut rows = 0;
             for query in staged.counts() {
@@ -162,10 +198,10 @@ impl<'a> Commit<'a> {
                 rows += found.iter().flatten().filter_map(|count| count.parse::<u64>().ok()).sum::<u64>();
             }
             if rows != staged.rows {
-                return Err(rows_lost(staged, &self.relation));
+                return Ok(Some(staged));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     async fn insert(&self, table: &TableDescriptor) -> Result<()> {
@@ -224,6 +260,25 @@ fn rows_lost(staged: &Staged, relation: &Relation) -> Error {
         staged.table,
         relation.described()
     ))
+}
+
+/// Fails unless a checkpoint's rows, which are not all in their staging table, were committed before.
+async fn require_record(
+    options: &JdbcOptions,
+    connection: &dyn Connection,
+    relation: &Relation,
+    staged: &Staged,
+) -> Result<()> {
+    if commit_log::contains(connection, relation.dialect, staged).await.map_err(options.failed(ACTION))? {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "staging table `{}` was dropped or has lost rows before their commit to {}; restore an earlier \
+         checkpoint or savepoint, or to go on without the rows, run this in the database and restore the job: {}",
+        staged.table,
+        relation.described(),
+        commit_log::waiver(staged)
+    )))
 }
 
 fn decoded(committables: &[Committable]) -> Result<Vec<Staged>> {

@@ -5,6 +5,7 @@
 
 mod staging;
 mod writer;
+mod commit_log;
 pub mod commit;
 
 use arrow::datatypes::{DataType, Schema};

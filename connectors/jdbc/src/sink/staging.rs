@@ -173,6 +173,18 @@ impl Staging {
         Ok((bytes, staged))
     }
 
+    /// Replaces `'c0'` and so on, as MySQL's errors name the staging table's columns, by the declared names.
+    pub fn renamed(&self, mut error: DriverError) -> DriverError {
+        for Mapped { field, column, .. } in &self.rows.columns[1..] {
+            let staged = format!("column '{}'", column.name);
+            if error.message.contains(&staged) {
+                error.message = error.message.replace(&staged, &format!("column '{}'", field.name()));
+                break;
+            }
+        }
+        error
+    }
+
     /// Records that the transaction of a [`write`](Self::write) is committed.
     pub fn confirm(&mut self, staged: Staged) {
         self.pending = Some(staged);

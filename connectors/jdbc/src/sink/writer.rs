@@ -25,12 +25,12 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{
-    is_staged,
+    commit_log, is_staged,
     staging::{self, Staging},
 };
 use crate::{
     driver::{Connection, DriverResult, ErrorKind},
-    options::JdbcOptions,
+    options::{JdbcOptions, MAY_PUBLISH_STAGING},
     relation::Relation,
     schema::Target,
 };
@@ -56,7 +56,7 @@ pub async fn open(options: JdbcOptions, request: OpenWriter<'_>) -> Result<Box<d
         }
         let name = format!("{}{partition}", staging::attempt_prefix(attempt));
         writer.stage(&*connection, &relation, name, false).await?;
-        writer.check_commit(&*connection).await.map_err(writer.options.failed(ACTION))?;
+        writer.check_commit(&*connection, stream.is_some()).await.map_err(writer.options.failed(ACTION))?;
     }
     writer.start(connection, &sink.table, (columns, key), sink.overwrite).await
 }
@@ -109,18 +109,38 @@ impl Writer {
                 relation.described()
             )));
         }
+        let failed = self.options.failed("create a staging table for");
+        let check = relation.dialect.find_publications(&name).filter(|_| !self.options.may_publish_staging);
         let created = Staging::create(connection, relation.dialect, name, &self.target, is_unlogged).await;
-        self.staging = Some(created.map_err(self.options.failed("create a staging table for"))?);
+        let staging = created.map_err(failed)?;
+        if let Some(query) = check
+            && let Some(publication) =
+                connection.query(&query).await.map_err(failed)?.concat().pop().flatten()
+        {
+            return Err(Error::Invalid(format!(
+                "publication `{publication}` would include the staging tables of {}, which stops subscribers that \
+                 lack them: set `currentSchema` in the `url` to a schema that is not published, or set \
+                 `{MAY_PUBLISH_STAGING}` to `true` if all subscribers skip unknown tables",
+                relation.described()
+            )));
+        }
+        self.staging = Some(staging);
         // Staged rows are invisible until their commit, so a timer would only make flushes smaller.
         self.options.flush = FlushOptions { interval: None, ..self.options.flush };
         Ok(())
     }
 
     /// Runs the commit's statements on no rows, so that a missing privilege or key fails no checkpoint.
-    async fn check_commit(&self, connection: &dyn Connection) -> DriverResult<()> {
+    async fn check_commit(&self, connection: &dyn Connection, is_stream: bool) -> DriverResult<()> {
         let Some(staging) = &self.staging else { return Ok(()) };
+        let dialect = self.options.database.dialect;
+        let mut statements = staging.sample().statements(dialect, &self.target);
+        if is_stream {
+            commit_log::create(connection, dialect).await?;
+            statements.extend(commit_log::trial());
+        }
         connection.begin().await?;
-        for statement in staging.sample().statements(self.options.database.dialect, &self.target) {
+        for statement in statements {
             connection.execute(&statement).await?;
         }
         connection.rollback().await
@@ -162,7 +182,8 @@ impl Writer {
     ) -> DriverResult<u64> {
         connection.begin().await?;
         if let Some(staging) = &mut self.staging {
-            let (bytes, staged) = staging.write(connection, changes).await?;
+            let (bytes, staged) =
+                staging.write(connection, changes).await.map_err(|error| staging.renamed(error))?;
             connection.commit().await?;
             staging.confirm(staged);
             return Ok(bytes);

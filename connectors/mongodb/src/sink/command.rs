@@ -5,7 +5,7 @@ use mongodb::options::Acknowledgment;
 
 use crate::{
     collection::Collection,
-    error::{Failure, Outlook},
+    error::{Failure, FailureClass},
 };
 
 const DUPLICATE_KEY: i32 = 11000;
@@ -42,7 +42,7 @@ pub fn first_failure(reply: &Document, may_exist: bool) -> Option<WriteFailure> 
     if let Some(name) = error.get("errInfo").and_then(invalid_field) {
         failure.reason = format!("{} in field `{name}`", failure.reason);
     }
-    let statement = error.get_i32("index").ok().filter(|_| failure.outlook == Outlook::Refused);
+    let statement = error.get_i32("index").ok().filter(|_| failure.class == FailureClass::Refused);
     Some(WriteFailure { failure, statement: statement.map(|index| index as usize) })
 }
 

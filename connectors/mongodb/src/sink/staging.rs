@@ -13,7 +13,7 @@ use thalweg_graph::{Attempt, JobId, table::Committable};
 use super::command::{first_failure, write_concern};
 use crate::{
     collection::{Collection, field, first_listed, run},
-    error::{Failure, Outlook},
+    error::{Failure, FailureClass},
 };
 
 /// Servers before 7.0 answer this to a repeated `drop`, and the next to a repeated `create`.
@@ -49,10 +49,9 @@ impl Staging {
             Err(failure) if failure.code != Some(NAMESPACE_EXISTS) => return Err(failed(failure)),
             _ => {}
         }
-        let command = doc! { "listCollections": 1, "filter": { "name": &name } };
-        let reply = table.repeatable(|database| run(database, command.clone())).await.map_err(failed)?;
-        let uuid = first_listed(&reply).and_then(|found| field(found, &["info", "uuid"])).cloned();
-        let dropped = || failed(Failure::new(Outlook::Interrupted, format!("`{name}` was dropped at once")));
+        let uuid = uuid_of(table, &name).await.map_err(failed)?;
+        let dropped =
+            || failed(Failure::new(FailureClass::Interrupted, format!("`{name}` was dropped at once")));
         let uuid = uuid.ok_or_else(dropped)?;
         Ok(Self { staged: Staged { collection: name, last_id: [0; 12], rows: 0 }, uuid })
     }
@@ -150,8 +149,31 @@ impl Staged {
             "cursor": {},
             "bypassDocumentValidation": table.options.bypasses_validation,
         };
-        write(table, command).await.map_err(|failure| table.error("write", failure))
+        let failed = |failure| table.error("write", failure);
+        write(table, command).await.map_err(failed)?;
+        // A missing collection is merged like an empty one.
+        if uuid_of(table, &self.collection).await.map_err(failed)?.is_some() {
+            return Ok(());
+        }
+        let last = doc! { "find": &table.options.collection, "filter": { "_id": ObjectId::from_bytes(self.last_id) } };
+        let reply = table.repeatable(|database| run(database, last.clone())).await.map_err(failed)?;
+        if first_listed(&reply).is_some() {
+            return Ok(());
+        }
+        let reason = format!(
+            "staging collection `{}` is gone, and the last of its {} documents is not in the table; if that \
+             one has expired or was deleted since its commit, create an empty collection of that name and restore \
+             the job again, and otherwise restore an earlier checkpoint or savepoint",
+            self.collection, self.rows
+        );
+        Err(failed(Failure::new(FailureClass::Refused, reason)))
     }
+}
+
+async fn uuid_of(table: &Collection, name: &str) -> Result<Option<Bson>, Failure> {
+    let command = doc! { "listCollections": 1, "filter": { "name": name } };
+    let reply = table.repeatable(|database| run(database, command.clone())).await?;
+    Ok(first_listed(&reply).and_then(|found| field(found, &["info", "uuid"])).cloned())
 }
 
 async fn write(table: &Collection, mut command: Document) -> Result<(), Failure> {

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     collection::{Collection, run},
-    error::{Failure, Outlook},
+    error::{Failure, FailureClass},
 };
 
 /// The collection that a writer's buffer flushes into.
@@ -96,8 +96,8 @@ impl Target {
         while row < rows.num_rows() {
             let first = row;
             let command = statements.command(&head, &mut row, rows.num_rows());
-            let command =
-                command.map_err(|error| rejected(Failure::new(Outlook::Refused, error.to_string()), row))?;
+            let command = command
+                .map_err(|error| rejected(Failure::new(FailureClass::Refused, error.to_string()), row))?;
             bytes += command.as_bytes().len() as u64;
             let send = |database: Database| {
                 let command = command.clone();

@@ -123,7 +123,7 @@ async fn a_view_is_read_and_a_missing_collection_is_not() {
     let mut client = session(&table("unwound", "", ", 'scan.fetch-size' = '1'")).await;
     for mode in ["", STREAMING] {
         assert_eq!(
-            rows(&mut client, &format!("{mode} SELECT * FROM unwound WHERE tags > 'a'")).await,
+            rows(&mut client, &format!("{mode} SELECT * FROM unwound WHERE tags > 'a' ORDER BY tags")).await,
             "1,b\n1,c"
         );
     }

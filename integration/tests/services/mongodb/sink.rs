@@ -1,9 +1,12 @@
 //! Tests what the sink stores, and what it says about rows that cannot be stored.
 
 use mongodb::bson::{Bson, DateTime, doc, oid::ObjectId};
+use thalweg_connectors::{ConnectorsConfig, commit::commit_checkpoint};
+use thalweg_graph::JobId;
 use thalweg_integration::{
     deployment::Deployment,
     expect::{assert_contains, failure},
+    jdbc::commits,
     mongodb::MongoDb,
     wait,
 };
@@ -132,4 +135,25 @@ async fn an_exactly_once_batch_job_writes_nothing_if_a_task_fails() {
     assert_eq!(rows(&mut client, "SELECT COUNT(*), COUNT(DISTINCT n) FROM staged").await, "30010,30010");
     let is_clean = async || Ok(server.collections("thalweg_").await?.is_empty());
     wait::until("the staging collections to be dropped", is_clean).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_staging_collection_that_is_dropped_early_fails_the_commit() {
+    let server = MongoDb::shared();
+    let uri = format!("mongodb://alice:alice-secret@{}", server.server);
+    let options = [("connector", "mongodb"), ("uri", &uri), ("database", "shop"), ("collection", "early")];
+    let (sink, job) = (&commits::exactly_once_sink(&options), JobId(rand::random()));
+    let connectors = &thalweg_connectors::registry(ConnectorsConfig::default()).unwrap();
+    let commit = async |committables| commit_checkpoint(connectors, sink, committables).await;
+    let prepared = commits::prepared_checkpoints(connectors, sink, job).await;
+    commit(&prepared[..1]).await.unwrap();
+    let name = &server.collections(&format!("thalweg_{job}")).await.unwrap()[0];
+    server.command("shop", doc! { "drop": name }).await.unwrap();
+
+    commit(&prepared[..1]).await.unwrap();
+    assert_contains(&commit(&prepared[1..2]).await.unwrap_err().to_string(), &[name, "is gone"]);
+    server.command("shop", doc! { "create": name }).await.unwrap();
+    commit(&prepared[1..2]).await.unwrap();
+    server.command("shop", doc! { "drop": name }).await.unwrap();
+    assert_eq!(server.documents("early").await.unwrap().len(), 1);
 }

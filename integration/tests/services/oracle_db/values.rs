@@ -71,6 +71,7 @@ async fn a_value_that_oracle_cannot_store_is_shown_with_its_row() {
     for (row, expected) in [
         ("'', 1e0", ["column `k`", "stores as NULL", "(k = , x = 1"]),
         ("'b', 1e200", ["column `x`", "no NUMBER", "(k = b, "]),
+        ("'é\u{a66e}', 1e0", ["column `k`", "(U+A66E)", "(k = é"]),
         ("'longer', 1e0", ["`narrow`", "ORA-12899", "(k = longer, "]),
     ] {
         assert_contains(

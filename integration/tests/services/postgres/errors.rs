@@ -119,3 +119,14 @@ async fn a_column_that_is_altered_between_two_splits_is_named() {
     };
     assert_contains(&tokio::join!(error_of(&script), alter).0, &["column `n` of `shifting`", "float4"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_query_of_a_table_whose_inference_has_failed_names_the_cause() {
+    let declared = table("unreached", "", "").replace("()", "");
+    for (right, wrong, expected) in
+        [("alice-secret", "other", "may not log in"), ("'username'", "'user'", "did you mean `username`")]
+    {
+        let script = declared.replace(right, wrong) + "SELECT * FROM unreached";
+        assert_contains(&failure(&mut Deployment::Embedded(1).client().await, &script).await, &[expected]);
+    }
+}

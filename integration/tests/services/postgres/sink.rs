@@ -168,3 +168,21 @@ async fn a_stream_converts_for_an_altered_column_and_names_a_dropped_one() {
     );
     assert_eq!(postgres.sql("SELECT DISTINCT one FROM altered").await.unwrap(), "1");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn staging_tables_that_would_be_published_are_refused() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE SCHEMA sent; CREATE TABLE sent.copied (n int PRIMARY KEY);
+        CREATE PUBLICATION to_replica FOR TABLES IN SCHEMA sent";
+    postgres.sql(ddl).await.unwrap();
+    let mut client = Deployment::Embedded(1).client().await;
+    client.sql(&table("copied", "n INT", "").replace("/shop'", "/shop?currentSchema=sent'")).await.unwrap();
+    let error = failure(&mut client, "INSERT OVERWRITE copied VALUES (1)").await;
+    assert_contains(&error, &["publication `to_replica`", "`currentSchema`"]);
+    let allowed =
+        "INSERT OVERWRITE copied /*+ OPTIONS('sink.staging.allow-publication' = 'true') */ VALUES (2)";
+    client.sql(allowed).await.unwrap();
+    assert_eq!(postgres.sql("TABLE sent.copied").await.unwrap(), "2");
+    let tables = "SELECT tablename FROM pg_tables WHERE schemaname = 'sent'";
+    wait::until("no staging table", async || Ok(postgres.sql(tables).await? == "copied")).await.unwrap();
+}
