@@ -51,6 +51,9 @@ impl ConnectorList {
         let all = names.join("`, `");
         Error::InvalidOption(match (name, nearest(name, names.iter().copied())) {
             ("", _) => format!("the table needs the option `connector`: one of `{all}`"),
+            ("mysql" | "mariadb" | "postgres" | "postgresql" | "oracle", _) => {
+                format!("there is no connector `{name}`; use `jdbc`, whose `url` names the database")
+            }
             (name, Some(near)) => format!("there is no connector `{name}`; did you mean `{near}`?"),
             (name, None) => format!("there is no connector `{name}`; expected one of `{all}`"),
         })

@@ -98,12 +98,30 @@ pub fn check(connector: &str, options: &BTreeMap<String, String>, declared: &[Op
     Ok(())
 }
 
+/// Names that other tools use, each with ours.
+const SYNONYMS: [(&str, &str); 5] = [
+    ("user", "username"),
+    ("table", "table-name"),
+    ("dbtable", "table-name"),
+    ("sink.semantic", "sink.delivery-guarantee"),
+    ("avro.compression", "avro.codec"),
+];
+
 fn unknown(connector: &str, name: &str, declared: &[OptionSpec]) -> String {
-    match nearest(name, declared.iter().map(|option| option.name)) {
+    if ["s3.", "gs.", "fs."].iter().any(|prefix| name.starts_with(prefix)) {
+        return format!(
+            "connector `{connector}` has no option `{name}`; set it for the process, in `config.yaml`"
+        );
+    }
+    let names = || declared.iter().map(|option| option.name);
+    let synonym = names().find(|own| SYNONYMS.contains(&(name, *own)));
+    match synonym.or_else(|| nearest(name, names())) {
         Some(near) => format!("connector `{connector}` has no option `{name}`; did you mean `{near}`?"),
         None => {
-            let names: Vec<_> = declared.iter().map(|option| option.name).collect();
-            format!("connector `{connector}` has no option `{name}`; it has {}", names.join(", "))
+            format!(
+                "connector `{connector}` has no option `{name}`; it has {}",
+                Vec::from_iter(names()).join(", ")
+            )
         }
     }
 }
