@@ -21,7 +21,7 @@ from report import Goal, print_table, record
 PEAK_MB_MAX = 512
 ORDERS = """
     SELECT o_orderkey AS id, o_custkey AS customer, o_orderstatus AS status, o_totalprice::DOUBLE AS price,
-           o_orderdate::TIMESTAMP AS ordered, o_orderpriority AS priority, o_clerk AS clerk,
+           o_orderdate::TIMESTAMP_MS AS ordered, o_orderpriority AS priority, o_clerk AS clerk,
            o_shippriority AS urgency, o_comment AS note
     FROM '{}/orders.parquet' LIMIT {}"""
 NAMES = ", ".join(column.split()[0] for column in COLUMNS.split(", "))

@@ -32,10 +32,12 @@ public class RunTimed {
                     tables.executeSql(statement).await();
                 }
                 System.out.println((system.getProcessCpuTime() - start) / 1e9);
-            } catch (Exception failure) {
+            } catch (Exception | LinkageError failure) {
                 failure.printStackTrace();
                 System.out.println("failed: " + failure.toString().lines().findFirst().orElseThrow());
             }
         }
+        // The threads of a cluster that has failed to start would keep the JVM alive.
+        System.exit(0);
     }
 }
