@@ -188,7 +188,7 @@ async fn a_stalled_reader_causes_backpressure_and_a_dead_one_cancels_the_query()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn result_pages_arrive_in_order_and_an_idle_query_is_canceled() {
-    let cluster = start_cluster(&[("sql-gateway.operation.idle-timeout", "500 ms")]).await;
+    let cluster = start_cluster(&[("sql-gateway.operation.idle-timeout", "3 s")]).await;
     let job =
         submit(&cluster, &(numbers("'rows-per-second' = '500',") + "SELECT n, 'x' AS x FROM numbers")).await;
     let mut path = format!("/v1/sql/jobs/{job}/result?token=0");
