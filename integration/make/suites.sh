@@ -53,7 +53,7 @@ python-functions | services |  6 | services 2 python_functions:: ; python_result
 tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
 
 manual           | all      |  8 | services 2 manual::            | minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
-sink-kills       | all      | 25 | services 1 sink_kills::        | minio mongodb mysql postgres curl openssl |
+sink-kills       | all      | 25 | services 1 sink_kills::        | minio mongodb mysql oracle postgres curl openssl |
 root             | all      |  2 | services 2 root::              | root hadoop ip | $harness
 kubernetes       | all      | 15 | services 2 kubernetes::        | root kubernetes curl jq openssl ip strip | $harness deploy/kubernetes $manual
 ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf

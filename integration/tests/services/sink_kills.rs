@@ -3,4 +3,5 @@
 mod s3_sink;
 mod mongodb_sink;
 mod mysql_sink;
+mod oracle_sink;
 mod postgres_sink;
