@@ -124,7 +124,7 @@ def large_copy(engines: Engines, rows: int, work: Path) -> Goal:
             CREATE TABLE events WITH ({mysql_options(server, "events")});
             CREATE TABLE saved WITH ('connector' = 'filesystem', 'path' = '{work}/events', 'format' = 'parquet')
             AS SELECT * FROM events;""")
-    totals = engines.duckdb(f"SELECT COUNT(*), SUM(id) FROM '{work}/events/*'").output.strip()
+    totals = engines.duckdb(f"SELECT COUNT(*), SUM(id) FROM '{work}/events/*.parquet'").output.strip()
     if totals != f"{rows},{rows * (rows - 1) // 2}":
         raise SystemExit(f"the copy has the count and the sum {totals}")
     print(
