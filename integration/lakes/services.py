@@ -1,4 +1,4 @@
-"""Starts the metastore, the REST catalog, Spark and Hadoop of `integration/services`, each on its first use.
+"""Starts the metastore, the REST catalog, Spark, MinIO and Hadoop of `integration/services` on first use.
 
 They end with this process. If THALWEG_LAKES names a directory, they keep their data there and stay up, so that
 the next run finds them.
@@ -12,6 +12,7 @@ from multiprocessing.connection import Client
 from pathlib import Path
 
 import pyarrow as pa
+from pyarrow.fs import S3FileSystem
 from values import Row, rows_of
 from waiting import TIMEOUT_S
 
@@ -80,6 +81,28 @@ class Metastore(Catalog):
         return dict(entry.split("=", 1) for entry in entries if entry.startswith(("HIVE", "HADOOP", "KRB5")))
 
 
+class Minio(Service):
+    """An S3 server with the bucket `lake`."""
+
+    def __init__(self) -> None:
+        super().__init__("minio", "minio")
+        self.url = (self.folder / "endpoints").read_text().strip().removeprefix("url=")
+
+    def environment(self) -> dict[str, str]:
+        """Returns the variables with which Thalweg reaches this server."""
+        return {
+            "AWS_ENDPOINT_URL": self.url,
+            "AWS_ACCESS_KEY_ID": "alice",
+            "AWS_SECRET_ACCESS_KEY": "alice-secret",
+        }
+
+    def files(self) -> S3FileSystem:
+        """Returns Arrow's client, whose paths start with the bucket: `lake/a/b`."""
+        return S3FileSystem(
+            endpoint_override=self.url, region="us-east-1", access_key="alice", secret_key="alice-secret"
+        )
+
+
 class SparkError(Exception):
     """Spark has refused a statement, or its job has failed."""
 
@@ -119,6 +142,11 @@ def metastore() -> Metastore:
 @functools.cache
 def rest_catalog() -> Catalog:
     return Catalog("iceberg-rest", "rest")
+
+
+@functools.cache
+def minio() -> Minio:
+    return Minio()
 
 
 @functools.cache
