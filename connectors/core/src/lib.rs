@@ -18,6 +18,7 @@ pub mod storage;
 pub mod checkpoint_storage;
 pub mod locked_dir;
 pub mod user_code;
+pub mod provider;
 pub mod source;
 pub mod lookup;
 pub mod writer;

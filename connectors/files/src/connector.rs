@@ -17,6 +17,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
+    provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
     storage::Location,
     writer::{CommitOutcome, OpenWriter, SinkWriter},
@@ -105,7 +106,7 @@ impl Connector for FilesystemConnector {
         let options = FilesystemOptions::of(table)?;
         let location = env.file_systems.locate(&options.path)?;
         dead_letters::check(&env.file_systems, &options, &location)?;
-        Ok(Arc::new(FilesystemTable::new(table.clone(), options, location, schema)?))
+        Ok(Arc::new(Provider(FilesystemTable::new(table.clone(), options, location, schema)?)))
     }
 
     fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {

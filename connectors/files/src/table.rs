@@ -9,19 +9,16 @@ use std::{ops::Range, sync::Arc};
 use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::{
-    catalog::{Session, TableProvider},
+    catalog::Session,
     common::{ScalarValue, project_schema},
-    datasource::{
-        TableType,
-        listing::{PartitionedFile, helpers::expr_applicable_for_cols},
-    },
-    error::DataFusionError,
+    datasource::listing::{PartitionedFile, helpers::expr_applicable_for_cols},
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::{ExecutionPlan, empty::EmptyExec},
 };
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
+    provider::PlanScan,
     storage::Location,
 };
 use thalweg_formats::{
@@ -31,7 +28,7 @@ use thalweg_formats::{
     schema,
     text::TextRange,
 };
-use thalweg_graph::{Options, SqlError, options::LEGACY_STATE, table::TableDescriptor};
+use thalweg_graph::{Options, options::LEGACY_STATE, table::TableDescriptor};
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
     sql_type::SqlType,
@@ -49,7 +46,7 @@ use crate::{
     splits::{self, FileSplit, Splitter},
 };
 
-/// The DataFusion table provider for `filesystem`.
+/// A `filesystem` table that is read.
 #[derive(Debug)]
 pub struct FilesystemTable {
     pub(super) descriptor: TableDescriptor,
@@ -64,7 +61,7 @@ pub struct FilesystemTable {
 }
 
 impl FilesystemTable {
-    /// Creates the provider without any I/O. `schema` holds the physical and metadata columns.
+    /// Creates the table without any I/O. `schema` holds the physical and metadata columns.
     pub fn new(
         descriptor: TableDescriptor,
         options: FilesystemOptions,
@@ -77,35 +74,6 @@ impl FilesystemTable {
         };
         let (constant_schema, file_schema) = (project(&constant)?, project(&file)?);
         Ok(Self { descriptor, options, location, schema, file_schema, constant_schema })
-    }
-
-    async fn plan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        if self.options.monitor_interval.is_some() {
-            return self.watched_scan(session, projection);
-        }
-        let pruning = self.pruning(session, filters)?;
-        let may_be_missing = TableOptions(&self.descriptor.options).value("scan.ignore-missing-path");
-        let files =
-            match files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await {
-                Err(Error::NotFound { .. }) if may_be_missing == Some(true) => Vec::new(),
-                listed => listed?,
-            };
-        let files = self.prune(session, files, filters)?;
-        if files.is_empty() {
-            return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
-        }
-        // The limit can be pushed into the scan only if pruning fully evaluated every filter.
-        let limit = limit.filter(|_| filters.iter().all(|filter| self.is_on_constants(filter)));
-        match self.options.format == FileFormat::Parquet && !self.options.skips_malformed {
-            true => self.file_scan(session, files, projection, limit).await,
-            false => self.connector_scan(session, files, projection, limit).await,
-        }
     }
 
     fn pruning(&self, session: &dyn Session, filters: &[Expr]) -> Result<Pruning<'_>> {
@@ -260,39 +228,47 @@ impl FilesystemTable {
 }
 
 #[async_trait]
-impl TableProvider for FilesystemTable {
+impl PlanScan for FilesystemTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
 
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
-        // The files of a watched directory are unknown during planning, so nothing can be pruned.
-        if self.options.monitor_interval.is_some() {
-            return Ok(vec![TableProviderFilterPushDown::Unsupported; filters.len()]);
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        match self.options.monitor_interval {
+            // The files of a watched directory are unknown during planning, so nothing can be pruned.
+            Some(_) => TableProviderFilterPushDown::Unsupported,
+            None if self.is_on_constants(filter) => TableProviderFilterPushDown::Exact,
+            None => TableProviderFilterPushDown::Inexact,
         }
-        let support = |filter: &&Expr| match self.is_on_constants(filter) {
-            true => TableProviderFilterPushDown::Exact,
-            false => TableProviderFilterPushDown::Inexact,
-        };
-        Ok(filters.iter().map(support).collect())
     }
 
-    async fn scan(
+    async fn plan(
         &self,
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
         limit: Option<usize>,
-    ) -> datafusion::error::Result<Arc<dyn ExecutionPlan>> {
-        let plan = self.plan(session, projection, filters, limit).await;
-        plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        if self.options.monitor_interval.is_some() {
+            return self.watched_scan(session, projection);
+        }
+        let pruning = self.pruning(session, filters)?;
+        let may_be_missing = TableOptions(&self.descriptor.options).value("scan.ignore-missing-path");
+        let files =
+            match files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await {
+                Err(Error::NotFound { .. }) if may_be_missing == Some(true) => Vec::new(),
+                listed => listed?,
+            };
+        let files = self.prune(session, files, filters)?;
+        if files.is_empty() {
+            return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
+        }
+        // The limit can be pushed into the scan only if pruning fully evaluated every filter.
+        let limit = limit.filter(|_| filters.iter().all(|filter| self.is_on_constants(filter)));
+        match self.options.format == FileFormat::Parquet && !self.options.skips_malformed {
+            true => self.file_scan(session, files, projection, limit).await,
+            false => self.connector_scan(session, files, projection, limit).await,
+        }
     }
 }
 
