@@ -65,7 +65,7 @@ pub enum Error {
     /// Any other failure of a file system.
     #[error("cannot {action} `{path}`")]
     Io { action: &'static str, path: String, source: Cause },
-    /// A file other than a table's input, such as a manifest, cannot be decoded.
+    /// A file that cannot be skipped, such as a manifest, cannot be decoded.
     #[error(
         "cannot read `{path}`: not a valid {format} file; it may be truncated, corrupt or of another format"
     )]
@@ -186,6 +186,20 @@ impl Error {
     /// Creates the error for one of a table's files that a decoder refuses.
     pub fn damaged(path: &str, format: &'static str, cause: Cause) -> Self {
         Error::DamagedFile { path: path.to_owned(), format, reason: cause.to_string() }
+    }
+
+    /// Drops the advice to remove or skip a bad file, for a table of Hive, Iceberg or Delta. Such a table has no
+    /// option for that, and its metadata may list the file.
+    pub fn without_advice_to_skip(self) -> Self {
+        match self {
+            Error::DamagedFile { path, format, reason } => {
+                Error::Corrupt { path, format, source: reason.into() }
+            }
+            Error::MalformedRow { path, place, reason, .. } => {
+                Error::Invalid(format!("`{path}`, {place}: {reason}"))
+            }
+            other => other,
+        }
     }
 
     /// Returns what is wrong with a file, if this error of its decoder comes from its content. Any other

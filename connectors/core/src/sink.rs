@@ -7,7 +7,7 @@ use thalweg_graph::{
     table::{Committable, SinkDescriptor},
     task::Written,
 };
-use thalweg_plan::mutation::Mutation;
+use thalweg_plan::{mutation::Mutation, row_changes};
 
 pub use crate::writer::{Prepared, SinkOutcome, SinkWriter, StreamSink};
 use crate::{
@@ -32,14 +32,14 @@ pub fn in_session(
 }
 
 /// Returns what a batch task has written, whose writers took `rows` and handed over `committables`. Returns
-/// `None` for a mutation, whose rows are not the table's.
+/// `None` for a mutation or for row changes, whose rows are not the table's.
 pub fn written(
     connectors: &ConnectorRegistry,
     sink: &SinkDescriptor,
     rows: u64,
     committables: &[Committable],
 ) -> Result<Option<Written>> {
-    if Mutation::of(sink).is_some() {
+    if Mutation::of(sink).is_some() || row_changes::is_marked(sink) {
         return Ok(None);
     }
     connectors.of(&sink.table)?.written(rows, committables).map(Some)

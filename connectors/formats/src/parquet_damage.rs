@@ -30,7 +30,12 @@ use futures::{FutureExt as _, TryStreamExt};
 use thalweg_connector_core::error::{Cause, Error};
 
 use crate::{
-    parquet::{Columns, delta_strings::check_strings, scan::Readers, time::ReadTime},
+    parquet::{
+        Columns,
+        delta_strings::check_strings,
+        scan::{Readers, is_of_catalog},
+        time::ReadTime,
+    },
     schema,
 };
 
@@ -107,10 +112,9 @@ async fn search(scans: &[FileScanConfig], runtime: &RuntimeEnv, null_column: Opt
         for file in scan.file_groups.iter().flat_map(|group| group.iter()) {
             let path = format!("{root}{}", file.object_meta.location);
             let Some(column) = null_column else {
-                match read_through(&readers, file).await {
-                    Ok(()) => continue,
-                    Err(source) => return Some(Error::damaged(&path, "Parquet", source)),
-                }
+                let Err(source) = read_through(&readers, file).await else { continue };
+                let error = Error::damaged(&path, "Parquet", source);
+                return Some(if is_of_catalog(scan) { error.without_advice_to_skip() } else { error });
             };
             if let Ok(Some(row)) = first_null(&readers, file, table, column).await {
                 return Some(Error::Invalid(format!(

@@ -44,7 +44,7 @@ pub struct WrittenFile {
     pub bytes: u64,
     pub rows: u64,
     pub row_group_offsets: Vec<i64>,
-    /// One for each leaf column, in order.
+    /// The statistics of each leaf column, in order.
     pub columns: Vec<ColumnMetrics>,
 }
 
@@ -83,7 +83,7 @@ impl ParquetFile {
         self.output.write_pieces(self.encoder.take_pieces()).await
     }
 
-    /// Returns the number of rows so far, which is the position of the next.
+    /// Returns the number of rows so far, which is the position of the next row.
     pub fn rows(&self) -> u64 {
         self.rows
     }

@@ -38,7 +38,7 @@ pub type FolderOf = Box<dyn Fn(&[ScalarValue]) -> Result<String> + Send + Sync>;
 pub struct DataFileWriter {
     runtime: Arc<RuntimeEnv>,
     root: Location,
-    /// How the names of the files begin. No other writer has the same.
+    /// The prefix of the files' names, which is unique to this writer.
     prefix: String,
     settings: FileSettings,
     target_file_bytes: u64,
@@ -49,7 +49,7 @@ pub struct DataFileWriter {
     open: BTreeMap<u32, ParquetFile>,
     backlog: Option<Backlog>,
     closed: Vec<WrittenFile>,
-    /// The paths of the files that were started and not yet returned.
+    /// The paths of the files that [`flush`](Self::flush) has not returned yet.
     unreturned: Vec<String>,
     next_file: u64,
     memory: MemoryReservation,
@@ -114,7 +114,7 @@ impl DataFileWriter {
         self.reserve_memory(0).await
     }
 
-    /// Closes all files, and returns those since the last call. More rows may follow.
+    /// Closes all files, and returns the files written since the last call. More rows may follow.
     pub async fn flush(&mut self) -> Result<Vec<WrittenFile>> {
         self.close_all().await?;
         self.unreturned.clear();

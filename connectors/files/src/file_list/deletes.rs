@@ -22,21 +22,21 @@ pub trait LoadDeletes: Send + Sync {
 /// The deleted rows of one file.
 #[derive(Clone, Default)]
 pub struct Deletes {
-    /// Counted from 0.
+    /// The positions in the file, counted from 0.
     pub positions: Arc<RoaringTreemap>,
     pub filters: Vec<Arc<dyn RowFilter>>,
 }
 
-/// Deletes rows by their values.
+/// Deletes rows by their values, as Iceberg's equality deletes do.
 pub trait RowFilter: Send + Sync {
-    /// Returns the indices of the scan's columns that decide. They need not be projected.
+    /// Returns the indices of the scan's columns that the filter compares. They need not be projected.
     fn columns(&self) -> &[usize];
-    /// Returns which rows stay, given those columns.
+    /// Returns the mask of the rows to keep, given the values of the compared columns.
     fn keep(&self, columns: &[ArrayRef]) -> Result<BooleanBuffer>;
 }
 
 impl Deletes {
-    /// Returns which of the rows at `positions` stay. Those before the position `from` do not.
+    /// Returns the mask of the rows at `positions` that are neither deleted nor before the position `from`.
     pub(super) fn keep(
         &self,
         positions: Range<u64>,

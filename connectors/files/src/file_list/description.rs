@@ -1,4 +1,4 @@
-//! What a table format knows of its columns and its files.
+//! Describes the columns and the files of a scan, as the metadata of Hive, Iceberg or Delta lists them.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -21,20 +21,20 @@ use crate::files::object_meta;
 /// The columns of a scan, which are the same for all its files.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ScanColumns {
-    /// The columns that a projection refers to, and then any that only deletes need.
+    /// The columns that a projection refers to, followed by those that only equality deletes need.
     pub columns: Vec<Column>,
     pub mapping: ColumnMapping,
     /// The `BIGINT` column that holds each row's position in its file.
     pub position: Option<String>,
 }
 
-/// How some of a table's files are stored.
+/// The format and the constant columns that several files of a table share.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLayout {
     pub format: FileFormat,
     /// The options of the format, as a `filesystem` table has them.
     pub options: BTreeMap<String, String>,
-    /// The columns whose values are not read from a file, but given with it.
+    /// The columns whose values come from the table's metadata, such as partition columns.
     pub constants: Vec<String>,
 }
 
@@ -44,7 +44,7 @@ pub struct DataFile {
     /// Not percent-encoded.
     pub url: String,
     pub bytes: u64,
-    /// These two tell the cache of footers that a file was replaced. Files that never are may leave them out.
+    /// With `e_tag`, tells the cache of footers that a file was replaced. Immutable files need neither.
     pub modified_ms: i64,
     pub e_tag: Option<String>,
     /// The exact number of rows, including deleted ones.
@@ -68,7 +68,7 @@ impl ScanColumns {
         (0..self.columns.len()).filter(|index| !is_given(&self.columns[*index].name)).collect()
     }
 
-    /// Returns the mapping of the column at `index`, if that has a default.
+    /// Returns the mapping of the column at `index`, if the column has a default value.
     pub(super) fn with_default(&self, index: usize) -> Option<&MappedField> {
         let ColumnMapping::ByField(fields) = &self.mapping else { return None };
         fields.iter().find(|field| field.default.is_some() && field.name == self.columns[index].name)

@@ -1,4 +1,4 @@
-//! Groups a scan's files by how they are read, plans a scan of each group, and unites those.
+//! Groups a scan's files by how they are read, and plans the union of one scan for each group.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use datafusion::{
     physical_plan::{ExecutionPlan, empty::EmptyExec, union::UnionExec},
 };
 use thalweg_connector_core::{
-    error::Result,
+    error::{Error, Result},
     options::TableOptions,
     storage::{FileSystem, Location, registry::FileSystems},
 };
@@ -47,17 +47,17 @@ pub struct FileScan<'a> {
     pub table: &'a TableDescriptor,
     pub columns: ScanColumns,
     pub projection: Option<&'a Vec<usize>>,
-    /// Those that read only a file's constant columns are applied exactly. The others may skip row groups.
+    /// Filters on constant columns alone are applied exactly. Other filters only skip row groups.
     pub filters: &'a [Expr],
     pub limit: Option<usize>,
 }
 
 /// Files that one scan node reads.
-struct Group {
+struct FileGroup {
     file_system: Arc<dyn FileSystem>,
     layout: Arc<FileLayout>,
     has_deletes: bool,
-    /// Each with its path in the file system.
+    /// Each file with its path in the file system.
     files: Vec<(String, DataFile)>,
 }
 
@@ -69,10 +69,10 @@ impl FileScan<'_> {
         let projection: Vec<usize> = self.projection.cloned().unwrap_or_else(all);
         let output = project(&schema, &projection)?;
         let groups = self.group(&schema, files)?;
-        let planner = Planner { scan: self, session, schema, projection, output: Arc::clone(&output) };
+        let planner = GroupPlanner { scan: self, session, schema, projection, output: Arc::clone(&output) };
         let mut plans = Vec::new();
         for group in groups {
-            plans.extend(planner.plan(group).await?);
+            plans.extend(planner.plan(group).await.map_err(Error::without_advice_to_skip)?);
         }
         Ok(match plans.len() {
             0 => Arc::new(EmptyExec::new(output)),
@@ -83,29 +83,31 @@ impl FileScan<'_> {
         })
     }
 
-    fn group(&self, schema: &SchemaRef, files: Vec<DataFile>) -> Result<Vec<Group>> {
-        let mut groups: Vec<Group> = Vec::new();
+    fn group(&self, schema: &SchemaRef, files: Vec<DataFile>) -> Result<Vec<FileGroup>> {
+        let mut groups: Vec<FileGroup> = Vec::new();
         for mut file in files.into_iter().filter(|file| file.bytes > 0) {
             file.cast_constants(schema)?;
             let Location { file_system, path } = self.file_systems.locate(&file.url)?;
             // A task may have another working directory.
             file.url = file_system.url(&path);
             let (layout, has_deletes) = (Arc::clone(&file.layout), file.deletes.is_some());
-            let is_alike = |group: &&mut Group| {
+            let is_alike = |group: &&mut FileGroup| {
                 group.has_deletes == has_deletes
                     && group.layout == layout
                     && group.file_system.root() == file_system.root()
             };
             match groups.iter_mut().find(is_alike) {
                 Some(group) => group.files.push((path, file)),
-                None => groups.push(Group { file_system, layout, has_deletes, files: vec![(path, file)] }),
+                None => {
+                    groups.push(FileGroup { file_system, layout, has_deletes, files: vec![(path, file)] })
+                }
             }
         }
         Ok(groups)
     }
 }
 
-struct Planner<'a> {
+struct GroupPlanner<'a> {
     scan: FileScan<'a>,
     session: &'a dyn Session,
     /// All columns of the scan.
@@ -114,9 +116,9 @@ struct Planner<'a> {
     output: SchemaRef,
 }
 
-impl Planner<'_> {
+impl GroupPlanner<'_> {
     /// Returns `None` if the filters leave no file.
-    async fn plan(&self, mut group: Group) -> Result<Option<Plan>> {
+    async fn plan(&self, mut group: FileGroup) -> Result<Option<Plan>> {
         let (constants, _) = partition::positions(&self.schema, &group.layout.constants)?;
         let values: Vec<_> = group.files.iter().map(|(_, file)| file.constants.as_slice()).collect();
         let passed = passing(self.session, &project(&self.schema, &constants)?, &values, self.scan.filters)?;
@@ -145,10 +147,10 @@ impl Planner<'_> {
         Ok(Some(Arc::new(self.connector_scan(&group, limit).await?.with_statistics(statistics))))
     }
 
-    /// Describes DataFusion's scan and its projection, if that can read all projected columns.
+    /// Describes DataFusion's Parquet scan and its projection, unless the scan cannot read a projected column.
     async fn parquet_scan(
         &self,
-        group: &Group,
+        group: &FileGroup,
         constants: &[usize],
         limit: Option<usize>,
     ) -> Result<Option<(FileScanConfig, Vec<usize>)>> {
@@ -178,7 +180,7 @@ impl Planner<'_> {
         let files =
             group.files.iter().map(|(path, file)| file.partitioned(path.clone())).collect::<Result<_>>()?;
         let config = scan.config(self.session, files).await?;
-        // Only a sample of many footers was read.
+        // Of many files, only a sample of the footers was read. The table's metadata has the exact count.
         let mut statistics = config.statistics();
         if let (Precision::Inexact(_), Some(rows)) = (statistics.num_rows, rows(group)) {
             statistics.num_rows = Precision::Exact(rows);
@@ -186,13 +188,13 @@ impl Planner<'_> {
         Ok(Some((FileScanConfigBuilder::from(config).with_statistics(statistics).build(), projection)))
     }
 
-    fn estimate(&self, group: &Group) -> Statistics {
+    fn estimate(&self, group: &FileGroup) -> Statistics {
         let bytes = group.files.iter().map(|(_, file)| file.bytes).sum();
         let estimate = splits::estimate(&self.schema, bytes, Some(&self.projection));
         Statistics { num_rows: rows(group).map_or(estimate.num_rows, Precision::Inexact), ..estimate }
     }
 
-    async fn connector_scan(&self, group: &Group, limit: Option<usize>) -> Result<ConnectorSourceExec> {
+    async fn connector_scan(&self, group: &FileGroup, limit: Option<usize>) -> Result<ConnectorSourceExec> {
         let (columns, layout) = (self.scan.columns.clone(), FileLayout::clone(&group.layout));
         let is_position = |index: &usize| columns.position.as_ref() == Some(self.schema.field(*index).name());
         let needs_positions = group.has_deletes || self.projection.iter().any(is_position);
@@ -227,6 +229,6 @@ impl Planner<'_> {
     }
 }
 
-fn rows(group: &Group) -> Option<usize> {
+fn rows(group: &FileGroup) -> Option<usize> {
     group.files.iter().map(|(_, file)| file.rows.map(|rows| rows as usize)).sum()
 }

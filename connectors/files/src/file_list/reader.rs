@@ -40,7 +40,7 @@ use super::{
 use crate::{decoding::SplitDecoder, reader::sliced, skipping::Skipping};
 
 /// Batches of stored columns, each with the position of its first row.
-type Positioned = BoxStream<'static, Result<(u64, RecordBatch)>>;
+type PositionedBatches = BoxStream<'static, Result<(u64, RecordBatch)>>;
 
 /// Reads the same columns of any number of files.
 #[derive(Clone)]
@@ -59,11 +59,11 @@ pub struct FileReader {
     pub(super) skipped: Count,
 }
 
-/// Some rows of a file.
+/// A batch of a file's rows, without the deleted ones.
 #[derive(Debug, Clone)]
 pub struct FileRows {
     pub batch: RecordBatch,
-    /// Where to go on reading after these rows.
+    /// The position at which a restored reader resumes after this batch.
     pub next_position: u64,
 }
 
@@ -73,11 +73,11 @@ struct OpenSplit {
     root: String,
     partitioned: PartitionedFile,
     range: TextRange,
-    /// The indices of the scan's columns that such files store.
+    /// The indices of the scan's columns that files of this layout store.
     stored: Vec<usize>,
-    /// The indices in `stored` of those to read.
+    /// The indices in `stored` of the columns to read.
     wanted: Vec<usize>,
-    /// The values of the file's constant columns, and of those that it lacks and that have a default.
+    /// The values of the constant columns, and the defaults of the columns that the file lacks.
     constants: HashMap<String, ScalarValue>,
 }
 
@@ -111,7 +111,7 @@ impl FileReader {
         self.read_range(file, all, from)
     }
 
-    /// Only in a Parquet file are the positions right if the range is not the whole file.
+    /// Reads a byte range of a file. Positions count from the file's start in Parquet, and else from the range's.
     pub(super) fn read_range(
         &self,
         file: DataFile,
@@ -119,7 +119,11 @@ impl FileReader {
         from: u64,
     ) -> BoxStream<'static, Result<FileRows>> {
         let opened = (!range.is_empty()).then(|| self.clone().open(file, range, from));
-        stream::iter(opened).then(|opened| opened).try_flatten().boxed()
+        stream::iter(opened)
+            .then(|opened| opened)
+            .try_flatten()
+            .map_err(Error::without_advice_to_skip)
+            .boxed()
     }
 
     async fn open(
@@ -214,7 +218,7 @@ impl FileReader {
         }
     }
 
-    fn read_parquet(&self, split: &OpenSplit, from: u64) -> Result<Positioned> {
+    fn read_parquet(&self, split: &OpenSplit, from: u64) -> Result<PositionedBatches> {
         let table = project(&self.schema, &split.stored)?;
         let columns = parquet::Columns {
             wanted: Arc::unwrap_or_clone(project(&table, &split.wanted)?),
@@ -229,7 +233,7 @@ impl FileReader {
             .read(Arc::clone(&self.env.runtime)))
     }
 
-    async fn read_other(&self, split: &OpenSplit) -> Result<Positioned> {
+    async fn read_other(&self, split: &OpenSplit) -> Result<PositionedBatches> {
         let (layout, url, batch_rows) = (&split.file.layout, &split.file.url, self.batch_rows);
         let mut table = project(&self.schema, &split.stored)?;
         let is_named = matches!(layout.format, FileFormat::Orc | FileFormat::Avro);

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::reader::limited;
 
-/// What all splits of a scan share.
+/// The settings that all splits of a scan share.
 #[derive(Serialize, Deserialize)]
 pub(super) struct SharedSettings {
     pub columns: ScanColumns,

@@ -41,11 +41,19 @@ pub struct Columns {
     pub table: SchemaRef,
     pub wanted: Schema,
     pub time: ReadTime,
-    /// Set for the table of a catalog, whose older files are expected to lack columns.
+    /// Set for the table of a catalog, whose older files may lack any column, or all.
     pub mapping: Option<ColumnMapping>,
 }
 
 impl Columns {
+    /// Checks a file's columns, and returns the wanted columns and fields that the file lacks.
+    pub(super) fn check(&self, url: &str, file: &Schema) -> Result<Vec<String>> {
+        match self.mapping {
+            Some(_) => schema::missing_columns(url, file, &self.table, &self.wanted),
+            None => schema::check_columns(url, file, &self.table, &self.wanted),
+        }
+    }
+
     /// Returns the footer under the table's names, unless it has them.
     pub(super) fn renamed(
         &self,
@@ -105,7 +113,7 @@ pub async fn footers_for(
                 parquet_to_arrow_schema(renamed.file_metadata().schema_descr(), None).map_err(damaged)?;
             footer = renamed;
         }
-        let missing = schema::check_columns(&path, &schema, &columns.table, &columns.wanted)?;
+        let missing = columns.check(&path, &schema)?;
         if !missing.is_empty() && columns.mapping.is_none() {
             warning.call_once(|| schema::warn_missing(&path, &missing));
         }

@@ -41,7 +41,6 @@ use super::{
     int96, offsets, read_types, shared_footer, text_columns,
     time::ReadTime,
 };
-use crate::schema;
 
 /// The key in the source's options under which [`ReadTime`] travels to the workers.
 const READ_TIME: &str = "read-time";
@@ -74,6 +73,12 @@ pub fn prepare(config: FileScanConfig, runtime: &RuntimeEnv) -> Result<FileScanC
     let readers = Readers::new(&config.object_store_url, runtime, columns)?;
     let source = Arc::new(source.clone().with_parquet_file_reader_factory(Arc::new(readers)));
     Ok(FileScanConfigBuilder::from(config).with_source(source).with_expr_adapter(Some(adapters)).build())
+}
+
+/// Returns whether a scan reads the table of a catalog.
+pub(crate) fn is_of_catalog(config: &FileScanConfig) -> bool {
+    let source = config.file_source().downcast_ref::<ParquetSource>();
+    source.is_some_and(|source| source.table_parquet_options().key_value_metadata.contains_key(MAPPING))
 }
 
 fn setting<T: DeserializeOwned>(source: &ParquetSource, key: &str) -> Result<Option<T>> {
@@ -181,7 +186,19 @@ impl Reader {
             bytes_read.add(parts.iter().map(Bytes::len).sum());
             return Ok(parts);
         }
-        self.inner.get_byte_ranges(ranges.to_vec()).await
+        self.inner.get_byte_ranges(ranges.to_vec()).await.map_err(|error| self.explain(error))
+    }
+
+    /// A file whose footer is in the cache may have been deleted since.
+    fn explain(&self, error: ParquetError) -> ParquetError {
+        match &error {
+            ParquetError::External(cause)
+                if matches!(cause.downcast_ref(), Some(object_store::Error::NotFound { .. })) =>
+            {
+                ParquetError::External(Error::Vanished { path: self.url.clone() }.into())
+            }
+            _ => error,
+        }
     }
 
     /// A corrupt footer may point outside the file. The store's refusal would pass for a failed read.
@@ -197,7 +214,7 @@ impl AsyncFileReader for Reader {
     fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
         async move {
             self.check(&range)?;
-            self.inner.get_bytes(range).await
+            self.inner.get_bytes(range).await.map_err(|error| self.explain(error))
         }
         .boxed()
     }
@@ -216,7 +233,11 @@ impl AsyncFileReader for Reader {
             let parts = self.fetch(&ranges).await?;
             let Some(chunks) = &self.chunks else { return Ok(parts) };
             let damaged = |fault: String| {
-                ParquetError::External(Error::damaged(&self.url, "Parquet", fault.into()).into())
+                let error = Error::damaged(&self.url, "Parquet", fault.into());
+                let is_of_catalog = self.columns.mapping.is_some();
+                ParquetError::External(
+                    if is_of_catalog { error.without_advice_to_skip() } else { error }.into(),
+                )
             };
             ranges
                 .iter()
@@ -241,8 +262,7 @@ impl AsyncFileReader for Reader {
             let file = footer.file_metadata();
             let stored = parquet_to_arrow_schema(file.schema_descr(), file.key_value_metadata())?;
             // Planning checks only a sample of the files.
-            schema::check_columns(&self.url, &stored, table, wanted)
-                .map_err(|error| ParquetError::External(error.into()))?;
+            self.columns.check(&self.url, &stored).map_err(|error| ParquetError::External(error.into()))?;
             let annotated = text_columns::annotated(file.schema_descr(), table)?;
             let stored = match &annotated {
                 Some(annotated) => parquet_to_arrow_schema(annotated, file.key_value_metadata())?,

@@ -128,6 +128,9 @@ impl FileTime {
         let from = array.data_type();
         match to {
             DataType::Date32 if self.rebased.includes(from) => Ok(rebase::dates(array)),
+            DataType::Timestamp(..) if *from == DataType::Date32 => {
+                schema::cast(&self.read(zone, array, from)?, to)
+            }
             DataType::Timestamp(..) if from != to || self.changes(from, to) => {
                 convert(array, to, self.conversion(zone, from, to))
             }

@@ -23,28 +23,40 @@ pub fn check(path: &str, file: &Schema, table: &Schema) -> Result<()> {
 
 /// Like [`check`], but only for the columns of `table` that are also in `wanted`, so that an unreadable
 /// column does not block the others. Returns the columns and nested fields that the file lacks.
-pub fn check_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema) -> Result<Vec<String>> {
+pub fn missing_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema) -> Result<Vec<String>> {
     let mut check = Check { path, missing: Vec::new() };
-    let positions = match_columns(file.fields(), table.fields());
-    for (field, found) in table.fields().iter().zip(&positions) {
+    for (field, found) in table.fields().iter().zip(match_columns(file.fields(), table.fields())) {
         if wanted.fields().find(field.name()).is_some() {
-            check.field(field.name(), file.fields(), *found, field)?;
+            check.field(field.name(), file.fields(), found, field)?;
         }
     }
-    if !check.missing.is_empty() && positions.iter().all(Option::is_none) {
+    Ok(check.missing)
+}
+
+/// Like [`missing_columns`], but refuses a file that has no name in common with the table. Such a file probably
+/// belongs to another table.
+pub fn check_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema) -> Result<Vec<String>> {
+    let missing = missing_columns(path, file, table, wanted)?;
+    let has_none = || match_columns(file.fields(), table.fields()).iter().all(Option::is_none);
+    if !missing.is_empty() && !are_mapped(&missing) && has_none() {
         return Err(Error::Invalid(format!(
             "`{path}` has none of the table's columns: it has {}; declare the columns by those names, or \
              move the file",
             listed(file.fields().iter().map(|field| field.name()))
         )));
     }
-    Ok(check.missing)
+    Ok(missing)
+}
+
+/// Returns whether the missing fields were looked up by a mapping, so that no name can be misspelled.
+fn are_mapped(missing: &[String]) -> bool {
+    missing.iter().any(|name| name.contains(UNMATCHED))
 }
 
 /// Warns that a file lacks fields. That is normal after a table has gained one, but a misspelled name looks
-/// the same. That cannot happen to fields that are found by their ids.
+/// the same.
 pub fn warn_missing(path: &str, missing: &[String]) {
-    if !missing.iter().any(|name| name.contains(UNMATCHED)) {
+    if !are_mapped(missing) {
         tracing::warn!("`{path}` lacks {}, which will be read as NULL", listed(missing.iter()));
     }
 }

@@ -6,8 +6,9 @@ use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema};
 
 use super::names::match_fields;
 
-/// Returns whether the type `file` can be read as `table`. Numbers may widen but never narrow. Strings, times
-/// and lists may change their representation or unit. Rows may gain and lose fields, but must keep one.
+/// Returns whether the type `file` can be read as `table`. Numbers may widen but never narrow, and a date
+/// may become a `TIMESTAMP`. Strings, times and lists may change their representation or unit. Rows may gain and
+/// lose fields, but must keep one.
 pub fn can_read(file: &DataType, table: &DataType) -> bool {
     use DataType::*;
     if file == table {
@@ -22,7 +23,7 @@ pub fn can_read(file: &DataType, table: &DataType) -> bool {
         (file, table) if is_binary(file) && (is_binary(table) || is_text(table)) => true,
         (Date32 | Date64, Date32 | Date64) => true,
         (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,
-        (Timestamp(..), Timestamp(..)) => true,
+        (Timestamp(..), Timestamp(..)) | (Date32, Timestamp(_, None)) => true,
         (Duration(_), Duration(_) | Interval(IntervalUnit::MonthDayNano)) => true,
         (Float16 | Float32, Float32 | Float64) => true,
         (file, Float64) => integer_digits(file).is_some_and(|(digits, _)| digits <= 10),
@@ -167,6 +168,7 @@ mod tests {
             (Decimal128(10, 2), Decimal128(12, 2)),
             (Int32, Decimal128(10, 0)),
             (Utf8, Utf8View),
+            (Date32, Timestamp(TimeUnit::Microsecond, None)),
             (Timestamp(TimeUnit::Nanosecond, Some("UTC".into())), Timestamp(TimeUnit::Millisecond, None)),
         ] {
             assert!(can_read(&file, &table), "{file} as {table}");
@@ -178,6 +180,7 @@ mod tests {
             (Float64, Float32),
             (Decimal128(12, 2), Decimal128(10, 2)),
             (Decimal128(10, 4), Decimal128(20, 2)),
+            (Date32, Timestamp(TimeUnit::Microsecond, Some("UTC".into()))),
             (Utf8, Int32),
             (Int32, Utf8),
             (FixedSizeBinary(2), Utf8View),
