@@ -1,5 +1,6 @@
 """What all external catalogs share: DDL in scripts, `CREATE TABLE AS`, schedules, and views of Spark."""
 
+import re
 import subprocess
 from decimal import Decimal
 
@@ -33,6 +34,42 @@ class Statements(LakeTest):
             proxy.count(b"get_all_") + proxy.count(b"get_tables") + proxy.count(b"get_databases"), 0
         )
         self.assert_refused(f"SELECT * FROM watched.{self.db}.tt", "did you mean `t`")
+
+    def test_a_file_that_lacks_every_column_gives_null(self):
+        database = self.use("iceberg_hadoop")
+        for name in ("parquet", "orc", "avro"):
+            table = f"{database}.in_{name}"
+            self.spark(
+                f"CREATE TABLE {table} TBLPROPERTIES ('write.format.default' = '{name}') AS SELECT 1 AS a",
+                f"ALTER TABLE {table} ADD COLUMN b INT",
+                f"ALTER TABLE {table} DROP COLUMN a",
+            )
+            self.assertEqual(self.sql(f"SELECT * FROM {table}"), [(None,)], name)
+
+    def test_merge_counts_only_the_source_rows_that_change_a_row(self):
+        table = f"{self.use('iceberg_hadoop')}.t"
+        self.sql("CREATE TABLE t (a INT, b INT); INSERT INTO t VALUES (1, 0)")
+        source = "(SELECT 1 AS a, 5 AS b UNION ALL SELECT 1, 6)"
+        merge = (
+            f"MERGE INTO {table} t USING {source} s ON t.a = s.a WHEN MATCHED {{}} THEN UPDATE SET b = s.b"
+        )
+        self.assert_refused(merge.format(""), "more than one row of its source")
+        with self.assertRaisesRegex(services.SparkError, "MERGE_CARDINALITY_VIOLATION"):
+            self.spark(merge.format("AND s.b = 5"))
+        self.assertEqual(self.sql(merge.format("AND s.b = 5") + "; SELECT * FROM t"), [(1, 5)])
+
+    def test_only_an_insert_reports_written_rows(self):
+        table = f"{self.use('iceberg_hadoop')}.t"
+        script = f"""
+            {create_catalog("iceberg_hadoop")} CREATE TABLE {table} AS SELECT * FROM (VALUES (1), (2), (3)) AS v (a);
+            DELETE FROM {table} WHERE a = 1; UPDATE {table} SET a = 4;
+        """
+        command, environment = [binary(), "sql", "-e", script], clean_environment({})
+        ran = subprocess.run(
+            command, check=True, timeout=TIMEOUT_S, env=environment, capture_output=True, text=True
+        )
+        self.assertEqual(re.findall(r"Wrote \d+", ran.stderr), ["Wrote 3"])
+        self.assertEqual(self.sql("SELECT * FROM t"), [(4,), (4,)])
 
     def test_a_view_of_spark_gives_its_rows_or_is_refused(self):
         self.use("hive")

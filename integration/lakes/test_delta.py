@@ -2,15 +2,17 @@
 
 import datetime
 import json
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
+from urllib.parse import urlsplit
 
 from harness import LakeTest
+from pyarrow.fs import FileSelector
+from thalweg import ThalwegError
 from values import NAN
 from waiting import wait_until
 
-from services import SERVICES
+import services
 
 UTC = datetime.UTC
 
@@ -21,11 +23,19 @@ class DeltaTest(LakeTest):
         self.path = self.folder / "t"
         self.in_spark = f"delta.`{self.path}`"
 
-    def declare(self, columns="", name="t", path=None):
-        return f"CREATE TABLE {name} {columns} WITH ('connector' = 'delta', 'path' = '{path or self.path}');"
+    def declare(self, columns="", name="t", path=None, options=""):
+        options = f"'connector' = 'delta', 'path' = '{path or self.path}'{options}"
+        return f"CREATE TABLE {name} {columns} WITH ({options});"
+
+    def commit_file(self, version):
+        return self.path / f"_delta_log/{version:020}.json"
+
+    def commit(self, *actions):
+        """Adds a version, as another engine would."""
+        self.commit_file(self.versions()).write_text("\n".join(map(json.dumps, actions)))
 
     def actions(self, version, kind):
-        lines = (self.path / f"_delta_log/{version:020}.json").read_text().splitlines()
+        lines = self.commit_file(version).read_text().splitlines()
         return [action[kind] for action in map(json.loads, lines) if kind in action]
 
     def versions(self):
@@ -59,7 +69,7 @@ class Reads(DeltaTest):
         few = "SELECT id FROM t WHERE id BETWEEN 49997 AND 50001"
         self.assert_rows(streaming.sql(self.declare() + few), [(49997,), (49999,), (50000,), (50001,)])
 
-        written_s = (self.path / f"_delta_log/{0:020}.json").stat().st_mtime
+        written_s = self.commit_file(0).stat().st_mtime
         written = datetime.datetime.fromtimestamp(written_s + 0.001, UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[
             :-3
         ]
@@ -72,7 +82,12 @@ class Reads(DeltaTest):
         self.assert_refused(
             "SELECT * FROM t /*+ OPTIONS('versionAsOf' = '7') */", "no version 7", "newest is 1"
         )
-        self.assert_refused("SELECT * FROM t /*+ OPTIONS('timestampAsOf' = '2000-01-01') */", str(self.path))
+        self.assert_refused(
+            "SELECT * FROM t /*+ OPTIONS('timestampAsOf' = '2000-01-01') */", "no version as of 2000-01-01"
+        )
+        self.assert_refused(
+            "SELECT * FROM t /*+ OPTIONS('versionAsOf' = '0') */ FOR SYSTEM_TIME AS OF NOW()", "excludes"
+        )
         self.sql("SET 'table.local-time-zone' = 'Asia/Tokyo'")
         self.assert_refused(
             f"SELECT * FROM t /*+ OPTIONS('timestampAsOf' = '{written}') */", "needs an offset"
@@ -86,6 +101,87 @@ class Reads(DeltaTest):
 
         self.sql("INSERT OVERWRITE t SELECT * FROM t WHERE id < 5")
         self.assert_both("SELECT id FROM {t}", [(1,), (2,), (4,)])
+
+    def test_inline_and_damaged_deletion_vectors(self):
+        values = ", ".join(f"({n})" for n in range(30))
+        self.sql(self.declare("(id INT)") + f"INSERT INTO t VALUES {values}")
+        (add,) = self.actions(0, "add")
+        features = {"readerFeatures": ["deletionVectors"], "writerFeatures": ["deletionVectors"]}
+        self.commit({"protocol": {"minReaderVersion": 3, "minWriterVersion": 7, **features}})
+
+        def delete(storage, text, cardinality):
+            nonlocal add
+            vector = {"storageType": storage, "pathOrInlineDv": text, "sizeInBytes": 44}
+            old, add = add, add | {"deletionVector": vector | {"cardinality": cardinality}}
+            self.commit({"remove": old}, {"add": add})
+
+        # The rows of the protocol's example, in the portable format that its text prescribes.
+        inline = "^Bg9^0rr910000000000iXQKl0rr91000f55c8Xg0@@D72lkbi5=-{L"
+        delete("i", inline, 6)
+        self.assert_both("SELECT id FROM {t}", [(n,) for n in range(30) if n not in (3, 4, 7, 11, 18, 29)])
+        # The example itself is big-endian, and Spark cannot read it either.
+        delete("i", "wi5b=000010000siXQKl0rr91000f55c8Xg0@@D72lkbi5=-{L", 6)
+        self.assert_refused("SELECT id FROM t", "cannot read the deletion vector of", add["path"])
+        delete("i", inline, 7)
+        self.assert_refused("SELECT id FROM t", "has 6 rows, but the log says 7")
+        delete("u", "ab^-aqEH.-t@S}K{vb[*k^", 6)
+        self.assert_refused("SELECT id FROM t", "/ab/deletion_vector_d2c639aa-", "VACUUM")
+
+    def test_files_that_lack_every_column_and_dates_that_became_timestamps(self):
+        properties = "'delta.columnMapping.mode' = 'name', 'delta.enableTypeWidening' = 'true'"
+        properties += ", 'delta.feature.timestampNtz' = 'supported'"
+        self.spark(
+            f"CREATE TABLE {self.in_spark} USING delta TBLPROPERTIES ({properties}) AS SELECT DATE '2024-01-02' AS d",
+            f"ALTER TABLE {self.in_spark} ALTER COLUMN d TYPE TIMESTAMP_NTZ",
+            f"ALTER TABLE {self.in_spark} ADD COLUMN n INT",
+        )
+        self.sql("SET 'table.local-time-zone' = 'Asia/Tokyo';" + self.declare())
+        midnight = datetime.datetime.fromisoformat("2024-01-02")
+        self.assert_both("SELECT * FROM {t}", [(midnight, None)])
+        self.assertEqual(self.sql("SELECT MAX(d) FROM t"), [(midnight,)])
+        self.assertEqual(self.sql("SELECT n FROM t WHERE d < TIMESTAMP '2024-01-02 00:00:01'"), [(None,)])
+        self.assertEqual(self.sql(self.declare("(n INT)", "only_n") + "SELECT * FROM only_n"), [(None,)])
+
+    def test_expired_vacuumed_and_damaged_versions(self):
+        self.sql(self.declare("(a INT)") + "INSERT INTO t VALUES (1); INSERT OVERWRITE t VALUES (2)")
+        first, second = (self.path / self.actions(version, "add")[0]["path"] for version in (0, 1))
+        first.unlink()
+        at_version = "SELECT * FROM t /*+ OPTIONS('versionAsOf' = '{}') */".format
+        self.assert_refused(at_version(0), "version 0", first.name, "VACUUM")
+        content = second.read_bytes()
+        # The first lacks a footer, and the second has a footer but no pages.
+        footer = int.from_bytes(content[-8:-4], "little") + 8
+        for damaged in (bytes(len(content)), content[-footer:].rjust(len(content), b"\xff")):
+            second.write_bytes(damaged)
+            with self.assertRaisesRegex(ThalwegError, f"{second.name}`: not a valid Parquet") as raised:
+                self.sql("SELECT * FROM t")
+            self.assertNotIn("malformed-records", str(raised.exception))
+        second.write_bytes(content)
+
+        # Version 2 describes the table, but only version 1 has its file.
+        self.commit(*({kind: self.actions(0, kind)[0]} for kind in ("protocol", "metaData")))
+        for version in (0, 1):
+            self.commit_file(version).rename(self.folder / str(version))
+        self.assert_refused("SELECT * FROM t", "version 0 is missing")
+        for version in (0, 1):
+            (self.folder / str(version)).rename(self.commit_file(version))
+        self.sql("INSERT INTO t VALUES (3);" * 8)
+        for version in (0, 1):
+            self.commit_file(version).unlink()
+        self.assertEqual(self.sql("SELECT SUM(a) FROM t"), [(26,)])
+        for version in (1, 2, 9):
+            self.assert_refused(at_version(version), f"no version {version}", "expired")
+
+    def test_the_optimizer_gets_statistics_and_files_pass_the_allowlist(self):
+        self.sql(self.declare("(a INT)") + "INSERT INTO t VALUES (7), (8)")
+        self.assertIn("expr=[2 as n, 8 as m]", self.sql("EXPLAIN SELECT COUNT(*) n, MAX(a) m FROM t")[0][0])
+        self.assertIn("file_type=parquet", self.sql("EXPLAIN SELECT a FROM t")[0][0])
+        (add,) = self.actions(0, "add")
+        outside = (self.path / add["path"]).rename(self.folder / "outside.parquet")
+        self.commit({"remove": add}, {"add": add | {"path": outside.as_uri()}})
+        self.assert_rows(self.sql("SELECT a FROM t"), [(7,), (8,)])
+        self.session = self.new_session(options={"security.paths.allow": str(self.path)})
+        self.assert_refused(self.declare() + "SELECT a FROM t", "outside.parquet", "security.paths.allow")
 
     def test_mapped_and_widened_columns(self):
         for mode in ("name", "id"):
@@ -129,7 +225,7 @@ class Reads(DeltaTest):
             file.unlink()
         for condition in ("id = 11", "id IN (5, 11) OR id < 0", "s LIKE 'a%'", "n = 1.5", "ts IS NOT NULL"):
             self.assertEqual(self.sql(f"SELECT id FROM t WHERE {condition}"), [(11,)])
-        self.assert_refused("SELECT SUM(id) FROM t", "s=__HIVE_DEFAULT_PARTITION__", "not found")
+        self.assert_refused("SELECT SUM(id) FROM t", "s=__HIVE_DEFAULT_PARTITION__", "is gone")
 
     def test_bad_tables(self):
         self.assert_refused(self.declare(), "no Delta table at")
@@ -147,7 +243,7 @@ class Reads(DeltaTest):
             self.declare("(a TIME)", "n", other) + "INSERT INTO n VALUES (NULL)", "TIME", "`a`"
         )
         self.assert_refused("DELETE FROM t", "delta")
-        (self.path / f"_delta_log/{1:020}.json").write_text('{"add": {"pa')
+        self.commit_file(1).write_text('{"add": {"pa')
         self.assert_refused("SELECT * FROM t", f"cannot read the Delta table `file://{self.path}`")
 
 
@@ -233,26 +329,65 @@ class Writes(DeltaTest):
         session.submit("INSERT INTO t SELECT * FROM g", from_savepoint=savepoint).wait(120)
         self.assert_both("SELECT COUNT(*), COUNT(DISTINCT id) FROM {t}", [(4000, 4000)])
 
-    def test_concurrent_writers_on_s3(self):
-        data = self.folder / "minio"
-        self.addCleanup(subprocess.run, [SERVICES / "minio/stop.sh", data], check=True)
-        url = (
-            subprocess.check_output([SERVICES / "minio/start.sh", data], text=True)
-            .strip()
-            .removeprefix("url=")
-        )
-        options = {"s3.endpoint": url, "s3.path.style.access": True}
-        options |= {"s3.access-key": "alice", "s3.secret-key": "alice-secret"}
-        sessions = [self.new_session(options=options) for _ in range(3)]
+
+class OnS3(DeltaTest):
+    def setUp(self):
+        super().setUp()
+        self.minio, self.key = services.minio(), f"lake/{self.db}"
+        self.path = f"s3://{self.key}"
+
+    def connect(self, **variables):
+        session = self.new_session(environment=self.minio.environment() | variables)
+        columns = "(id INT, p STRING) PARTITIONED BY (p)"
+        session.sql(self.declare(columns, options=", 'sink.s3.no-other-engine' = 'true'"))
+        return session
+
+    def log_files(self):
+        return [
+            file.base_name
+            for file in self.minio.files().get_file_info(FileSelector(f"{self.key}/_delta_log"))
+        ]
+
+    def test_a_write_needs_the_promise_that_no_other_engine_writes(self):
+        self.session = self.connect()
+        self.sql("INSERT INTO t VALUES (1, 'a')")
+        for scheme in ("s3", "s3a"):
+            self.sql(self.declare(name=scheme, path=f"{scheme}://{self.key}"))
+            for insert in ("INSERT INTO", "INSERT OVERWRITE"):
+                self.assert_refused(
+                    f"{insert} {scheme} VALUES (2, 'a')", "Spark", "`sink.s3.no-other-engine`"
+                )
+        created = self.declare(name="c", path=f"{self.path}-c").removesuffix(";")
+        self.assert_refused(f"{created} AS SELECT 1 AS a", "`sink.s3.no-other-engine`")
+        self.sql("INSERT INTO s3a /*+ OPTIONS('sink.s3.no-other-engine' = 'true') */ VALUES (3, 'a')")
+        self.assert_rows(self.sql("SELECT id FROM s3"), [(1,), (3,)])
+
+    def test_concurrent_writers(self):
+        sessions = [self.connect() for _ in range(3)]
 
         def write(number):
-            sessions[number].sql(self.declare("(id INT, p STRING) PARTITIONED BY (p)", path="s3://lake/t"))
             for n in range(number, 12, 3):
                 sessions[number].sql(f"INSERT INTO t VALUES ({n}, 'a b:%{n % 2}')")
 
         with ThreadPoolExecutor() as threads:
             list(threads.map(write, range(3)))
-        self.assertTrue((data / f"buckets/lake/t/_delta_log/{10:020}.checkpoint.parquet").exists())
+        self.assertIn(f"{10:020}.checkpoint.parquet", self.log_files())
         sessions[0].sql("INSERT OVERWRITE t VALUES (100, 'a b:%0')")
         expected = [(100, "a b:%0"), *((n, "a b:%1") for n in range(1, 12, 2))]
         self.assert_rows(sessions[1].sql("SELECT * FROM t"), expected)
+
+    def test_a_commit_whose_answer_is_lost_is_made_once(self):
+        proxy = self.new_proxy(urlsplit(self.minio.url).port)
+        self.session = self.connect(AWS_ENDPOINT_URL=f"http://127.0.0.1:{proxy.port}")
+        for version, insert in enumerate(("INSERT INTO", "INSERT OVERWRITE", "INSERT INTO")):
+            lost = proxy.drop_answer(f"PUT /{self.key}/_delta_log/{version:020}.json".encode())
+            self.sql(f"{insert} t VALUES ({version}, 'a')")
+            self.assertTrue(lost.is_set())
+        self.assert_rows(self.sql("SELECT id FROM t"), [(1,), (2,)])
+        self.assertEqual(len(self.log_files()), 3)
+
+    def test_a_user_without_access_is_not_told_that_the_table_is_missing(self):
+        self.connect().sql("INSERT INTO t VALUES (1, 'a')")
+        self.session = self.connect(AWS_ACCESS_KEY_ID="bob")
+        for statement in ("SELECT * FROM t", "INSERT INTO t VALUES (2, 'a')"):
+            self.assert_refused(statement, "may not", self.path)

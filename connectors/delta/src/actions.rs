@@ -1,4 +1,4 @@
-//! Builds the actions of a commit, as the protocol spells them.
+//! Builds the actions of a commit, in the JSON of the protocol.
 
 use std::collections::BTreeMap;
 
@@ -49,12 +49,11 @@ pub fn create(now_ms: i64, schema: &TableSchema) -> [Value; 2] {
         }),
         false => json!({"minReaderVersion": 1, "minWriterVersion": 2}),
     };
-    let partition_columns = schema.partition_columns.iter().map(|index| schema.logical.field(*index).name());
     let metadata = json!({
         "id": Uuid::new_v4().to_string(),
         "format": {"provider": "parquet", "options": {}},
         "schemaString": json!(schema.delta.as_ref()).to_string(),
-        "partitionColumns": Vec::from_iter(partition_columns),
+        "partitionColumns": schema.partition_keys(),
         "configuration": {},
         "createdTime": now_ms,
     });
@@ -73,6 +72,7 @@ pub fn transactions(now_ms: i64, new: &[NewFiles]) -> impl Iterator<Item = Value
         .map(move |(id, version)| json!({"txn": {"appId": id, "version": version, "lastUpdated": now_ms}}))
 }
 
+/// Adds a file that a job has written.
 pub fn add(file: &NewFile) -> Value {
     json!({"add": {
         "path": uri::encode(&file.path),
@@ -84,7 +84,7 @@ pub fn add(file: &NewFile) -> Value {
     }})
 }
 
-/// A file is identified by its path together with its deletion vector.
+/// Removes a file. The log identifies a file by its path together with its deletion vector.
 pub fn remove(now_ms: i64, file: &LiveFile) -> Value {
     json!({"remove": {
         "path": file.uri,

@@ -6,12 +6,12 @@ use delta_kernel::{KernelResult, Snapshot, SnapshotRef, table_configuration::Tab
 use serde_json::json;
 use thalweg_connector_core::{error::Result, storage::Location};
 
-use crate::engine::{self, Storage};
+use crate::engine::{self, KernelEngine};
 
 /// Spark's default for `delta.checkpointInterval`.
 const INTERVAL_DEFAULT: u64 = 10;
 /// The kernel writes no checkpoint of a table whose protocol has these features, although they do not affect
-/// it.
+/// a checkpoint.
 const REFUSED_BY_KERNEL: [&str; 3] = ["checkConstraints", "generatedColumns", "identityColumns"];
 
 /// Writes a checkpoint of the version after `previous` if the last one is an interval old.
@@ -21,14 +21,15 @@ pub async fn write_if_due(table: &Location, previous: SnapshotRef) -> Result<()>
     if version - previous.log_segment().checkpoint_version.unwrap_or(0) < interval {
         return Ok(());
     }
-    let write = move |engine: &Storage| {
+    let write = move |engine: &KernelEngine| {
         let snapshot = Snapshot::builder_from(previous).at_version(version).build(engine)?;
         without_refused_features(&snapshot)?.checkpoint(engine, None).map(drop)
     };
     engine::run(table, write).await
 }
 
-/// The checkpoint still gets the real protocol, because the kernel copies that from the log.
+/// Hides [`REFUSED_BY_KERNEL`] from the kernel. The checkpoint still gets the real protocol, which the
+/// kernel copies from the log.
 fn without_refused_features(snapshot: &Snapshot) -> KernelResult<SnapshotRef> {
     let table = snapshot.table_configuration();
     let mut features: Vec<String> = match table.protocol().writer_features() {

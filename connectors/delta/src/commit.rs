@@ -1,10 +1,14 @@
 //! Commits a job's files by creating the next file of the log. Of several writers, exactly one creates it,
 //! and the others try again on top of that version.
 //!
-//! A commit records the transaction of each of its committables, and skips those that the log has. So it may
-//! be repeated after a lost answer, by a new leader, or by a job that starts from an old checkpoint.
+//! A commit records the transaction of each of its committables, and skips the transactions that the log has.
+//! So it may be repeated after a lost answer, by a new leader, or by a job that starts from an old
+//! checkpoint.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use chrono::Utc;
 use delta_kernel::SnapshotRef;
@@ -42,11 +46,8 @@ pub async fn commit(table: &Location, sink: &SinkDescriptor, mut new: Vec<NewFil
             let files = new.iter().flat_map(|new| &new.files);
             concurrently(files.map(|file| check_exists(table, file)).collect()).await?;
         }
-        let lines: String = plan(table, latest.as_ref(), sink, &new)
-            .await?
-            .iter()
-            .map(|action| format!("{action}\n"))
-            .collect();
+        let actions = build_actions(table, latest.as_ref(), sink, &new).await?;
+        let lines: String = actions.iter().map(|action| format!("{action}\n")).collect();
         let version = latest.as_ref().map_or(0, |latest| latest.version() + 1);
         let path = format!("{}/_delta_log/{version:020}.json", table.path);
         match table.file_system.create_exclusively(&path, lines.into()).await {
@@ -72,19 +73,37 @@ pub async fn commit(table: &Location, sink: &SinkDescriptor, mut new: Vec<NewFil
     Err(Error::Io { action: "commit to", path: table.url(), source })
 }
 
+/// Returns the committables whose transactions the log does not have.
 async fn uncommitted(table: &Location, latest: SnapshotRef, mut new: Vec<NewFiles>) -> Result<Vec<NewFiles>> {
-    engine::run(table, move |engine| {
-        let mut committed = BTreeMap::from_iter(new.iter().map(|new| (new.transaction.app_id.clone(), None)));
-        for (app_id, version) in &mut committed {
-            *version = latest.get_app_id_version(app_id, engine)?;
-        }
-        new.retain(|new| Some(new.transaction.version) > committed[&new.transaction.app_id]);
-        Ok(new)
+    let retention = latest.table_properties().set_transaction_retention_duration;
+    let app_ids = BTreeSet::from_iter(new.iter().map(|new| new.transaction.app_id.clone()));
+    let committed: BTreeMap<String, Option<i64>> = engine::run(table, move |engine| {
+        app_ids
+            .into_iter()
+            .map(|id| latest.get_app_id_version(&id, engine).map(|found| (id, found)))
+            .collect()
     })
-    .await
+    .await?;
+    new.retain(|new| Some(new.transaction.version) > committed[&new.transaction.app_id]);
+
+    let now_ms = Utc::now().timestamp_millis();
+    let is_past_retention = |file: &NewFile| {
+        let age = Duration::from_millis((now_ms - file.modified_ms).try_into().unwrap_or(0));
+        retention.is_some_and(|retention| age >= retention)
+    };
+    let without_transaction = new.iter().filter(|new| committed[&new.transaction.app_id].is_none());
+    if without_transaction.flat_map(|new| &new.files).any(is_past_retention) {
+        return Err(Error::Invalid(format!(
+            "cannot tell whether the Delta table `{}` already has the rows of this commit, because they are \
+             older than its `delta.setTransactionRetentionDuration`; restore a newer checkpoint, or start the \
+             job without one",
+            table.url()
+        )));
+    }
+    Ok(new)
 }
 
-/// VACUUM deletes old files that the log does not have, and a commit of those would break the table.
+/// VACUUM deletes old files that the log does not have, and a commit of a deleted file would break the table.
 async fn check_exists(table: &Location, file: &NewFile) -> Result<()> {
     let path = format!("{}/{}", table.path, file.path);
     match table.file_system.status(&path).await? {
@@ -97,7 +116,7 @@ async fn check_exists(table: &Location, file: &NewFile) -> Result<()> {
 }
 
 /// Checks the commit against the `latest` snapshot, and returns its actions.
-async fn plan(
+async fn build_actions(
     table: &Location,
     latest: Option<&SnapshotRef>,
     sink: &SinkDescriptor,
@@ -106,8 +125,7 @@ async fn plan(
     let (url, now_ms) = (table.url(), Utc::now().timestamp_millis());
     let schema = latest
         .map_or_else(|| TableSchema::declared(&url, &sink.table), |latest| TableSchema::of(&url, latest))?;
-    let id = latest.map(|latest| latest.table_configuration().metadata().id().to_owned());
-    let now = WrittenTable::new(id, None, &schema)?;
+    let now = WrittenTable::new(latest, &schema)?;
     for new in new {
         if let Some(reason) = new.table.conflict(&now)? {
             return Err(Error::Invalid(format!(

@@ -1,6 +1,7 @@
-//! What a writer hands over for a commit. Checkpoints store it as JSON.
+//! The committable of a Delta writer. Checkpoints store it as JSON.
 
 use arrow::datatypes::DataType;
+use delta_kernel::SnapshotRef;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     committable,
@@ -34,10 +35,10 @@ pub struct Transaction {
 /// The table as the writer found it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct WrittenTable {
-    /// These two are `None` if the table did not exist.
+    /// `None` if the table did not exist, as is `version`.
     pub id: Option<String>,
     pub version: Option<u64>,
-    /// With physical names.
+    /// The columns and the partition columns have their physical names.
     pub columns: Vec<Column>,
     pub partition_columns: Vec<String>,
 }
@@ -59,7 +60,7 @@ impl NewFiles {
         committables.iter().map(committable::decode).collect()
     }
 
-    /// Counts what a commit of all these adds to the table.
+    /// Counts the files, rows and bytes of the committables.
     pub fn outcome(all: &[Self]) -> CommitOutcome {
         let files = || all.iter().flat_map(|new| &new.files);
         let (rows, bytes) = (files().map(|file| file.rows).sum(), files().map(|file| file.bytes).sum());
@@ -68,7 +69,10 @@ impl NewFiles {
 }
 
 impl WrittenTable {
-    pub fn new(id: Option<String>, version: Option<u64>, schema: &TableSchema) -> Result<Self> {
+    /// `snapshot` is `None` if the table does not exist yet.
+    pub fn new(snapshot: Option<&SnapshotRef>, schema: &TableSchema) -> Result<Self> {
+        let id = snapshot.map(|snapshot| snapshot.table_configuration().metadata().id().to_owned());
+        let version = snapshot.map(|snapshot| snapshot.version());
         let columns = sql_type::columns(&schema.physical).map_err(|error| Error::Invalid(error.message))?;
         let partition_columns =
             schema.partition_columns.iter().map(|index| columns[*index].name.clone()).collect();

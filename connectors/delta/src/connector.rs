@@ -11,6 +11,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
+    provider::Provider,
     source::OpenScan,
     storage::Location,
     writer::{CommitOutcome, OpenWriter, SinkWriter},
@@ -28,7 +29,7 @@ use crate::{
     committable::NewFiles,
     deletion_vectors::DeletionVectors,
     log,
-    options::{AsOf, DeltaOptions, OPTIONS, PINNED_VERSION},
+    options::{DeltaOptions, OPTIONS, PINNED_VERSION},
     schema::TableSchema,
     table::DeltaTable,
     writer::DeltaWriter,
@@ -67,8 +68,7 @@ impl Connector for DeltaConnector {
                 table.path
             );
         }
-        let keys = schema.partition_columns.iter().map(|index| schema.logical.field(*index).name().clone());
-        table.partition_keys = keys.collect();
+        table.partition_keys = schema.partition_keys();
         Ok(Arc::unwrap_or_clone(schema.logical))
     }
 
@@ -82,11 +82,10 @@ impl Connector for DeltaConnector {
         let mut pinned = table.clone();
         // An insert may be about to create the table, and a scan reports that it is missing.
         let Some(latest) = log::latest(&location).await? else { return Ok(Some(pinned)) };
-        let snapshot =
-            log::travel(&location, latest.clone(), time_ms.map_or(options.read_as_of(), AsOf::TimeMs))
-                .await?;
+        let as_of = time_ms.map_or(Ok(options.read_as_of()), |time_ms| options.as_of_time(time_ms))?;
+        let snapshot = log::travel(&location, latest.clone(), as_of).await?;
         pinned.options.insert(PINNED_VERSION.to_owned(), snapshot.version().to_string());
-        // Columns that the user has chosen stay.
+        // Only inferred columns follow the snapshot. Columns that the user has declared differently stay.
         if table.columns == columns(&location, &latest)? {
             pinned.columns = columns(&location, &snapshot)?;
             pinned.partition_keys.retain(|key| pinned.columns.iter().any(|column| column.name == *key));
@@ -100,7 +99,7 @@ impl Connector for DeltaConnector {
         table: &TableDescriptor,
         schema: SchemaRef,
     ) -> Result<Arc<dyn TableProvider>> {
-        Ok(Arc::new(DeltaTable::open(env, table, schema).await?))
+        Ok(Arc::new(Provider(DeltaTable::open(env, table, schema).await?)))
     }
 
     fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
@@ -113,14 +112,7 @@ impl Connector for DeltaConnector {
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
-        match DeltaOptions::of(&sink.table)?.as_of {
-            AsOf::Latest => Ok(()),
-            _ => Err(Error::InvalidOption(format!(
-                "table {} is an earlier version of a Delta table, so it cannot be written; remove \
-                 `versionAsOf` and `timestampAsOf`",
-                sink.table.path
-            ))),
-        }
+        DeltaOptions::of(&sink.table)?.check_writable()
     }
 
     fn stages_output(&self, _table: &TableDescriptor) -> bool {

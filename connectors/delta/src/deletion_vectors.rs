@@ -15,11 +15,12 @@ use thalweg_files::file_list::{DataFile, Deletes, LoadDeletes};
 use url::Url;
 
 use crate::{
-    engine::{self, ROOT},
+    engine::{self, KernelEngine, ROOT},
+    live_files::VACUUMED,
     uri,
 };
 
-/// Reads the vectors of one table. A file's `deletes` is the JSON of its vector's descriptor.
+/// Reads the deletion vectors of one table. A file's `deletes` is the JSON of its vector's descriptor.
 pub struct DeletionVectors {
     pub file_systems: Arc<FileSystems>,
     pub table: Location,
@@ -28,9 +29,7 @@ pub struct DeletionVectors {
 #[async_trait]
 impl LoadDeletes for DeletionVectors {
     async fn load(&self, file: &DataFile) -> Result<Deletes> {
-        let malformed = |error: KernelError| {
-            Error::Invalid(format!("the log has a malformed deletion vector for `{}`: {error}", file.url))
-        };
+        let malformed = |error: KernelError| unreadable(&file.url, error);
         let mut vector: DeletionVectorDescriptor =
             serde_json::from_str(file.deletes.as_deref().unwrap_or_default())
                 .map_err(|error| malformed(error.into()))?;
@@ -46,8 +45,28 @@ impl LoadDeletes for DeletionVectors {
             vector.path_or_inline_dv = format!("{ROOT}{}", uri::encode(file_name(&path)));
             folder = Location { file_system, path: parent(&path).to_owned() };
         }
-        let positions =
-            engine::run(&folder, move |engine| vector.read(engine.storage_handler(), &root)).await?;
+        let (url, cardinality) = (file.url.clone(), vector.cardinality);
+        let read = move |engine: &KernelEngine| {
+            vector.read(engine.storage_handler(), &root).map_err(|error| match error {
+                KernelError::GenericError { .. } => error,
+                other => engine::pass_through(unreadable(&url, other)),
+            })
+        };
+        let positions = engine::run(&folder, read).await?;
+        // An inline vector has no checksum.
+        if i64::try_from(positions.len()) != Ok(cardinality) {
+            let reason = format!("it has {} rows, but the log says {cardinality}", positions.len());
+            return Err(malformed(KernelError::deletion_vector(reason)));
+        }
         Ok(Deletes { positions: Arc::new(positions), filters: Vec::new() })
     }
+}
+
+fn unreadable(data_file: &str, error: KernelError) -> Error {
+    let reason = match error {
+        KernelError::FileNotFound(path) => format!("`{path}` {VACUUMED}"),
+        KernelError::DeletionVector(reason) => reason.replace(ROOT, ""),
+        other => other.to_string(),
+    };
+    Error::Invalid(format!("cannot read the deletion vector of `{data_file}`: {reason}"))
 }

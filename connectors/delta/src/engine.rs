@@ -1,4 +1,4 @@
-//! Lets the kernel reach one directory of our file systems, and nothing else.
+//! Implements the kernel's engine over one directory of our file systems. The kernel can reach no other.
 //!
 //! The kernel sees that directory as [`ROOT`]. It makes blocking calls, so it must run on a thread that may
 //! block.
@@ -32,35 +32,35 @@ use url::Url;
 
 use crate::uri;
 
-/// The URL by which the kernel knows the directory. The real one may not be a valid URL.
+/// The URL by which the kernel knows the directory. The directory's own path may not be valid in a URL.
 pub const ROOT: &str = "delta://table/";
 /// The number of the log's files that are fetched at once.
 const READ_CONCURRENCY: NonZero<usize> = NonZero::new(16).expect("it is not zero");
 
 /// The kernel's engine, and all its handlers.
 #[derive(Clone)]
-pub struct Storage {
+pub struct KernelEngine {
     folder: Location,
     runtime: Handle,
-    json: Arc<DefaultJsonHandler<Executor>>,
-    parquet: Arc<DefaultParquetHandler<Executor>>,
+    json: Arc<DefaultJsonHandler<RuntimeExecutor>>,
+    parquet: Arc<DefaultParquetHandler<RuntimeExecutor>>,
 }
 
 /// Calls the kernel on a thread that may block. `folder` is the table, or the directory of a deletion vector.
 pub async fn run<T: Send + 'static>(
     folder: &Location,
-    work: impl FnOnce(&Storage) -> KernelResult<T> + Send + 'static,
+    work: impl FnOnce(&KernelEngine) -> KernelResult<T> + Send + 'static,
 ) -> Result<T> {
     let prefix =
         Path::parse(&folder.path).map_err(|error| Error::from_store("read", &folder.url(), error.into()))?;
     let store: Arc<dyn ObjectStore> = Arc::new(PrefixStore::new(folder.file_system.object_store(), prefix));
-    let (runtime, executor) = (Handle::current(), Arc::new(Executor(Handle::current())));
+    let (runtime, executor) = (Handle::current(), Arc::new(RuntimeExecutor(Handle::current())));
     let json =
         DefaultJsonHandler::new(Arc::clone(&store), Arc::clone(&executor)).with_buffer_size(READ_CONCURRENCY);
     let parquet = DefaultParquetHandler::new(store, executor).with_buffer_size(READ_CONCURRENCY);
-    let storage =
-        Storage { folder: folder.clone(), runtime, json: Arc::new(json), parquet: Arc::new(parquet) };
-    let ended = tokio::task::spawn_blocking(move || work(&storage)).await;
+    let engine =
+        KernelEngine { folder: folder.clone(), runtime, json: Arc::new(json), parquet: Arc::new(parquet) };
+    let ended = tokio::task::spawn_blocking(move || work(&engine)).await;
     ended.map_err(KernelError::join_failure).flatten().map_err(|error| explain(&folder.url(), error))
 }
 
@@ -82,8 +82,9 @@ fn explain(folder: &str, error: KernelError) -> Error {
     }
 }
 
-impl Storage {
-    /// Refuses any other URL. The default handlers would fetch some of those over HTTP.
+impl KernelEngine {
+    /// Returns the path of a URL below [`ROOT`]. Refuses other URLs, which the default handlers might fetch over
+    /// HTTP.
     fn path(&self, url: &Url) -> KernelResult<String> {
         match url.as_str().strip_prefix(ROOT) {
             Some(relative) => Ok(format!("{}/{}", self.folder.path, unescape(relative))),
@@ -93,20 +94,25 @@ impl Storage {
         }
     }
 
-    fn wait<T>(&self, call: impl Future<Output = Result<T>>) -> KernelResult<T> {
+    fn block_on<T>(&self, call: impl Future<Output = Result<T>>) -> KernelResult<T> {
         self.runtime.block_on(call).map_err(|error| match error {
             Error::NotFound { path } => KernelError::FileNotFound(path),
             Error::AlreadyExists { path } => KernelError::FileAlreadyExists(path),
-            other => KernelError::GenericError { source: other.into() },
+            other => pass_through(other),
         })
     }
+}
+
+/// Wraps one of our errors, so that [`run`] returns it unchanged.
+pub fn pass_through(error: Error) -> KernelError {
+    KernelError::GenericError { source: error.into() }
 }
 
 fn describe(location: Url, status: &FileStatus) -> FileMeta {
     FileMeta { location, last_modified: status.modified_ms, size: status.bytes }
 }
 
-impl Engine for Storage {
+impl Engine for KernelEngine {
     fn evaluation_handler(&self) -> Arc<dyn EvaluationHandler> {
         Arc::new(ArrowEvaluationHandler {})
     }
@@ -124,11 +130,11 @@ impl Engine for Storage {
     }
 }
 
-impl StorageHandler for Storage {
-    /// Leaves out subdirectories. The kernel finds nothing in those by listing.
+impl StorageHandler for KernelEngine {
+    /// Leaves out subdirectories, whose files the kernel never finds by listing.
     fn list_from(&self, after: &Url) -> KernelResult<KernelResultIteratorStatic<FileMeta>> {
         let path = self.path(after)?;
-        let mut entries = match self.wait(self.folder.file_system.list(parent(&path))) {
+        let mut entries = match self.block_on(self.folder.file_system.list(parent(&path))) {
             Err(KernelError::FileNotFound(_)) => Vec::new(),
             listed => listed?,
         };
@@ -141,9 +147,9 @@ impl StorageHandler for Storage {
     }
 
     fn read_files(&self, files: Vec<FileSlice>) -> KernelResult<KernelResultIteratorStatic<Bytes>> {
-        let storage = self.clone();
+        let engine = self.clone();
         Ok(Box::new(files.into_iter().map(move |(url, range)| {
-            let content = storage.wait(storage.folder.file_system.read(&storage.path(&url)?))?;
+            let content = engine.block_on(engine.folder.file_system.read(&engine.path(&url)?))?;
             let Some(range) = range else { return Ok(content) };
             let part = content.get(range.start as usize..range.end as usize);
             part.map(|part| content.slice_ref(part))
@@ -154,17 +160,17 @@ impl StorageHandler for Storage {
     fn put(&self, url: &Url, content: Bytes, overwrite: bool) -> KernelResult<()> {
         let (file_system, path) = (&self.folder.file_system, self.path(url)?);
         if !overwrite {
-            return self.wait(file_system.create_exclusively(&path, content));
+            return self.block_on(file_system.create_exclusively(&path, content));
         }
         // Hadoop keeps a checksum beside a local file, by which it would refuse the new content.
         if file_system.root() == "file://" {
-            self.wait(file_system.delete(&format!("{}/.{}.crc", parent(&path), file_name(&path))))?;
+            self.block_on(file_system.delete(&format!("{}/.{}.crc", parent(&path), file_name(&path))))?;
         }
-        self.wait(file_system.write_all(vec![(path, vec![content])]))
+        self.block_on(file_system.write_all(vec![(path, vec![content])]))
     }
 
     fn head(&self, url: &Url) -> KernelResult<FileMeta> {
-        let status = self.wait(self.folder.file_system.status(&self.path(url)?))?;
+        let status = self.block_on(self.folder.file_system.status(&self.path(url)?))?;
         status
             .map(|status| describe(url.clone(), &status))
             .ok_or_else(|| KernelError::FileNotFound(url.to_string()))
@@ -177,11 +183,11 @@ impl StorageHandler for Storage {
     }
 
     fn delete(&self, url: &Url) -> KernelResult<()> {
-        self.wait(self.folder.file_system.delete(&self.path(url)?))
+        self.block_on(self.folder.file_system.delete(&self.path(url)?))
     }
 }
 
-impl JsonHandler for Storage {
+impl JsonHandler for KernelEngine {
     fn parse_json(&self, texts: Box<dyn EngineData>, schema: SchemaRef) -> KernelResult<Box<dyn EngineData>> {
         self.json.parse_json(texts, schema)
     }
@@ -207,7 +213,7 @@ impl JsonHandler for Storage {
     }
 }
 
-impl ParquetHandler for Storage {
+impl ParquetHandler for KernelEngine {
     fn read_parquet_files(
         &self,
         files: &[FileMeta],
@@ -242,9 +248,9 @@ impl ParquetHandler for Storage {
 }
 
 /// Runs the futures of the default handlers on the process's runtime.
-struct Executor(Handle);
+struct RuntimeExecutor(Handle);
 
-impl TaskExecutor for Executor {
+impl TaskExecutor for RuntimeExecutor {
     type Guard<'a> = EnterGuard<'a>;
 
     fn block_on<T: Future<Output: Send + 'static> + Send + 'static>(&self, task: T) -> T::Output {

@@ -1,5 +1,4 @@
-//! Refuses to write to a table that demands more of its writers than we do. The kernel checks the readers'
-//! features.
+//! Refuses to write a table that uses a writer feature which we lack. The kernel checks the reader features.
 
 use delta_kernel::{Snapshot, schema::StructField};
 use thalweg_connector_core::error::{Error, Result};
@@ -9,7 +8,7 @@ use crate::types::any_field;
 const WRITER_VERSION_MAX: i32 = 7;
 
 /// The writer features that ask nothing more of an append or an overwrite, or that are checked below.
-const KNOWN: &[&str] = &[
+const KNOWN_FEATURES: &[&str] = &[
     "allowColumnDefaults",
     "appendOnly",
     "changeDataFeed",
@@ -29,7 +28,7 @@ const KNOWN: &[&str] = &[
 ];
 
 /// The features that are in use if a column's metadata has a key with this prefix.
-const OF_COLUMNS: &[(&str, &str)] = &[
+const COLUMN_FEATURES: &[(&str, &str)] = &[
     ("invariants", "delta.invariants"),
     ("generatedColumns", "delta.generationExpression"),
     ("identityColumns", "delta.identity."),
@@ -48,7 +47,7 @@ pub fn check_writable(url: &str, snapshot: &Snapshot, overwrites: bool) -> Resul
         return refuse(format!("its writer version {}", protocol.min_writer_version()));
     }
     let mut features = protocol.writer_features().into_iter().flatten().map(ToString::to_string);
-    if let Some(feature) = features.find(|feature| !KNOWN.contains(&feature.as_str())) {
+    if let Some(feature) = features.find(|feature| !KNOWN_FEATURES.contains(&feature.as_str())) {
         return refuse(format!("its feature `{feature}`"));
     }
     if let Some(name) =
@@ -59,7 +58,7 @@ pub fn check_writable(url: &str, snapshot: &Snapshot, overwrites: bool) -> Resul
     if properties.enable_change_data_feed == Some(true) {
         return refuse("its feature `changeDataFeed`".to_owned());
     }
-    for (feature, prefix) in OF_COLUMNS {
+    for (feature, prefix) in COLUMN_FEATURES {
         let uses = |field: &StructField| field.metadata.keys().any(|key| key.starts_with(prefix));
         if let Some(column) = snapshot.schema().fields().find(|column| any_field(column, &uses)) {
             return refuse(format!("the feature `{feature}`, which its column `{}` uses,", column.name));

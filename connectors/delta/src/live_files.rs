@@ -12,6 +12,10 @@ use thalweg_connector_core::{error::Result, storage::Location};
 
 use crate::{engine, partition_values::PartitionValues};
 
+/// Explains why a file of a snapshot is missing.
+pub const VACUUMED: &str =
+    "does not exist; VACUUM deletes the files of old versions, so read a newer version";
+
 /// A file as its `add` action describes it.
 #[derive(Debug, Clone)]
 pub struct LiveFile {
@@ -24,7 +28,7 @@ pub struct LiveFile {
     pub deletion_vector: Option<DeletionVector>,
 }
 
-/// Where the positions of a file's deleted rows are. It serializes as in the log.
+/// The descriptor of a deletion vector. It serializes as in the log.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DeletionVector {
@@ -38,7 +42,7 @@ pub struct DeletionVector {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Statistics {
+struct FileStatistics {
     num_records: u64,
 }
 
@@ -62,7 +66,7 @@ pub async fn list(
     .await
 }
 
-/// Reads rows of the kernel's `scan_row_schema`. Its own visitor hides the deletion vectors.
+/// Reads rows of the kernel's `scan_row_schema`. The kernel's own visitor hides the deletion vectors.
 fn files_of(batch: &RecordBatch) -> Option<Vec<LiveFile>> {
     let all = StructArray::from(batch.clone());
     let vectors = all.column_by_name("deletionVector")?.as_struct_opt()?;
@@ -70,7 +74,7 @@ fn files_of(batch: &RecordBatch) -> Option<Vec<LiveFile>> {
     let partitions = constants.column_by_name("partitionValues")?.as_map_opt()?;
     let file = |row: usize| {
         let statistics =
-            text(&all, "stats", row).and_then(|json| serde_json::from_str::<Statistics>(json).ok());
+            text(&all, "stats", row).and_then(|json| serde_json::from_str::<FileStatistics>(json).ok());
         let entries = partitions.value(row);
         let (names, values) =
             (entries.column(0).as_string_opt::<i32>()?, entries.column(1).as_string_opt::<i32>()?);

@@ -1,8 +1,9 @@
 //! Loads snapshots of a table from its log.
 
+use chrono::DateTime;
 use delta_kernel::{
     KernelError, KernelResult, Snapshot, SnapshotRef,
-    history_manager::{HistoryCommitType, latest_version_as_of},
+    history_manager::{HistoryCommitType, error::LogHistoryError, latest_version_as_of},
 };
 use thalweg_connector_core::{
     error::{Error, Result},
@@ -10,7 +11,7 @@ use thalweg_connector_core::{
 };
 
 use crate::{
-    engine::{self, ROOT, Storage},
+    engine::{self, KernelEngine, ROOT},
     options::AsOf,
 };
 
@@ -40,21 +41,22 @@ pub async fn travel(table: &Location, latest: SnapshotRef, as_of: AsOf) -> Resul
     let version = match as_of {
         AsOf::Latest => newest,
         AsOf::Version(version) => version,
-        AsOf::TimeMs(time_ms) => {
-            let latest = latest.clone();
-            let find = move |engine: &Storage| {
-                latest_version_as_of(&latest, engine, time_ms, HistoryCommitType::Recreatable)
-            };
-            engine::run(table, find).await?.version
-        }
+        AsOf::TimeMs(time_ms) => version_at(table, latest.clone(), time_ms).await?,
     };
     if version == newest {
         return Ok(latest);
     }
-    let load = move |engine: &Storage| match Snapshot::builder_for(ROOT).at_version(version).build(engine) {
-        Err(KernelError::EmptyLog | KernelError::MissingVersion(_)) => Ok(None),
-        loaded => loaded.map(Some),
-    };
+    let load =
+        move |engine: &KernelEngine| match Snapshot::builder_for(ROOT).at_version(version).build(engine) {
+            Err(
+                KernelError::EmptyLog
+                | KernelError::MissingVersion(_)
+                | KernelError::MissingMetadata
+                | KernelError::MissingProtocol
+                | KernelError::MissingMetadataAndProtocol,
+            ) => Ok(None),
+            loaded => loaded.map(|snapshot| Some(snapshot).filter(|snapshot| is_complete(snapshot))),
+        };
     let loaded = if version < newest { engine::run(table, load).await? } else { None };
     loaded.ok_or_else(|| {
         let reason = if version < newest { "it has expired from the log, and the" } else { "the" };
@@ -65,10 +67,46 @@ pub async fn travel(table: &Location, latest: SnapshotRef, as_of: AsOf) -> Resul
     })
 }
 
-fn load_latest(engine: &Storage) -> KernelResult<Option<SnapshotRef>> {
+async fn version_at(table: &Location, latest: SnapshotRef, time_ms: i64) -> Result<u64> {
+    let find = move |engine: &KernelEngine| match latest_version_as_of(
+        &latest,
+        engine,
+        time_ms,
+        HistoryCommitType::Recreatable,
+    ) {
+        Err(KernelError::LogHistory(error))
+            if matches!(*error, LogHistoryError::TimestampOutOfRange { .. }) =>
+        {
+            Ok(None)
+        }
+        found => found.map(|commit| Some(commit.version)),
+    };
+    engine::run(table, find).await?.ok_or_else(|| {
+        let time = DateTime::from_timestamp_millis(time_ms).map_or(time_ms.to_string(), |time| time.to_string());
+        Error::Invalid(format!(
+            "the Delta table `{}` has no version as of {time}: the table is newer, or that version has expired \
+             from the log; choose a later time",
+            table.url()
+        ))
+    })
+}
+
+/// Returns whether the snapshot starts from a checkpoint or from version 0. The kernel also accepts a log whose
+/// first commits were deleted, and then misses the files that they added.
+fn is_complete(snapshot: &Snapshot) -> bool {
+    let log = snapshot.log_segment();
+    log.checkpoint_version.is_some()
+        || log.listed.ascending_commit_files.first().is_some_and(|commit| commit.version == 0)
+}
+
+fn load_latest(engine: &KernelEngine) -> KernelResult<Option<SnapshotRef>> {
     let mut listings = 1;
     loop {
-        match Snapshot::builder_for(ROOT).build(engine) {
+        let complete = |snapshot: SnapshotRef| match is_complete(&snapshot) {
+            true => Ok(snapshot),
+            false => Err(KernelError::MissingVersion(0)),
+        };
+        match Snapshot::builder_for(ROOT).build(engine).and_then(complete) {
             Err(KernelError::EmptyLog) => return Ok(None),
             Err(KernelError::MissingVersion(_) | KernelError::InvalidLogSegment(_))
                 if listings < LISTINGS_MAX =>

@@ -16,7 +16,8 @@ use thalweg_graph::{options::MemorySize, table::TableDescriptor};
 const CONNECTOR: &str = "delta";
 const VERSION_AS_OF: &str = "versionAsOf";
 const TIMESTAMP_AS_OF: &str = "timestampAsOf";
-/// The version that planning has chosen. A scan reads it, and an overwrite looks for conflicts since it.
+const NO_OTHER_ENGINE: &str = "sink.s3.no-other-engine";
+/// The version that planning has chosen. A scan reads this version, and an overwrite looks for later conflicts.
 pub const PINNED_VERSION: &str = "$version";
 
 pub const OPTIONS: &[OptionSpec] = &[
@@ -24,6 +25,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     option("path", ValueType::Text, "The directory that holds `_delta_log`"),
     option(VERSION_AS_OF, ValueType::Number, "Reads this version of the table"),
     option(TIMESTAMP_AS_OF, ValueType::Text, "Reads the table as it was at this time"),
+    option(NO_OTHER_ENGINE, ValueType::Bool, "Confirms that no other engine writes on S3 while a job does"),
     option("sink.rolling-policy.file-size", ValueType::Size, "The size at which a file is closed"),
     option("parquet.compression", ValueType::OneOf(PARQUET_COMPRESSIONS), "The codec for written files"),
     option("parquet.block.size", ValueType::Size, "The maximum size of a row group"),
@@ -41,12 +43,13 @@ pub enum AsOf {
 #[derive(Debug, Clone)]
 pub struct DeltaOptions {
     pub path: String,
-    /// What the user has asked for.
+    /// The version that `versionAsOf` or `timestampAsOf` selects.
     pub as_of: AsOf,
     /// Whether `timestampAsOf` names no zone, and was read as UTC.
     pub assumes_utc: bool,
     pub pinned_version: Option<u64>,
     pub target_file_bytes: u64,
+    no_other_engine: bool,
 }
 
 impl DeltaOptions {
@@ -75,12 +78,46 @@ impl DeltaOptions {
             assumes_utc: time.is_some_and(is_local),
             pinned_version: given.value(PINNED_VERSION),
             target_file_bytes: bytes.max(1),
+            no_other_engine: given.is_set(NO_OTHER_ENGINE),
         })
     }
 
     /// Returns the version that a scan reads.
     pub fn read_as_of(&self) -> AsOf {
         self.pinned_version.map_or(self.as_of, AsOf::Version)
+    }
+
+    /// Returns the version that `FOR SYSTEM_TIME AS OF` selects.
+    pub fn as_of_time(&self, time_ms: i64) -> Result<AsOf> {
+        match self.as_of {
+            AsOf::Latest => Ok(AsOf::TimeMs(time_ms)),
+            _ => Err(Error::InvalidOption(format!(
+                "FOR SYSTEM_TIME AS OF excludes the options `{VERSION_AS_OF}` and `{TIMESTAMP_AS_OF}`; use one \
+                 of the three"
+            ))),
+        }
+    }
+
+    /// Fails if the options do not allow a job to write the table.
+    pub fn check_writable(&self) -> Result<()> {
+        let refuse = |reason: String| {
+            Err(Error::InvalidOption(format!("cannot write the Delta table `{}`: {reason}", self.path)))
+        };
+        if self.as_of != AsOf::Latest {
+            return refuse(format!(
+                "its options select an earlier version; remove `{VERSION_AS_OF}` and `{TIMESTAMP_AS_OF}`"
+            ));
+        }
+        // Spark's log store for S3 tests that a version is absent, and then puts it without a condition. A job
+        // cannot detect the loss, because that put may arrive after the job has ended.
+        let is_on_s3 = matches!(self.path.trim().split_once("://"), Some(("s3" | "s3a", _)));
+        if is_on_s3 && !self.no_other_engine {
+            return refuse(format!(
+                "on S3, Spark replaces a commit that another engine makes at the same moment, and its rows are \
+                 lost; set `{NO_OTHER_ENGINE}` to `true` if only Thalweg writes the table while this job runs"
+            ));
+        }
+        Ok(())
     }
 }
 

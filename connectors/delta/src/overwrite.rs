@@ -20,8 +20,8 @@ use crate::{
     schema::TableSchema,
 };
 
-/// Returns the files of `latest` to remove. Fails if they are not those that the job could see, because the
-/// query may have read the table, and another writer's change would then be lost.
+/// Returns the files of `latest` to remove. Fails if another writer has changed these partitions since the job
+/// began, because the query may have read the table, and that change would then be lost.
 pub async fn replaced_files(
     table: &Location,
     latest: &SnapshotRef,
@@ -61,7 +61,8 @@ pub async fn replaced_files(
     Ok(now)
 }
 
-/// Includes a static partition, or the whole of a table without partitions, even if it gets no rows.
+/// Returns the values of the partitions to replace. A static partition, or the whole of a table without
+/// partitions, is replaced even if it gets no rows.
 fn written_partitions(
     schema: &TableSchema,
     sink: &SinkDescriptor,

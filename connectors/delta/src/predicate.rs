@@ -15,10 +15,10 @@ use crate::schema::TableSchema;
 /// A longer `IN` list costs more for each file than it is likely to save.
 const IN_LIST_MAX: usize = 64;
 
-/// The table's column for each declared name.
-pub struct Columns<'a>(HashMap<&'a str, &'a FieldRef>);
+/// Translates filters. Holds the table's column for each declared name by which files can be skipped.
+pub struct FilterTranslator<'a>(HashMap<&'a str, &'a FieldRef>);
 
-impl<'a> Columns<'a> {
+impl<'a> FilterTranslator<'a> {
     /// `declared` yields each name with its index in `schema`.
     pub fn new(schema: &'a TableSchema, declared: impl Iterator<Item = (&'a str, usize)>) -> Self {
         let columns = declared.map(|(name, index)| (name, index, &schema.logical.fields()[index]));

@@ -31,7 +31,7 @@ pub struct TableSchema {
     mode: ColumnMappingMode,
 }
 
-/// What a job does with a table.
+/// Decides in which direction a declared type must convert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     Read,
@@ -96,6 +96,11 @@ impl TableSchema {
         Ok(Self { url: url.to_owned(), delta, logical, physical, partition_columns, mode })
     }
 
+    /// Returns the logical names of the partition columns.
+    pub fn partition_keys(&self) -> Vec<String> {
+        self.partition_columns.iter().map(|index| self.logical.field(*index).name().clone()).collect()
+    }
+
     /// Returns the columns whose types SQL lacks.
     pub fn unsupported(&self) -> impl Iterator<Item = &StructField> {
         self.delta.fields().filter(|field| self.logical.fields().find(&field.name).is_none())
@@ -107,7 +112,7 @@ impl TableSchema {
             let Some(index) = found else { return Err(self.missing(column.name())) };
             let (declared, own) = (column.data_type(), self.logical.field(index).data_type());
             let (from, to) = if access == Access::Read { (own, declared) } else { (declared, own) };
-            if can_read(from, to) && means_the_same(declared, own, access) {
+            if can_read(from, to) && converts_exactly(declared, own, access) {
                 return Ok(index);
             }
             Err(Error::Invalid(format!(
@@ -156,7 +161,7 @@ impl TableSchema {
 
     fn mapped(&self, declared: &Field, logical: &Field, physical: &Field) -> MappedField {
         let (own, stored) = (children(logical.data_type()), children(physical.data_type()));
-        let parts = pairs(declared.data_type(), logical.data_type());
+        let parts = matched_children(declared.data_type(), logical.data_type());
         let id =
             physical.metadata().get(PARQUET_FIELD_ID_META_KEY).filter(|_| self.mode == ColumnMappingMode::Id);
         MappedField {
@@ -176,8 +181,8 @@ pub fn declared_columns(table: &TableDescriptor) -> Result<Schema> {
     sql_type::schema(&table.columns).map_err(|error| Error::Invalid(error.message))
 }
 
-/// Yields each part of a declared type, with the position of that part in the table's type.
-fn pairs<'a>(
+/// Yields each child field of a declared type, with its position among the children of the table's type.
+fn matched_children<'a>(
     declared: &'a DataType,
     own: &DataType,
 ) -> impl Iterator<Item = (&'a FieldRef, Option<usize>)> + use<'a> {
@@ -190,14 +195,14 @@ fn pairs<'a>(
 
 /// Checks what a conversion would hide: that every declared field exists, that instants are not taken for
 /// local times, and that no digits are cut off a written time.
-fn means_the_same(declared: &DataType, own: &DataType, access: Access) -> bool {
+fn converts_exactly(declared: &DataType, own: &DataType, access: Access) -> bool {
     match (declared, own) {
         (DataType::Timestamp(unit, declared), DataType::Timestamp(_, own)) => {
             declared.is_some() == own.is_some() && (access == Access::Read || *unit != TimeUnit::Nanosecond)
         }
-        _ => pairs(declared, own).all(|(part, found)| {
+        _ => matched_children(declared, own).all(|(part, found)| {
             found.is_some_and(|found| {
-                means_the_same(part.data_type(), children(own)[found].data_type(), access)
+                converts_exactly(part.data_type(), children(own)[found].data_type(), access)
             })
         }),
     }

@@ -1,17 +1,27 @@
-//! Spells the statistics of a written file for its `add` action.
+//! Formats the statistics of a written file for its `add` action.
 
 use std::collections::BTreeMap;
 
 use arrow::datatypes::DataType;
 use chrono::DateTime;
 use datafusion::common::ScalarValue;
+use delta_kernel::{SnapshotRef, table_properties::DataSkippingNumIndexedCols};
 use serde_json::Value;
 use thalweg_files::data_files::{ColumnMetrics, WrittenFile};
 
 /// Spark's default for `delta.dataSkippingNumIndexedCols`.
-pub const COLUMNS_DEFAULT: usize = 32;
+const COLUMNS_DEFAULT: usize = 32;
 /// The days from 1970 to the years 1 and 10000. Readers disagree on the text of other years.
 const PLAIN_DAYS: std::ops::Range<i64> = -719_162..2_932_897;
+
+/// Returns the number of leaf columns that get statistics. `snapshot` is `None` for a new table.
+pub fn indexed_columns(snapshot: Option<&SnapshotRef>) -> usize {
+    match snapshot.and_then(|snapshot| snapshot.table_properties().data_skipping_num_indexed_cols) {
+        Some(DataSkippingNumIndexedCols::AllColumns) => usize::MAX,
+        Some(DataSkippingNumIndexedCols::NumColumns(count)) => count as usize,
+        None => COLUMNS_DEFAULT,
+    }
+}
 
 /// Returns the JSON of a file's row count, and of the bounds and null counts of its first `columns` leaves.
 pub fn of(file: &WrittenFile, columns: usize) -> String {

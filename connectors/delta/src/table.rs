@@ -5,9 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
-    catalog::{Session, TableProvider},
-    datasource::TableType,
-    error::DataFusionError,
+    catalog::Session,
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::ExecutionPlan,
 };
@@ -15,24 +13,25 @@ use delta_kernel::{Predicate, SnapshotRef};
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    provider::PlanScan,
     storage::{Location, registry::FileSystems},
 };
 use thalweg_files::file_list::{DataFile, FileLayout, FileScan, ScanColumns, is_on_columns};
 use thalweg_formats::FileFormat;
-use thalweg_graph::{SqlError, table::TableDescriptor};
+use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::functions::zone::Zone;
 
 use crate::{
-    live_files::{self, LiveFile},
+    live_files::{self, LiveFile, VACUUMED},
     log,
     options::DeltaOptions,
     partition_values,
-    predicate::Columns,
+    predicate::FilterTranslator,
     schema::{Access, TableSchema},
     uri,
 };
 
-/// The DataFusion table provider for `delta`.
+/// One snapshot of a table, with the columns that a query has declared.
 #[derive(Debug)]
 pub struct DeltaTable {
     file_systems: Arc<FileSystems>,
@@ -44,9 +43,9 @@ pub struct DeltaTable {
     declared: SchemaRef,
     /// The index in `schema` of each declared column.
     indices: Vec<usize>,
-    /// Its constants are the declared partition columns.
+    /// The layout of all files. Its constant columns are the declared partition columns.
     layout: Arc<FileLayout>,
-    /// The position of each of those among the table's partition columns.
+    /// The position of each constant column among the table's partition columns.
     partition_positions: Vec<usize>,
 }
 
@@ -82,6 +81,32 @@ impl DeltaTable {
         })
     }
 
+    fn data_file(&self, file: &LiveFile, zone: Zone) -> Result<DataFile> {
+        let values = partition_values::parse_all(&self.schema, &file.partition_values, zone)?;
+        let deletes = file.deletion_vector.as_ref().map(serde_json::to_string).transpose();
+        Ok(DataFile {
+            modified_ms: file.modified_ms,
+            rows: file.rows,
+            constants: self.partition_positions.iter().map(|position| values[*position].clone()).collect(),
+            deletes: deletes.map_err(|error| Error::Internal(error.to_string()))?,
+            ..DataFile::new(uri::resolve(&self.location, &file.uri), file.bytes, &self.layout)
+        })
+    }
+}
+
+#[async_trait]
+impl PlanScan for DeltaTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.declared)
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        match is_on_columns(filter, &self.layout.constants) {
+            true => TableProviderFilterPushDown::Exact,
+            false => TableProviderFilterPushDown::Inexact,
+        }
+    }
+
     async fn plan(
         &self,
         session: &dyn Session,
@@ -98,8 +123,9 @@ impl DeltaTable {
             ));
         }
         let names = self.declared.fields().iter().map(|column| column.name().as_str());
-        let columns = Columns::new(&self.schema, names.zip(self.indices.iter().copied()));
-        let predicate = filters.iter().filter_map(|filter| columns.translate(filter)).reduce(Predicate::and);
+        let translator = FilterTranslator::new(&self.schema, names.zip(self.indices.iter().copied()));
+        let predicate =
+            filters.iter().filter_map(|filter| translator.translate(filter)).reduce(Predicate::and);
         let mut files =
             live_files::list(&self.location, Arc::clone(&self.snapshot), predicate.map(Arc::new)).await?;
         // The log lists the newest files first, and a stream's watermark wants them last.
@@ -108,51 +134,13 @@ impl DeltaTable {
         let mapping = self.schema.mapping(&self.declared, &self.indices);
         let columns = ScanColumns { columns: self.descriptor.columns.clone(), mapping, position: None };
         let (file_systems, table) = (self.file_systems.as_ref(), &self.descriptor);
-        FileScan { file_systems, table, columns, projection, filters, limit }.plan(session, files).await
-    }
-
-    fn data_file(&self, file: &LiveFile, zone: Zone) -> Result<DataFile> {
-        let values = partition_values::parse_all(&self.schema, &file.partition_values, zone)?;
-        let deletes = file.deletion_vector.as_ref().map(serde_json::to_string).transpose();
-        Ok(DataFile {
-            modified_ms: file.modified_ms,
-            rows: file.rows,
-            constants: self.partition_positions.iter().map(|position| values[*position].clone()).collect(),
-            deletes: deletes.map_err(|error| Error::Internal(error.to_string()))?,
-            ..DataFile::new(uri::resolve(&self.location, &file.uri), file.bytes, &self.layout)
+        let scan = FileScan { file_systems, table, columns, projection, filters, limit };
+        scan.plan(session, files).await.map_err(|error| match error {
+            Error::Vanished { path } => Error::Invalid(format!(
+                "version {} of the Delta table has the file `{path}`, which {VACUUMED}",
+                self.snapshot.version()
+            )),
+            other => other,
         })
-    }
-}
-
-#[async_trait]
-impl TableProvider for DeltaTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.declared)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match is_on_columns(filter, &self.layout.constants) {
-            true => TableProviderFilterPushDown::Exact,
-            false => TableProviderFilterPushDown::Inexact,
-        };
-        Ok(filters.iter().map(support).collect())
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> datafusion::error::Result<Arc<dyn ExecutionPlan>> {
-        let plan = self.plan(session, projection, filters, limit).await;
-        plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))
     }
 }

@@ -123,7 +123,7 @@ fn assert_fails<T>(result: Result<T>, words: &str) {
 }
 
 #[tokio::test]
-async fn each_committable_of_a_stream_is_committed_once_in_any_company() {
+async fn each_committable_of_a_stream_is_committed_once_however_it_is_grouped() {
     let t = table();
     let (mut one, mut other) = (t.writer(1, 0, true).await.unwrap(), t.writer(1, 1, true).await.unwrap());
     let mut prepared = Vec::new();
@@ -193,6 +193,24 @@ async fn files_that_no_longer_fit_the_table_are_not_committed() {
     let vacuumed = t.stage(3, 300).await.unwrap();
     fs::remove_dir_all(t.folder.path().join("p=3")).unwrap();
     assert_fails(t.commit(&[&vacuumed]).await, "deleted before its commit");
+}
+
+#[tokio::test]
+async fn a_commit_is_not_repeated_after_its_transaction_has_expired() {
+    let t = table();
+    let staged = t.stage(1, 1).await.unwrap();
+    t.commit(&[&staged]).await.unwrap();
+    let retain = |version, interval: &'static str| {
+        t.alter(version, None, |metadata| {
+            metadata["configuration"] = json!({"delta.setTransactionRetentionDuration": interval})
+        })
+    };
+    retain(1, "interval 1 day");
+    t.commit(&[&staged]).await.unwrap();
+    t.insert(2, 2).await.unwrap();
+    retain(3, "interval 0 seconds");
+    assert_fails(t.commit(&[&staged]).await, "older than its `delta.setTransactionRetentionDuration`");
+    assert!(!t.log(4, "json").exists());
 }
 
 #[tokio::test]

@@ -10,7 +10,6 @@ use arrow::{
 use async_trait::async_trait;
 use chrono::Utc;
 use datafusion::common::ScalarValue;
-use delta_kernel::table_properties::DataSkippingNumIndexedCols;
 use thalweg_connector_core::{
     Environment, committable,
     error::{Error, Result},
@@ -39,7 +38,7 @@ use crate::{
     statistics,
 };
 
-/// How the names of our data files begin.
+/// The prefix of the names of our data files.
 const FILE_PREFIX: &str = "part-thalweg";
 
 /// Writes one plan partition of one attempt.
@@ -52,11 +51,11 @@ pub struct DeltaWriter {
     /// The indices in `schema` of the columns that files store.
     stored: Vec<usize>,
     statistics_columns: usize,
-    /// The id of the job's sink. Its versions are the ids of checkpoints, each of which is committed as a
-    /// whole.
+    /// The transaction id of the job's sink. All subtasks share it, because a checkpoint is committed as a
+    /// whole. The transaction's version is the checkpoint's id.
     app_id: String,
-    /// Identifies the files after the last checkpoint.
-    last: Transaction,
+    /// The transaction of the files that follow the last checkpoint.
+    final_transaction: Transaction,
     is_stream: bool,
     zone: Option<String>,
     bytes_written: u64,
@@ -80,14 +79,8 @@ impl DeltaWriter {
             }
         };
         check_columns(&url, &schema, &sink.table)?;
-        let id = snapshot.as_ref().map(|snapshot| snapshot.table_configuration().metadata().id().to_owned());
-        let table = WrittenTable::new(id, snapshot.as_ref().map(|snapshot| snapshot.version()), &schema)?;
-        let statistics_columns =
-            match snapshot.and_then(|snapshot| snapshot.table_properties().data_skipping_num_indexed_cols) {
-                Some(DataSkippingNumIndexedCols::AllColumns) => usize::MAX,
-                Some(DataSkippingNumIndexedCols::NumColumns(count)) => count as usize,
-                None => statistics::COLUMNS_DEFAULT,
-            };
+        let table = WrittenTable::new(snapshot.as_ref(), &schema)?;
+        let statistics_columns = statistics::indexed_columns(snapshot.as_ref());
 
         let stored: Vec<_> =
             (0..table.columns.len()).filter(|index| !schema.partition_columns.contains(index)).collect();
@@ -106,7 +99,7 @@ impl DeltaWriter {
 
         let app_id = format!("thalweg-{}-{}", attempt.job, attempt.subtask.vertex.0);
         // The subtasks of a stream may end at different checkpoints, whose ids they do not learn.
-        let last = match stream {
+        let final_transaction = match stream {
             Some(_) => {
                 Transaction { app_id: format!("{app_id}-end-{partition}"), version: attempt.number.into() }
             }
@@ -123,7 +116,7 @@ impl DeltaWriter {
             stored,
             statistics_columns,
             app_id,
-            last,
+            final_transaction,
             is_stream,
             zone,
             bytes_written: 0,
@@ -134,7 +127,7 @@ impl DeltaWriter {
     async fn committable(&mut self, transaction: Transaction) -> Result<Option<Committable>> {
         let mut files = Vec::new();
         for file in self.files.flush().await? {
-            let values = texts(&self.schema, &file.partition)?;
+            let values = partition_texts(&self.schema, &file.partition)?;
             self.bytes_written += file.bytes;
             files.push(NewFile {
                 path: file.location.path[self.location.path.len()..].trim_start_matches('/').to_owned(),
@@ -160,7 +153,7 @@ impl DeltaWriter {
             .transpose()
     }
 
-    /// Gives rows the table's columns. Those that are not declared are NULL.
+    /// Gives rows the table's columns. Columns that are not declared are NULL.
     fn convert(&self, batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
         let columns = batch.columns().iter().zip(self.declared.fields());
         let columns =
@@ -188,7 +181,7 @@ impl SinkWriter for DeltaWriter {
     }
 
     async fn finish(mut self: Box<Self>) -> Result<SinkOutcome> {
-        let committable = self.committable(self.last.clone()).await?;
+        let committable = self.committable(self.final_transaction.clone()).await?;
         Ok(SinkOutcome { committable, bytes_written: self.bytes_written })
     }
 
@@ -197,18 +190,19 @@ impl SinkWriter for DeltaWriter {
     }
 }
 
-fn texts(schema: &TableSchema, values: &[ScalarValue]) -> Result<Vec<Option<String>>> {
+fn partition_texts(schema: &TableSchema, values: &[ScalarValue]) -> Result<Vec<Option<String>>> {
     let values = schema.partition_columns.iter().zip(values);
     values.map(|(index, value)| partition_values::format(schema.logical.field(*index), value)).collect()
 }
 
 fn folder_of(schema: TableSchema, keys: Vec<String>) -> FolderOf {
     Box::new(move |values| {
-        Ok(partition::folder(&keys, &texts(&schema, values)?, "__HIVE_DEFAULT_PARTITION__"))
+        Ok(partition::folder(&keys, &partition_texts(&schema, values)?, "__HIVE_DEFAULT_PARTITION__"))
     })
 }
 
-/// A new table must not take over other files: VACUUM would delete them. Ours may be those of a failed job.
+/// Refuses a directory with other programs' files, which VACUUM would delete. A file with our prefix is from a
+/// failed or concurrent job.
 async fn check_empty(table: &Location) -> Result<()> {
     let files = match listing::list_files(table).await {
         Err(Error::NotFound { .. }) => Vec::new(),
@@ -251,12 +245,11 @@ fn check_columns(url: &str, schema: &TableSchema, declared: &TableDescriptor) ->
     if schema.partition_columns.len() == schema.logical.fields().len() {
         return refuse("it is partitioned by all its columns; leave at least one for the files".to_owned());
     }
-    let keys: Vec<_> =
-        schema.partition_columns.iter().map(|index| schema.logical.field(*index).name()).collect();
-    let same = |(own, declared): (&&String, &String)| own.eq_ignore_ascii_case(declared);
+    let keys = schema.partition_keys();
+    let same = |(own, declared): (&String, &String)| own.eq_ignore_ascii_case(declared);
     let declared = &declared.partition_keys;
     if !declared.is_empty() && (keys.len() != declared.len() || !keys.iter().zip(declared).all(same)) {
-        let own = if keys.is_empty() { "nothing".to_owned() } else { listed(keys.into_iter()) };
+        let own = if keys.is_empty() { "nothing".to_owned() } else { listed(keys.iter()) };
         return refuse(format!("it is partitioned by {own}; declare that, or no PARTITIONED BY"));
     }
     Ok(())

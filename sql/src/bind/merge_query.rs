@@ -33,6 +33,7 @@ pub(super) fn old_value(column: &str) -> String {
     format!("$old.{column}")
 }
 
+/// Selects each row's clause, file and position, its old values, and the values that the clauses assign.
 pub(super) struct MergeQuery {
     pub query: Query,
     /// For each clause and column that it assigns, the index of the value among the query's columns.
@@ -52,7 +53,7 @@ impl MergeQuery {
             return Err(PlanError::new(SqlErrorCode::Internal, "the query of a mutation is no SELECT"));
         };
         let written = std::mem::take(&mut select.projection);
-        let scope = Scope { table, merge, written: &written };
+        let scope = ClauseScope { table, merge, written: &written };
         let clause = scope.first_clause(clauses)?;
         let mut items = vec![(CLAUSE_COLUMN.to_owned(), clause.clone())];
         items.extend([FILE_COLUMN, POSITION_COLUMN].map(|name| (name.to_owned(), scope.of_target(name))));
@@ -81,13 +82,14 @@ impl MergeQuery {
 }
 
 /// The names and expressions that the clauses refer to.
-struct Scope<'a> {
+struct ClauseScope<'a> {
     table: &'a Table,
     merge: Option<&'a Merge>,
+    /// The conditions and values of all clauses, as the parser has selected them.
     written: &'a [SelectItem],
 }
 
-impl Scope<'_> {
+impl ClauseScope<'_> {
     fn of_target(&self, column: &str) -> Expr {
         qualified(self.merge.map(|merge| merge.target_alias.as_str()), quoted(column))
     }
@@ -108,11 +110,12 @@ impl Scope<'_> {
             MergeCase::NotMatchedBySource => Some(&merge.target_alias),
         });
         if let Some(alias) = alias {
-            let _ = walk::nodes_mut(&mut expr, &mut Qualifier { table: self.table, alias, depth: 0 });
+            let _ = walk::nodes_mut(&mut expr, &mut ColumnQualifier { table: self.table, alias, depth: 0 });
         }
         Ok(expr)
     }
 
+    /// Returns the expression for [`CLAUSE_COLUMN`].
     fn first_clause(&self, clauses: &[MergeClause]) -> Result<Expr, PlanError> {
         if self.merge.is_none() {
             return Ok(number(0));
@@ -174,14 +177,14 @@ impl Scope<'_> {
 }
 
 /// Qualifies the names that both sides of the join may have, in a clause that sees only one side.
-struct Qualifier<'a> {
+struct ColumnQualifier<'a> {
     table: &'a Table,
     alias: &'a str,
     /// The number of enclosing subqueries, which have columns of their own.
     depth: usize,
 }
 
-impl VisitorMut for Qualifier<'_> {
+impl VisitorMut for ColumnQualifier<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, _: &mut ast::Query) -> ControlFlow<()> {

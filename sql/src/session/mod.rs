@@ -227,7 +227,9 @@ impl Session {
     ) -> Result<T, SqlError> {
         match result {
             Ok(value) => Ok(value),
-            Err(error) => Err(Box::pin(self.explain_miss(with_position(error, statement.source()))).await),
+            Err(error) => {
+                Err(Box::pin(self.with_similar_name(with_position(error, statement.source()))).await)
+            }
         }
     }
 

@@ -21,7 +21,7 @@ use crate::{
 /// Translates the view's query. Its names are case-insensitive, so they get the spelling of the columns that
 /// its inputs have in `catalogs`.
 pub(super) fn query(catalogs: &Catalogs, view: &View) -> Result<Query, PlanError> {
-    let lower_case = text::respelled(&view.query, &[])?;
+    let lower_case = text::normalize(&view.query, &[])?;
     let mut columns = Vec::new();
     for mut name in references(&parsed(&lower_case)?.ast) {
         view.qualify(&mut name);
@@ -42,7 +42,7 @@ pub(super) fn query(catalogs: &Catalogs, view: &View) -> Result<Query, PlanError
             Err(_) => {}
         }
     }
-    let mut query = parsed(&text::respelled(&view.query, &columns)?)?;
+    let mut query = parsed(&text::normalize(&view.query, &columns)?)?;
     syntax::translate(&mut query.ast)?;
     Ok(query)
 }

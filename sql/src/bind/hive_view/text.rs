@@ -13,7 +13,7 @@ use crate::{
 const SPARK_CATALOG: &str = "spark_catalog";
 
 /// Returns the query without comments and hints. Each word is in lower case, or else spelled as in `columns`.
-pub(super) fn respelled(query: &str, columns: &[&str]) -> Result<String, PlanError> {
+pub(super) fn normalize(query: &str, columns: &[&str]) -> Result<String, PlanError> {
     if query.contains('\\') {
         return Err(differs("a backslash"));
     }

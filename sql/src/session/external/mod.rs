@@ -5,7 +5,7 @@
 //! DDL goes straight to the external system and changes nothing in the session, so a replay can skip it.
 
 mod attach;
-mod needs;
+mod references;
 mod read;
 mod ddl;
 mod table_as;

@@ -1,4 +1,4 @@
-//! Reads what a statement needs of the external catalogs into the session's copies of them.
+//! Looks up the external tables and databases that a statement names, and keeps them in the session.
 
 use std::{collections::BTreeSet, mem, sync::Arc};
 
@@ -10,7 +10,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::external_catalog::{ExternalCatalog, ExternalEntry, ExternalTable, ExternalView};
 
-use super::needs::{Listing, named_tables};
+use super::references::{Listing, named_tables};
 use crate::{
     bind::{inputs_of, with_position},
     catalog::{Database, Entry, Name, Table, View, not_found},
@@ -35,7 +35,7 @@ impl Session {
         refreshed.await.map_err(|error| with_position(error, statement.source()))
     }
 
-    /// Reads what the statement may need. A failure is reported only if the statement does need it.
+    /// Looks up the names in a statement. A failed lookup is reported only if the binder uses that name.
     pub(in crate::session) async fn read_external_catalogs(&mut self, command: &Command) {
         if !self.has_external_catalogs() {
             return;
@@ -174,8 +174,8 @@ impl Session {
         self.catalogs.external(catalog).is_some_and(|external| external.rehearsed.contains(&path))
     }
 
-    /// If a statement has failed for want of an external table, finds out what its author may have meant.
-    pub(in crate::session) async fn explain_miss(&mut self, mut error: SqlError) -> SqlError {
+    /// Adds a similar name to the error about a missing external table. Only this lists the table's database.
+    pub(in crate::session) async fn with_similar_name(&mut self, mut error: SqlError) -> SqlError {
         let external = self.catalogs.catalogs.values_mut().filter_map(|catalog| catalog.external.as_mut());
         for path in Vec::from_iter(external.flat_map(|external| mem::take(&mut external.missing))) {
             let plain = not_found("table or view", &path.to_string(), None).message;

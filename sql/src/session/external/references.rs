@@ -1,4 +1,4 @@
-//! Tells from a statement's syntax what it needs to know of a catalog.
+//! Finds in a statement's syntax the tables to look up and the databases to list.
 
 use crate::{
     bind::references,
@@ -11,7 +11,7 @@ use crate::{
     },
 };
 
-/// What a statement needs besides single tables.
+/// The names that a statement such as `SHOW` or `USE` reads from a catalog.
 pub(super) enum Listing {
     /// The databases of a catalog.
     Databases(String),
