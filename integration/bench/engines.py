@@ -44,22 +44,26 @@ class Engines:
 
     binary: Path
     threads: int
+    timeout_s: float | None = None
 
     def thalweg(self, sql: str, *options: str) -> Cost:
         """Runs a script with options given as `key=value`. The result has a header."""
         defined = (f"-D{option}" for option in (f"parallelism.default={self.threads}", *options))
-        return run([self.binary, "sql", "-f", "/dev/stdin", "--output", "csv", *defined], sql)
+        command: list[str | Path] = [self.binary, "sql", "-f", "/dev/stdin", "--output", "csv", *defined]
+        return run(command, sql, timeout_s=self.timeout_s)
 
     def duckdb(self, sql: str) -> Cost:
         """Runs a script. The result has no header."""
         with tempfile.TemporaryDirectory() as spills:
-            return run([sys.executable, "-c", DUCKDB], self._duckdb_settings(spills) + sql)
+            script = self._duckdb_settings(spills) + sql
+            return run([sys.executable, "-c", DUCKDB], script, timeout_s=self.timeout_s)
 
     def duckdb_each(self, setup: str, queries: list[str]) -> Cost:
         """Runs a script and then queries. Their results follow each other, without headers."""
         with tempfile.TemporaryDirectory() as spills:
             script = self._duckdb_settings(spills) + setup
-            return run([sys.executable, "-c", DUCKDB_EACH], json.dumps([script, queries]))
+            given = json.dumps([script, queries])
+            return run([sys.executable, "-c", DUCKDB_EACH], given, timeout_s=self.timeout_s)
 
     def duckdb_query(self, setup: str, query: str) -> Cost:
         """Runs a script and then a query. The times are of the query alone."""
@@ -82,7 +86,7 @@ class Engines:
         )
 
     def _python(self, code: str) -> Cost:
-        return run([sys.executable, "-"], code, env={"POLARS_MAX_THREADS": str(self.threads)})
+        return run([sys.executable, "-"], code, {"POLARS_MAX_THREADS": str(self.threads)}, self.timeout_s)
 
     def python_query(self, setup: str, query: str) -> Cost:
         """Runs Python code and then evaluates `query`, a list of rows. The times are of that alone."""

@@ -4,9 +4,11 @@ A child's peak memory starts at that of its parent, so the benchmarks import no 
 """
 
 import os
+import signal
 import statistics
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -23,7 +25,16 @@ class Cost:
     output: str = ""
 
 
-def run(command: Sequence[str | Path], stdin: str = "", env: Mapping[str, str] | None = None) -> Cost:
+class TimedOut(SystemExit):
+    """A process was killed at its time limit."""
+
+
+def run(
+    command: Sequence[str | Path],
+    stdin: str = "",
+    env: Mapping[str, str] | None = None,
+    timeout_s: float | None = None,
+) -> Cost:
     """Runs the command to its end. Exits with its error output if it fails."""
     with tempfile.TemporaryDirectory() as folder:
         given, output, errors = (Path(folder, name) for name in ("stdin", "stdout", "stderr"))
@@ -33,9 +44,17 @@ def run(command: Sequence[str | Path], stdin: str = "", env: Mapping[str, str] |
             process = subprocess.Popen(
                 command, stdin=source, stdout=out, stderr=err, env={**os.environ, **(env or {})}
             )
-            _, status, used = os.wait4(process.pid, 0)
+            timer = threading.Timer(timeout_s or 0, os.kill, (process.pid, signal.SIGKILL))
+            if timeout_s:
+                timer.start()
+            try:
+                _, status, used = os.wait4(process.pid, 0)
+            finally:
+                timer.cancel()
             wall_s = time.perf_counter() - start
         process.returncode = os.waitstatus_to_exitcode(status)
+        if process.returncode and timeout_s and wall_s >= timeout_s:
+            raise TimedOut(f"{command[0]} took over {timeout_s:g} s")
         if process.returncode:
             raise SystemExit(f"{command[0]} ended with {process.returncode}:\n{errors.read_text()[-4000:]}")
         return Cost(used.ru_utime + used.ru_stime, wall_s, used.ru_maxrss / 1024, output.read_text())

@@ -29,13 +29,16 @@ class Bench:
 
     def thalweg_script(self, script: str) -> Cost:
         """Runs statements in one process. The times are of the whole process."""
-        tables = "".join(
+        limit = [f"taskmanager.memory.process.size={self.memory_mb}mb"] if self.memory_mb else []
+        return self.engines.thalweg(self.thalweg_tables + script, *limit)
+
+    @property
+    def thalweg_tables(self) -> str:
+        return "".join(
             f"CREATE TABLE {file.stem} "
-            f"WITH ('connector' = 'filesystem', 'path' = '{file}', 'format' = 'parquet');"
+            f"WITH ('connector' = 'filesystem', 'path' = '{file}', 'format' = 'parquet');\n"
             for file in self.files
         )
-        limit = [f"taskmanager.memory.process.size={self.memory_mb}mb"] if self.memory_mb else []
-        return self.engines.thalweg(tables + script, *limit)
 
     def duckdb(self, query: str) -> Cost:
         return self.engines.duckdb_query(self._duckdb_start, query)

@@ -23,7 +23,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions python-functions tpch tpch-memory $(if $(NEXMARK),flink) kafka tables hdfs s3 databases state programs ml graphs gateway lakes
+GOALS := etl functions python-functions tpch tpch-memory h2o clickbench warehouse $(if $(NEXMARK),flink) kafka tables hdfs s3 databases state programs ml graphs gateway lakes
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -50,6 +50,18 @@ bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars 
 .PHONY: bench-tpcds
 bench-tpcds: bins peers ## Runs TPC-DS at scale factor 1 beside DuckDB, and compares the answers (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-h2o
+bench-h2o: bins peers ## Runs groupings and joins of the H2O benchmark's shapes, beside DuckDB and Polars (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/h2o.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-clickbench
+bench-clickbench: bins peers ## Runs 43 queries of ClickBench's shapes, beside DuckDB and Polars (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/clickbench.py "$(THALWEG)" $(ARGS)
+
+.PHONY: bench-warehouse
+bench-warehouse: bins peers ## Runs range joins, subqueries, moving frames and more, beside DuckDB and Polars (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/warehouse.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-quick
 bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
