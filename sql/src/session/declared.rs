@@ -41,7 +41,7 @@ impl Session {
         deep_stack::run(self.read_tables(vec![name.clone()])).await;
         match self.catalogs.get_table(name) {
             Ok((path, table)) => Ok(table.descriptor(&path, &BTreeMap::new())),
-            Err(error) => Err(self.explain_miss(error).await),
+            Err(error) => Err(self.with_similar_name(error).await),
         }
     }
 
