@@ -12,6 +12,7 @@ from harness import LakeTest, create_catalog, create_database
 from values import rows_of
 
 import services
+import thalweg
 
 ZONES = ("UTC", "America/Los_Angeles")
 
@@ -185,6 +186,11 @@ class ParquetFiles(Files, Partitioned, LakeTest):
         # Spark names a directory by its clock time, and `filesystem` takes that of a TIMESTAMP_LTZ for UTC.
         self.has_clock_times = True
         super().test_both_write_partitions_with_odd_values()
+        self.has_clock_times = False
+        self.ours.sql("DROP TABLE t")
+        self.declare(f"PARTITIONED BY ({self.partitioning})")
+        with self.assertRaisesRegex(thalweg.ThalwegError, "declare `seen` as TIMESTAMP"):
+            self.ours.sql("SELECT * FROM t WHERE seen = TO_TIMESTAMP_LTZ(1, 0)")
 
     def read_partitions_in_spark(self):
         return self.theirs.sql(f"MSCK REPAIR TABLE {self.spark_name}", f"SELECT * FROM {self.spark_name}")

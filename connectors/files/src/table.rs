@@ -6,7 +6,7 @@
 
 use std::{ops::Range, sync::Arc};
 
-use arrow::datatypes::{Field, Fields, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
@@ -31,6 +31,7 @@ use thalweg_formats::{
 use thalweg_graph::{Options, options::LEGACY_STATE, table::TableDescriptor};
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
+    functions::zone::Zone,
     sql_type::SqlType,
 };
 
@@ -45,6 +46,9 @@ use crate::{
     pruning::Pruning,
     splits::{self, FileSplit, Splitter},
 };
+
+/// In the name of the first file that a task of Spark writes to a partition.
+const SPARK_FILE_COUNTER: &str = ".c000.";
 
 /// A `filesystem` table that is read.
 #[derive(Debug)]
@@ -74,6 +78,13 @@ impl FilesystemTable {
         };
         let (constant_schema, file_schema) = (project(&constant)?, project(&file)?);
         Ok(Self { descriptor, options, location, schema, file_schema, constant_schema })
+    }
+
+    /// Returns a partition column of instants, if the session's zone suggests that writers are not in UTC.
+    fn ambiguous_key(&self, session: &dyn Session) -> Option<&str> {
+        let mut keys = self.constant_schema.fields().iter().take(self.descriptor.partition_keys.len());
+        let key = keys.find(|key| matches!(key.data_type(), DataType::Timestamp(_, Some(_))))?;
+        (Zone::of_session(session.config_options()) != Zone::UTC).then_some(key.name().as_str())
     }
 
     fn pruning(&self, session: &dyn Session, filters: &[Expr]) -> Result<Pruning<'_>> {
@@ -252,13 +263,23 @@ impl PlanScan for FilesystemTable {
         if self.options.monitor_interval.is_some() {
             return self.watched_scan(session, projection);
         }
-        let pruning = self.pruning(session, filters)?;
+        let instants = self.ambiguous_key(session);
+        let pruning = self.pruning(session, if instants.is_some() { &[] } else { filters })?;
         let may_be_missing = TableOptions(&self.descriptor.options).value("scan.ignore-missing-path");
         let files =
             match files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await {
                 Err(Error::NotFound { .. }) if may_be_missing == Some(true) => Vec::new(),
                 listed => listed?,
             };
+        if let Some(key) = instants
+            && let Some(file) = files.iter().find(|file| file.status.name().contains(SPARK_FILE_COUNTER))
+        {
+            return Err(Error::Invalid(format!(
+                "Spark has written `{}`, and names the directory of a timestamp in its own time zone, but that \
+                 of a TIMESTAMP_LTZ is read as UTC; declare `{key}` as TIMESTAMP, and cast it in the query",
+                file.status.path
+            )));
+        }
         let files = self.prune(session, files, filters)?;
         if files.is_empty() {
             return Ok(Arc::new(EmptyExec::new(project_schema(&self.schema, projection)?)));
