@@ -7,8 +7,10 @@ use thalweg_graph::{
     JobGraph, SqlError,
     checkpoint::{Aspect, Aspects, Manifest, StateMeaning},
     options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED},
+    source::{ReplacedFile, SourceSplits},
     sql_error::SqlErrorCode,
 };
+use thalweg_plan::stream::ChainInput;
 
 use super::claims::{self, Stored, changed_fields, differences, is_program, items, name, type_conflict};
 
@@ -109,6 +111,9 @@ fn claim(graph: &mut JobGraph, manifest: &Manifest) -> Result<Vec<RestoreOutcome
     claims::assign(graph, &stored)?;
 
     let discards = graph.options.get(&RECOVERY_IGNORE_UNCLAIMED).unwrap_or_default();
+    if !discards {
+        check_files(graph, manifest)?;
+    }
     let planned = graph.state_meanings();
     let mut unclaimed: BTreeSet<&str> = stored.keys().copied().collect();
     unclaimed.retain(|uid| planned.iter().all(|state| state.uid != *uid));
@@ -229,6 +234,30 @@ fn check_key_groups(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlErro
         "the checkpoint divides its keys into {} groups and the job into {groups}: set `{}` to {0}",
         manifest.key_groups, MAX_PARALLELISM.name
     )))
+}
+
+/// A bounded scan remembers its place by file, so it cannot go on if the table's files were rewritten.
+fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
+    for vertex in &graph.vertices {
+        let ChainInput::Source { uid, .. } = claims::decode(&vertex.fragment.plan)?.input else { continue };
+        if manifest.has_finished(&uid) {
+            continue;
+        }
+        let sources = manifest.subtasks.iter().filter_map(|(_, subtask)| subtask.source.as_ref());
+        let positions = sources.filter(|source| source.uid == uid).flat_map(|source| &source.positions);
+        // A position starts with the number of rows that were emitted.
+        let read = positions.clone().filter(|at| !at.position.starts_with(b"0")).map(|at| at.split.as_str());
+        let planned = vertex.sources.iter().flat_map(SourceSplits::names);
+        if let Some(replaced) = ReplacedFile::find(read, positions.map(|at| at.split.as_str()), planned) {
+            return Err(invalid(format!(
+                "`{uid}` was stopped in the middle of its table. Since then, {replaced}. Read the table's \
+                 earlier version if it keeps versions, start the job anew, or set `{}` to `true` to read the \
+                 new files whole",
+                RECOVERY_IGNORE_UNCLAIMED.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn invalid(message: String) -> SqlError {

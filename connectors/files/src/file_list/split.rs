@@ -18,6 +18,7 @@ use thalweg_connector_core::{
 };
 use thalweg_graph::source::Split;
 use thalweg_plan::exec::codec;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     deletes::LoadDeletes,
@@ -84,7 +85,9 @@ pub(super) fn encode(file: &DataFile, Range { start, end }: Range<u64>, hosts: V
     let DataFile { url, bytes, modified_ms, e_tag, rows, constants, deletes, .. } = file.clone();
     let constants =
         constants.iter().map(protobuf::ScalarValue::try_from).collect::<Result<_, _>>().map_err(internal)?;
-    let display = format!("{url}[{start}..{end}]");
+    // Checkpoints know a split by its name, and other deletes leave other rows.
+    let version = deletes.as_ref().map(|deletes| format!("?deletes={:x}", xxh3_64(deletes.as_bytes())));
+    let display = format!("{url}{}[{start}..{end}]", version.unwrap_or_default());
     let message = SplitMessage { url, bytes, modified_ms, e_tag, rows, constants, deletes, start, end };
     Ok(Split { display, descriptor: message.encode_to_vec().into(), size_bytes: end - start, hosts })
 }

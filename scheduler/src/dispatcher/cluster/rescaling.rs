@@ -1,6 +1,9 @@
 //! Validation of rescale requests, before and after the job is replanned.
 
-use thalweg_graph::{JobGraph, JobId, JobStatus, options};
+use thalweg_graph::{
+    JobGraph, JobId, JobStatus, options,
+    source::{ReplacedFile, SourceSplits},
+};
 
 use super::Cluster;
 use crate::{
@@ -41,6 +44,28 @@ impl Cluster {
     pub fn rescaling(&self, mut graph: JobGraph) -> Result<Command, Error> {
         let Some(record) = self.state.job(graph.job) else { return Err(Error::UnknownJob(graph.job)) };
         graph.name.clone_from(&record.name);
+        self.check_files(&graph)?;
         Ok(Command::RescaleJob { graph: self.validate_graph(graph)? })
     }
+
+    /// A bounded scan remembers its place by file, so it cannot go on if the table's files were rewritten.
+    fn check_files(&self, planned: &JobGraph) -> Result<(), Error> {
+        let execution = self.streaming_master(planned.job)?.execution();
+        let unfinished =
+            execution.graph.vertices.iter().filter(|vertex| !execution.vertex_finished(vertex.id));
+        for scan in unfinished.flat_map(|vertex| &vertex.sources) {
+            let earlier = splits_of(&execution.graph, &scan.table);
+            if let Some(replaced) = ReplacedFile::find(scan.names(), earlier, splits_of(planned, &scan.table))
+            {
+                let why = format!("{replaced}: wait until the job has read `{}`", scan.table);
+                return Err(Error::CannotRescale { job: planned.job, why });
+            }
+        }
+        Ok(())
+    }
+}
+
+fn splits_of<'a>(graph: &'a JobGraph, table: &'a str) -> impl Iterator<Item = &'a str> {
+    let scans = graph.vertices.iter().flat_map(|vertex| &vertex.sources);
+    scans.filter(move |scan| scan.table == table).flat_map(SourceSplits::names)
 }

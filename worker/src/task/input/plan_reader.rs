@@ -20,6 +20,7 @@ use thalweg_connector_core::{
     error::Result,
     source::{SourceEvent, SourceReader, SplitPosition},
 };
+use thalweg_graph::source::file_range;
 use thalweg_plan::exec::SKIPPED_ROWS;
 
 /// A split and the plan that scans it.
@@ -35,7 +36,7 @@ pub struct PlannedSplit {
 pub struct PlanReader {
     splits: Vec<PlannedSplit>,
     context: Arc<TaskContext>,
-    /// The progress by split name. An unread split may have no entry.
+    /// The progress by split name.
     emitted: BTreeMap<String, Progress>,
     /// How many splits have been announced with `SourceEvent::Begin`.
     announced: usize,
@@ -65,11 +66,10 @@ impl PlanReader {
         context: Arc<TaskContext>,
         restored: Option<&[SplitPosition]>,
     ) -> Result<Self> {
-        let names = splits.iter().map(|split| split.name.as_str());
-        // These are saved even while unread, so that a restore can tell a first range from a whole file.
-        let later_ranges = names.filter(|name| file_range(name).is_some_and(|(_, range)| range.start > 0));
+        // Unread splits are saved too, so that a restore can tell a first range from a whole file, and knows
+        // which files are new.
         let mut emitted: BTreeMap<_, _> =
-            later_ranges.map(|name| (name.to_owned(), Progress::default())).collect();
+            splits.iter().map(|split| (split.name.clone(), Progress::default())).collect();
         for at in restored.into_iter().flatten() {
             let progress = Progress::decode(&at.position)?;
             if let Some(split) = splits.iter().find(|split| is_same_split(&split.name, &at.split)) {
@@ -208,13 +208,6 @@ fn is_corrected(planned: &str, saved: &str) -> bool {
         }
         _ => false,
     }
-}
-
-/// Parses the name of a file's split, `url[start..end]`.
-fn file_range(split: &str) -> Option<(&str, Range<u64>)> {
-    let (url, range) = split.strip_suffix(']')?.rsplit_once('[').filter(|(url, _)| url.contains(":/"))?;
-    let (start, end) = range.split_once("..")?;
-    Some((url, start.parse().ok()?..end.parse().ok()?))
 }
 
 /// Fails if a planned split would repeat rows that were emitted from another range of its file. An undivided
