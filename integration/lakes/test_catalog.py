@@ -61,7 +61,8 @@ class Statements(LakeTest):
     def test_only_an_insert_reports_written_rows(self):
         table = f"{self.use('iceberg_hadoop')}.t"
         script = f"""
-            {create_catalog("iceberg_hadoop")} CREATE TABLE {table} AS SELECT * FROM (VALUES (1), (2), (3)) AS v (a);
+            {create_catalog("iceberg_hadoop")}
+            CREATE TABLE {table} AS SELECT * FROM (VALUES (1), (2), (3)) AS v (a);
             DELETE FROM {table} WHERE a = 1; UPDATE {table} SET a = 4;
         """
         command, environment = [binary(), "sql", "-e", script], clean_environment({})

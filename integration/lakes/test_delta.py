@@ -131,7 +131,8 @@ class Reads(DeltaTest):
         properties = "'delta.columnMapping.mode' = 'name', 'delta.enableTypeWidening' = 'true'"
         properties += ", 'delta.feature.timestampNtz' = 'supported'"
         self.spark(
-            f"CREATE TABLE {self.in_spark} USING delta TBLPROPERTIES ({properties}) AS SELECT DATE '2024-01-02' AS d",
+            f"CREATE TABLE {self.in_spark} USING delta TBLPROPERTIES ({properties}) AS "
+            "SELECT DATE '2024-01-02' AS d",
             f"ALTER TABLE {self.in_spark} ALTER COLUMN d TYPE TIMESTAMP_NTZ",
             f"ALTER TABLE {self.in_spark} ADD COLUMN n INT",
         )

@@ -188,8 +188,8 @@ impl Error {
         Error::DamagedFile { path: path.to_owned(), format, reason: cause.to_string() }
     }
 
-    /// Drops the advice to remove or skip a bad file, for a table of Hive, Iceberg or Delta. Such a table has no
-    /// option for that, and its metadata may list the file.
+    /// Drops the advice to remove or skip a bad file, for a table of Hive, Iceberg or Delta. Such a table has
+    /// no option for that, and its metadata may list the file.
     pub fn without_advice_to_skip(self) -> Self {
         match self {
             Error::DamagedFile { path, format, reason } => {

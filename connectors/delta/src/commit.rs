@@ -95,8 +95,8 @@ async fn uncommitted(table: &Location, latest: SnapshotRef, mut new: Vec<NewFile
     if without_transaction.flat_map(|new| &new.files).any(is_past_retention) {
         return Err(Error::Invalid(format!(
             "cannot tell whether the Delta table `{}` already has the rows of this commit, because they are \
-             older than its `delta.setTransactionRetentionDuration`; restore a newer checkpoint, or start the \
-             job without one",
+             older than its `delta.setTransactionRetentionDuration`; restore a newer checkpoint, or start \
+             the job without one",
             table.url()
         )));
     }

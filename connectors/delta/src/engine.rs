@@ -83,8 +83,8 @@ fn explain(folder: &str, error: KernelError) -> Error {
 }
 
 impl KernelEngine {
-    /// Returns the path of a URL below [`ROOT`]. Refuses other URLs, which the default handlers might fetch over
-    /// HTTP.
+    /// Returns the path of a URL below [`ROOT`]. Refuses other URLs, which the default handlers might fetch
+    /// over HTTP.
     fn path(&self, url: &Url) -> KernelResult<String> {
         match url.as_str().strip_prefix(ROOT) {
             Some(relative) => Ok(format!("{}/{}", self.folder.path, unescape(relative))),

@@ -82,17 +82,18 @@ async fn version_at(table: &Location, latest: SnapshotRef, time_ms: i64) -> Resu
         found => found.map(|commit| Some(commit.version)),
     };
     engine::run(table, find).await?.ok_or_else(|| {
-        let time = DateTime::from_timestamp_millis(time_ms).map_or(time_ms.to_string(), |time| time.to_string());
+        let time =
+            DateTime::from_timestamp_millis(time_ms).map_or(time_ms.to_string(), |time| time.to_string());
         Error::Invalid(format!(
-            "the Delta table `{}` has no version as of {time}: the table is newer, or that version has expired \
-             from the log; choose a later time",
+            "the Delta table `{}` has no version as of {time}: the table is newer, or that version has \
+             expired from the log; choose a later time",
             table.url()
         ))
     })
 }
 
-/// Returns whether the snapshot starts from a checkpoint or from version 0. The kernel also accepts a log whose
-/// first commits were deleted, and then misses the files that they added.
+/// Returns whether the snapshot starts from a checkpoint or from version 0. The kernel also accepts a log
+/// whose first commits were deleted, and then misses the files that they added.
 fn is_complete(snapshot: &Snapshot) -> bool {
     let log = snapshot.log_segment();
     log.checkpoint_version.is_some()

@@ -17,7 +17,8 @@ const CONNECTOR: &str = "delta";
 const VERSION_AS_OF: &str = "versionAsOf";
 const TIMESTAMP_AS_OF: &str = "timestampAsOf";
 const NO_OTHER_ENGINE: &str = "sink.s3.no-other-engine";
-/// The version that planning has chosen. A scan reads this version, and an overwrite looks for later conflicts.
+/// The version that planning has chosen. A scan reads this version, and an overwrite looks for later
+/// conflicts.
 pub const PINNED_VERSION: &str = "$version";
 
 pub const OPTIONS: &[OptionSpec] = &[
@@ -92,8 +93,8 @@ impl DeltaOptions {
         match self.as_of {
             AsOf::Latest => Ok(AsOf::TimeMs(time_ms)),
             _ => Err(Error::InvalidOption(format!(
-                "FOR SYSTEM_TIME AS OF excludes the options `{VERSION_AS_OF}` and `{TIMESTAMP_AS_OF}`; use one \
-                 of the three"
+                "FOR SYSTEM_TIME AS OF excludes the options `{VERSION_AS_OF}` and `{TIMESTAMP_AS_OF}`; use \
+                 one of the three"
             ))),
         }
     }
@@ -108,13 +109,14 @@ impl DeltaOptions {
                 "its options select an earlier version; remove `{VERSION_AS_OF}` and `{TIMESTAMP_AS_OF}`"
             ));
         }
-        // Spark's log store for S3 tests that a version is absent, and then puts it without a condition. A job
-        // cannot detect the loss, because that put may arrive after the job has ended.
+        // Spark's log store for S3 tests that a version is absent, and then puts it without a condition. A
+        // job cannot detect the loss, because that put may arrive after the job has ended.
         let is_on_s3 = matches!(self.path.trim().split_once("://"), Some(("s3" | "s3a", _)));
         if is_on_s3 && !self.no_other_engine {
             return refuse(format!(
-                "on S3, Spark replaces a commit that another engine makes at the same moment, and its rows are \
-                 lost; set `{NO_OTHER_ENGINE}` to `true` if only Thalweg writes the table while this job runs"
+                "on S3, Spark can replace a commit that this job makes at the same moment, and its rows \
+                 are lost; set `{NO_OTHER_ENGINE}` to `true` if only Thalweg writes the table while this \
+                 job runs"
             ));
         }
         Ok(())

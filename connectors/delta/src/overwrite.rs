@@ -20,8 +20,8 @@ use crate::{
     schema::TableSchema,
 };
 
-/// Returns the files of `latest` to remove. Fails if another writer has changed these partitions since the job
-/// began, because the query may have read the table, and that change would then be lost.
+/// Returns the files of `latest` to remove. Fails if another writer has changed these partitions since the
+/// job began, because the query may have read the table, and that change would then be lost.
 pub async fn replaced_files(
     table: &Location,
     latest: &SnapshotRef,

@@ -201,8 +201,8 @@ fn folder_of(schema: TableSchema, keys: Vec<String>) -> FolderOf {
     })
 }
 
-/// Refuses a directory with other programs' files, which VACUUM would delete. A file with our prefix is from a
-/// failed or concurrent job.
+/// Refuses a directory with other programs' files, which VACUUM would delete. A file with our prefix is from
+/// a failed or concurrent job.
 async fn check_empty(table: &Location) -> Result<()> {
     let files = match listing::list_files(table).await {
         Err(Error::NotFound { .. }) => Vec::new(),

@@ -147,7 +147,8 @@ impl GroupPlanner<'_> {
         Ok(Some(Arc::new(self.connector_scan(&group, limit).await?.with_statistics(statistics))))
     }
 
-    /// Describes DataFusion's Parquet scan and its projection, unless the scan cannot read a projected column.
+    /// Describes DataFusion's Parquet scan and its projection, unless the scan cannot read a projected
+    /// column.
     async fn parquet_scan(
         &self,
         group: &FileGroup,

@@ -111,7 +111,8 @@ impl FileReader {
         self.read_range(file, all, from)
     }
 
-    /// Reads a byte range of a file. Positions count from the file's start in Parquet, and else from the range's.
+    /// Reads a byte range of a file. Positions count from the file's start in Parquet, and else from the
+    /// range's.
     pub(super) fn read_range(
         &self,
         file: DataFile,

@@ -33,8 +33,8 @@ pub fn missing_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schem
     Ok(check.missing)
 }
 
-/// Like [`missing_columns`], but refuses a file that has no name in common with the table. Such a file probably
-/// belongs to another table.
+/// Like [`missing_columns`], but refuses a file that has no name in common with the table. Such a file
+/// probably belongs to another table.
 pub fn check_columns(path: &str, file: &Schema, table: &Schema, wanted: &Schema) -> Result<Vec<String>> {
     let missing = missing_columns(path, file, table, wanted)?;
     let has_none = || match_columns(file.fields(), table.fields()).iter().all(Option::is_none);

@@ -7,8 +7,8 @@ use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema};
 use super::names::match_fields;
 
 /// Returns whether the type `file` can be read as `table`. Numbers may widen but never narrow, and a date
-/// may become a `TIMESTAMP`. Strings, times and lists may change their representation or unit. Rows may gain and
-/// lose fields, but must keep one.
+/// may become a `TIMESTAMP`. Strings, times and lists may change their representation or unit. Rows may gain
+/// and lose fields, but must keep one.
 pub fn can_read(file: &DataType, table: &DataType) -> bool {
     use DataType::*;
     if file == table {
