@@ -52,6 +52,8 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
     let inputs = || node.children().into_iter().map(Arc::clone).collect();
     Ok(if let Some(join) = node.downcast_ref::<HashJoinExec>() {
         HashJoin::of(join, is_whole)?.map(|(join, inputs)| OperatorExec::plan(join, inputs, node))
+    } else if let Some(join) = HashJoin::without_keys(node) {
+        Some(OperatorExec::plan(join, inputs(), node))
     } else if let Some(filter) = node.downcast_ref::<KeyFilterExec>() {
         let (keys, input) = ReceivedKeys::of(filter)?;
         Some(OperatorExec::plan(keys, vec![input], node))

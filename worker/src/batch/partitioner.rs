@@ -72,6 +72,10 @@ impl Partitioner {
     /// Divides the rows that were pushed since the last time.
     pub fn flush(&mut self) -> Result<()> {
         let (batch, _reservation) = self.pending.take().concat()?;
+        // Rows without a key stay together, in the part that is spilled first.
+        if self.keys.is_empty() {
+            return self.append(PARTS - 1, &batch);
+        }
         let expected = batch.num_rows() / PARTS * 5 / 4;
         let mut rows: Vec<Vec<u32>> = (0..PARTS).map(|_| Vec::with_capacity(expected)).collect();
         let hashes = keys::hashes(&keys::evaluate(&self.keys, &batch)?, self.level + 1)?;
@@ -79,13 +83,16 @@ impl Partitioner {
             rows[(hash >> (u64::BITS - PARTS.ilog2())) as usize].push(row as u32);
         }
         for (part, rows) in rows.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty()) {
-            let piece = take_record_batch(&batch, &UInt32Array::from(rows))?;
-            match self.resident.get_mut(part) {
-                Some(held) => held.push(&piece)?,
-                None => self.spilled[part].append(&piece)?,
-            }
+            self.append(part, &take_record_batch(&batch, &UInt32Array::from(rows))?)?;
         }
         Ok(())
+    }
+
+    fn append(&mut self, part: usize, rows: &RecordBatch) -> Result<()> {
+        match self.resident.get_mut(part) {
+            Some(held) => held.push(rows),
+            None => self.spilled[part].append(rows),
+        }
     }
 
     /// Spills resident parts, the last one first, until the others fit in memory.

@@ -22,6 +22,16 @@ pub struct Pairs {
     pub probe: Vec<u32>,
 }
 
+/// Lists the pairs of one probe batch that may match.
+pub trait PairSource: Send {
+    /// Returns about `limit` further pairs. Those of probe rows that are `matched` may be left out, unless the
+    /// slice is empty.
+    fn next_pairs(&mut self, limit: usize, matched: &[bool]) -> Pairs;
+
+    /// Returns a probe row before which no row has further pairs, or `None` at the end.
+    fn next_probe_row(&self) -> Option<usize>;
+}
+
 impl Index {
     /// Indexes a table by its key columns.
     pub fn new(keys: &[ArrayRef], nulls_match: bool, spare_bytes: usize) -> Result<Self> {
@@ -68,8 +78,15 @@ impl Index {
         Ok(Candidates { index: self, probe, slots, next: 0, taken: 0 })
     }
 
+    /// Returns the number of rows in the slot of an average row.
+    pub fn rows_per_key(&self) -> usize {
+        let squares = self.starts.windows(2).map(|slot| ((slot[1] - slot[0]) as usize).pow(2));
+        squares.sum::<usize>() / self.rows.len().max(1)
+    }
+
+    /// Returns the rows of a slot.
     #[inline]
-    fn rows_of(&self, slot: u32) -> &[u32] {
+    pub fn rows_of(&self, slot: u32) -> &[u32] {
         let slot = slot as usize;
         match self.starts.is_empty() {
             true => &self.rows[slot..=slot],
@@ -94,18 +111,20 @@ impl Candidates<'_> {
         self.probe.iter().zip(&self.slots).map(|(row, slot)| (*row, self.index.rows_of(*slot)))
     }
 
-    /// Returns the first probe row that has more pairs.
-    pub fn next_probe_row(&self) -> Option<usize> {
+    fn skip_probe_row(&mut self) {
+        (self.next, self.taken) = (self.next + 1, 0);
+    }
+}
+
+impl PairSource for Candidates<'_> {
+    fn next_probe_row(&self) -> Option<usize> {
         self.probe.get(self.next).map(|row| *row as usize)
     }
 
-    /// Skips the remaining pairs of that row.
-    pub fn skip_probe_row(&mut self) {
-        (self.next, self.taken) = (self.next + 1, 0);
-    }
-
-    /// Returns the next pairs, at most `limit`.
-    pub fn next_pairs(&mut self, limit: usize) -> Pairs {
+    fn next_pairs(&mut self, limit: usize, matched: &[bool]) -> Pairs {
+        if self.next_probe_row().is_some_and(|row| matched.get(row) == Some(&true)) {
+            self.skip_probe_row();
+        }
         if self.index.starts.is_empty() {
             let range = self.next..self.probe.len().min(self.next + limit);
             self.next = range.end;

@@ -1,9 +1,17 @@
 //! A hybrid hash join: it keeps as much of the build side in memory as fits, and joins the rest from disk.
+//!
+//! Where keys leave many candidates, or there are none, the build side is indexed by the ranges and the
+//! alternatives in the join's filter too.
 
 mod key_set;
 mod key_sets;
 mod index;
 mod spec;
+mod condition;
+mod max_tree;
+mod bounded_column;
+mod condition_index;
+mod pairs;
 mod table;
 mod spilled;
 mod runtime_filter;
@@ -16,12 +24,12 @@ mod in_order;
 use std::{any::Any, sync::Arc};
 
 use datafusion::{
-    common::JoinSide,
+    common::{JoinSide, JoinType},
     error::{DataFusionError, Result},
     execution::async_try_stream,
     physical_plan::{
         ExecutionPlan as _, ExecutionPlanProperties as _,
-        joins::{HashJoinExec, PartitionMode},
+        joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec, PartitionMode},
     },
 };
 use futures::{
@@ -33,6 +41,7 @@ use parking_lot::Mutex;
 pub use self::received_keys::ReceivedKeys;
 use self::{
     build::{Build, Side},
+    condition::Alternative,
     key_filter::FilterTargets,
     runtime_filter::{Reporter, RuntimeFilter},
     spec::Join,
@@ -44,7 +53,7 @@ use super::{
 
 type BuildFuture = Shared<BoxFuture<'static, Result<Arc<Build>, Arc<DataFusionError>>>>;
 
-/// Joins two inputs on equal keys.
+/// Joins two inputs through an index of one.
 pub struct HashJoin {
     join: Arc<Join>,
     /// Whether all partitions probe one build side. Otherwise each has its own.
@@ -106,6 +115,26 @@ impl HashJoin {
         Ok(Some((operator, vec![build, probe])))
     }
 
+    /// Returns the operator for a cross join or a nested loop join. If no index helps with the filter,
+    /// DataFusion's loop is faster.
+    pub fn without_keys(node: &Plan) -> Option<Self> {
+        let join = match node.downcast_ref::<NestedLoopJoinExec>() {
+            Some(join) => {
+                Join::without_keys(join, *join.join_type(), join.filter(), join.projection().as_deref())
+            }
+            None => Join::without_keys(node.downcast_ref::<CrossJoinExec>()?, JoinType::Inner, None, None),
+        };
+        (join.filter.is_none() || Alternative::of_filter(&join).is_some()).then(|| Self {
+            join: Arc::new(join),
+            shares_build: true,
+            keeps_build: false,
+            keeps_order: false,
+            fetch: None,
+            filter: None,
+            unclaimed: Mutex::default(),
+        })
+    }
+
     /// Returns an operator for a plan that is run many times, and its build and probe side. It reads the
     /// input on the `kept` side only once. Returns `None` if a run would leave its marks on that input's
     /// rows, or if the output must have an order.
@@ -143,7 +172,11 @@ impl HashJoin {
 
 impl BatchOperator for HashJoin {
     fn name(&self) -> &'static str {
-        "HashJoin"
+        match (self.join.build_keys.is_empty(), &self.join.filter) {
+            (false, _) => "HashJoin",
+            (true, Some(_)) => "IndexJoin",
+            (true, None) => "CrossJoin",
+        }
     }
 
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {

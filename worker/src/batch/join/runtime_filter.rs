@@ -67,7 +67,7 @@ impl RuntimeFilter {
     }
 
     fn publish(&self, tables: &[Vec<ArrayRef>], last: &Table, run: &Run) -> Result<()> {
-        let whole = (tables.len() == 1).then_some(&last.index.keys);
+        let whole = last.index.as_ref().filter(|_| tables.len() == 1).map(|index| &index.keys);
         self.sets.publish(tables, whole, run.room_bytes(), run)?;
         if let Some(filter) = &self.scan_filter {
             filter.update(self.predicate(tables, run)?)?;

@@ -14,7 +14,7 @@ use datafusion::{
     error::Result,
     physical_expr::PhysicalExprRef,
     physical_plan::{
-        ExecutionPlan as _,
+        ExecutionPlan,
         joins::{
             HashJoinExec,
             utils::{ColumnIndex, JoinFilter, build_join_schema},
@@ -48,20 +48,29 @@ impl Join {
     /// Describes a node.
     pub fn of(node: &HashJoinExec) -> Self {
         let (build_keys, probe_keys) = node.on().iter().cloned().unzip();
-        let (_, all) = build_join_schema(&node.left().schema(), &node.right().schema(), node.join_type());
-        let columns = match &node.projection {
-            Some(kept) => kept.iter().map(|column| all[*column].clone()).collect(),
-            None => all,
-        };
         Self {
-            kind: *node.join_type(),
             build_keys,
             probe_keys,
             nulls_match: node.null_equality() == NullEquality::NullEqualsNull,
-            filter: node.filter().cloned(),
-            columns,
-            schema: node.schema(),
+            ..Self::without_keys(node, *node.join_type(), node.filter(), node.projection.as_deref())
         }
+    }
+
+    /// Describes a node that joins its two inputs by a filter alone.
+    pub fn without_keys(
+        node: &dyn ExecutionPlan,
+        kind: JoinType,
+        filter: Option<&JoinFilter>,
+        projection: Option<&[usize]>,
+    ) -> Self {
+        let inputs = node.children();
+        let (_, all) = build_join_schema(&inputs[0].schema(), &inputs[1].schema(), &kind);
+        let columns = match projection {
+            Some(kept) => kept.iter().map(|column| all[*column].clone()).collect(),
+            None => all,
+        };
+        let (build_keys, probe_keys, filter) = (Vec::new(), Vec::new(), filter.cloned());
+        Self { kind, build_keys, probe_keys, nulls_match: false, filter, columns, schema: node.schema() }
     }
 
     /// Returns the join that gives the same rows with the sides exchanged.

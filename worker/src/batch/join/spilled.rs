@@ -1,7 +1,7 @@
 //! Joins the parts of both sides that went to disk, one pair of parts at a time.
 //!
 //! The smaller part of a pair is the build side. If even that does not fit, both are divided again. A part
-//! that does not shrink that way has few keys; it is joined in portions, each with a pass over the other part.
+//! that does not shrink that way has few keys or none; it is joined in portions, each with a pass over the other part.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub async fn join(
     let mut waiting: Vec<Pair> = pairs(build, probe, 1, usize::MAX).collect();
     while let Some(Pair { build, probe, level, parent_bytes }) = waiting.pop() {
         let bytes = table_bytes(&build).min(table_bytes(&probe));
-        if bytes > run.room_bytes() && bytes <= parent_bytes / 2 {
+        if bytes > run.room_bytes() && bytes <= parent_bytes / 2 && !join.build_keys.is_empty() {
             let build = divide(build, &join.build_keys, level, run).await?;
             let probe = divide(probe, &join.probe_keys, level, run).await?;
             waiting.extend(pairs(build, probe, level + 1, bytes));

@@ -1,4 +1,5 @@
-//! Joins probe batches with build rows that are in memory. The output follows the order of the probe rows.
+//! Joins probe batches with build rows that are in memory. If the join has keys, the output follows the order
+//! of the probe rows.
 
 use std::{
     ops::Range,
@@ -13,7 +14,10 @@ use arrow::{
 use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
 
 use super::{
-    index::{Candidates, Index, Pairs},
+    condition::Alternative,
+    condition_index::ConditionIndex,
+    index::{Candidates, Index, PairSource, Pairs},
+    pairs::{AllCandidates, FirstCandidates, Product},
     spec::{Join, Joined, Picked, UnpairedRows},
 };
 use crate::batch::{
@@ -25,11 +29,17 @@ use crate::batch::{
 /// The most that the index takes for each row while it is built, unless there is memory to spare.
 pub const INDEX_BYTES_PER_ROW: usize = 16;
 
+/// Up to this many rows of a key, checking each pair is cheaper than another index.
+const CHECKED_ROWS_PER_KEY_MAX: usize = 16;
+
 /// Indexed build rows. Several threads may probe them at once.
 pub struct Table {
     rows: RecordBatch,
     pub keys: Vec<ArrayRef>,
-    pub index: Index,
+    /// `None` if the join has no keys.
+    pub index: Option<Index>,
+    /// One for each alternative of the filter, unless `index` is good enough.
+    by_condition: Vec<ConditionIndex>,
     /// Whether each row has found a match. Empty if the join does not need to know.
     matched: Vec<AtomicBool>,
     _reservation: MemoryReservation,
@@ -56,12 +66,15 @@ impl Table {
         let _busy = run.busy();
         let (rows, reservation) = held.concat()?;
         let keys = keys::evaluate(&join.build_keys, &rows)?;
-        let index = Index::new(&keys, join.nulls_match, run.room_bytes())?;
+        let index =
+            (!keys.is_empty()).then(|| Index::new(&keys, join.nulls_match, run.room_bytes())).transpose()?;
+        let by_condition = condition_indexes(join, &rows, index.as_ref())?;
         let tracked = if join.build_alone().is_some() { rows.num_rows() } else { 0 };
-        reservation
-            .resize(reservation.size() - rows.num_rows() * INDEX_BYTES_PER_ROW + index.bytes() + tracked);
+        let bytes: usize =
+            index.iter().map(Index::bytes).chain(by_condition.iter().map(ConditionIndex::bytes)).sum();
+        reservation.resize(reservation.size() - rows.num_rows() * INDEX_BYTES_PER_ROW + bytes + tracked);
         let matched = (0..tracked).map(|_| AtomicBool::new(false)).collect();
-        Ok(Self { rows, keys, index, matched, _reservation: reservation })
+        Ok(Self { rows, keys, index, by_condition, matched, _reservation: reservation })
     }
 
     /// Returns whether there are no build rows.
@@ -73,12 +86,22 @@ impl Table {
     pub async fn probe(&self, join: &Join, probe: &mut Probe, run: &Run, output: &mut Output) -> Result<()> {
         let busy = run.busy();
         let keys = keys::evaluate(&join.probe_keys, &probe.batch)?;
-        let mut candidates = self.index.find(&keys)?;
+        let candidates: Option<Box<dyn PairSource>> = match (&self.index, self.by_condition.as_slice()) {
+            (Some(index), []) if needs_no_pairs(join, index) => {
+                self.mark_all(&index.find(&keys)?, &mut probe.matched);
+                None
+            }
+            (Some(index), []) => Some(Box::new(index.find(&keys)?)),
+            (None, []) => Some(Box::new(Product {
+                build: 0..self.rows.num_rows() as u32,
+                probe_rows: probe.batch.num_rows(),
+            })),
+            (_, indexes) if join.emits_pairs() => Some(Box::new(AllCandidates::new(indexes, &probe.batch))),
+            (_, indexes) => Some(Box::new(FirstCandidates::new(indexes, &probe.batch, &self.matched))),
+        };
         drop(busy);
-        if !join.emits_pairs() && join.filter.is_none() && self.index.keys.is_exact() {
-            self.mark_all(&candidates, &mut probe.matched);
-        } else {
-            self.emit_pairs(join, &mut candidates, &keys, probe, run, output).await?;
+        if let Some(mut candidates) = candidates {
+            self.emit_pairs(join, candidates.as_mut(), &keys, probe, run, output).await?;
         }
         if let Some(alone) = join.probe_alone().filter(|_| probe.is_last && !join.emits_pairs()) {
             let (rows, marks) = pick(alone, 0..probe.batch.num_rows(), |row| probe.matched[row]);
@@ -121,7 +144,7 @@ impl Table {
     async fn emit_pairs(
         &self,
         join: &Join,
-        candidates: &mut Candidates<'_>,
+        candidates: &mut dyn PairSource,
         keys: &[ArrayRef],
         probe: &mut Probe,
         run: &Run,
@@ -132,17 +155,15 @@ impl Table {
         while done < probe.batch.num_rows() {
             tokio::task::consume_budget().await;
             let busy = run.busy();
-            let (mut build, mut rows) =
-                self.matching(join, candidates.next_pairs(run.batch_rows()), keys, &probe.batch)?;
+            // One match is enough for a semi or anti join.
+            let pairs =
+                candidates.next_pairs(run.batch_rows(), if emits_pairs { &[] } else { &probe.matched });
+            let (mut build, mut rows) = self.matching(join, pairs, keys, &probe.batch)?;
             if !self.matched.is_empty() {
                 build.values().iter().for_each(|row| self.matched[*row as usize].store(true, Relaxed));
             }
             if tracks_probe {
                 rows.values().iter().for_each(|row| probe.matched[*row as usize] = true);
-            }
-            // One match is enough for a semi or anti join.
-            if !emits_pairs && candidates.next_probe_row().is_some_and(|row| probe.matched[row]) {
-                candidates.skip_probe_row();
             }
             let complete = done..candidates.next_probe_row().unwrap_or(probe.batch.num_rows());
             done = complete.end;
@@ -167,12 +188,14 @@ impl Table {
         batch: &RecordBatch,
     ) -> Result<(UInt32Array, UInt32Array)> {
         let (mut build, mut probe) = (UInt32Array::from(pairs.build), UInt32Array::from(pairs.probe));
-        for (build_key, probe_key) in self.keys.iter().zip(keys).filter(|_| !self.index.keys.is_exact()) {
+        let is_exact =
+            self.by_condition.is_empty() && self.index.as_ref().is_some_and(|index| index.keys.is_exact());
+        for (build_key, probe_key) in self.keys.iter().zip(keys).filter(|_| !is_exact) {
             let same = keys::same(&take(build_key, &build, None)?, &take(probe_key, &probe, None)?)?;
             (build, probe) = (kept(&build, &same)?, kept(&probe, &same)?);
         }
         if let Some(condition) = join.filter.as_ref().filter(|_| !build.is_empty()) {
-            let sides = (Picked::Rows(&self.rows, &build), Picked::Rows(batch, &probe));
+            let sides = (Picked::Rows(&self.rows, &build), picked(batch, &probe));
             let joined = Joined { build: sides.0, probe: sides.1, marks: None, rows: build.len() };
             let joined = joined.batch(condition.column_indices(), condition.schema())?;
             let passes = condition.expression().evaluate(&joined)?.into_array(build.len())?;
@@ -181,6 +204,28 @@ impl Table {
             (build, probe) = (kept(&build, &passes)?, kept(&probe, &passes)?);
         }
         Ok((build, probe))
+    }
+}
+
+fn needs_no_pairs(join: &Join, index: &Index) -> bool {
+    !join.emits_pairs() && join.filter.is_none() && index.keys.is_exact()
+}
+
+fn condition_indexes(join: &Join, rows: &RecordBatch, index: Option<&Index>) -> Result<Vec<ConditionIndex>> {
+    let is_good_enough = match index {
+        Some(index) => needs_no_pairs(join, index) || index.rows_per_key() <= CHECKED_ROWS_PER_KEY_MAX,
+        None => rows.num_rows() <= CHECKED_ROWS_PER_KEY_MAX || (join.emits_pairs() && join.filter.is_none()),
+    };
+    if is_good_enough {
+        return Ok(Vec::new());
+    }
+    let skips_matched = !join.emits_pairs() && join.build_alone().is_some();
+    let new = |alternative| ConditionIndex::new(alternative, rows, skips_matched);
+    // An expression may fail for a row that the filter never gets to.
+    match Alternative::of_filter(join).and_then(|all| all.into_iter().map(|each| new(each).ok()).collect()) {
+        Some(indexes) => Ok(indexes),
+        None if index.is_some() && join.emits_pairs() => Ok(Vec::new()),
+        None => Ok(vec![new(Alternative::of_keys(join))?]),
     }
 }
 

@@ -8,14 +8,11 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::{
     common::{
-        JoinSide, JoinType,
+        JoinSide,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
     error::Result,
-    physical_plan::{
-        execution_plan::replace_children_if_necessary,
-        joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec},
-    },
+    physical_plan::{execution_plan::replace_children_if_necessary, joins::HashJoinExec},
 };
 use futures::{StreamExt as _, stream};
 use thalweg_plan::{
@@ -70,11 +67,6 @@ fn connect(node: &Plan, inputs: &[Plan], is_kept: bool) -> Result<Plan> {
     {
         let sides = vec![connect(&sides[0], inputs, true)?, connect(&sides[1], inputs, false)?];
         return Ok(OperatorExec::plan(join, sides, node));
-    }
-    // A cross join cannot spill the work table, and returns a batch for each of its rows.
-    if let Some(join) = node.downcast_ref::<CrossJoinExec>() {
-        let (left, right) = (connect(join.left(), inputs, is_kept)?, connect(join.right(), inputs, is_kept)?);
-        return Ok(Arc::new(NestedLoopJoinExec::try_new(left, right, None, &JoinType::Inner, None)?));
     }
     let children = node.children().into_iter().map(|child| connect(child, inputs, is_kept));
     replace_children_if_necessary(Arc::clone(node), children.collect::<Result<_>>()?)

@@ -192,3 +192,71 @@ async fn key_filters_change_no_answer() {
         }
     }
 }
+
+/// Joins `t` and `u` in every way that SQL can ask for.
+fn statements(on: &str) -> [String; 7] {
+    [
+        format!("SELECT t.id, u.id FROM t JOIN u ON {on}"),
+        format!("SELECT t.id, u.id FROM t LEFT JOIN u ON {on}"),
+        format!("SELECT t.id, u.id FROM t FULL JOIN u ON {on}"),
+        format!("SELECT t.id FROM t LEFT SEMI JOIN u ON {on}"),
+        format!("SELECT u.id FROM t RIGHT SEMI JOIN u ON {on}"),
+        format!("SELECT t.id FROM t LEFT ANTI JOIN u ON {on}"),
+        format!("SELECT u.id FROM t RIGHT ANTI JOIN u ON {on}"),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_index_on_the_filter_changes_no_answer() {
+    let tables = [&table(330, 60, 14), &table(150, 60, 15)];
+    let mut config = config().with_target_partitions(2);
+    config.options_mut().optimizer.join_reordering = false;
+    for on in [
+        "u.id BETWEEN t.dense AND t.dense + t.few",
+        "t.id > u.dense AND t.id < u.dense + 3",
+        "t.sparse > u.sparse AND t.id < u.dense",
+        "t.float >= u.float AND t.float <= u.float",
+        "t.viewed < u.viewed AND t.string > u.string AND t.id < u.dense",
+        "t.id::DECIMAL(38, 20) < u.dense::DECIMAL(38, 20)",
+        "abs(t.id - u.id) < 2",
+        "abs(t.float - u.float) <= 0.5",
+        "u.id::DECIMAL(9, 2) - t.id::DECIMAL(9, 2) BETWEEN 1 AND 2",
+        // The difference wraps around.
+        "t.sparse * 256 - u.sparse * 256 BETWEEN 0 AND 1",
+        "t.id = u.dense OR t.viewed = u.viewed",
+        "(t.dense = u.dense OR t.float IS NOT DISTINCT FROM u.float) AND t.id < u.id",
+        "t.id IN (u.id, u.sparse, u.few, u.id + 1)",
+        "t.dense = u.dense OR t.dense IS NULL OR u.dense IS NULL",
+        "t.few = u.few AND t.id BETWEEN u.id - 3 AND u.id",
+        "t.few = u.few AND (t.dense IS NOT DISTINCT FROM u.dense OR t.id = u.id)",
+        // Rows with a zero have no partner, so nothing is divided by it.
+        "t.few = nullif(u.few, 0) AND t.id / t.few < u.id AND t.id > u.id - 5",
+    ] {
+        for sql in statements(on) {
+            let planned = async || plan(&sql, config.clone(), &tables).await;
+            let lowered =
+                displayable(lower(planned().await, true).unwrap().as_ref()).indent(false).to_string();
+            assert!(!lowered.contains("JoinExec"), "{sql}: {lowered}");
+            let right = expected(planned().await).await.sorted();
+            for pool_bytes in [PLENTY_BYTES, HARDLY_ANY_BYTES] {
+                assert!(actual(planned().await, pool_bytes).await.sorted() == right, "{sql} in {pool_bytes}");
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cross_join_spills() {
+    let tables = [&table(400, 60, 16), &table(400, 60, 17)];
+    for sql in [
+        "SELECT t.viewed, u.viewed FROM t CROSS JOIN u WHERE u.id % 50 = 0",
+        "SELECT count(*) FROM t CROSS JOIN u WHERE t.id >= 0 AND u.id % 50 = 0",
+    ] {
+        let mut config = config().with_target_partitions(2);
+        config.options_mut().optimizer.join_reordering = false;
+        let planned = async || plan(sql, config.clone(), &tables).await;
+        let answer = actual(planned().await, HARDLY_ANY_BYTES).await;
+        assert!(answer.spilled_bytes > 0, "{sql}");
+        assert!(answer.sorted() == expected(planned().await).await.sorted(), "{sql}");
+    }
+}

@@ -1,0 +1,207 @@
+//! Indexes a join's build rows by one alternative of its filter.
+//!
+//! The rows are grouped by their keys, and sorted within each group by one bounded column, so that a probe row's
+//! candidates are adjacent. A tree skips those that fail the bound on a second column, such as the end of an
+//! interval, and those that need no further match.
+
+use std::{
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use arrow::array::{AsArray as _, RecordBatch};
+use datafusion::{error::Result, physical_expr::PhysicalExprRef};
+
+use super::{
+    bounded_column::BoundedColumn,
+    condition::{Alternative, Bound},
+    index::Index,
+    key_set::KeySet,
+    max_tree::MaxTree,
+};
+use crate::batch::keys;
+
+/// The smallest value in a tree, so that removed rows are below every minimum.
+const VALUE_MIN: i64 = i64::MIN + 1;
+
+/// The build rows that can satisfy an alternative.
+pub struct ConditionIndex {
+    alternative: Alternative,
+    keys: Option<Arc<KeySet>>,
+    /// Where the group of each key's slot starts in `rows`, and where the last one ends.
+    starts: Vec<u32>,
+    rows: Vec<u32>,
+    /// The column by which each group is sorted, and its ordinal for each of `rows`.
+    sorted: Option<(BoundedColumn, Vec<i64>)>,
+    /// The column in the tree, and whether its one bound is an upper one. The tree then has its complements.
+    second: Option<(BoundedColumn, bool)>,
+    tree: Option<MaxTree>,
+}
+
+/// The remaining candidates of one probe row.
+pub struct Cursor {
+    pub probe_row: u32,
+    positions: Range<usize>,
+    tree_min: i64,
+}
+
+impl ConditionIndex {
+    /// `skips_matched` says that each build row needs only one match.
+    pub fn new(alternative: Alternative, build: &RecordBatch, skips_matched: bool) -> Result<Self> {
+        let mut may_match = passing(&alternative.build_conditions, build);
+        let (first, second) = choose(&alternative.bounds);
+        let mut column = |bounds| BoundedColumn::new(bounds, build, &mut may_match);
+        let first = Some(first).filter(|bounds| !bounds.is_empty()).map(&mut column).transpose()?;
+        let is_upper = second.is_some_and(|bound| bound.is_upper);
+        let second = second.map(|bound| column(vec![bound.clone()])).transpose()?;
+
+        let (mut starts, mut rows) = (vec![0], Vec::with_capacity(build.num_rows()));
+        let mut add_group = |group: &[u32]| {
+            let start = rows.len();
+            rows.extend(group.iter().copied().filter(|row| may_match[*row as usize]));
+            if let Some((_, ordinals)) = &first {
+                rows[start..].sort_unstable_by_key(|row: &u32| ordinals[*row as usize]);
+            }
+            starts.push(rows.len() as u32);
+        };
+        let keys = if alternative.build_keys.is_empty() {
+            add_group(&Vec::from_iter(0..build.num_rows() as u32));
+            None
+        } else {
+            let index =
+                Index::new(&keys::evaluate(&alternative.build_keys, build)?, alternative.nulls_match, 0)?;
+            (0..index.keys.slots() as u32).for_each(|slot| add_group(index.rows_of(slot)));
+            Some(index.keys)
+        };
+
+        let in_order = |ordinals: &[i64]| rows.iter().map(|row| ordinals[*row as usize]).collect::<Vec<_>>();
+        let sorted = first.map(|(column, ordinals)| (column, in_order(&ordinals)));
+        let tree = match &second {
+            Some((_, ordinals)) => {
+                let values = in_order(ordinals).into_iter();
+                Some(MaxTree::new(values.map(|value| VALUE_MIN.max(if is_upper { !value } else { value }))))
+            }
+            None => skips_matched.then(|| MaxTree::new(rows.iter().map(|_| VALUE_MIN))),
+        };
+        let second = second.map(|(column, _)| (column, is_upper));
+        Ok(Self { alternative, keys, starts, rows, sorted, second, tree })
+    }
+
+    /// Returns the size of the index.
+    pub fn bytes(&self) -> usize {
+        (self.starts.len() + self.rows.len()) * size_of::<u32>()
+            + self.keys.as_ref().map_or(0, |keys| keys.bytes())
+            + self.sorted.as_ref().map_or(0, |(column, ordinals)| column.bytes() + size_of_val(&ordinals[..]))
+            + self.second.as_ref().map_or(0, |(column, _)| column.bytes())
+            + self.tree.as_ref().map_or(0, MaxTree::bytes)
+    }
+
+    /// Returns a cursor for each probe row that has candidates.
+    pub fn find(&self, probe: &RecordBatch) -> Vec<Cursor> {
+        let mut cursors = match self.groups(probe) {
+            Ok(groups) => self.within_bounds(groups, probe),
+            // A key may fail for a row that the filter never gets to. If it does, the filter fails too.
+            Err(_) => cursors(std::iter::repeat_n(0..self.rows.len(), probe.num_rows())),
+        };
+        let passes = passing(&self.alternative.probe_conditions, probe);
+        cursors.retain(|cursor| !cursor.positions.is_empty() && passes[cursor.probe_row as usize]);
+        cursors
+    }
+
+    /// Returns the cursor's next build row. Rows that are `matched` are skipped, and leave the tree.
+    #[inline]
+    pub fn next(&self, cursor: &mut Cursor, matched: &[AtomicBool]) -> Option<u32> {
+        let Some(tree) = &self.tree else {
+            return cursor.positions.next().map(|position| self.rows[position]);
+        };
+        loop {
+            cursor.positions.end = tree.last_at_least(cursor.positions.clone(), cursor.tree_min)?;
+            let row = self.rows[cursor.positions.end];
+            if !matched.get(row as usize).is_some_and(|matched| matched.load(Relaxed)) {
+                return Some(row);
+            }
+            tree.remove(cursor.positions.end);
+        }
+    }
+
+    /// Appends all of the cursor's build rows.
+    pub fn extend(&self, mut cursor: Cursor, rows: &mut Vec<u32>) {
+        match self.tree {
+            Some(_) => rows.extend(std::iter::from_fn(|| self.next(&mut cursor, &[]))),
+            None => rows.extend_from_slice(&self.rows[cursor.positions]),
+        }
+    }
+
+    fn groups(&self, probe: &RecordBatch) -> Result<Vec<Range<usize>>> {
+        let Some(keys) = &self.keys else {
+            return Ok(std::iter::repeat_n(0..self.rows.len(), probe.num_rows()).collect());
+        };
+        let group = |position: u32| match keys.has(position).then(|| keys.slot(position) as usize) {
+            Some(slot) => self.starts[slot] as usize..self.starts[slot + 1] as usize,
+            None => 0..0,
+        };
+        Ok(keys
+            .positions(&keys::evaluate(&self.alternative.probe_keys, probe)?)?
+            .into_iter()
+            .map(group)
+            .collect())
+    }
+
+    fn within_bounds(&self, groups: Vec<Range<usize>>, probe: &RecordBatch) -> Vec<Cursor> {
+        let mut cursors = cursors(groups.into_iter());
+        if let Some((column, ordinals)) = &self.sorted {
+            for (Cursor { positions, .. }, allowed) in cursors.iter_mut().zip(column.ranges(probe)) {
+                if *allowed.start() > i64::MIN {
+                    positions.start += ordinals[positions.clone()].partition_point(|at| at < allowed.start());
+                }
+                if *allowed.end() < i64::MAX {
+                    let count = ordinals[positions.clone()].partition_point(|at| at <= allowed.end());
+                    positions.end = positions.start + count;
+                }
+            }
+        }
+        if let Some((column, is_upper)) = &self.second {
+            for (cursor, allowed) in cursors.iter_mut().zip(column.ranges(probe)) {
+                cursor.tree_min = VALUE_MIN.max(if *is_upper { !allowed.end() } else { *allowed.start() });
+            }
+        }
+        cursors
+    }
+}
+
+fn cursors(groups: impl Iterator<Item = Range<usize>>) -> Vec<Cursor> {
+    groups
+        .zip(0..)
+        .map(|(positions, probe_row)| Cursor { probe_row, positions, tree_min: VALUE_MIN })
+        .collect()
+}
+
+/// Returns the bounds on the column to sort by, and one on another column. A column with bounds at both ends is
+/// the best. Else the second bound is best if it is at the other end of an interval.
+fn choose(bounds: &[Bound]) -> (Vec<Bound>, Option<&Bound>) {
+    let is_closed = |one: &&Bound| {
+        bounds.iter().any(|other| *other.build == *one.build && other.is_upper != one.is_upper)
+    };
+    let Some(first) = bounds.iter().find(is_closed).or(bounds.first()) else { return (Vec::new(), None) };
+    let (same, others): (Vec<_>, Vec<_>) = bounds.iter().partition(|bound| *bound.build == *first.build);
+    let second = others
+        .into_iter()
+        .min_by_key(|other| (*other.probe != *first.probe, other.is_upper == first.is_upper));
+    (same.into_iter().cloned().collect(), second)
+}
+
+/// Returns whether each row passes the conditions. One that fails to evaluate is left to the filter.
+fn passing(conditions: &[PhysicalExprRef], batch: &RecordBatch) -> Vec<bool> {
+    let mut passes = vec![true; batch.num_rows()];
+    let evaluate =
+        |condition: &PhysicalExprRef| condition.evaluate(batch).ok()?.into_array(batch.num_rows()).ok();
+    for results in conditions.iter().filter_map(evaluate) {
+        for (passes, result) in passes.iter_mut().zip(results.as_boolean_opt().into_iter().flatten()) {
+            *passes &= result == Some(true);
+        }
+    }
+    passes
+}
