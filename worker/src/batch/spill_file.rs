@@ -44,7 +44,8 @@ impl SpillFile {
         Ok(Arc::new(Self { file, schema, end, written_bytes, _deletes_on_drop: temporary }))
     }
 
-    fn write(&self, batch: &RecordBatch) -> Result<Range<u64>> {
+    /// Writes a block, and returns its position.
+    pub fn write(&self, batch: &RecordBatch) -> Result<Range<u64>> {
         let blocks = BlockEncoder::plain(&self.schema)?.encode(batch)?;
         let buffers: Vec<&[u8]> =
             blocks.iter().flat_map(|block| &block.buffers).map(|buffer| buffer.as_slice()).collect();
@@ -55,7 +56,8 @@ impl SpillFile {
         Ok(start..start + bytes.len() as u64)
     }
 
-    fn read(&self, block: Range<u64>) -> Result<Vec<RecordBatch>> {
+    /// Reads the block at a position.
+    pub fn read(&self, block: Range<u64>) -> Result<Vec<RecordBatch>> {
         let mut bytes = MutableBuffer::from_len_zeroed((block.end - block.start) as usize);
         self.file.read_exact_at(&mut bytes, block.start)?;
         Ok(BlockDecoder::new(Arc::clone(&self.schema)).decode(bytes.into())?)

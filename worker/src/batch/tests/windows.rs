@@ -1,13 +1,19 @@
 use datafusion::physical_plan::displayable;
-use thalweg_plan::functions::window;
+use thalweg_plan::functions::{aggregate, window};
 
 use super::*;
 
-/// Plans a query over `t` with Thalweg's ranks, because DataFusion's own are unsigned and are not lowered.
+/// Plans a query over `t` with Thalweg's functions. DataFusion's own ranks are unsigned and are not lowered.
 async fn plan(sql: &str, partitions: usize, rows: &RecordBatch) -> Plan {
     let session = SessionContext::new_with_config(config().with_target_partitions(partitions));
     for function in window::functions() {
         session.register_udwf(Arc::unwrap_or_clone(function.into_udwf()));
+    }
+    for function in window::internal_functions() {
+        session.register_udwf(Arc::unwrap_or_clone(function));
+    }
+    for function in aggregate::functions() {
+        session.register_udaf(Arc::unwrap_or_clone(function.into_udaf()));
     }
     let table = MemTable::try_new(rows.schema(), partitioned(rows, partitions)).unwrap();
     session.register_table("t", Arc::new(table)).unwrap();
@@ -18,51 +24,138 @@ fn lowered(plan: Plan) -> String {
     displayable(lower(plan, true).unwrap().as_ref()).indent(false).to_string()
 }
 
+/// Compares the calls over each window with DataFusion's results, in plenty of memory and in hardly any.
+async fn assert_right(calls: &[&str], windows: &[&str], rows: &RecordBatch) {
+    for window in windows {
+        let calls =
+            calls.iter().enumerate().map(|(index, call)| format!("{call} OVER ({window}) AS c{index}"));
+        let sql = format!("SELECT id, {} FROM t", calls.collect::<Vec<_>>().join(", "));
+        let planned = async || plan(&sql, 1, rows).await;
+        let lowered = lowered(planned().await);
+        assert!(!lowered.contains("WindowAggExec"), "{lowered}");
+        let right = expected(planned().await).await.sorted();
+        for pool_bytes in [PLENTY_BYTES, HARDLY_ANY_BYTES] {
+            let answer = actual(planned().await, pool_bytes).await.sorted();
+            let wrong = answer.iter().zip(&right).find(|(found, right)| found != right);
+            assert_eq!((answer.len(), wrong), (right.len(), None), "{window} in {pool_bytes} bytes");
+        }
+    }
+}
+
+/// Aggregates whose results do not depend on the order of peers.
+const AGGREGATES: [&str; 13] = [
+    "count(*)",
+    "count(viewed)",
+    "count(DISTINCT dense)",
+    "sum(sparse * 255)",
+    "sum(DISTINCT few)",
+    "sum(CAST(dense AS DECIMAL(9, 2)))",
+    // Two of these have more than 38 digits, and three more than 128 bits.
+    "sum(CASE WHEN dense < 2 AND few IS NOT NULL THEN CAST(concat(few * 6, repeat('0', 37)) AS DECIMAL(38, 0)) END)",
+    "sum(CASE WHEN id > 500 THEN id END)",
+    "sum(CASE WHEN dense > 20 THEN float END)",
+    "min(dense)",
+    "max(CAST(dense AS DECIMAL(9, 2)))",
+    "max(float)",
+    "min(viewed)",
+];
+
 #[tokio::test]
-async fn running_values_are_right_across_batches() {
-    let rows = table(1_000, 40, 5);
-    let calls = [
-        "rank()",
-        "dense_rank()",
-        "count(*)",
-        "count(sparse)",
-        "sum(sparse)",
-        "sum(CAST(dense AS DECIMAL(9, 2)))",
-        "sum(CASE WHEN id > 900 THEN id END)",
-    ];
+async fn ranks_are_right_across_batches() {
     let windows = [
         "PARTITION BY dense ORDER BY viewed",
         "PARTITION BY few, viewed ORDER BY dense DESC, id",
         // These peers fill several batches.
         "ORDER BY few",
         "PARTITION BY few ORDER BY id / 300",
-        "PARTITION BY few ORDER BY id ROWS UNBOUNDED PRECEDING",
         "PARTITION BY few",
-        "PARTITION BY dense",
         "",
     ];
-    for window in windows {
-        let sql =
-            format!("SELECT id, {} FROM t", calls.map(|call| format!("{call} OVER ({window})")).join(", "));
-        let planned = async || plan(&sql, 2, &rows).await;
-        let lowered = lowered(planned().await);
-        assert!(!lowered.contains("WindowAggExec"), "{lowered}");
-        let right = expected(planned().await).await.sorted();
-        assert!(actual(planned().await, PLENTY_BYTES).await.sorted() == right, "{window}");
-    }
+    let rows = table(1_000, 40, 5);
+    assert_right(&["rank()", "dense_rank()", "count(*)"], &windows, &rows).await;
+    assert_right(&["percent_rank()", "cume_dist()"], &windows[..4], &rows).await;
+    assert_right(&["row_number()", "ntile(7)", "ntile(400)"], &["PARTITION BY few ORDER BY id"], &rows).await;
 }
 
 #[tokio::test]
-async fn rows_that_wait_for_their_last_peer_spill() {
+async fn aggregates_are_right_over_all_kinds_of_frames() {
+    let windows = [
+        "",
+        "PARTITION BY dense",
+        "PARTITION BY few ORDER BY id / 200",
+        "PARTITION BY few ORDER BY id ROWS UNBOUNDED PRECEDING",
+        "PARTITION BY dense ORDER BY id ROWS BETWEEN 3 PRECEDING AND 1 PRECEDING",
+        "PARTITION BY few ORDER BY id ROWS BETWEEN 250 PRECEDING AND 64 FOLLOWING",
+        "ORDER BY id DESC ROWS BETWEEN 65 FOLLOWING AND 300 FOLLOWING",
+        "PARTITION BY few ORDER BY id ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING",
+        "PARTITION BY few ORDER BY viewed RANGE BETWEEN CURRENT ROW AND CURRENT ROW",
+        "PARTITION BY few ORDER BY dense RANGE 3 PRECEDING",
+        "ORDER BY dense DESC NULLS LAST RANGE BETWEEN 2 FOLLOWING AND 20 FOLLOWING",
+        "ORDER BY id RANGE BETWEEN UNBOUNDED PRECEDING AND 70 PRECEDING",
+    ];
+    assert_right(&AGGREGATES, &windows, &table(600, 40, 5)).await;
+}
+
+#[tokio::test]
+async fn range_offsets_are_right_for_all_types_of_keys() {
+    let time = "to_timestamp_seconds(dense * 100000)";
+    let windows = [
+        "ORDER BY float + 0.0 RANGE BETWEEN 1.5 PRECEDING AND 0.5 FOLLOWING".to_owned(),
+        "ORDER BY CAST(dense AS DECIMAL(9, 2)) DESC RANGE 2.5 PRECEDING".to_owned(),
+        // Both bounds overflow for some keys.
+        "ORDER BY CAST(dense * 6 - 100 AS TINYINT) RANGE BETWEEN 30 PRECEDING AND 30 FOLLOWING".to_owned(),
+        format!("PARTITION BY few ORDER BY {time} NULLS FIRST RANGE INTERVAL '7' DAY PRECEDING"),
+        format!("ORDER BY {time} RANGE BETWEEN CURRENT ROW AND INTERVAL '1' MONTH FOLLOWING"),
+        format!("ORDER BY CAST({time} AS DATE) DESC RANGE INTERVAL '3' DAY PRECEDING"),
+    ];
+    assert_right(&["count(*)", "sum(id)"], &windows.each_ref().map(String::as_str), &table(600, 40, 4)).await;
+}
+
+#[tokio::test]
+async fn values_of_other_rows_are_right() {
+    let rows = table(600, 40, 3);
+    let shifts = [
+        "lag(viewed)",
+        "lag(dense, 250, -1)",
+        "lag(id, -2)",
+        "lead(string, 0)",
+        "lead(nested, 65)",
+        "lag_skipping_nulls(CASE WHEN dense = 5 THEN id END, 2)",
+        "lead_skipping_nulls(CASE WHEN dense = 5 THEN id END, 2, 0)",
+    ];
+    let windows = ["ORDER BY id", "PARTITION BY few ORDER BY id DESC", "PARTITION BY dense ORDER BY id"];
+    assert_right(&shifts, &windows, &rows).await;
+    let ends = [
+        "first_value(viewed)",
+        "last_value(viewed)",
+        "first_value_skipping_nulls(CASE WHEN dense = 5 THEN id END)",
+        "last_value_skipping_nulls(CASE WHEN dense = 5 THEN id END)",
+    ];
+    let windows = [
+        "PARTITION BY few ORDER BY id ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING",
+        "PARTITION BY few ORDER BY id ROWS UNBOUNDED PRECEDING",
+        "ORDER BY id ROWS BETWEEN 250 PRECEDING AND 3 PRECEDING",
+        "PARTITION BY dense ORDER BY id RANGE BETWEEN 1 FOLLOWING AND 100 FOLLOWING",
+    ];
+    assert_right(&ends, &windows, &rows).await;
+}
+
+#[tokio::test]
+async fn only_rows_that_a_frame_reaches_spill() {
     let rows = table(3_000, 40, 6);
-    for columns in
-        ["viewed, sum(sparse) OVER (), row_number() OVER (), count(few) OVER ()", "count(*) OVER ()"]
-    {
-        let sql = format!("SELECT {columns} FROM t");
+    for (frame, spills) in [
+        ("ROWS BETWEEN 10 PRECEDING AND 10 FOLLOWING", false),
+        ("ROWS UNBOUNDED PRECEDING", false),
+        ("ROWS 2000 PRECEDING", true),
+        ("ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING", true),
+    ] {
+        // Without an order there is no sort, which would spill.
+        let sql =
+            format!("SELECT viewed, sum(sparse) OVER ({frame}), first_value(string) OVER ({frame}) FROM t");
         let planned = async || plan(&sql, 1, &rows).await;
         let answer = actual(planned().await, HARDLY_ANY_BYTES).await;
-        assert_eq!(answer.spilled_bytes > 0, columns.starts_with("viewed"));
-        assert!(answer.rows == expected(planned().await).await.rows, "{columns}");
+        assert_eq!(answer.spilled_bytes > 0, spills, "{frame}");
+        assert!(answer.rows == expected(planned().await).await.rows, "{frame}");
     }
 }
 

@@ -28,9 +28,9 @@ use datafusion::{
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::{
-    calls::Calls,
+    calls::{Call, Calls, Function},
     contenders::{Limit, TopCandidates},
-    running::Function,
+    ranking::Ranking,
 };
 use crate::batch::{
     node::{BatchOperator, OperatorExec, Plan, open},
@@ -68,13 +68,21 @@ impl TopRows {
     fn of(window: &BoundedWindowAggExec, column: usize, rank: usize) -> Option<Self> {
         let schema = window.input().schema();
         let calls = Calls::of(window.window_expr(), &schema)?;
-        let is_rank =
-            |function: &_| matches!(function, Function::RowNumber | Function::Rank | Function::DenseRank);
-        let function = calls.calls.get(column.checked_sub(schema.fields().len())?)?.function();
-        let applies = calls.calls.iter().all(|call| is_rank(call.function()))
+        let rank_of = |call: &Call| match call.function {
+            Function::Ranking(ranking) if !ranking.counts_all_rows() => Some(ranking),
+            _ => None,
+        };
+        let ranks = calls.calls.iter().map(rank_of).collect::<Option<Vec<_>>>()?;
+        let function = ranks.get(column.checked_sub(schema.fields().len())?)?;
+        // Keys of these types are equal exactly if they sort alike.
+        let is_plain = |key: &PhysicalExprRef| {
+            key.data_type(&schema).is_ok_and(|key| !key.is_floating() && !key.is_nested() && !key.is_null())
+        };
+        let applies = calls.partition_by.iter().all(is_plain)
             && !calls.order_by.is_empty()
-            && (calls.has_plain_order || matches!(function, Function::RowNumber));
-        let limit = Limit { rank, is_dense: matches!(function, Function::DenseRank) };
+            && (calls.order_by.iter().all(|key| is_plain(&key.expr))
+                || matches!(function, Ranking::RowNumber));
+        let limit = Limit { rank, is_dense: matches!(function, Ranking::DenseRank(_)) };
         applies.then_some(Self { calls, limit, schema })
     }
 

@@ -1,0 +1,179 @@
+//! A bound of a `RANGE` frame with an offset, such as `INTERVAL '7' DAY PRECEDING`.
+//!
+//! Each row has a sort key and a target, which is the key plus or minus the offset. Both become integer codes
+//! that ascend within a partition. The bound then is the first row whose key reaches the target, and one
+//! pointer that never moves back finds it for all rows.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use arrow::{
+    array::{Array as _, ArrayRef, AsArray as _, Decimal128Array, RecordBatch},
+    buffer::BooleanBuffer,
+    compute::cast,
+    datatypes::{DataType, Decimal128Type, Field, Float64Type, Int64Type, Schema, SchemaRef},
+};
+use datafusion::{
+    common::ScalarValue,
+    error::Result,
+    logical_expr::Operator,
+    physical_expr::{
+        PhysicalExprRef, PhysicalSortExpr,
+        expressions::{BinaryExpr, Column, lit},
+    },
+};
+
+use super::{
+    backlog::{Backlog, Cursor, Memory},
+    boundaries::CurrentBatch,
+};
+use crate::expressions;
+
+/// The code of NULLs that sort last. Its negation is that of NULLs that sort first.
+const NULL_CODE: i128 = i128::MAX - 2;
+
+/// How the codes of one bound are computed.
+#[derive(Clone)]
+pub struct RangeOffset {
+    key: PhysicalSortExpr,
+    /// The input of `target`, which has only the key.
+    key_schema: SchemaRef,
+    target: PhysicalExprRef,
+    is_following: bool,
+    is_end: bool,
+}
+
+/// The pointer of one bound, and the codes that it has not passed.
+pub struct RangeSearch {
+    offset: RangeOffset,
+    /// Keys and targets.
+    codes: Backlog,
+    cursor: Cursor<Decimal128Array>,
+    position: usize,
+    newest_key: i128,
+    /// For each waiting batch, the highest target in its last partition.
+    highest_targets: VecDeque<i128>,
+}
+
+/// Returns the type among `Int64`, `Float64` and `Decimal128` that has all values of a number or a time.
+pub fn widened(data_type: &DataType) -> Option<DataType> {
+    use DataType::*;
+    match data_type {
+        Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) => Some(Int64),
+        Float32 | Float64 => Some(Float64),
+        Decimal128(..) => Some(data_type.clone()),
+        _ => None,
+    }
+}
+
+impl RangeOffset {
+    /// Returns `None` for a key or an offset of another type.
+    pub fn of(
+        key: &PhysicalSortExpr,
+        offset: &ScalarValue,
+        is_following: bool,
+        is_end: bool,
+        input: &Schema,
+    ) -> Option<Self> {
+        let key_type = key.expr.data_type(input).ok().filter(|key_type| widened(key_type).is_some())?;
+        if key_type.is_numeric() && key_type != offset.data_type() {
+            return None;
+        }
+        let key_schema = Arc::new(Schema::new(vec![Field::new("key", key_type, true)]));
+        let operator = if is_following == key.options.descending { Operator::Minus } else { Operator::Plus };
+        let target = BinaryExpr::new(Arc::new(Column::new("key", 0)), operator, lit(offset.clone()));
+        let target: PhysicalExprRef = Arc::new(target.with_fail_on_overflow(true));
+        let target = expressions::lower(target, &key_schema).ok()?;
+        Some(Self { key: key.clone(), key_schema, target, is_following, is_end })
+    }
+
+    fn targets(&self, keys: ArrayRef) -> Result<Vec<i128>> {
+        let keys = RecordBatch::try_new(Arc::clone(&self.key_schema), vec![keys])?;
+        let codes =
+            |keys: &RecordBatch| self.codes(&self.target.evaluate(keys)?.into_array(keys.num_rows())?);
+        // As in DataFusion, which runs these frames in streams, a target that overflows is unbounded.
+        let unbounded = if self.is_following { NULL_CODE + 1 } else { -NULL_CODE - 1 };
+        let one_by_one = |row| codes(&keys.slice(row, 1)).map_or(unbounded, |codes| codes[0]);
+        let mut targets = codes(&keys).unwrap_or_else(|_| (0..keys.num_rows()).map(one_by_one).collect());
+        if self.is_end {
+            targets.iter_mut().for_each(|target| *target = target.saturating_add(1));
+        }
+        Ok(targets)
+    }
+
+    fn codes(&self, values: &ArrayRef) -> Result<Vec<i128>> {
+        let mut codes: Vec<i128> = if let Some(decimals) = values.as_primitive_opt::<Decimal128Type>() {
+            decimals.values().to_vec()
+        } else if values.data_type().is_floating() {
+            // The order of `total_cmp`.
+            let code = |bits: i64| i128::from(bits ^ ((bits >> 63) as u64 >> 1) as i64);
+            let floats = cast(values, &DataType::Float64)?;
+            floats.as_primitive::<Float64Type>().values().iter().map(|it| code(it.to_bits() as i64)).collect()
+        } else {
+            let integers = cast(values, &DataType::Int64)?;
+            integers.as_primitive::<Int64Type>().values().iter().map(|it| i128::from(*it)).collect()
+        };
+        if self.key.options.descending {
+            codes.iter_mut().for_each(|code| *code = !*code);
+        }
+        if let Some(nulls) = values.nulls() {
+            let null = if self.key.options.nulls_first { -NULL_CODE } else { NULL_CODE };
+            (!nulls.inner()).set_indices().for_each(|row| codes[row] = null);
+        }
+        Ok(codes)
+    }
+}
+
+impl PartialEq for RangeOffset {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.key, &self.target, self.is_end) == (&other.key, &other.target, other.is_end)
+    }
+}
+
+impl RangeSearch {
+    /// Starts before the first row.
+    pub fn new(offset: &RangeOffset, memory: &Memory) -> Self {
+        Self {
+            offset: offset.clone(),
+            codes: Backlog::new(memory),
+            cursor: Cursor::new(),
+            position: 0,
+            newest_key: 0,
+            highest_targets: VecDeque::new(),
+        }
+    }
+
+    /// Adds a batch with some rows, given those that start a partition.
+    pub fn push(&mut self, batch: &RecordBatch, partition_starts: &BooleanBuffer) -> Result<()> {
+        let keys = self.offset.key.expr.evaluate(batch)?.into_array(batch.num_rows())?;
+        let (keys, targets) = (self.offset.codes(&keys)?, self.offset.targets(keys)?);
+        // Adding months does not keep the order of the times on the last days of a month.
+        let last_partition = &targets[partition_starts.set_indices().last().unwrap_or(0)..];
+        self.highest_targets.extend(last_partition.iter().max());
+        self.newest_key = keys[keys.len() - 1];
+        self.codes.push(&[keys, targets].map(|codes| Arc::new(Decimal128Array::from(codes)) as ArrayRef))
+    }
+
+    /// Returns whether the bounds of the oldest waiting batch have arrived, if its last partition goes on.
+    pub fn is_known(&self) -> bool {
+        self.highest_targets.front().is_some_and(|target| self.newest_key >= *target)
+    }
+
+    /// Returns the bound of each row.
+    pub fn pop(&mut self, current: &CurrentBatch) -> Result<Vec<usize>> {
+        let (_, codes) = self.codes.block(current.rows.start)?;
+        let targets = codes[1].as_primitive::<Decimal128Type>().values();
+        let (partitions, mut position) = (&current.partitions, self.position);
+        let mut bounds = Vec::with_capacity(targets.len());
+        for ((target, start), end) in targets.iter().zip(&partitions.starts).zip(&partitions.ends) {
+            position = position.max(*start);
+            while position < *end && self.cursor.value(&self.codes, position)? < *target {
+                position += 1;
+            }
+            bounds.push(position);
+        }
+        self.position = position;
+        self.highest_targets.pop_front();
+        self.codes.release_before(position.min(current.rows.end));
+        Ok(bounds)
+    }
+}
