@@ -13,6 +13,7 @@ mod growth;
 mod joins;
 mod key_edges;
 mod match_recognize;
+mod moving_percentiles;
 mod name;
 mod read_fields;
 mod recursion;

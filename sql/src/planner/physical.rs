@@ -28,7 +28,7 @@ use thalweg_plan::{
 
 use super::{
     fragmenter::Fragmenter,
-    match_recognize, read_fields,
+    match_recognize, moving_percentiles, read_fields,
     recursion::{self, RecursionPlanner},
 };
 use crate::{bind::BoundOperator, window};
@@ -68,7 +68,7 @@ impl BatchPlanner {
     }
 
     fn optimized(&self, plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-        let plan = versions::lower(window::lower(plan.clone(), state)?, state)?;
+        let plan = versions::lower(window::lower(moving_percentiles::lower(plan.clone())?, state)?, state)?;
         let plan = recursion::lower(read_fields::push_into_scans(optimize(&plan, state)?)?)?;
         if self.inlined.is_empty() {
             return Ok(plan);

@@ -16,6 +16,7 @@ mod sliding_distinct;
 mod float_frame;
 mod declared;
 mod percentile;
+mod moving_percentile;
 mod quartiles;
 mod distinct;
 mod frame_value;
@@ -41,6 +42,7 @@ pub use float_frame::FloatFrame;
 pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
+pub use moving_percentile::moving_percentile;
 pub use quartiles::QUARTILES;
 pub use sum::SAFE_PRECISION;
 pub use tuple::PACKED_TUPLE;
@@ -95,7 +97,7 @@ pub fn functions() -> Vec<Declared> {
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
     let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
     let others = [distinct::distinct_values(), quartiles::quartiles(), min_max::min(), min_max::max()];
-    of_frames.into_iter().chain(others).collect()
+    of_frames.into_iter().chain(others).chain([moving_percentile()]).collect()
 }
 
 fn numbers() -> Vec<Declared> {
