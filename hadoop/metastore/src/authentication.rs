@@ -14,7 +14,7 @@ use thalweg_hadoop::{
 };
 
 use crate::{
-    settings::Kerberos,
+    settings::KerberosSettings,
     transport::{Transport, frame},
 };
 
@@ -27,7 +27,7 @@ const COMPLETE: u8 = 5;
 /// Authenticates, and switches the transport to frames with the agreed protection.
 pub async fn authenticate(
     transport: &mut Transport,
-    kerberos: &Kerberos,
+    kerberos: &KerberosSettings,
     address: &str,
 ) -> Result<(), Fault> {
     let token = if kerberos.prefers_token { token_of_process(kerberos, address)? } else { None };
@@ -47,7 +47,7 @@ pub async fn authenticate(
 
 /// The token file is read for each connection, because the application's leader replaces its tokens. Hive's own
 /// client obtains tokens without a service.
-fn token_of_process(kerberos: &Kerberos, address: &str) -> Result<Option<Token>, Fault> {
+fn token_of_process(kerberos: &KerberosSettings, address: &str) -> Result<Option<Token>, Fault> {
     let tokens = tokens_of_process().map_err(|error| Fault::Authentication(error.to_string()))?.tokens;
     let is_alive =
         |token: &Token| Lifetime::of(token).is_some_and(|lifetime| SystemTime::now() < lifetime.end());
@@ -64,7 +64,7 @@ fn token_of_process(kerberos: &Kerberos, address: &str) -> Result<Option<Token>,
 
 async fn with_token(
     transport: &mut Transport,
-    kerberos: &Kerberos,
+    kerberos: &KerberosSettings,
     token: &Token,
 ) -> Result<Option<SecurityLayer>, Fault> {
     transport.send(&message(START, b"DIGEST-MD5")).await?;
@@ -81,7 +81,7 @@ async fn with_token(
 
 async fn with_login(
     transport: &mut Transport,
-    kerberos: &Kerberos,
+    kerberos: &KerberosSettings,
     address: &str,
 ) -> Result<Option<SecurityLayer>, Fault> {
     let dialled = address.rsplit_once(':').map_or(address, |(host, _)| host).to_lowercase();

@@ -22,6 +22,7 @@ use crate::{
 
 /// Each connection occupies a thread of the server.
 const IDLE_CONNECTIONS_MAX: usize = 4;
+const SHARED_CLIENTS_MAX: usize = 16;
 
 /// The objects that one call fetches or changes. It is the default of `hive.metastore.batch.retrieve.max`.
 pub const BATCH_OBJECTS: usize = 300;
@@ -29,11 +30,14 @@ pub const BATCH_OBJECTS: usize = 300;
 /// Parts of the messages with which HDFS, Hive's authorizers and Ranger deny access.
 const DENIALS: [&str; 3] = ["AccessControlException", "AuthorizationException", "Permission denied"];
 
+/// The clients of [`Metastore::shared`], oldest first.
+static SHARED_CLIENTS: Mutex<Vec<Metastore>> = Mutex::new(Vec::new());
+
 /// A client of one metastore, which may have several servers. It connects on first use, and is cheap to clone.
 #[derive(Clone)]
-pub struct Metastore(Arc<Shared>);
+pub struct Metastore(Arc<ConnectionPool>);
 
-struct Shared {
+struct ConnectionPool {
     settings: Settings,
     idle: Mutex<Vec<Connection>>,
     /// Counts the failovers, and so selects the address of the next connection.
@@ -59,7 +63,7 @@ impl Method {
         Self { name, throws, is_idempotent: false }
     }
 
-    fn outcome<T: Decode>(&self, Message { kind, mut body, .. }: Message) -> Result<T> {
+    fn decode_answer<T: Decode>(&self, Message { kind, mut body, .. }: Message) -> Result<T> {
         let (error, text): (fn(String) -> Error, String) = match body.0.keys().find(|id| **id > 0).copied() {
             _ if kind == EXCEPTION => (Error::Failed, body.take(1)),
             None => return Ok(body.take(0)),
@@ -81,7 +85,22 @@ impl Method {
 impl Metastore {
     /// Creates a client without connecting.
     pub fn new(settings: Settings) -> Self {
-        Self(Arc::new(Shared { settings, idle: Mutex::default(), failovers: AtomicUsize::new(0) }))
+        Self(Arc::new(ConnectionPool { settings, idle: Mutex::default(), failovers: AtomicUsize::new(0) }))
+    }
+
+    /// Returns the process's client for these settings, so that each scan and commit need not connect and
+    /// authenticate anew.
+    pub fn shared(settings: Settings) -> Self {
+        let mut clients = SHARED_CLIENTS.lock();
+        if let Some(client) = clients.iter().find(|client| *client.settings() == settings) {
+            return client.clone();
+        }
+        if clients.len() == SHARED_CLIENTS_MAX {
+            clients.remove(0);
+        }
+        let client = Self::new(settings);
+        clients.push(client.clone());
+        client
     }
 
     /// Returns the settings that the client was created with.
@@ -99,7 +118,7 @@ impl Metastore {
         let (mut first_failure, mut attempts) = (None, 0);
         loop {
             let error = match self.attempt(method, &arguments).await {
-                Ok(answer) => return method.outcome(answer),
+                Ok(answer) => return method.decode_answer(answer),
                 Err(error @ Error::Unreachable { .. }) => error,
                 Err(error) => return Err(error),
             };
@@ -119,14 +138,14 @@ impl Metastore {
     }
 
     async fn attempt(&self, method: &Method, arguments: &Struct) -> Result<Message> {
-        let Shared { settings, idle, failovers } = &*self.0;
+        let ConnectionPool { settings, idle, failovers } = &*self.0;
         let failovers_before = failovers.load(Ordering::Relaxed);
         let fail_over = || {
             idle.lock().clear();
             // Calls that fail together move on by one server.
             failovers.fetch_max(failovers_before + 1, Ordering::Relaxed);
         };
-        let reused = std::iter::from_fn(|| idle.lock().pop()).find(Connection::is_usable);
+        let reused = std::iter::from_fn(|| idle.lock().pop()).find_map(Connection::reuse);
         let mut connection = match reused {
             Some(connection) => connection,
             None => {

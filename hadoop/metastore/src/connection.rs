@@ -3,7 +3,7 @@
 use std::{io, time::Duration};
 
 use thalweg_hadoop::{rpc::sasl::Fault, user};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::{
     authentication::authenticate,
@@ -13,10 +13,14 @@ use crate::{
     value::Struct,
 };
 
+/// A firewall may drop an idle connection without notice, and a call on it would wait for its whole timeout.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
+
 pub struct Connection {
     pub address: String,
     transport: Transport,
     sequence: i32,
+    last_call: Instant,
 }
 
 impl Connection {
@@ -27,7 +31,8 @@ impl Connection {
                 Some(kerberos) => authenticate(&mut transport, kerberos, address).await?,
                 None => transport.is_framed = settings.is_framed,
             }
-            let mut connection = Self { address: address.to_owned(), transport, sequence: 0 };
+            let mut connection =
+                Self { address: address.to_owned(), transport, sequence: 0, last_call: Instant::now() };
             if settings.kerberos.is_none() && settings.sets_ugi {
                 // As in Hive's client, an exception is ignored: the server then acts as itself.
                 let arguments = Struct::new().with(1, &user::name()).with::<[String]>(2, &[]);
@@ -38,8 +43,10 @@ impl Connection {
         .await
     }
 
-    pub fn is_usable(&self) -> bool {
-        self.transport.is_quiet()
+    /// Prepares an idle connection for another call, or closes it if it may be broken.
+    pub fn reuse(self) -> Option<Self> {
+        let is_recent = self.last_call.elapsed() < IDLE_TIME_MAX;
+        Some(Self { transport: self.transport.reuse().filter(|_| is_recent)?, ..self })
     }
 
     /// Returns the server's reply or exception. After a fault, the connection is of no further use.
@@ -49,7 +56,7 @@ impl Connection {
         arguments: &Struct,
         limit: Duration,
     ) -> Result<Message, Fault> {
-        self.sequence = self.sequence.wrapping_add(1);
+        (self.sequence, self.last_call) = (self.sequence.wrapping_add(1), Instant::now());
         within(limit, async {
             self.transport.send(&protocol::encode(CALL, method, self.sequence, arguments)).await?;
             let answer = protocol::read(&mut self.transport).await?;

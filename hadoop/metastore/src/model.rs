@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::value::{Decode, Encode, Struct, Value, kind};
 
-/// A database.
+/// A database. Its `location` is the default parent directory of its tables.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Database {
     pub name: String,
@@ -35,7 +35,7 @@ pub struct Table {
     pub other: Struct,
 }
 
-/// A partition of a table.
+/// A partition of a table, which may have its own location, format and columns.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Partition {
     /// One for each partition key.

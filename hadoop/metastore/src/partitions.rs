@@ -7,7 +7,7 @@ use crate::{
         Result,
     },
     model::{Partition, Table},
-    tables::context,
+    tables::environment_context,
     value::Struct,
 };
 
@@ -16,7 +16,7 @@ const NAMES: Method = Method::idempotent("get_partition_names", &[]);
 const BY_FILTER: Method = Method::idempotent("get_partitions_by_filter", &[Failed, NotFound]);
 const BY_NAMES: Method = Method::idempotent("get_partitions_by_names", &[Failed, NotFound]);
 const ADD: Method = Method::idempotent("add_partitions_req", &[Refused, AlreadyExists, Failed]);
-const ALTER: Method = Method::at_most_once("alter_partitions_with_environment_context", &[Refused, Failed]);
+const ALTER: Method = Method::idempotent("alter_partitions_with_environment_context", &[Refused, Failed]);
 
 const NO_LIMIT: i16 = -1;
 /// A repeated attempt finds the partitions that another writer was adding during the first.
@@ -25,12 +25,12 @@ const ADD_ATTEMPTS: usize = 3;
 impl Metastore {
     /// Lists the names of all partitions of a table.
     pub async fn partition_names(&self, table: &Table) -> Result<Vec<String>> {
-        self.call(&NAMES, named(table).with(3, &NO_LIMIT)).await
+        self.call(&NAMES, arguments_for(table).with(3, &NO_LIMIT)).await
     }
 
     /// Returns the partitions that pass a filter such as `day = "1"`, or `None` if they are too many for one call.
     pub async fn partitions_by_filter(&self, table: &Table, filter: &str) -> Result<Option<Vec<Partition>>> {
-        let arguments = named(table).with(3, filter).with(4, &(BATCH_OBJECTS as i16));
+        let arguments = arguments_for(table).with(3, filter).with(4, &(BATCH_OBJECTS as i16));
         let partitions: Vec<Partition> = self.call(&BY_FILTER, arguments).await?;
         Ok((partitions.len() < BATCH_OBJECTS).then_some(partitions))
     }
@@ -39,7 +39,8 @@ impl Metastore {
     pub async fn partitions_by_name(&self, table: &Table, names: &[String]) -> Result<Vec<Partition>> {
         let mut partitions = Vec::new();
         for names in names.chunks(BATCH_OBJECTS) {
-            partitions.extend(self.call::<Vec<Partition>>(&BY_NAMES, named(table).with(3, names)).await?);
+            partitions
+                .extend(self.call::<Vec<Partition>>(&BY_NAMES, arguments_for(table).with(3, names)).await?);
         }
         Ok(partitions)
     }
@@ -48,7 +49,8 @@ impl Metastore {
     pub async fn add_partitions(&self, table: &Table, partitions: &[Partition]) -> Result<()> {
         for partitions in partitions.chunks(BATCH_OBJECTS) {
             let (if_not_exists, needs_result) = (true, false);
-            let request = named(table).with(3, partitions).with(4, &if_not_exists).with(5, &needs_result);
+            let request =
+                arguments_for(table).with(3, partitions).with(4, &if_not_exists).with(5, &needs_result);
             for attempt in 1.. {
                 match self.call(&ADD, Struct::new().with(1, &request)).await {
                     Ok(()) => break,
@@ -63,12 +65,17 @@ impl Metastore {
     /// Replaces the definitions of partitions.
     pub async fn alter_partitions(&self, table: &Table, partitions: &[Partition]) -> Result<()> {
         for partitions in partitions.chunks(BATCH_OBJECTS) {
-            self.call::<()>(&ALTER, named(table).with(3, partitions).with(4, &context([]))).await?;
+            self.call::<()>(
+                &ALTER,
+                arguments_for(table).with(3, partitions).with(4, &environment_context([])),
+            )
+            .await?;
         }
         Ok(())
     }
 }
 
-fn named(table: &Table) -> Struct {
+/// Starts the arguments of a call with the names of the database and the table.
+fn arguments_for(table: &Table) -> Struct {
     Struct::new().with(1, &table.database).with(2, &table.name)
 }

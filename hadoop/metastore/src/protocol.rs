@@ -76,16 +76,16 @@ pub async fn read(transport: &mut Transport) -> Result<Message, Fault> {
     }
     let method = String::from_utf8_lossy(&transport.read_sized().await?).into_owned();
     let sequence = i32::from_be_bytes(transport.read().await?);
-    let body = Reader { transport, memory_bytes: 0 }.fields(0).await?;
+    let body = ValueReader { transport, memory_bytes: 0 }.fields(0).await?;
     Ok(Message { kind, method, sequence, body })
 }
 
-struct Reader<'a> {
+struct ValueReader<'a> {
     transport: &'a mut Transport,
     memory_bytes: usize,
 }
 
-impl Reader<'_> {
+impl ValueReader<'_> {
     async fn fields(&mut self, depth: usize) -> Result<Struct, Fault> {
         let mut fields = Struct::new();
         loop {

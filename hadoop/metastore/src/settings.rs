@@ -24,7 +24,7 @@ const DEFAULT_PORT: u16 = 9083;
 const PROTECTION: &str = "hadoop.rpc.protection";
 
 /// Properties, without their prefix, each with the only value that this client supports.
-const FIXED: [(&str, &str); 5] = [
+const SUPPORTED_VALUES: [(&str, &str); 5] = [
     ("use.SSL", "false"),
     ("thrift.compact.protocol.enabled", "false"),
     ("client.transport.mode", "binary"),
@@ -71,7 +71,7 @@ pub fn has_address(site: &Conf) -> bool {
 }
 
 /// Where the servers are, how to authenticate with them, and how long to wait for them.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     /// Each is `host:port`.
     pub addresses: Vec<String>,
@@ -80,14 +80,15 @@ pub struct Settings {
     pub(crate) retry_delay: Duration,
     pub(crate) connect_timeout: Duration,
     pub(crate) call_timeout: Duration,
-    pub(crate) kerberos: Option<Kerberos>,
+    pub(crate) kerberos: Option<KerberosSettings>,
     pub(crate) is_framed: bool,
     /// Whether to state the user's name to a server without Kerberos.
     pub(crate) sets_ugi: bool,
 }
 
-#[derive(Debug, Clone)]
-pub(crate) struct Kerberos {
+/// How to authenticate with servers that have `hive.metastore.sasl.enabled`.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct KerberosSettings {
     /// Whether a delegation token of the process comes before the login.
     pub prefers_token: bool,
     /// The service of the token to use, if the site names one.
@@ -111,7 +112,7 @@ impl Settings {
 
     /// Reads the properties of a site.
     pub fn from_conf(site: &Conf) -> Result<Self> {
-        for (name, supported) in FIXED {
+        for (name, supported) in SUPPORTED_VALUES {
             if let Some(value) = property(site, name).filter(|value| !value.eq_ignore_ascii_case(supported)) {
                 return Err(invalid(
                     name,
@@ -131,7 +132,9 @@ impl Settings {
             retry_delay,
             connect_timeout: duration(site, "client.connection.timeout")?.unwrap_or(Duration::from_secs(20)),
             call_timeout: duration(site, "client.socket.timeout")?.unwrap_or(Duration::from_secs(600)),
-            kerberos: flag(site, "sasl.enabled", false).then(|| Kerberos::from_conf(site)).transpose()?,
+            kerberos: flag(site, "sasl.enabled", false)
+                .then(|| KerberosSettings::from_conf(site))
+                .transpose()?,
             is_framed: flag(site, "thrift.framed.transport.enabled", false),
             sets_ugi: flag(site, "execute.setugi", true),
         })
@@ -151,7 +154,7 @@ impl Settings {
     }
 }
 
-impl Kerberos {
+impl KerberosSettings {
     fn from_conf(site: &Conf) -> Result<Self> {
         let principal = property(site, "client.kerberos.principal")
             .or_else(|| property(site, "kerberos.principal"))

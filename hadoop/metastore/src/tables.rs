@@ -73,13 +73,15 @@ impl Metastore {
             .into_iter()
             .flat_map(|(key, value)| [("expected_parameter_key", key), ("expected_parameter_value", value)]);
         let arguments = Struct::new().with(1, &table.database).with(2, &table.name).with(3, table);
-        self.call(&ALTER, arguments.with(4, &context(condition))).await.map_err(|error| match error {
-            Failed(text) | Refused(text) if text.contains("The table has been modified") => {
-                Error::Modified(text)
+        self.call(&ALTER, arguments.with(4, &environment_context(condition))).await.map_err(|error| {
+            match error {
+                Failed(text) | Refused(text) if text.contains("The table has been modified") => {
+                    Error::Modified(text)
+                }
+                // A listener of the server may fail after the change.
+                Failed(reason) => Error::OutcomeUnknown { method: ALTER_NAME, reason },
+                other => other,
             }
-            // A listener of the server may fail after the change.
-            Failed(reason) => Error::OutcomeUnknown { method: ALTER_NAME, reason },
-            other => other,
         })
     }
 }
@@ -89,7 +91,7 @@ fn capabilities() -> Struct {
 }
 
 /// Returns an `EnvironmentContext` that keeps the server from listing files for its statistics.
-pub fn context<'a>(properties: impl IntoIterator<Item = (&'a str, &'a str)>) -> Struct {
+pub fn environment_context<'a>(properties: impl IntoIterator<Item = (&'a str, &'a str)>) -> Struct {
     let all = properties.into_iter().chain([("DO_NOT_UPDATE_STATS", "true")]);
     Struct::new().with(1, &BTreeMap::from_iter(all.map(|(name, value)| (name.to_owned(), value.to_owned()))))
 }

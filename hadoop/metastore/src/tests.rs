@@ -71,6 +71,18 @@ async fn a_read_fails_over_and_stays_with_the_server_that_answers() {
     assert_eq!(dropped.lock().len(), 1);
 }
 
+#[test]
+fn a_connection_outlives_the_runtime_that_opened_it() {
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let server = tokio::runtime::Runtime::new().unwrap();
+    let (uri, calls) = server.block_on(serve(false, names));
+    let metastore = client(&uri, &[("metastore.execute.setugi", "true")]);
+    for _ in 0..2 {
+        assert_eq!(runtime().block_on(metastore.databases()).unwrap(), ["default"]);
+    }
+    assert_eq!(methods(&calls), ["set_ugi", "get_all_databases", "get_all_databases"]);
+}
+
 #[tokio::test]
 async fn a_framed_connection_starts_with_the_user() {
     let (uri, calls) = serve(true, names).await;

@@ -19,14 +19,13 @@ pub struct Transport {
     stream: TcpStream,
     pub is_framed: bool,
     pub layer: Option<SecurityLayer>,
-    /// What the socket has delivered.
+    /// The bytes from the socket that are not decoded yet.
     received: BytesMut,
     /// The content of the received frames.
     unframed: BytesMut,
 }
 
 impl Transport {
-    /// Starts without frames.
     pub fn new(stream: TcpStream) -> Self {
         Self { stream, is_framed: false, layer: None, received: BytesMut::new(), unframed: BytesMut::new() }
     }
@@ -37,9 +36,12 @@ impl Transport {
         Ok(Self::new(stream))
     }
 
-    /// Returns whether the server has neither closed an idle connection nor sent anything on it.
-    pub fn is_quiet(&self) -> bool {
-        self.stream.try_read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+    /// Moves an idle socket to the caller's runtime, because the runtime that opened it may be busy or gone.
+    /// Returns `None` if the server has closed the socket or sent anything on it.
+    pub fn reuse(self) -> Option<Self> {
+        let socket = self.stream.into_std().ok()?;
+        socket.peek(&mut [0]).err().filter(|error| error.kind() == io::ErrorKind::WouldBlock)?;
+        Some(Self { stream: TcpStream::from_std(socket).ok()?, ..self })
     }
 
     pub async fn send(&mut self, message: &[u8]) -> Result<(), Fault> {

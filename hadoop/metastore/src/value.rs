@@ -18,7 +18,7 @@ pub mod kind {
     pub const LIST: u8 = 15;
 }
 
-/// A container has the types of its elements, because an empty one must state them too.
+/// A value of any type. A container has the types of its elements, because an empty one must state them too.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Bool(bool),
@@ -81,17 +81,18 @@ impl Struct {
     }
 }
 
+/// A type that is sent as a Thrift value.
 pub trait Encode {
     const KIND: u8;
     fn encode(&self) -> Value;
 }
 
-/// As in Thrift's generated code, a value of another type counts as absent.
+/// A type that is received as a Thrift value. As in Thrift's generated code, a value of another type counts as absent.
 pub trait Decode: Default {
     fn decode(value: Value) -> Self;
 }
 
-macro_rules! plain {
+macro_rules! convert_directly {
     ($($type:ty: $variant:ident, $kind:ident;)*) => {$(
         impl Encode for $type {
             const KIND: u8 = kind::$kind;
@@ -108,7 +109,7 @@ macro_rules! plain {
     )*};
 }
 
-plain! {
+convert_directly! {
     bool: Bool, BOOL;
     i16: I16, I16;
     i32: I32, I32;
