@@ -68,7 +68,10 @@ impl SplitDecoder {
             FileFormat::SequenceFile => {
                 sequence_file::read(file, Arc::clone(stored), Arc::clone(wanted), *batch_rows)
             }
-            FileFormat::Avro => avro::read(file, Arc::clone(stored), Arc::clone(wanted), *batch_rows),
+            FileFormat::Avro => {
+                let calendar = avro::Calendar::of(options);
+                avro::read(file, Arc::clone(stored), Arc::clone(wanted), calendar, *batch_rows)
+            }
             FileFormat::Orc => Arc::clone(&self.orc).read(file.clone().into(), file.range),
             FileFormat::Parquet => return Err(Error::Internal("Parquet has its own scan".to_owned())),
         };

@@ -1,4 +1,4 @@
-//! The interface of the encoders of files.
+//! The interface of the encoders of files, and its implementation for the text formats.
 
 use arrow::array::RecordBatch;
 use bytes::Bytes;
@@ -25,5 +25,35 @@ pub trait EncodeFile: Send {
     /// Like [`finish`](Self::finish), without joining the pieces.
     fn finish_pieces(self: Box<Self>) -> Result<Vec<Bytes>> {
         Ok(vec![self.finish()?])
+    }
+}
+
+/// Returns the encoder of a format without blocks or footer. `write_rows` appends the text of a batch.
+pub fn text_encoder(
+    write_rows: impl FnMut(&RecordBatch, &mut Vec<u8>) -> Result<()> + Send + 'static,
+) -> Box<dyn EncodeFile> {
+    Box::new(TextEncoder { write_rows, buffer: Vec::new() })
+}
+
+struct TextEncoder<F> {
+    write_rows: F,
+    buffer: Vec<u8>,
+}
+
+impl<F: FnMut(&RecordBatch, &mut Vec<u8>) -> Result<()> + Send> EncodeFile for TextEncoder<F> {
+    fn write(&mut self, batch: &RecordBatch) -> Result<()> {
+        (self.write_rows)(batch, &mut self.buffer)
+    }
+
+    fn take(&mut self) -> Bytes {
+        std::mem::take(&mut self.buffer).into()
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
+    fn finish(self: Box<Self>) -> Result<Bytes> {
+        Ok(self.buffer.into())
     }
 }

@@ -16,6 +16,10 @@ pub const SESSION_ZONE: OptionSpec =
 pub const LEGACY_ROWS: OptionSpec =
     option(LEGACY_STATE.name, ValueType::Bool, "Read rows as older builds did, set by the planner");
 
+/// Chooses the calendar of written Avro files, and of those that state none.
+pub const AVRO_GREGORIAN: OptionSpec =
+    option("avro.proleptic.gregorian", ValueType::Bool, "`false` counts early dates as Hive does");
+
 /// The values that `parquet.compression` accepts.
 pub const PARQUET_COMPRESSIONS: &[&str] =
     &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];
@@ -80,11 +84,11 @@ const PARQUET: &[OptionSpec] = &[
     ),
 ];
 
-/// These options are for writing. A file's header says what they chose.
 const AVRO: &[OptionSpec] = &[
     SESSION_ZONE,
     option("avro.codec", ValueType::Text, "The codec for written files"),
     option("avro.timestamp_mapping.legacy", ValueType::Bool, "Declare a written TIMESTAMP as an instant"),
+    AVRO_GREGORIAN,
     option("avro.encoding", ValueType::OneOf(&["binary"]), "Container files are binary"),
 ];
 

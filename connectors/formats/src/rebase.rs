@@ -68,6 +68,38 @@ pub fn dates(array: &ArrayRef) -> ArrayRef {
     Arc::new(array.as_primitive::<Date32Type>().unary::<_, Date32Type>(rebased))
 }
 
+/// Rebases an instant that Java has counted in `zone`.
+pub fn instant(zone: Zone, stored: EpochTime) -> EpochTime {
+    match affects(stored) && stored.seconds < 0 {
+        true => timestamp(local(zone, stored)).shifted(|local| zone.instant(local)),
+        false => stored,
+    }
+}
+
+/// Reverses [`instant`]. Returns `None` in the ten days that Java's calendar skips.
+pub fn to_java_instant(zone: Zone, instant: EpochTime) -> Option<EpochTime> {
+    if !affects(instant) || instant.seconds >= 0 {
+        return Some(instant);
+    }
+    let gregorian = instant.shifted(|instant| zone.local(instant));
+    let day = gregorian.seconds.div_euclid(SECONDS_PER_DAY);
+    let java_offset_s = local(zone, instant).seconds - instant.seconds;
+    let shift_s = (to_julian_day(day)? - day) * SECONDS_PER_DAY - java_offset_s;
+    Some(EpochTime { seconds: gregorian.seconds.saturating_add(shift_s), ..instant })
+}
+
+/// Reverses [`dates`] for one day. Returns `None` from 5 to 14 October 1582, which Java's calendar skips.
+pub fn to_julian_day(day: i64) -> Option<i64> {
+    /// 1 March of the Gregorian year 0.
+    const ORIGIN: i64 = -719_468;
+    const DAYS_IN_400_YEARS: i64 = 146_097;
+    if day >= i64::from(FIRST_GREGORIAN_DAY) {
+        return Some(day);
+    }
+    let century = (4 * (day - ORIGIN) + 3).div_euclid(DAYS_IN_400_YEARS);
+    Some(day - 2 + century - century.div_euclid(4)).filter(|day| *day < i64::from(FIRST_GREGORIAN_DAY))
+}
+
 /// Returns the days from a Julian date to the Gregorian date of the same name.
 fn calendar_gap(day: i64) -> i64 {
     /// 1 March of the Julian year 0. Years that begin in March end with their leap day.

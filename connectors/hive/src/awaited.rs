@@ -8,7 +8,7 @@ use thalweg_connector_core::{
 use thalweg_graph::table::TableDescriptor;
 use thalweg_metastore::Metastore;
 
-use crate::{definition::Definition, error::of_metastore, partitions::Keys};
+use crate::{definition::TableDefinition, error::of_metastore, partitions::PartitionKeys};
 
 /// Returns the partitions with the `wanted` keys and values. A value may have wildcards.
 pub async fn partitions(
@@ -20,8 +20,8 @@ pub async fn partitions(
     if table.partition_keys.is_empty() {
         return Err(no_partitions(table));
     }
-    let definition = Definition::fetch(metastore, table).await?;
-    let keys = Keys::of(&definition)?;
+    let definition = TableDefinition::fetch(metastore, table).await?;
+    let keys = PartitionKeys::of(&definition)?;
     let indices = key_indices(table, &keys, wanted)?;
     let matching = |texts: &[String], name: &str| {
         let values = wanted.iter().zip(&indices).map(|((key, pattern), index)| {
@@ -63,7 +63,7 @@ fn matched(pattern: &str, value: &str, is_integer: bool) -> Option<String> {
 
 /// Returns the index of each wanted key. Every key must be named, because `day=1` alone would read as the whole day
 /// and hold with its first hour.
-fn key_indices(table: &TableDescriptor, keys: &Keys, wanted: &[(&str, &str)]) -> Result<Vec<usize>> {
+fn key_indices(table: &TableDescriptor, keys: &PartitionKeys, wanted: &[(&str, &str)]) -> Result<Vec<usize>> {
     let index = |(key, _): &(&str, &str)| keys.names.iter().position(|name| name.eq_ignore_ascii_case(key));
     let indices: Option<Vec<_>> = wanted.iter().map(index).collect();
     indices.filter(|indices| (0..keys.names.len()).all(|index| indices.contains(&index))).ok_or_else(|| {

@@ -1,7 +1,5 @@
 //! The catalog `'type' = 'hive'`: names, look-ups and DDL.
 
-use std::sync::OnceLock;
-
 use async_trait::async_trait;
 use thalweg_connector_core::{
     Environment,
@@ -19,40 +17,38 @@ use thalweg_plan::external_catalog::{ExternalCatalog, ExternalEntry, ExternalTab
 
 use crate::{
     create,
-    definition::{Definition, is_transactional},
+    definition::{TableDefinition, is_transactional},
     error::{name_of, of_metastore, refusal},
     listing::locate,
     lookup,
-    options::{ADDRESS, CATALOG, CONNECTOR, Options, client},
+    options::{ADDRESS_OPTIONS, CATALOG_OPTIONS, CONNECTOR, Options, client},
 };
 
 /// Flink's name for the location of a database.
 const DATABASE_LOCATION: &str = "hive.database.location-uri";
 
+/// The databases, tables and views of one metastore.
 #[derive(Debug)]
 pub struct HiveCatalog {
     env: Environment,
+    /// The options that lead to the metastore.
     address: Options,
     default_database: String,
-    /// Created on first use, so that a broken `hive-site.xml` fails only the statements that need it.
-    metastore: OnceLock<Metastore>,
 }
 
 impl HiveCatalog {
     pub fn new(env: &Environment, given: &Options) -> Result<Self> {
-        options::check(CONNECTOR, given, &[ADDRESS, CATALOG].concat())?;
+        options::check(CONNECTOR, given, &[ADDRESS_OPTIONS, CATALOG_OPTIONS].concat())?;
         let mut address = given.clone();
         let default_database =
             address.remove("default-database").unwrap_or_else(|| "default".to_owned()).to_lowercase();
-        address.retain(|name, _| ADDRESS.iter().any(|option| option.name == name.as_str()));
-        Ok(Self { env: env.clone(), address, default_database, metastore: OnceLock::new() })
+        address.retain(|name, _| ADDRESS_OPTIONS.iter().any(|option| option.name == name.as_str()));
+        Ok(Self { env: env.clone(), address, default_database })
     }
 
-    fn metastore(&self) -> Result<&Metastore> {
-        match self.metastore.get() {
-            Some(metastore) => Ok(metastore),
-            None => client(&self.env, &self.address).map(|created| self.metastore.get_or_init(|| created)),
-        }
+    /// The site file is read here, so that a broken one fails only the statements that need the metastore.
+    fn metastore(&self) -> Result<Metastore> {
+        client(&self.env, &self.address)
     }
 
     /// Returns the URL of a user's path, because the metastore would resolve a bare one in its own file system.
@@ -61,7 +57,7 @@ impl HiveCatalog {
     }
 
     async fn table(&self, path: &TablePath) -> Result<Option<Table>, SqlError> {
-        self.metastore()?.table(&path.database, &path.table).await.map_err(of_call)
+        self.metastore()?.table(&path.database, &path.table).await.map_err(to_sql_error)
     }
 
     /// Checks the directory that the metastore has chosen for a new table, which `DROP TABLE` will delete.
@@ -88,24 +84,26 @@ impl ExternalCatalog for HiveCatalog {
     }
 
     async fn databases(&self) -> Result<Vec<String>, SqlError> {
-        self.metastore()?.databases().await.map_err(of_call)
+        self.metastore()?.databases().await.map_err(to_sql_error)
     }
 
     async fn has_database(&self, database: &str) -> Result<bool, SqlError> {
-        Ok(self.metastore()?.database(database).await.map_err(of_call)?.is_some())
+        Ok(self.metastore()?.database(database).await.map_err(to_sql_error)?.is_some())
     }
 
     async fn tables(&self, database: &str) -> Result<Vec<String>, SqlError> {
-        self.metastore()?.tables(database).await.map_err(of_call)
+        self.metastore()?.tables(database).await.map_err(to_sql_error)
     }
 
     async fn views(&self, database: &str) -> Result<Vec<String>, SqlError> {
-        self.metastore()?.views(database).await.map_err(of_call)
+        self.metastore()?.views(database).await.map_err(to_sql_error)
     }
 
     async fn lookup(&self, path: &TablePath) -> Result<Option<ExternalEntry>, SqlError> {
-        let Some(table) = self.table(path).await? else { return Ok(None) };
-        Ok(Some(lookup::entry(self.metastore()?, &self.address, path, table).await?))
+        let metastore = self.metastore()?;
+        let table = metastore.table(&path.database, &path.table).await.map_err(to_sql_error)?;
+        let Some(table) = table else { return Ok(None) };
+        Ok(Some(lookup::entry(&metastore, &self.address, path, table).await?))
     }
 
     fn as_writable(&self) -> Option<&dyn WritableCatalog> {
@@ -130,11 +128,11 @@ impl WritableCatalog for HiveCatalog {
             owner: metastore.user(),
             ..Database::default()
         };
-        metastore.create_database(&database).await.map_err(of_call)
+        metastore.create_database(&database).await.map_err(to_sql_error)
     }
 
     async fn drop_database(&self, name: &str) -> Result<(), SqlError> {
-        self.metastore()?.drop_database(name, false).await.map_err(of_call)
+        self.metastore()?.drop_database(name, false).await.map_err(to_sql_error)
     }
 
     async fn create_table(&self, declared: &ExternalTable) -> Result<(), SqlError> {
@@ -143,12 +141,12 @@ impl WritableCatalog for HiveCatalog {
         metastore
             .create_table(&create::table(declared, location, metastore.user())?)
             .await
-            .map_err(of_call)?;
+            .map_err(to_sql_error)?;
         if !is_external
             && let Some(created) = self.table(&declared.descriptor.path).await?
             && let Err(error) = self.check_unused(&created).await
         {
-            metastore.drop_table(&created.database, &created.name, false).await.map_err(of_call)?;
+            metastore.drop_table(&created.database, &created.name, false).await.map_err(to_sql_error)?;
             return Err(error.into());
         }
         Ok(())
@@ -165,7 +163,7 @@ impl WritableCatalog for HiveCatalog {
                 self.env.check_path(&table.storage.location)?;
             }
         }
-        self.metastore()?.drop_table(&path.database, &path.table, true).await.map_err(of_call)
+        self.metastore()?.drop_table(&path.database, &path.table, true).await.map_err(to_sql_error)
     }
 }
 
@@ -175,7 +173,7 @@ pub async fn drop_if_empty(env: &Environment, created: &TableDescriptor) -> Resu
     let Some(table) = metastore.table(&path.database, &path.table).await.map_err(of_metastore)? else {
         return Ok(());
     };
-    let definition = Definition::of(table)?;
+    let definition = TableDefinition::of(table)?;
     let table = &definition.table;
     let is_same = definition.columns == created.columns
         && created.options.get("path").is_some_and(|path| path == definition.location());
@@ -196,7 +194,7 @@ async fn has_files(env: &Environment, location: &str) -> Result<bool> {
     }
 }
 
-fn of_call(error: thalweg_metastore::Error) -> SqlError {
+fn to_sql_error(error: thalweg_metastore::Error) -> SqlError {
     let code = match &error {
         thalweg_metastore::Error::AlreadyExists(_) => SqlErrorCode::AlreadyExists,
         thalweg_metastore::Error::NotFound(_) => SqlErrorCode::UnknownTable,

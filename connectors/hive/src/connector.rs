@@ -2,10 +2,7 @@
 
 use std::{env, sync::Arc};
 
-use arrow::{
-    array::RecordBatch,
-    datatypes::{Schema, SchemaRef},
-};
+use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::{
     catalog::TableProvider, config::ConfigOptions, execution::SendableRecordBatchStream,
@@ -25,7 +22,7 @@ use thalweg_connector_core::{
 use thalweg_files::{FilesystemConnector, file_list};
 use thalweg_graph::{
     Attempt, JobId,
-    table::{Column, Committable, SinkDescriptor, TableDescriptor},
+    table::{Committable, SinkDescriptor, TableDescriptor},
     task::Written,
 };
 use thalweg_metastore::settings::CONF_DIR_VARIABLE;
@@ -35,19 +32,19 @@ use thalweg_plan::{
 };
 
 use crate::{
-    avro, awaited, calendar,
+    awaited,
     catalog::{self, HiveCatalog},
-    definition::Definition,
+    definition::TableDefinition,
     error::of_metastore,
-    options::{self, DATABASE, Options, PARALLELISM, START_OFFSET, client, monitor_interval},
-    padding,
-    partitions::Keys,
+    options::{self, DATABASE, Options, PARALLELISM, client, monitor_interval},
+    padding::PaddedColumns,
+    partitions::PartitionKeys,
     scan::HiveTable,
-    sink::{self, files_of, to_files},
+    sink::{self, filesystem_sink},
     stream,
 };
 
-/// The `hive` connector.
+/// The `hive` connector. Its tables exist only in its catalog, which describes them.
 #[derive(Debug)]
 pub struct HiveConnector;
 
@@ -96,42 +93,12 @@ impl Connector for HiveConnector {
         table: &TableDescriptor,
         schema: SchemaRef,
     ) -> Result<Arc<dyn TableProvider>> {
-        if !self.is_bounded(table) {
-            padding::refuse_stream(table)?;
-        }
         let metastore = client(env, &table.options)?;
-        let Some(interval) = monitor_interval(table).filter(|_| table.partition_keys.is_empty()) else {
-            return Ok(Arc::new(HiveTable {
-                env: env.clone(),
-                metastore,
-                descriptor: table.clone(),
-                schema,
-            }));
-        };
-        // A table without partitions is a watched directory.
-        let definition = Definition::fetch(&metastore, table).await?;
-        definition.readable_encoding()?;
-        let is_temporal =
-            |column: &Column| ["DATE", "TIMESTAMP"].iter().any(|name| column.data_type.contains(name));
-        if calendar::is_uncertain(table) && table.columns.iter().any(is_temporal) {
-            return Err(Error::Unsupported(format!(
-                "a stream cannot follow table `{}`, an Avro table with dates and without partitions; partition it",
-                table.path
-            )));
+        if let Some(interval) = monitor_interval(table).filter(|_| table.partition_keys.is_empty()) {
+            let directory = stream::watched_directory(env, &metastore, table, interval).await?;
+            return FilesystemConnector.table_provider(env, &directory, schema).await;
         }
-        avro::check_schema(env, &definition.table).await?;
-        if table.options.contains_key(START_OFFSET) || definition.is_positional() {
-            return Err(Error::Unsupported(format!(
-                "table `{}` has no partitions, so a stream reads all its files and matches columns by name; remove \
-                 `{START_OFFSET}`, or the property that matches columns by position",
-                table.path
-            )));
-        }
-        let mut files = files_of(table);
-        files
-            .options
-            .insert("source.monitor-interval".to_owned(), format!("{} ms", interval.as_millis().max(1)));
-        FilesystemConnector.table_provider(env, &files, schema).await
+        Ok(Arc::new(HiveTable { env: env.clone(), metastore, descriptor: table.clone(), schema }))
     }
 
     fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
@@ -141,15 +108,8 @@ impl Connector for HiveConnector {
                 request.scan.table.path
             )));
         }
-        let (table, schema) = (&request.scan.table, Arc::clone(&request.schema));
-        let checked = calendar::is_uncertain(table).then(|| table.clone());
-        let rows = file_list::open_scan(env, request, None)?;
-        let Some(table) = checked else { return Ok(rows) };
-        let rows = rows.map(move |batch| -> datafusion::error::Result<RecordBatch> {
-            let batch = batch?;
-            calendar::check(&table, &batch)?;
-            Ok(batch)
-        });
+        let (padded, schema) = (PaddedColumns::of(&request.scan.table), Arc::clone(&request.schema));
+        let rows = file_list::open_scan(env, request, None)?.map(move |batch| Ok(padded.trim_batch(batch?)?));
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, rows)))
     }
 
@@ -168,7 +128,7 @@ impl Connector for HiveConnector {
 
     fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
         sink::validate(sink)?;
-        FilesystemConnector.validate_sink(env, &to_files(sink), schema)
+        FilesystemConnector.validate_sink(env, &filesystem_sink(sink), schema)
     }
 
     fn stages_output(&self, _table: &TableDescriptor) -> bool {
@@ -180,12 +140,8 @@ impl Connector for HiveConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        let sink = &to_files(request.sink);
-        let writer = FilesystemConnector.open_writer(env, OpenWriter { sink, ..request }).await?;
-        if calendar::is_uncertain(&sink.table) {
-            return Ok(Box::new(calendar::CheckedWriter { table: sink.table.clone(), writer }));
-        }
-        Ok(writer)
+        let sink = &filesystem_sink(request.sink);
+        FilesystemConnector.open_writer(env, OpenWriter { sink, ..request }).await
     }
 
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {
@@ -212,7 +168,7 @@ impl Connector for HiveConnector {
     }
 
     async fn undo_commit(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
-        FilesystemConnector.undo_commit(env, job, &to_files(sink)).await
+        FilesystemConnector.undo_commit(env, job, &filesystem_sink(sink)).await
     }
 
     async fn roll_back(
@@ -221,27 +177,24 @@ impl Connector for HiveConnector {
         sink: &SinkDescriptor,
         committables: &[Committable],
     ) -> Result<bool> {
-        FilesystemConnector.roll_back(env, &to_files(sink), committables).await
+        FilesystemConnector.roll_back(env, &filesystem_sink(sink), committables).await
     }
 
     async fn abort(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
-        FilesystemConnector.abort(env, job, &to_files(sink)).await
+        FilesystemConnector.abort(env, job, &filesystem_sink(sink)).await
     }
 
     async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
-        FilesystemConnector.remove_staged(env, &to_files(sink), attempt).await
+        FilesystemConnector.remove_staged(env, &filesystem_sink(sink), attempt).await
     }
 
     async fn partitions(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
         let metastore = client(env, &table.options)?;
-        let definition = Definition::fetch(&metastore, table).await?;
-        let keys = Keys::of(&definition)?;
+        let definition = TableDefinition::fetch(&metastore, table).await?;
+        let keys = PartitionKeys::of(&definition)?;
         let mut names = metastore.partition_names(&definition.table).await.map_err(of_metastore)?;
         names.sort();
-        names
-            .into_iter()
-            .map(|name| Ok(Partition { values: keys.values(&keys.texts_in(&name)?)?, name }))
-            .collect()
+        names.into_iter().map(|name| Ok(Partition { values: keys.values_in(&name)?, name })).collect()
     }
 
     async fn complete_partitions(

@@ -6,7 +6,7 @@ use thalweg_metastore::{Column, StorageDescriptor, Table};
 use thalweg_plan::{external_catalog::ExternalTable, sql_type::SqlType};
 
 use crate::{
-    options::{self, CONNECTOR, is_tuning},
+    options::{self, CONNECTOR, is_table_property},
     storage, text, types,
 };
 
@@ -24,7 +24,7 @@ pub fn table(declared: &ExternalTable, location: Option<String>, owner: String) 
     }
     let format = FileFormat::parse(given.entry("format".to_owned()).or_insert_with(|| "parquet".to_owned()))?;
     let (serde, mut parameters) = text::properties(&given);
-    let storage = storage::descriptor(format, serde).ok_or_else(|| {
+    let storage = storage::table_descriptor(format, serde).ok_or_else(|| {
         refuse(format!(
             "its format cannot be `{}`; use `parquet`, `orc`, `avro` or `hive-text`",
             format.name()
@@ -32,9 +32,9 @@ pub fn table(declared: &ExternalTable, location: Option<String>, owner: String) 
     })?;
     options::check(&given)?;
     given.retain(|name, _| {
-        name != "format" && name != "path" && (is_tuning(name) || !name.starts_with("hive-text."))
+        name != "format" && name != "path" && (is_table_property(name) || !name.starts_with("hive-text."))
     });
-    if let Some(name) = given.keys().find(|name| !is_tuning(name)) {
+    if let Some(name) = given.keys().find(|name| !is_table_property(name)) {
         return Err(refuse(format!("the option `{name}` cannot be stored; give it in a hint")));
     }
     let (columns, partition_keys) = columns(declared, format).map_err(refuse)?;

@@ -15,15 +15,15 @@ use crate::{
     error::{Reason, name_of, of_metastore, refusal},
     options::{CONNECTOR, DATABASE, TABLE},
     spark,
-    storage::Encoding,
+    storage::{FileEncoding, property},
     types,
 };
 
-/// A table or view of the metastore, in our terms.
+/// A table or view of the metastore, with its columns in SQL types.
 #[derive(Debug, Clone)]
-pub struct Definition {
+pub struct TableDefinition {
     pub table: Table,
-    /// The partition keys are among them.
+    /// All columns, including the partition keys.
     pub columns: Vec<Column>,
     pub column_comments: BTreeMap<String, String>,
     pub partition_keys: Vec<String>,
@@ -31,7 +31,7 @@ pub struct Definition {
     provider: Option<String>,
 }
 
-impl Definition {
+impl TableDefinition {
     /// Fails only if the columns cannot be described.
     pub fn of(table: Table) -> Result<Self> {
         let provider = spark::provider(&table);
@@ -66,7 +66,9 @@ impl Definition {
         // Columns that were added at the end are NULL in files without them.
         let is_compatible = current.partition_keys == planned.partition_keys
             && current.stored(&current.columns).starts_with(&current.stored(&planned.columns))
-            && planned.columns.iter().all(|column| current.columns.iter().any(|own| is_same(own, column)));
+            && planned.columns.iter().all(|column| {
+                current.columns.iter().any(|own| own.name == column.name && own.data_type == column.data_type)
+            });
         match is_compatible {
             true => Ok(current),
             false => Err(current.changed("columns")),
@@ -86,12 +88,13 @@ impl Definition {
         ))
     }
 
+    /// Returns the URL of the table's directory.
     pub fn location(&self) -> &str {
         if self.provider.is_some() { spark::location(&self.table) } else { &self.table.storage.location }
     }
 
     /// Returns the encoding of the table's own files and of new partitions, if the table can be read.
-    pub fn encoding(&self) -> Result<Encoding, Reason> {
+    pub fn encoding(&self) -> Result<FileEncoding, Reason> {
         if is_transactional(&self.table) {
             return Err("it is a transactional (ACID) table; copy it to an external table in Hive".to_owned());
         }
@@ -105,20 +108,21 @@ impl Definition {
         }
         match &self.provider {
             Some(provider) => spark::encoding(&self.table, provider),
-            None => Encoding::of(&self.table.storage, &self.table),
+            None => FileEncoding::of(&self.table, None),
         }
     }
 
-    pub fn readable_encoding(&self) -> Result<Encoding> {
+    /// Like [`encoding`](Self::encoding), with the error for a query.
+    pub fn readable_encoding(&self) -> Result<FileEncoding> {
         self.encoding().map_err(|reason| refusal("read", &self.table, &reason))
     }
 
     /// Returns the encoding of a partition's files. Spark's own tables have one encoding.
-    pub fn encoding_of(&self, partition: &Partition) -> Result<Encoding, Reason> {
+    pub fn encoding_of(&self, partition: &Partition) -> Result<FileEncoding, Reason> {
         if self.provider.is_some() {
             return self.encoding();
         }
-        let encoding = Encoding::of(&partition.storage, &self.table)?;
+        let encoding = FileEncoding::of(&self.table, Some(partition))?;
         let has_timestamps =
             || self.table.storage.columns.iter().any(|column| column.type_name.contains("timestamp"));
         if (encoding.format == FileFormat::Avro) != is_avro(&self.table) && has_timestamps() {
@@ -129,7 +133,7 @@ impl Definition {
     }
 
     /// Returns the encoding of written files, if the table can be written.
-    pub fn writable_encoding(&self) -> Result<Encoding, Reason> {
+    pub fn writable_encoding(&self) -> Result<FileEncoding, Reason> {
         let (encoding, table) = (self.encoding()?, &self.table);
         let is_spark = self.provider.is_some();
         let obstacle = match encoding.format {
@@ -152,13 +156,10 @@ impl Definition {
             || is_set(&self.table, "orc.force.positional.evolution")
     }
 
-    pub fn is_sparks_own(&self) -> bool {
+    /// Returns whether Spark has created the table with `USING`.
+    pub fn is_spark_table(&self) -> bool {
         self.provider.is_some()
     }
-}
-
-fn is_same(a: &Column, b: &Column) -> bool {
-    a.name == b.name && a.data_type == b.data_type
 }
 
 pub fn is_transactional(table: &Table) -> bool {
@@ -171,16 +172,12 @@ pub fn avro_schema(table: &Table) -> Option<(&'static str, &String)> {
     given("avro.schema.literal").or_else(|| given("avro.schema.url"))
 }
 
-fn property<'a>(table: &'a Table, name: &str) -> Option<&'a String> {
-    table.parameters.get(name).or(table.storage.serde.parameters.get(name))
-}
-
 fn is_set(table: &Table, name: &str) -> bool {
     property(table, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 fn is_avro(table: &Table) -> bool {
-    Encoding::of(&table.storage, table).is_ok_and(|encoding| encoding.format == FileFormat::Avro)
+    FileEncoding::of(table, None).is_ok_and(|encoding| encoding.format == FileFormat::Avro)
 }
 
 fn hive_columns(table: &Table) -> Result<Vec<(String, SqlType, String)>, Reason> {

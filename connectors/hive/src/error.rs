@@ -7,6 +7,7 @@ use thalweg_metastore::Table;
 /// Why a table cannot be read or written, and what to do about it. It follows a colon in the error.
 pub type Reason = String;
 
+/// Converts an error, and tells from it whether a restart of the job may help.
 pub fn of_metastore(error: thalweg_metastore::Error) -> Error {
     use thalweg_metastore::Error::{Failed, Settings, Unreachable};
 
@@ -25,7 +26,7 @@ pub fn name_of(table: &Table) -> String {
     format!("{}.{}", table.database, table.name)
 }
 
-/// `action` is a verb such as `read`.
+/// Returns the error for an unsupported table. `action` is a verb such as `read`.
 pub fn refusal(action: &str, table: &Table, reason: &str) -> Error {
     Error::Unsupported(format!("cannot {action} table `{}`: {reason}", name_of(table)))
 }

@@ -1,6 +1,6 @@
 //! Lists the data files in the directories of a table or of its partitions.
 
-use std::{collections::HashSet, sync::Arc};
+use std::{collections::HashSet, slice, sync::Arc};
 
 use datafusion::common::ScalarValue;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -17,21 +17,21 @@ use thalweg_files::{
     file_list::{ColumnMapping, DataFile, FileLayout, ScanColumns},
     list_data_files,
 };
-use thalweg_formats::{FileFormat, options::SESSION_ZONE};
+use thalweg_formats::options::{AVRO_GREGORIAN, SESSION_ZONE};
 use thalweg_graph::table::TableDescriptor;
-use thalweg_metastore::Partition;
+use thalweg_metastore::{Metastore, Partition, Table};
 
 use crate::{
-    definition::Definition,
-    error::{name_of, refusal},
+    definition::TableDefinition,
+    error::{name_of, of_metastore, refusal},
     options::IGNORE_MISSING,
-    partitions::Keys,
-    storage::Encoding,
+    partitions::PartitionKeys,
+    storage::FileEncoding,
 };
 
 /// The directory of an unpartitioned table, or of one partition.
 #[derive(Debug, Clone)]
-pub struct Directory {
+pub struct DataDirectory {
     /// The partition's name. It is empty for a table.
     pub name: String,
     location: Location,
@@ -45,13 +45,18 @@ pub fn locate(env: &Environment, location: &str) -> Result<Location> {
     env.file_systems.locate(&format!("{location}/"))
 }
 
-pub fn scan_columns(definition: &Definition, planned: &TableDescriptor) -> ScanColumns {
+/// Returns the columns that a statement was planned with, and how to find them in the files.
+pub fn scan_columns(definition: &TableDefinition, planned: &TableDescriptor) -> ScanColumns {
     let mapping = if definition.is_positional() { ColumnMapping::ByPosition } else { ColumnMapping::ByName };
     ScanColumns { columns: planned.columns.clone(), mapping, position: None }
 }
 
-impl Directory {
-    pub fn of_table(env: &Environment, definition: &Definition, planned: &TableDescriptor) -> Result<Self> {
+impl DataDirectory {
+    pub fn of_table(
+        env: &Environment,
+        definition: &TableDefinition,
+        planned: &TableDescriptor,
+    ) -> Result<Self> {
         Ok(Self {
             name: String::new(),
             location: locate(env, definition.location())?,
@@ -63,11 +68,11 @@ impl Directory {
     /// Returns the directories in the order of their names.
     pub fn of_partitions(
         env: &Environment,
-        definition: &Definition,
+        definition: &TableDefinition,
         planned: &TableDescriptor,
         partitions: &[Partition],
     ) -> Result<Vec<Self>> {
-        let (keys, mut directories) = (Keys::of(definition)?, Vec::<Self>::new());
+        let (keys, mut directories) = (PartitionKeys::of(definition)?, Vec::<Self>::new());
         for partition in partitions {
             let name = keys.name(&partition.values);
             let refuse =
@@ -92,22 +97,24 @@ impl Directory {
         Ok(directories)
     }
 
-    async fn files(&self, definition: &Definition, may_be_missing: bool) -> Result<Vec<DataFile>> {
+    async fn files(
+        &self,
+        metastore: &Metastore,
+        table: &Table,
+        may_be_missing: bool,
+    ) -> Result<Vec<DataFile>> {
         let file_system = self.location.file_system.as_ref();
         let listed = match list_data_files(&self.location, &NoFilter).await {
             // An object store has no empty directories.
             Err(Error::NotFound { .. }) if may_be_missing || file_system.is_object_store() => Vec::new(),
+            Err(Error::NotFound { path }) if self.name.is_empty() => return Err(gone(&path, "", table)),
             Err(Error::NotFound { path }) => {
-                let partition = if self.name.is_empty() {
-                    String::new()
-                } else {
-                    format!("partition `{}` of ", self.name)
-                };
-                return Err(Error::Invalid(format!(
-                    "the directory `{path}` of {partition}table `{}` is gone; restore it, drop it from the \
-                     metastore, or set `{IGNORE_MISSING}` to read it as empty",
-                    name_of(&definition.table)
-                )));
+                // The partition may have been dropped since it was fetched.
+                let registered = metastore.partitions_by_name(table, slice::from_ref(&self.name)).await;
+                if !registered.map_err(of_metastore)?.is_empty() {
+                    return Err(gone(&path, &format!("partition `{}` of ", self.name), table));
+                }
+                Vec::new()
             }
             listed => listed?,
         };
@@ -121,15 +128,25 @@ impl Directory {
     }
 }
 
+fn gone(path: &str, partition: &str, table: &Table) -> Error {
+    Error::Invalid(format!(
+        "the directory `{path}` of {partition}table `{}` is gone; restore it, drop it from the metastore, or set \
+         `{IGNORE_MISSING}` to read it as empty",
+        name_of(table)
+    ))
+}
+
 /// Returns the files of each directory.
 pub async fn files(
-    definition: &Definition,
+    metastore: &Metastore,
+    definition: &TableDefinition,
     planned: &TableDescriptor,
-    directories: &[Directory],
+    directories: &[DataDirectory],
 ) -> Result<Vec<Vec<DataFile>>> {
     let may_be_missing = TableOptions(&planned.options).is_set(IGNORE_MISSING);
-    let listings =
-        Vec::from_iter(directories.iter().map(|directory| directory.files(definition, may_be_missing)));
+    let listings = Vec::from_iter(
+        directories.iter().map(|directory| directory.files(metastore, &definition.table, may_be_missing)),
+    );
     stream::iter(listings).buffered(CONCURRENCY).try_collect().await
 }
 
@@ -139,10 +156,9 @@ pub fn remove_replaced(files: &mut Vec<DataFile>, table: &Location, replaced: &H
     files.retain(|file| !file.url.strip_prefix(root).is_some_and(|path| replaced.contains(path)));
 }
 
-fn layout(Encoding { format, mut options }: Encoding, planned: &TableDescriptor) -> FileLayout {
-    let is_inherited = |name: &str| {
-        name == SESSION_ZONE.name || name == "parquet.utc-timezone" && format == FileFormat::Parquet
-    };
+fn layout(FileEncoding { format, mut options }: FileEncoding, planned: &TableDescriptor) -> FileLayout {
+    let is_inherited =
+        |name: &str| [SESSION_ZONE.name, AVRO_GREGORIAN.name, "parquet.utc-timezone"].contains(&name);
     options.extend(
         planned.options.iter().filter(|(name, _)| is_inherited(name)).map(|(a, b)| (a.clone(), b.clone())),
     );

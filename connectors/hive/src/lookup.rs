@@ -9,14 +9,14 @@ use thalweg_metastore::{Metastore, Table};
 use thalweg_plan::external_catalog::{ExternalEntry, ExternalTable, ExternalView};
 
 use crate::{
-    definition::Definition,
+    definition::TableDefinition,
     error::refusal,
-    options::{CONNECTOR, DATABASE, Options, READ_ONLY, TABLE, declared, is_tuning, owned},
+    options::{CONNECTOR, DATABASE, Options, READ_ONLY, TABLE, declared, is_table_property, owned},
     spark, statistics,
-    storage::Encoding,
+    storage::FileEncoding,
 };
 
-/// `address` has the catalog's options that lead to the metastore.
+/// Describes a table or view for the planner. `address` has the catalog's options that lead to the metastore.
 pub async fn entry(
     metastore: &Metastore,
     address: &Options,
@@ -43,9 +43,9 @@ pub async fn entry(
     } else if spark::provider(&table).is_some_and(|provider| provider == "delta") {
         descriptor.options = owned([("connector", "delta"), ("path", spark::location(&table))]);
     } else {
-        let definition = Definition::of(table)?;
+        let definition = TableDefinition::of(table)?;
         descriptor.options.extend(options_of(&definition));
-        descriptor.options.extend(statistics::options(metastore, &definition).await?);
+        descriptor.options.extend(statistics::options(metastore, &definition).await);
         (descriptor.columns, descriptor.partition_keys) = (definition.columns, definition.partition_keys);
         column_comments = definition.column_comments;
     }
@@ -53,16 +53,16 @@ pub async fn entry(
 }
 
 /// Writers work from these options, without the metastore. A table that cannot be read is still described.
-fn options_of(definition: &Definition) -> Options {
+fn options_of(definition: &TableDefinition) -> Options {
     let mut all = owned([("connector", CONNECTOR), ("path", definition.location())]);
-    if let Ok(Encoding { format, options }) = definition.encoding() {
+    if let Ok(FileEncoding { format, options }) = definition.encoding() {
         all.insert("format".to_owned(), format.name().to_owned());
         all.extend(options);
     }
     all.extend(definition.writable_encoding().err().map(|reason| (READ_ONLY.to_owned(), reason)));
     // Other tools' properties may have the same names with other values, such as a codec that we lack.
     let known = declared(TableOptions(&all)).0;
-    for (name, value) in definition.table.parameters.iter().filter(|(name, _)| is_tuning(name)) {
+    for (name, value) in definition.table.parameters.iter().filter(|(name, _)| is_table_property(name)) {
         let property = Options::from([(name.clone(), value.clone())]);
         if known.get(name).is_some_and(|option| options::check(CONNECTOR, &property, &[*option]).is_ok()) {
             all.extend(property);
@@ -84,6 +84,6 @@ fn view(view: Table) -> Result<ExternalView> {
             .clone(),
         database: spark::view_database(&view).unwrap_or_else(|| view.database.clone()),
         comment: view.parameters.get("comment").cloned(),
-        columns: Definition::of(view)?.columns,
+        columns: TableDefinition::of(view)?.columns,
     })
 }

@@ -27,19 +27,19 @@ const INTERVAL: &str = "streaming-source.monitor-interval";
 const ORDER: &str = "streaming-source.partition-order";
 
 /// The options that a catalog passes on to its tables.
-pub const ADDRESS: &[OptionSpec] = &[
+pub const ADDRESS_OPTIONS: &[OptionSpec] = &[
     option("uri", ValueType::Text, "The metastore's `thrift://host:port`, with commas between servers"),
     option("hive-conf-dir", ValueType::Text, "The folder of `hive-site.xml`"),
 ];
 
-pub const CATALOG: &[OptionSpec] = &[
+pub const CATALOG_OPTIONS: &[OptionSpec] = &[
     option("type", ValueType::Text, "The kind of catalog"),
     option("default-database", ValueType::Text, "The database that `USE CATALOG` selects"),
     option("hive-version", ValueType::Text, NO_EFFECT),
     refused("hadoop-conf-dir", "set HADOOP_CONF_DIR for the process"),
 ];
 
-const OWN: &[OptionSpec] = &[
+const TABLE_OPTIONS: &[OptionSpec] = &[
     option(DATABASE, ValueType::Text, "The database in the metastore, set by the catalog"),
     option(TABLE, ValueType::Text, "The table in the metastore, set by the catalog"),
     option(READ_ONLY, ValueType::Text, "Why the table cannot be written, set by the catalog"),
@@ -64,8 +64,8 @@ pub fn declared(given: TableOptions<'_>) -> DeclaredOptions {
             || name == "partition.default-name";
         !is_for_folders || name == IGNORE_MISSING || name == PARALLELISM
     });
-    declared.add("", ADDRESS);
-    declared.add("", OWN);
+    declared.add("", ADDRESS_OPTIONS);
+    declared.add("", TABLE_OPTIONS);
     declared
 }
 
@@ -88,8 +88,8 @@ pub fn check(given: &Options) -> Result<()> {
     }
 }
 
-/// Returns whether an option leaves the meaning of files alone. Such an option may be a property of the table.
-pub fn is_tuning(name: &str) -> bool {
+/// Returns whether an option may be stored as a property of the table, where Hive ignores it or means the same.
+pub fn is_table_property(name: &str) -> bool {
     let prefixes =
         ["sink.", "streaming-source.", "partition.time-extractor.", "lookup.", "parquet.", "orc.", "avro."];
     prefixes.iter().any(|prefix| name.starts_with(prefix)) || name == "hive-text.compression"
@@ -101,15 +101,15 @@ pub fn monitor_interval(table: &TableDescriptor) -> Option<Duration> {
     given.is_set(STREAMING).then(|| given.value(INTERVAL).unwrap_or(Duration::from_secs(60)))
 }
 
-/// Creates the client that a catalog's or a table's options describe, without connecting.
+/// Returns the client that a catalog's or a table's options describe, without connecting.
 pub fn client(env: &Environment, options: &Options) -> Result<Metastore> {
     let given = TableOptions(options);
     let conf_dir = given.text("hive-conf-dir");
     conf_dir.map_or(Ok(()), |dir| env.check_path(dir))?;
-    Settings::load(given.text("uri"), conf_dir.map(Path::new)).map(Metastore::new).map_err(of_metastore)
+    Settings::load(given.text("uri"), conf_dir.map(Path::new)).map(Metastore::shared).map_err(of_metastore)
 }
 
-/// Converts pairs of texts.
+/// Builds options from borrowed names and values.
 pub fn owned<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Options {
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

@@ -1,33 +1,33 @@
 //! The metastore's part of a commit: checks that the written files fit the table as it is now, adds the new
 //! partitions, and invalidates statistics. All of it may be repeated.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use thalweg_connector_core::{Environment, error::Result, storage::Location};
 use thalweg_graph::table::SinkDescriptor;
-use thalweg_metastore::{Metastore, Partition, StorageDescriptor};
+use thalweg_metastore::{Metastore, Partition, StorageDescriptor, Table};
 
 use crate::{
-    definition::Definition,
+    definition::TableDefinition,
     error::{of_metastore, refusal},
     listing::locate,
-    options::{Options, is_tuning},
-    partitions::Keys,
+    options::{Options, is_table_property},
+    partitions::PartitionKeys,
     statistics,
-    storage::Encoding,
+    storage::{FileEncoding, partition_descriptor},
 };
 
-/// The state of the table and of the written partitions.
-pub struct Registration<'a> {
+/// The table and the written partitions, as the metastore has them before a commit.
+pub struct PartitionRegistration<'a> {
     metastore: &'a Metastore,
-    definition: Definition,
-    keys: Keys,
+    definition: TableDefinition,
+    keys: PartitionKeys,
     pub root: Location,
     /// The registered ones among the written partitions, by their directories.
     existing: BTreeMap<String, Partition>,
 }
 
-impl<'a> Registration<'a> {
+impl<'a> PartitionRegistration<'a> {
     /// Fails unless readers would find and understand the sink's files in `folders`, which are relative to the table.
     pub async fn check(
         env: &Environment,
@@ -35,7 +35,7 @@ impl<'a> Registration<'a> {
         sink: &SinkDescriptor,
         folders: &BTreeSet<String>,
     ) -> Result<Self> {
-        let definition = Definition::fetch(metastore, &sink.table).await?;
+        let definition = TableDefinition::fetch(metastore, &sink.table).await?;
         let (table, planned) = (&definition.table, &sink.table.options);
         let encoding = definition.writable_encoding().map_err(|reason| refusal("write", table, &reason))?;
         let root = locate(env, definition.location())?;
@@ -43,19 +43,12 @@ impl<'a> Registration<'a> {
         if written_root.url() != root.url() || !is_written_with(&encoding, planned) {
             return Err(definition.changed("storage settings"));
         }
-        let (keys, mut folders_by_name) = (Keys::of(&definition)?, BTreeMap::new());
-        for folder in folders.iter().filter(|folder| !folder.is_empty()) {
-            let texts = keys.texts_in(folder)?;
-            if let Some(text) = keys.misspelled(&texts) {
-                let reason = format!(
-                    "Hive and Spark spell the partition value `{text}` in another way; write timestamps in whole \
-                     seconds and `char` values in their full length, or partition by a string"
-                );
-                return Err(refusal("write", table, &reason));
-            }
-            folders_by_name.insert(keys.name(&texts), folder);
-        }
+        let keys = PartitionKeys::of(&definition)?;
+        let folders_by_name = by_partition_name(table, &keys, folders)?;
         let names = Vec::from_iter(folders_by_name.keys().cloned());
+        if sink.overwrite && !keys.are_strings() {
+            refuse_other_spellings(metastore, table, &keys, &names).await?;
+        }
         let mut existing = BTreeMap::new();
         for partition in metastore.partitions_by_name(table, &names).await.map_err(of_metastore)? {
             let name = keys.name(&partition.values);
@@ -67,8 +60,8 @@ impl<'a> Registration<'a> {
             };
             let StorageDescriptor { location, columns, .. } = &partition.storage;
             let has_usable_columns = sink.overwrite
-                || definition.is_sparks_own()
-                || names_of(&table.storage).starts_with(&names_of(&partition.storage));
+                || definition.is_spark_table()
+                || column_names(&table.storage).starts_with(&column_names(&partition.storage));
             let own = if locate(env, location)?.url() != format!("{}/{folder}", root.url()) {
                 format!("location `{location}`")
             } else if definition.encoding_of(&partition).as_ref() != Ok(&encoding) {
@@ -100,7 +93,7 @@ impl<'a> Registration<'a> {
                 values: keys.texts_in(folder)?,
                 database: definition.table.database.clone(),
                 table: definition.table.name.clone(),
-                storage: StorageDescriptor { location, ..definition.table.storage.clone() },
+                storage: partition_descriptor(&definition.table, location),
                 ..Partition::default()
             });
         }
@@ -119,13 +112,53 @@ impl<'a> Registration<'a> {
     }
 }
 
-fn names_of(storage: &StorageDescriptor) -> Vec<&String> {
+/// Keys the written folders by the names that the metastore gives their partitions.
+fn by_partition_name<'a>(
+    table: &Table,
+    keys: &PartitionKeys,
+    folders: &'a BTreeSet<String>,
+) -> Result<BTreeMap<String, &'a String>> {
+    let mut named = BTreeMap::new();
+    for folder in folders.iter().filter(|folder| !folder.is_empty()) {
+        let texts = keys.texts_in(folder)?;
+        if let Some(text) = keys.misspelled(&texts) {
+            let reason = format!(
+                "Hive and Spark spell the partition value `{text}` in another way; write timestamps in whole \
+                 seconds and `char` values in their full length, or partition by a string"
+            );
+            return Err(refusal("write", table, &reason));
+        }
+        named.insert(keys.name(&texts), folder);
+    }
+    Ok(named)
+}
+
+/// An overwrite of `hour=3` would leave the rows of `hour=03` beside the new ones. `written` is sorted.
+async fn refuse_other_spellings(
+    metastore: &Metastore,
+    table: &Table,
+    keys: &PartitionKeys,
+    written: &[String],
+) -> Result<()> {
+    let values = written.iter().map(|name| keys.values_in(name)).collect::<Result<HashSet<_>>>()?;
+    for name in metastore.partition_names(table).await.map_err(of_metastore)? {
+        if written.binary_search(&name).is_err() && values.contains(&keys.values_in(&name)?) {
+            let reason =
+                "Thalweg spells its values in another way; drop or rename the partition in Hive first";
+            return Err(refusal(&format!("overwrite partition `{name}` of"), table, reason));
+        }
+    }
+    Ok(())
+}
+
+fn column_names(storage: &StorageDescriptor) -> Vec<&String> {
     storage.columns.iter().map(|column| &column.name).collect()
 }
 
 /// Compares the options that the writers had, which a hint may have changed too.
-fn is_written_with(encoding: &Encoding, planned: &Options) -> bool {
-    let significant = planned.iter().filter(|(name, _)| name.starts_with("hive-text.") && !is_tuning(name));
+fn is_written_with(encoding: &FileEncoding, planned: &Options) -> bool {
+    let is_syntax =
+        |(name, _): &(&String, &String)| name.starts_with("hive-text.") && !is_table_property(name);
     planned.get("format").is_some_and(|format| format == encoding.format.name())
-        && significant.eq(&encoding.options)
+        && planned.iter().filter(is_syntax).eq(encoding.options.iter().filter(is_syntax))
 }

@@ -24,10 +24,10 @@ use thalweg_plan::exec::{ConnectorScan, ConnectorSourceExec};
 
 use crate::{
     avro,
-    definition::Definition,
-    listing::{self, Directory},
+    definition::TableDefinition,
+    listing::{self, DataDirectory},
     options::{PARALLELISM, monitor_interval},
-    padding::{self, is_padded},
+    padding::PaddedColumns,
     partitions, statistics,
     stream::start_offset,
 };
@@ -49,7 +49,7 @@ impl HiveTable {
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let definition = Definition::fetch(&self.metastore, &self.descriptor).await?;
+        let definition = TableDefinition::fetch(&self.metastore, &self.descriptor).await?;
         definition.readable_encoding()?;
         avro::check_schema(&self.env, &definition.table).await?;
         let root = listing::locate(&self.env, definition.location())?;
@@ -63,37 +63,44 @@ impl HiveTable {
         listing::remove_replaced(&mut files, &root, &replaced);
         let (file_systems, table) = (self.env.file_systems.as_ref(), &self.descriptor);
         let columns = listing::scan_columns(&definition, table);
-        let plan = FileScan { file_systems, table, columns, projection, filters, limit }
-            .plan(session, files)
-            .await?;
-        // A scan of Parquet files is another node, and has the footers' statistics.
-        let plan: Arc<dyn ExecutionPlan> = match (plan.downcast_ref::<ConnectorSourceExec>(), rows) {
+        let scan = FileScan { file_systems, table, columns, projection, filters, limit };
+        let padded = PaddedColumns::of(table);
+        let plan = match project_schema(&self.schema, projection)?
+            .fields()
+            .iter()
+            .any(|field| padded.is_nested(field.name()))
+        {
+            true => scan.plan_as_splits(session, files).await?,
+            false => scan.plan(session, files).await?,
+        };
+        match (plan.downcast_ref::<ConnectorSourceExec>(), rows) {
             (Some(scan), Some(rows)) => {
                 let unknown = Statistics::new_unknown(&plan.schema());
-                Arc::new(scan.clone().with_statistics(unknown.with_num_rows(Precision::Inexact(rows))))
+                Ok(Arc::new(scan.clone().with_statistics(unknown.with_num_rows(Precision::Inexact(rows)))))
             }
-            _ => plan,
-        };
-        padding::trimmed(session, table, plan)
+            (Some(_), None) => Ok(plan),
+            // DataFusion's scan of Parquet files has the footers' statistics.
+            (None, _) => padded.trim_scan(session, plan),
+        }
     }
 
     /// Returns the files, and the number of rows if all partitions have one.
     async fn list(
         &self,
-        definition: &Definition,
+        definition: &TableDefinition,
         session: &dyn Session,
         filters: &[Expr],
     ) -> Result<(Vec<DataFile>, Option<usize>)> {
         let (directories, rows) = if definition.partition_keys.is_empty() {
-            (vec![Directory::of_table(&self.env, definition, &self.descriptor)?], None)
+            (vec![DataDirectory::of_table(&self.env, definition, &self.descriptor)?], None)
         } else {
             let found = partitions::matching(&self.metastore, definition, session, filters).await?;
             let rows = found
                 .iter()
                 .try_fold(0_usize, |sum, found| sum.checked_add(statistics::rows(&found.parameters)?));
-            (Directory::of_partitions(&self.env, definition, &self.descriptor, &found)?, rows)
+            (DataDirectory::of_partitions(&self.env, definition, &self.descriptor, &found)?, rows)
         };
-        let files = listing::files(definition, &self.descriptor, &directories).await?;
+        let files = listing::files(&self.metastore, definition, &self.descriptor, &directories).await?;
         Ok((files.into_iter().flatten().collect(), rows))
     }
 
@@ -127,11 +134,15 @@ impl TableProvider for HiveTable {
         &self,
         filters: &[&Expr],
     ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
-        let keys = &self.descriptor.partition_keys;
+        let (keys, padded) = (&self.descriptor.partition_keys, PaddedColumns::of(&self.descriptor));
         let support = |filter: &&Expr| match monitor_interval(&self.descriptor) {
             Some(_) => TableProviderFilterPushDown::Unsupported,
-            None if !keys.is_empty() && is_on_columns(filter, keys) => TableProviderFilterPushDown::Exact,
-            None if filter.column_refs().iter().any(|column| is_padded(&self.descriptor, &column.name)) => {
+            None if is_on_columns(filter, keys) => TableProviderFilterPushDown::Exact,
+            None if filter
+                .column_refs()
+                .iter()
+                .any(|column| padded.names().any(|name| *name == column.name)) =>
+            {
                 TableProviderFilterPushDown::Unsupported
             }
             None => TableProviderFilterPushDown::Inexact,

@@ -22,9 +22,9 @@ use thalweg_graph::{
 use thalweg_metastore::Metastore;
 
 use crate::{
-    options::{ADDRESS, DATABASE, READ_ONLY, TABLE, client, owned},
+    options::{ADDRESS_OPTIONS, DATABASE, READ_ONLY, TABLE, client, owned},
     partitions::DEFAULT_NAME,
-    registration::Registration,
+    registration::PartitionRegistration,
 };
 
 const POLICY: &str = "sink.partition-commit.policy.kind";
@@ -34,11 +34,11 @@ const PARQUET_FOR_HIVE: [(&str, &str); 2] =
     [("parquet.write.int64.timestamp", "false"), ("parquet.write.fixed-length-decimals", "true")];
 
 /// Returns the `filesystem` table with the same directory and format.
-pub fn files_of(table: &TableDescriptor) -> TableDescriptor {
+pub fn filesystem_table(table: &TableDescriptor) -> TableDescriptor {
     let mut files = table.clone();
     files.options.retain(|name, _| {
         let is_own = [DATABASE, TABLE, READ_ONLY, POLICY].contains(&name.as_str())
-            || ADDRESS.iter().any(|option| option.name == name.as_str());
+            || ADDRESS_OPTIONS.iter().any(|option| option.name == name.as_str());
         !is_own && !name.starts_with("streaming-source.") && !name.starts_with('$')
     });
     files.options.extend(owned([("connector", "filesystem"), ("partition.default-name", DEFAULT_NAME)]));
@@ -52,8 +52,9 @@ pub fn files_of(table: &TableDescriptor) -> TableDescriptor {
     files
 }
 
-pub fn to_files(sink: &SinkDescriptor) -> SinkDescriptor {
-    SinkDescriptor { table: files_of(&sink.table), ..sink.clone() }
+/// Returns the sink that writes the files.
+pub fn filesystem_sink(sink: &SinkDescriptor) -> SinkDescriptor {
+    SinkDescriptor { table: filesystem_table(&sink.table), ..sink.clone() }
 }
 
 fn policies(table: &TableDescriptor) -> impl Iterator<Item = &str> {
@@ -66,6 +67,7 @@ fn is_delayed(table: &TableDescriptor) -> bool {
     !table.partition_keys.is_empty() && names.iter().any(|name| table.options.contains_key(*name))
 }
 
+/// Refuses a table that cannot be written, and unknown commit policies.
 pub fn validate(sink: &SinkDescriptor) -> Result<()> {
     let table = &sink.table;
     if let Some(reason) = table.options.get(READ_ONLY) {
@@ -87,6 +89,7 @@ fn written_folders(staged: &[StagedFiles]) -> BTreeSet<String> {
     staged.iter().flat_map(|staged| &staged.files).map(|file| file.partition.clone()).collect()
 }
 
+/// Commits the files of a checkpoint, and registers the partitions that are due.
 pub async fn commit_checkpoint(
     env: &Environment,
     sink: &SinkDescriptor,
@@ -95,7 +98,7 @@ pub async fn commit_checkpoint(
     let (metastore, staged) = (&client(env, &sink.table.options)?, decode(committables)?);
     let written = &written_folders(&staged);
     if !written.is_empty() {
-        Registration::check(env, metastore, sink, written).await?;
+        PartitionRegistration::check(env, metastore, sink, written).await?;
     }
     // Writers of a static partition report no progress.
     let waits = is_delayed(&sink.table) && staged.iter().any(|staged| staged.progress.is_some());
@@ -105,7 +108,7 @@ pub async fn commit_checkpoint(
         if all.is_empty() {
             return Ok(());
         }
-        let registration = Registration::check(env, metastore, sink, &all).await?;
+        let registration = PartitionRegistration::check(env, metastore, sink, &all).await?;
         for folder in written {
             if !waits
                 || registration.is_registered(folder)
@@ -116,12 +119,12 @@ pub async fn commit_checkpoint(
         }
         registration.apply(&due).await
     };
-    thalweg_files::commit_checkpoint(&env.file_systems, &to_files(sink), committables, register).await
+    thalweg_files::commit_checkpoint(&env.file_systems, &filesystem_sink(sink), committables, register).await
 }
 
 /// Writers never announce a partition with a success file, which a dropped partition may have left.
 async fn has_success_file(
-    registration: &Registration<'_>,
+    registration: &PartitionRegistration<'_>,
     sink: &SinkDescriptor,
     folder: &str,
 ) -> Result<bool> {
@@ -131,6 +134,7 @@ async fn has_success_file(
     Ok(root.file_system.status(&format!("{}/{folder}/{name}", root.path)).await?.is_some())
 }
 
+/// Checks the final output of a job against the metastore, and returns its commit if there is any output.
 pub async fn begin_commit(
     env: &Environment,
     job: JobId,
@@ -151,7 +155,7 @@ pub async fn begin_commit(
     if let Some(values) = values.filter(|_| folders.is_empty()) {
         folders.insert(partition::folder(keys, &values, DEFAULT_NAME));
     }
-    let root = Registration::check(env, &metastore, sink, &folders).await?.root;
+    let root = PartitionRegistration::check(env, &metastore, sink, &folders).await?.root;
     if !root.file_system.is_object_store() {
         // An undo deletes the directories that the commit has created, which may be registered by then.
         let paths = Vec::from_iter(
@@ -162,13 +166,16 @@ pub async fn begin_commit(
         );
         concurrently(paths.iter().map(|path| root.file_system.create_dirs(path)).collect()).await?;
     }
-    let Some(files) = FilesystemConnector.begin_commit(env, job, &to_files(sink), committables).await? else {
+    let Some(files) =
+        FilesystemConnector.begin_commit(env, job, &filesystem_sink(sink), committables).await?
+    else {
         return Ok(None);
     };
-    Ok(Some(Box::new(Commit { env: env.clone(), metastore, sink: sink.clone(), folders, files })))
+    Ok(Some(Box::new(HiveCommit { env: env.clone(), metastore, sink: sink.clone(), folders, files })))
 }
 
-struct Commit {
+/// The commit of the files, and the registration of the partitions in `folders`.
+struct HiveCommit {
     env: Environment,
     metastore: Metastore,
     sink: SinkDescriptor,
@@ -177,14 +184,15 @@ struct Commit {
 }
 
 #[async_trait]
-impl UndoableCommit for Commit {
+impl UndoableCommit for HiveCommit {
     async fn apply(&self) -> Result<CommitOutcome> {
         self.files.apply().await
     }
 
     /// Other tools take a new partition as the signal to start, so it waits until all sinks have their files in place.
     async fn confirm(&self) -> Result<()> {
-        let registration = Registration::check(&self.env, &self.metastore, &self.sink, &self.folders).await?;
+        let registration =
+            PartitionRegistration::check(&self.env, &self.metastore, &self.sink, &self.folders).await?;
         registration.apply(&self.folders).await?;
         self.files.confirm().await
     }

@@ -9,7 +9,7 @@ use thalweg_plan::sql_type::{RowField, SqlType};
 use crate::{
     error::Reason,
     options::{Options, owned},
-    storage::Encoding,
+    storage::FileEncoding,
     types::{self, nullable},
 };
 
@@ -29,7 +29,8 @@ pub fn location(table: &Table) -> &str {
     table.storage.serde.parameters.get("path").unwrap_or(&table.storage.location)
 }
 
-pub fn encoding(table: &Table, provider: &str) -> Result<Encoding, Reason> {
+/// Returns the encoding of the files of a data source, if they can be read.
+pub fn encoding(table: &Table, provider: &str) -> Result<FileEncoding, Reason> {
     let advice = "copy the table to Parquet or ORC in Spark";
     let is_listed =
         table.parameters.get("spark.sql.partitionProvider").is_some_and(|lister| lister == "catalog");
@@ -53,7 +54,7 @@ pub fn encoding(table: &Table, provider: &str) -> Result<Encoding, Reason> {
             ));
         }
     };
-    Ok(Encoding { format, options })
+    Ok(FileEncoding { format, options })
 }
 
 /// Returns the partition columns, in the case that their directories have.
@@ -87,8 +88,7 @@ pub fn columns(
     let column = |field: &Value| {
         let name = field["name"].as_str().unwrap_or_default();
         // Spark stores `char(n)` as `string`, and the declared type beside it.
-        let declared =
-            field["metadata"].get("__CHAR_VARCHAR_TYPE_STRING").filter(|_| field["type"] == "string");
+        let declared = field["metadata"].get("__CHAR_VARCHAR_TYPE_STRING");
         let sql_type = parse(declared.unwrap_or(&field["type"]), &timestamp(name)).ok_or_else(|| {
             format!(
                 "column `{name}` has the unsupported type {}; copy the other columns in Spark",
@@ -115,6 +115,7 @@ fn schema_text(table: &Table) -> String {
         .unwrap_or_else(|| numbered(table, &format!("{SCHEMA}.part")).concat())
 }
 
+/// Returns the properties `PREFIX.0`, `PREFIX.1` and so on.
 fn numbered(table: &Table, prefix: &str) -> Vec<String> {
     (0_usize..).map_while(|index| table.parameters.get(&format!("{prefix}.{index}")).cloned()).collect()
 }
@@ -126,7 +127,6 @@ fn parse(json: &Value, timestamp: &SqlType) -> Option<SqlType> {
         "byte" => Some(SqlType::TinyInt),
         "short" => Some(SqlType::SmallInt),
         "long" => Some(SqlType::BigInt),
-        "timestamp_ntz" => Some(types::TIMESTAMP),
         "array" => Some(SqlType::Array(Box::new(element(&json["elementType"])?))),
         "map" => {
             Some(SqlType::Map(Box::new(element(&json["keyType"])?), Box::new(element(&json["valueType"])?)))

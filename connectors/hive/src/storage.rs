@@ -1,9 +1,13 @@
 //! Maps the Java classes of a storage descriptor to a file format, and back.
 
-use thalweg_formats::FileFormat;
-use thalweg_metastore::{SerDe, StorageDescriptor, Table};
+use thalweg_formats::{FileFormat, options::AVRO_GREGORIAN};
+use thalweg_metastore::{Partition, SerDe, StorageDescriptor, Table};
 
-use crate::{error::Reason, options::Options, text};
+use crate::{
+    error::Reason,
+    options::{Options, owned},
+    text,
+};
 
 const TEXT_SERDE: &str = "org.apache.hadoop.hive.serde2.lazy.LazySimpleSerDe";
 
@@ -53,17 +57,18 @@ const CLASSES: [(FileFormat, [&str; 3]); 5] = [
 
 /// How the files of a table or partition are encoded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Encoding {
+pub struct FileEncoding {
     pub format: FileFormat,
     /// The format's options that decide what a file means.
     pub options: Options,
 }
 
-impl Encoding {
-    /// Reads the storage descriptor of `table` or of one of its partitions.
+impl FileEncoding {
+    /// Reads the storage descriptor of a table, or of one of its partitions.
     ///
     /// The input format must be known too: Hudi, for one, combines Parquet's SerDe with its own.
-    pub fn of(storage: &StorageDescriptor, table: &Table) -> Result<Self, Reason> {
+    pub fn of(table: &Table, partition: Option<&Partition>) -> Result<Self, Reason> {
+        let storage = partition.map_or(&table.storage, |partition| &partition.storage);
         let (serde, input) = (storage.serde.class.as_str(), storage.input_format.as_str());
         let (format, _) = CLASSES.into_iter().find(|(_, classes)| classes[..2] == [serde, input]).ok_or_else(|| {
             format!(
@@ -71,11 +76,17 @@ impl Encoding {
                  ORC in Hive or Spark"
             )
         })?;
-        let mut options = Options::new();
-        if serde == TEXT_SERDE {
-            options =
-                text::options(|name| table.parameters.get(name).or(storage.serde.parameters.get(name)))?;
-        }
+        let mut options = match format {
+            // As in Hive, a partition's properties override the table's.
+            _ if serde == TEXT_SERDE => text::options(|name| {
+                let own =
+                    partition.and_then(|own| own.parameters.get(name).or(storage.serde.parameters.get(name)));
+                own.or_else(|| property(table, name))
+            })?,
+            // Hive before 3 and Spark ignore the calendar that a file states.
+            FileFormat::Avro => owned([(AVRO_GREGORIAN.name, "false")]),
+            _ => Options::new(),
+        };
         if format == FileFormat::SequenceFile {
             options.insert("sequence-file.value.format".to_owned(), "hive-text".to_owned());
         }
@@ -83,8 +94,20 @@ impl Encoding {
     }
 }
 
+/// Returns a property of a table, or else of its SerDe.
+pub fn property<'a>(table: &'a Table, name: &str) -> Option<&'a String> {
+    table.parameters.get(name).or(table.storage.serde.parameters.get(name))
+}
+
+/// Returns the storage descriptor of a table's new partition, without the SerDe's properties that the table overrides.
+pub fn partition_descriptor(table: &Table, location: String) -> StorageDescriptor {
+    let mut storage = StorageDescriptor { location, ..table.storage.clone() };
+    storage.serde.parameters.retain(|name, _| !table.parameters.contains_key(name));
+    storage
+}
+
 /// Returns the storage descriptor of a new table, without columns and location, if the format can be written.
-pub fn descriptor(format: FileFormat, mut parameters: Options) -> Option<StorageDescriptor> {
+pub fn table_descriptor(format: FileFormat, mut parameters: Options) -> Option<StorageDescriptor> {
     let (_, [serde, input, output]) =
         CLASSES.into_iter().find(|(known, _)| *known == format && format != FileFormat::SequenceFile)?;
     parameters.entry("serialization.format".to_owned()).or_insert_with(|| "1".to_owned());

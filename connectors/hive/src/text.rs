@@ -26,7 +26,7 @@ const COUNTS: [(&str, &str); 2] = [
 ];
 
 /// Properties with their only supported values.
-const FIXED: [(&str, &[&str]); 5] = [
+const SUPPORTED_VALUES: [(&str, &[&str]); 5] = [
     ("line.delim", &["\n", "10"]),
     ("textinputformat.record.delimiter", &["\n"]),
     ("serialization.encoding", &["utf-8", "utf8"]),
@@ -42,7 +42,7 @@ pub fn options<'a>(property: impl Fn(&str) -> Option<&'a String>) -> Result<Opti
             value.escape_debug()
         )
     };
-    for (name, supported) in FIXED {
+    for (name, supported) in SUPPORTED_VALUES {
         if let Some(value) =
             property(name).filter(|value| !supported.contains(&value.to_lowercase().as_str()))
         {
@@ -51,11 +51,13 @@ pub fn options<'a>(property: impl Fn(&str) -> Option<&'a String>) -> Result<Opti
     }
     let mut options = Options::new();
     for (option, names) in CHARACTERS {
-        let set =
-            names.iter().find_map(|name| Some((name, property(name).filter(|value| !value.is_empty())?)));
-        let Some((name, value)) = set else { continue };
-        // Hive reads a number as the byte's code.
-        let byte = value.parse::<i8>().map_or(value.as_bytes()[0], |code| code as u8);
+        let Some((name, value)) = names.iter().find_map(|name| Some((name, property(name)?))) else {
+            continue;
+        };
+        // Hive reads a number as the byte's code, and an empty text as the default.
+        let default = (*name == "escape.delim").then_some(b'\\');
+        let code = value.parse::<i8>().ok().map(|code| code as u8);
+        let Some(byte) = code.or(value.bytes().next()).or(default) else { continue };
         let text = match byte {
             _ if !byte.is_ascii() => return Err(unsupported(name, value)),
             _ if byte.is_ascii_graphic() => char::from(byte).to_string(),
@@ -105,6 +107,12 @@ mod tests {
             of(&[("serialization.format", "9"), ("colelction.delim", "|;"), ("skip.header.line.count", "0")]);
         let expected = [("hive-text.field-delimiter", "\\u0009"), ("hive-text.collection-delimiter", "|")];
         assert_eq!(found, Ok(owned(expected)));
+    }
+
+    #[test]
+    fn an_empty_character_is_the_default() {
+        let found = of(&[("field.delim", ""), ("serialization.format", ","), ("escape.delim", "")]);
+        assert_eq!(found, Ok(owned([("hive-text.escape-character", "\\")])));
     }
 
     #[test]

@@ -57,6 +57,8 @@ fn arguments(text: &str) -> Vec<&str> {
 fn primitive(text: &str, timestamp: &SqlType) -> Option<SqlType> {
     match text.split('(').next()?.trim() {
         "timestamp" => Some(timestamp.clone()),
+        // Only Spark has this type.
+        "timestamp_ntz" => Some(TIMESTAMP),
         "timestamp with local time zone" => Some(SqlType::TimestampLtz(6)),
         "binary" => Some(SqlType::Bytes),
         "boolean" | "tinyint" | "smallint" | "int" | "integer" | "bigint" | "float" | "double"

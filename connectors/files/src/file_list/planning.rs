@@ -64,12 +64,33 @@ struct FileGroup {
 impl FileScan<'_> {
     /// Plans the scan of `files`, whose paths it checks against the allowlist.
     pub async fn plan(self, session: &dyn Session, files: Vec<DataFile>) -> Result<Plan> {
+        self.plan_groups(session, files, false).await
+    }
+
+    /// Like [`plan`](Self::plan), but the rows of Parquet files pass through the connector's `open_scan` too.
+    pub async fn plan_as_splits(self, session: &dyn Session, files: Vec<DataFile>) -> Result<Plan> {
+        self.plan_groups(session, files, true).await
+    }
+
+    async fn plan_groups(
+        self,
+        session: &dyn Session,
+        files: Vec<DataFile>,
+        needs_splits: bool,
+    ) -> Result<Plan> {
         let schema = self.columns.schema()?;
         let all = || (0..self.table.readable_columns().count()).collect();
         let projection: Vec<usize> = self.projection.cloned().unwrap_or_else(all);
         let output = project(&schema, &projection)?;
         let groups = self.group(&schema, files)?;
-        let planner = GroupPlanner { scan: self, session, schema, projection, output: Arc::clone(&output) };
+        let planner = GroupPlanner {
+            scan: self,
+            session,
+            schema,
+            projection,
+            output: Arc::clone(&output),
+            needs_splits,
+        };
         let mut plans = Vec::new();
         for group in groups {
             plans.extend(planner.plan(group).await.map_err(Error::without_advice_to_skip)?);
@@ -114,6 +135,7 @@ struct GroupPlanner<'a> {
     schema: SchemaRef,
     projection: Vec<usize>,
     output: SchemaRef,
+    needs_splits: bool,
 }
 
 impl GroupPlanner<'_> {
@@ -134,7 +156,7 @@ impl GroupPlanner<'_> {
         let is_exact = self.scan.filters.iter().all(|filter| is_on_columns(filter, &group.layout.constants));
         let limit = self.scan.limit.filter(|_| is_exact);
         let statistics = match self.parquet_scan(&group, &constants, limit).await? {
-            Some((config, _)) if !group.has_deletes => {
+            Some((config, _)) if !group.has_deletes && !self.needs_splits => {
                 return parquet_scan::plan(self.session, config).map(Some);
             }
             Some((config, projection)) => {

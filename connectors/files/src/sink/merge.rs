@@ -108,7 +108,7 @@ pub async fn merge(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Output)
 async fn merge_rows(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Output) -> Result<()> {
     let mut encoder = encoder(layout.format, layout.options, layout.schema)?;
     for piece in pieces {
-        let mut rows = reread::rows(layout.format, piece.into_range().await?, layout.schema);
+        let mut rows = reread::rows(layout.format, layout.options, piece.into_range().await?, layout.schema);
         while let Some(batch) = rows.try_next().await? {
             encoder.write(&batch)?;
             output.write_pieces(encoder.take_pieces()).await?;

@@ -9,11 +9,11 @@ use arrow::{
 };
 use thalweg_connector_core::error::Result;
 
-use super::header::Header;
-use crate::{epoch_time, rebase, schema};
+use super::{calendar::Calendar, header::Header};
+use crate::schema;
 
 /// The fields to decode from one file.
-pub struct Selection {
+pub struct FieldSelection {
     /// Positions in the amended schema. There is at least one, to count the rows by.
     pub projection: Vec<usize>,
     /// The wanted columns and fields that the file lacks.
@@ -21,12 +21,13 @@ pub struct Selection {
     /// For each wanted column, its index in `projection`.
     sources: Vec<Option<usize>>,
     wanted: SchemaRef,
-    header: Header,
+    /// See [`Header::record_branch`].
+    record_branch: Option<i64>,
 }
 
-impl Selection {
+impl FieldSelection {
     /// Finds the columns `wanted` of `table` among the fields `file`.
-    pub fn of(url: &str, header: Header, file: &Fields, table: &Schema, wanted: SchemaRef) -> Result<Self> {
+    pub fn of(url: &str, header: &Header, file: &Fields, table: &Schema, wanted: SchemaRef) -> Result<Self> {
         // Avro has fewer types than SQL (a `TINYINT` is written as `int`), so it is each value that must fit
         // its column, not the type.
         let untyped: Fields =
@@ -43,19 +44,19 @@ impl Selection {
         if projection.is_empty() {
             projection.push(0);
         }
-        Ok(Self { projection, missing, sources, wanted, header })
+        Ok(Self { projection, missing, sources, wanted, record_branch: header.record_branch })
     }
 
     /// Converts a batch of the projected fields to the wanted columns.
-    pub fn convert(&self, batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-        if let Some(record) = self.header.record_branch
+    pub fn convert(&self, batch: &RecordBatch, calendar: Calendar) -> Result<RecordBatch, ArrowError> {
+        if let Some(record) = self.record_branch
             && batch.column(0).as_primitive::<Int64Type>().values().iter().any(|branch| *branch != record)
         {
             return Err(ArrowError::AvroError(
                 "a row is not the first record of the file's union".to_owned(),
             ));
         }
-        let leaf = |array: &ArrayRef, to: &DataType| self.convert_leaf(array, to);
+        let leaf = |array: &ArrayRef, to: &DataType| calendar.read(array, to);
         let columns = self.wanted.fields().iter().zip(&self.sources).map(|(field, source)| match source {
             Some(index) => schema::convert(batch.column(*index), field.data_type(), &leaf),
             None => Ok(new_null_array(field.data_type(), batch.num_rows())),
@@ -66,21 +67,5 @@ impl Selection {
             columns.collect::<Result<_, _>>()?,
             &options,
         )
-    }
-
-    fn convert_leaf(&self, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
-        use DataType::{Date32, Timestamp};
-        match (array.data_type(), to) {
-            (Date32, _) if self.header.is_julian => schema::cast(&rebase::dates(array), to),
-            (Timestamp(unit, Some(_)), Timestamp(..)) if self.header.is_julian => epoch_time::timestamps(
-                epoch_time::all(array, *unit).map(|time| time.map(rebase::timestamp)),
-                to,
-            ),
-            // Arrow's cast would round towards 1970 instead of cutting digits off.
-            (Timestamp(unit, _), Timestamp(coarser, _)) if coarser < unit => {
-                epoch_time::timestamps(epoch_time::all(array, *unit), to)
-            }
-            _ => schema::cast(array, to),
-        }
     }
 }

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use thalweg_plan::functions::zone::Zone;
 
+use super::calendar::Calendar;
 use crate::{
     rebase::{self, SPARK_LEGACY, SPARK_VERSION},
     schema::StoredField,
@@ -17,16 +19,21 @@ use crate::{
 const MAGIC: &[u8] = b"Obj\x01";
 const SCHEMA: &[u8] = b"avro.schema";
 const CODEC: &[u8] = b"avro.codec";
+/// The key by which Hive states whether a file's calendar is Gregorian.
+const HIVE_GREGORIAN: &str = "writer.proleptic";
 pub const MARKER_BYTES: usize = 16;
 
-/// The header of one file.
+/// What a file states about its rows.
 #[derive(Debug, Clone)]
 pub struct Header {
+    /// The encoded header, with a record as its schema.
     pub amended: Bytes,
     /// If the schema is a union, the record's branch. Each row then has its branch as the first field.
     pub record_branch: Option<i64>,
-    /// Whether the writer states that early dates are [Julian](rebase).
-    pub is_julian: bool,
+    /// Whether early dates are [Julian](rebase), if the writer is known.
+    is_julian: Option<bool>,
+    /// Whether early instants assume the offsets of Java's old classes, if their dates are Julian.
+    has_java_offsets: bool,
 }
 
 impl Header {
@@ -35,13 +42,26 @@ impl Header {
         let mut rest = bytes.strip_prefix(MAGIC)?;
         let mut entries = take_entries(&mut rest)?;
         let text = |key: &str| str::from_utf8(entries.get(key.as_bytes())?).ok();
-        let is_julian = text(SPARK_VERSION).is_some_and(|version| rebase::is_before(version, [3, 0]))
-            || text(SPARK_LEGACY).is_some()
-            || text("writer.proleptic") == Some("false");
+        let has_zone = text("writer.time.zone").is_some();
+        let is_julian = match (text(HIVE_GREGORIAN), text(SPARK_VERSION)) {
+            (Some(is_gregorian), _) => Some(is_gregorian == "false"),
+            (_, Some(version)) => Some(rebase::is_before(version, [3, 0]) || text(SPARK_LEGACY).is_some()),
+            // Hive 3.1 is Gregorian, and names its zone but no calendar.
+            (None, None) => has_zone.then_some(false),
+        };
+        let has_java_offsets = text("writer.zone.conversion.legacy").map_or(!has_zone, |set| set == "true");
         let (record_branch, record) = record_of_union(entries.get(SCHEMA)?).unzip();
         entries.extend(record.as_ref().map(|record| (SCHEMA, record.as_bytes())));
         let amended = [MAGIC, &encoded(&entries), rest.get(..MARKER_BYTES)?].concat().into();
-        Some(Self { amended, record_branch, is_julian })
+        Some(Self { amended, record_branch, is_julian, has_java_offsets })
+    }
+
+    /// Returns the file's calendar. The table's fills in what the file does not state.
+    pub fn calendar(&self, table: Calendar) -> Calendar {
+        Calendar {
+            is_julian: self.is_julian.unwrap_or(table.is_julian),
+            zone: if self.has_java_offsets { table.zone } else { Zone::UTC },
+        }
     }
 
     /// Returns the names and field ids of the record's fields.
@@ -76,8 +96,13 @@ fn stored_fields(declared: &Value) -> Vec<StoredField> {
 }
 
 /// Returns the header of a new file.
-pub fn encode(schema: &str, codec: &str, marker: &[u8; MARKER_BYTES]) -> Vec<u8> {
-    let entries = BTreeMap::from([(SCHEMA, schema.as_bytes()), (CODEC, codec.as_bytes())]);
+pub fn encode(schema: &str, codec: &str, calendar: Calendar, marker: &[u8; MARKER_BYTES]) -> Vec<u8> {
+    let is_gregorian = (!calendar.is_julian).to_string();
+    let entries = BTreeMap::from([
+        (SCHEMA, schema.as_bytes()),
+        (CODEC, codec.as_bytes()),
+        (HIVE_GREGORIAN.as_bytes(), is_gregorian.as_bytes()),
+    ]);
     [MAGIC, &encoded(&entries), marker].concat()
 }
 

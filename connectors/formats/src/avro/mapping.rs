@@ -13,16 +13,16 @@ const RECORD_NAME: &str = "org.apache.flink.avro.generated.record";
 
 /// Returns the schema as JSON. With `is_legacy`, a `TIMESTAMP` is declared as an instant, as in Flink.
 pub fn derive(columns: &Fields, is_legacy: bool) -> Result<String> {
-    let mut mapping = Mapping { is_legacy, record_names: HashSet::new() };
+    let mut mapping = SchemaMapping { is_legacy, record_names: HashSet::new() };
     Ok(mapping.record(RECORD_NAME, "", columns)?.to_string())
 }
 
-struct Mapping {
+struct SchemaMapping {
     is_legacy: bool,
     record_names: HashSet<String>,
 }
 
-impl Mapping {
+impl SchemaMapping {
     /// `prefix` is what precedes a field's name in errors.
     fn record(&mut self, name: &str, prefix: &str, fields: &Fields) -> Result<Value> {
         // The rows `a_b` and `a.b` would both be `record_a_b`.

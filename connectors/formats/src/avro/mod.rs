@@ -3,6 +3,7 @@
 //! Every block of a file ends with the file's sync marker. The blocks that have arrived are decoded behind a
 //! copy of the header, so that memory stays bounded and a truncated file is noticed.
 
+mod calendar;
 mod header;
 mod columns;
 mod mapping;
@@ -23,8 +24,8 @@ use futures::{
 use memchr::memmem;
 use thalweg_connector_core::error::{Cause, Error, Result};
 
-pub use self::write::AvroEncoder;
-use self::{columns::Selection, header::Header};
+pub use self::{calendar::Calendar, write::AvroEncoder};
+use self::{columns::FieldSelection, header::Header};
 use crate::{
     blocks::{CHUNK_BYTES, HEAD_BYTES, TextRange},
     schema::{self, StoredField},
@@ -35,17 +36,21 @@ const HEADER_BYTES_MAX: usize = 16 << 20;
 
 /// Reads the schema from the file's header.
 pub async fn read_schema(file: TextRange) -> Result<Schema> {
-    Ok(Schema::new(Container::open(&file.url, file.chunks(HEAD_BYTES)).await?.fields()?))
+    Ok(Schema::new(ContainerFile::open(&file.url, file.chunks(HEAD_BYTES)).await?.fields()?))
 }
 
 /// Reads the names and field ids of the file's columns.
 pub async fn stored_columns(file: TextRange) -> Result<Vec<StoredField>> {
-    Ok(Container::open(&file.url, file.chunks(HEAD_BYTES)).await?.header.stored_columns().unwrap_or_default())
+    Ok(ContainerFile::open(&file.url, file.chunks(HEAD_BYTES))
+        .await?
+        .header
+        .stored_columns()
+        .unwrap_or_default())
 }
 
 /// Returns the columns and fields of `wanted` that the file lacks.
 pub async fn missing_columns(file: TextRange, table: &Schema, wanted: SchemaRef) -> Result<Vec<String>> {
-    Ok(Container::open(&file.url, file.chunks(HEAD_BYTES)).await?.select(table, wanted)?.missing)
+    Ok(ContainerFile::open(&file.url, file.chunks(HEAD_BYTES)).await?.select(table, wanted)?.missing)
 }
 
 /// Reads a whole file as batches of the `wanted` ones of the columns of `table`.
@@ -53,9 +58,10 @@ pub fn read(
     file: TextRange,
     table: SchemaRef,
     wanted: SchemaRef,
+    calendar: Calendar,
     batch_size: usize,
 ) -> BoxStream<'static, Result<RecordBatch>> {
-    read_chunks(file.url.clone(), file.chunks(CHUNK_BYTES), table, wanted, batch_size)
+    read_chunks(file.url.clone(), file.chunks(CHUNK_BYTES), table, wanted, calendar, batch_size)
 }
 
 /// Like [`read`], for a file that arrives in chunks.
@@ -64,11 +70,12 @@ pub(crate) fn read_chunks(
     chunks: BoxStream<'static, Result<Bytes>>,
     table: SchemaRef,
     wanted: SchemaRef,
+    calendar: Calendar,
     batch_size: usize,
 ) -> BoxStream<'static, Result<RecordBatch>> {
     let opened = async move {
-        let container = Container::open(&url, chunks).await?;
-        let selection = container.select(&table, wanted)?;
+        let container = ContainerFile::open(&url, chunks).await?;
+        let (selection, calendar) = (container.select(&table, wanted)?, container.header.calendar(calendar));
         if !selection.missing.is_empty() {
             schema::warn_missing(&url, &selection.missing);
         }
@@ -84,21 +91,22 @@ pub(crate) fn read_chunks(
             }
         });
         let convert = move |batch: Result<RecordBatch>| {
-            selection.convert(&batch?).map_err(|error| schema::unfit(&url, &error))
+            selection.convert(&batch?, calendar).map_err(|error| schema::unfit(&url, &error))
         };
         Ok::<_, Error>(readers.try_flatten().map(convert))
     };
     stream::once(opened).try_flatten().boxed()
 }
 
-struct Container {
+/// A file whose header has been read.
+struct ContainerFile {
     url: String,
     chunks: BoxStream<'static, Result<Bytes>>,
     header: Header,
     buffer: BytesMut,
 }
 
-impl Container {
+impl ContainerFile {
     async fn open(url: &str, mut chunks: BoxStream<'static, Result<Bytes>>) -> Result<Self> {
         let mut buffer = BytesMut::new();
         let header_bytes = loop {
@@ -122,8 +130,8 @@ impl Container {
         Ok(amended.fields()[usize::from(self.header.record_branch.is_some())..].into())
     }
 
-    fn select(&self, table: &Schema, wanted: SchemaRef) -> Result<Selection> {
-        Selection::of(&self.url, self.header.clone(), &self.fields()?, table, wanted)
+    fn select(&self, table: &Schema, wanted: SchemaRef) -> Result<FieldSelection> {
+        FieldSelection::of(&self.url, &self.header, &self.fields()?, table, wanted)
     }
 
     fn reader(&self, builder: ReaderBuilder, blocks: Bytes) -> Result<Reader<impl BufRead + use<>>> {

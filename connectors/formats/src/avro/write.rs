@@ -19,7 +19,7 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 
-use super::{header, mapping::derive};
+use super::{calendar::Calendar, header, mapping::derive};
 use crate::{
     block_codec::{BlockCodec, failed},
     compress::Compressor,
@@ -36,6 +36,9 @@ pub struct AvroEncoder {
     encoder: Encoder,
     /// The columns with the keys of their maps as strings.
     stored: SchemaRef,
+    calendar: Calendar,
+    /// Whether a `TIMESTAMP` is declared as an instant.
+    is_legacy: bool,
     codec: Codec,
     marker: [u8; header::MARKER_BYTES],
     block: Vec<u8>,
@@ -54,17 +57,20 @@ enum Codec {
 impl AvroEncoder {
     /// Starts a file with the table's `avro.*` options.
     pub fn new(options: TableOptions<'_>, columns: &Schema) -> Result<Self> {
-        let json = derive(columns.fields(), options.value("avro.timestamp_mapping.legacy").unwrap_or(true))?;
+        let is_legacy = options.value("avro.timestamp_mapping.legacy").unwrap_or(true);
+        let (json, calendar) = (derive(columns.fields(), is_legacy)?, Calendar::of(options));
         let codec_name = options.text("avro.codec").unwrap_or("snappy").to_ascii_lowercase();
         let codec = Codec::named(&codec_name)?;
         let marker = rand::random();
-        let output = header::encode(&json, &codec_name, &marker);
+        let output = header::encode(&json, &codec_name, calendar, &marker);
         let stored = Schema::new(columns.fields().iter().map(with_string_keys).collect::<Vec<_>>());
         let declared = stored.clone().with_metadata(HashMap::from([(SCHEMA_METADATA_KEY.to_owned(), json)]));
         let encoder = WriterBuilder::new(declared).build_encoder::<AvroBinaryFormat>().map_err(unwritable)?;
         Ok(Self {
             encoder,
             stored: Arc::new(stored),
+            calendar,
+            is_legacy,
             codec,
             marker,
             block: Vec::new(),
@@ -72,12 +78,26 @@ impl AvroEncoder {
             output,
         })
     }
+
+    fn stored_values(&self, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
+        let array: ArrayRef = match to {
+            // In a list or a map, the library would subtract the offset of a slice from its positions.
+            DataType::Boolean if array.offset() > 0 => {
+                Arc::new(array.as_boolean().iter().collect::<BooleanArray>())
+            }
+            // Readers do not rebase local timestamps.
+            DataType::Timestamp(_, None) if !self.is_legacy => Arc::clone(array),
+            DataType::Date32 | DataType::Timestamp(..) => self.calendar.write(array)?,
+            _ => Arc::clone(array),
+        };
+        schema::cast(&array, to)
+    }
 }
 
 impl EncodeFile for AvroEncoder {
     fn write(&mut self, batch: &RecordBatch) -> Result<()> {
-        let stored = schema::convert_batch(batch, &self.stored, &stored_values).map_err(unwritable)?;
-        self.encoder.encode(&stored).map_err(unwritable)?;
+        let stored = schema::convert_batch(batch, &self.stored, &|array, to| self.stored_values(array, to));
+        self.encoder.encode(&stored.map_err(unwritable)?).map_err(unwritable)?;
         let rows = self.encoder.flush();
         let mut start = 0;
         for &end in &rows.offsets()[1..] {
@@ -154,16 +174,6 @@ fn with_string_keys(field: &FieldRef) -> FieldRef {
         children[0] = Arc::new(Field::new(children[0].name(), DataType::Utf8, false));
     }
     Arc::new(Field::clone(field).with_data_type(schema::with_children(field.data_type(), children)))
-}
-
-fn stored_values(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
-    match array.as_boolean_opt() {
-        // In a list or a map, the library would subtract the offset of a slice from its positions.
-        Some(booleans) if booleans.offset() > 0 => {
-            schema::cast(&(Arc::new(booleans.iter().collect::<BooleanArray>()) as ArrayRef), to)
-        }
-        _ => schema::cast(array, to),
-    }
 }
 
 fn unwritable(error: impl Into<ArrowError>) -> Error {

@@ -46,7 +46,7 @@ pub struct RowDecoder {
 impl RowDecoder {
     /// Decodes the rows that lie in `bytes`. They have no line ends.
     pub fn decode(&self, bytes: &[u8], rows: &[Cell]) -> Result<RecordBatch> {
-        let block = Block { syntax: &self.syntax, bytes, text: simdutf8::basic::from_utf8(bytes).ok() };
+        let block = TextBlock { syntax: &self.syntax, bytes, text: simdutf8::basic::from_utf8(bytes).ok() };
         let count = self.projection.iter().max().map_or(0, |last| last + 1);
         let takes_rest = self.syntax.last_column_takes_rest && count == self.columns;
         let fields = block.fields(rows, 0, count, takes_rest);
@@ -57,14 +57,15 @@ impl RowDecoder {
     }
 }
 
-struct Block<'a> {
+/// The bytes that the cells of some rows point into.
+struct TextBlock<'a> {
     syntax: &'a Syntax,
     bytes: &'a [u8],
     /// The same bytes, if they are UTF-8.
     text: Option<&'a str>,
 }
 
-impl Block<'_> {
+impl TextBlock<'_> {
     fn column(&self, cells: &[Cell], data_type: &DataType, level: usize) -> Result<ArrayRef> {
         let nulls = || Some(NullBuffer::from_iter(cells.iter().map(|cell| range(cell).is_some())));
         Ok(match data_type {

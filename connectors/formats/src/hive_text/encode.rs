@@ -10,7 +10,6 @@ use arrow::{
     util::display::{ArrayFormatter, FormatOptions},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
@@ -18,7 +17,6 @@ use thalweg_connector_core::{
 
 use super::syntax::Syntax;
 use crate::{
-    encode_file::EncodeFile,
     epoch_time, schema,
     spelling::{Numbers, Strings},
 };
@@ -26,19 +24,18 @@ use crate::{
 const TIMES: FormatOptions<'static> =
     FormatOptions::new().with_timestamp_format(Some("%Y-%m-%d %H:%M:%S%.f"));
 
-/// The encoder of the `hive-text` format.
-pub struct HiveTextEncoder {
+/// Writes batches as lines of the `hive-text` format.
+pub struct HiveTextWriter {
     syntax: Syntax,
     /// The columns with local times in place of instants.
     local: SchemaRef,
-    buffer: Vec<u8>,
 }
 
-impl HiveTextEncoder {
-    /// Starts a file with the table's `hive-text.*` options.
+impl HiveTextWriter {
+    /// Fails if the table's `hive-text.*` options or its columns cannot be written.
     pub fn new(options: TableOptions<'_>, columns: &Schema) -> Result<Self> {
         let syntax = Syntax::of(options, columns)?;
-        if syntax.header_lines + syntax.footer_lines > 0 {
+        if syntax.skips_lines() {
             return Err(Error::Unsupported(
                 "a table with header or footer lines cannot be written, because it would skip rows of its \
                  own files; write to a table without them"
@@ -50,7 +47,7 @@ impl HiveTextEncoder {
             other => other.clone(),
         };
         let local: Vec<_> = columns.fields().iter().map(|field| schema::map_leaves(field, &local)).collect();
-        Ok(Self { syntax, local: Arc::new(Schema::new(local)), buffer: Vec::new() })
+        Ok(Self { syntax, local: Arc::new(Schema::new(local)) })
     }
 
     fn local_times(&self, array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
@@ -58,63 +55,50 @@ impl HiveTextEncoder {
         let times = epoch_time::all(array, *unit);
         epoch_time::timestamps(times.map(|time| Some(time?.shifted(|at| self.syntax.zone.local(at)))), to)
     }
-}
 
-impl EncodeFile for HiveTextEncoder {
-    fn write(&mut self, batch: &RecordBatch) -> Result<()> {
+    /// Appends a line for each row.
+    pub fn write(&self, batch: &RecordBatch, out: &mut Vec<u8>) -> Result<()> {
         let unwritable = |error: ArrowError| Error::Rows(error.into());
         let batch = schema::convert_batch(batch, &self.local, &|array, to| self.local_times(array, to));
         let (batch, syntax) = (batch.map_err(unwritable)?, &self.syntax);
         let outer: Vec<u8> = [b'\n', b'\r', syntax.delimiters[0]].into();
-        let columns = batch.columns().iter().map(|array| Column::of(syntax, array, 1, &outer));
+        let columns = batch.columns().iter().map(|array| ColumnWriter::of(syntax, array, 1, &outer));
         let columns = columns.collect::<Result<Vec<_>, _>>().map_err(unwritable)?;
         for row in 0..batch.num_rows() {
             for (position, column) in columns.iter().enumerate() {
-                column.write(row, &mut self.buffer).map_err(|fault| {
+                column.write(row, out).map_err(|reason| {
                     let name = self.local.field(position).name();
                     Error::Invalid(format!(
-                        "format `hive-text` cannot hold a value of column `{name}`: {fault}"
+                        "format `hive-text` cannot hold a value of column `{name}`: {reason}"
                     ))
                 })?;
-                self.buffer.push(if position + 1 < columns.len() { syntax.delimiters[0] } else { b'\n' });
+                out.push(if position + 1 < columns.len() { syntax.delimiters[0] } else { b'\n' });
             }
         }
         Ok(())
     }
-
-    fn take(&mut self) -> Bytes {
-        std::mem::take(&mut self.buffer).into()
-    }
-
-    fn held_bytes(&self) -> usize {
-        self.buffer.len()
-    }
-
-    fn finish(self: Box<Self>) -> Result<Bytes> {
-        Ok(self.buffer.into())
-    }
 }
 
-/// A column or a nested field of one batch.
-struct Column<'a> {
+/// Writes the values of a column or a nested field of one batch.
+struct ColumnWriter<'a> {
     syntax: &'a Syntax,
     nulls: Option<NullBuffer>,
-    values: Values<'a>,
+    values: ColumnValues<'a>,
     /// The level of the delimiter between its parts.
     level: usize,
     /// Whether each byte would end the value, or escape the next byte.
     is_special: [bool; 256],
 }
 
-enum Values<'a> {
-    Row(Vec<Column<'a>>),
+enum ColumnValues<'a> {
+    Row(Vec<ColumnWriter<'a>>),
     /// The offsets, and the element or else the key and the value.
-    Items(&'a [i32], Vec<Column<'a>>),
+    Items(&'a [i32], Vec<ColumnWriter<'a>>),
     Strings(Strings<'a>),
     Other(&'a dyn Array, Option<Numbers<'a>>, ArrayFormatter<'a>),
 }
 
-impl<'a> Column<'a> {
+impl<'a> ColumnWriter<'a> {
     /// `outer` are the delimiters that end the value.
     fn of(syntax: &'a Syntax, array: &'a ArrayRef, level: usize, outer: &[u8]) -> Result<Self, ArrowError> {
         let part = |part: &'a ArrayRef, levels: usize, own_delimiters: usize| {
@@ -124,22 +108,25 @@ impl<'a> Column<'a> {
         let values = match array.data_type() {
             DataType::Struct(_) => {
                 let fields = array.as_struct().columns().iter().map(|field| part(field, 1, 1));
-                Values::Row(fields.collect::<Result<_, _>>()?)
+                ColumnValues::Row(fields.collect::<Result<_, _>>()?)
             }
             DataType::List(_) => {
                 let list = array.as_list::<i32>();
-                Values::Items(list.value_offsets(), vec![part(list.values(), 1, 1)?])
+                ColumnValues::Items(list.value_offsets(), vec![part(list.values(), 1, 1)?])
             }
             // Only the first delimiter within an entry ends its key.
             DataType::Map(..) => {
                 let map = array.as_map();
-                Values::Items(map.value_offsets(), vec![part(map.keys(), 2, 2)?, part(map.values(), 2, 1)?])
+                ColumnValues::Items(
+                    map.value_offsets(),
+                    vec![part(map.keys(), 2, 2)?, part(map.values(), 2, 1)?],
+                )
             }
             _ => match Strings::of(array) {
-                Some(strings) => Values::Strings(strings),
+                Some(strings) => ColumnValues::Strings(strings),
                 None => {
                     let formatter = ArrayFormatter::try_new(array, &TIMES)?;
-                    Values::Other(array.as_ref(), Numbers::of(array, Some(b' ')), formatter)
+                    ColumnValues::Other(array.as_ref(), Numbers::of(array, Some(b' ')), formatter)
                 }
             },
         };
@@ -156,8 +143,8 @@ impl<'a> Column<'a> {
             return Ok(());
         }
         match &self.values {
-            Values::Row(fields) => write_parts(fields, row, &delimiters[self.level..], out)?,
-            Values::Items(offsets, parts) => {
+            ColumnValues::Row(fields) => write_parts(fields, row, &delimiters[self.level..], out)?,
+            ColumnValues::Items(offsets, parts) => {
                 let items = offsets[row] as usize..offsets[row + 1] as usize;
                 for item in items.clone() {
                     out.extend((item > items.start).then_some(delimiters[self.level]));
@@ -169,10 +156,10 @@ impl<'a> Column<'a> {
                     );
                 }
             }
-            Values::Strings(strings) => self.write_string(strings.value(row).as_bytes(), out)?,
-            Values::Other(array, numbers, formatter) => {
+            ColumnValues::Strings(strings) => self.write_string(strings.value(row).as_bytes(), out)?,
+            ColumnValues::Other(array, numbers, formatter) => {
                 if !numbers.as_ref().is_some_and(|numbers| numbers.write(row, out)) {
-                    out.extend_from_slice(spell(*array, row, formatter)?.as_bytes());
+                    out.extend_from_slice(format_value(*array, row, formatter)?.as_bytes());
                 }
                 if self.has_special(&out[start..]) {
                     return Err("it contains a delimiter; choose another delimiter");
@@ -217,7 +204,7 @@ impl<'a> Column<'a> {
 
 /// Appends the parts with the first of `delimiters` between them.
 fn write_parts(
-    parts: &[Column<'_>],
+    parts: &[ColumnWriter<'_>],
     row: usize,
     delimiters: &[u8],
     out: &mut Vec<u8>,
@@ -229,7 +216,11 @@ fn write_parts(
     Ok(())
 }
 
-fn spell(array: &dyn Array, row: usize, formatter: &ArrayFormatter<'_>) -> Result<String, &'static str> {
+fn format_value(
+    array: &dyn Array,
+    row: usize,
+    formatter: &ArrayFormatter<'_>,
+) -> Result<String, &'static str> {
     if let Some(bytes) = array.as_binary_opt::<i32>() {
         return Ok(BASE64.encode(bytes.value(row)));
     }

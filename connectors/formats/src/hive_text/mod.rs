@@ -7,6 +7,6 @@ mod read;
 mod encode;
 
 pub use self::{
-    encode::HiveTextEncoder,
+    encode::HiveTextWriter,
     read::{is_in_sequence_file, is_splittable, read, read_sequence_file},
 };

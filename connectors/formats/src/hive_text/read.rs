@@ -60,7 +60,7 @@ pub fn read_sequence_file(
     batch_rows: usize,
 ) -> Result<Batches> {
     let (decoder, url) = (decoder(options, table, projection)?, file.url.clone());
-    if decoder.syntax.header_lines + decoder.syntax.footer_lines > 0 {
+    if decoder.syntax.skips_lines() {
         return Err(Error::Unsupported(format!(
             "`{url}` is a SequenceFile, in which header and footer lines cannot be skipped; remove those \
              options"

@@ -57,6 +57,11 @@ impl Syntax {
             zone: session_zone(options),
         })
     }
+
+    /// Returns whether each file has header or footer lines.
+    pub fn skips_lines(&self) -> bool {
+        self.header_lines > 0 || self.footer_lines > 0
+    }
 }
 
 /// Returns how many delimiters a value of the type needs.

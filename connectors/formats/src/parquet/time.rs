@@ -141,15 +141,14 @@ impl FileTime {
     fn conversion(self, zone: Zone, from: &DataType, to: &DataType) -> impl Fn(EpochTime) -> EpochTime {
         let (is_shifted, is_rebased) = (self.shift.applies(from, to), self.rebased.includes(from));
         let is_rounded_up = self.rounds_int96_up && *from == int96::BYTES;
-        let rebased = move |instant| rebase::timestamp(rebase::local(zone, instant));
         move |mut stored: EpochTime| {
             stored.seconds -=
                 i64::from(is_rounded_up && stored.seconds < 0 && stored.nanos >= NANOS_PER_MILLI);
             match (is_rebased && rebase::affects(stored), is_shifted) {
-                (true, true) => rebased(stored),
-                (true, false) if stored.seconds < 0 => rebased(stored).shifted(|local| zone.instant(local)),
+                (true, true) => rebase::timestamp(rebase::local(zone, stored)),
+                (true, false) => rebase::instant(zone, stored),
                 (false, true) => stored.shifted(|instant| zone.local(instant)),
-                (_, false) => stored,
+                (false, false) => stored,
             }
         }
     }

@@ -63,6 +63,30 @@ fn blocks_have_their_size_whatever_the_batches() {
     }
 }
 
+#[test]
+fn early_dates_are_stored_in_the_calendar_that_the_file_states() {
+    let gregorian = table(Avro, "d DATE, ts TIMESTAMP(3)");
+    let julian = table(Avro, "d DATE, ts TIMESTAMP(3)").with("proleptic.gregorian", "false");
+    let row = |day: &str| gregorian.json(&format!(r#"{{"d":"{day}","ts":"{day} 00:00:00"}}"#));
+    // The Julian days are those of Java's `GregorianCalendar`.
+    for (day, julian_day) in [("0001-01-01", -719_164), ("1582-10-04", -141_428), ("1582-10-15", -141_427)] {
+        let file = julian.write(&[row(day)]).unwrap();
+        assert_eq!(table(Avro, "d INT").read(unstated(&file)), [julian_day.to_string()]);
+        assert_eq!(gregorian.batch(&file), row(day));
+        assert_eq!(julian.batch(unstated(&file)), row(day));
+        assert_eq!(julian.batch(gregorian.write(&[row(day)]).unwrap()), row(day));
+    }
+    assert!(julian.write(&[row("1582-10-05")]).unwrap_err().contains("has no dates from 1582-10-05"));
+}
+
+/// Hides the header's calendar.
+fn unstated(file: &[u8]) -> Vec<u8> {
+    let mut file = file.to_vec();
+    let key = memchr::memmem::find(&file, b"writer.proleptic").unwrap();
+    file[key] = b'_';
+    file
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

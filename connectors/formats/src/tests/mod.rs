@@ -101,7 +101,13 @@ impl Table {
                 let decoded = super::hive_text::read(file, options, schema, wanted, Default::default());
                 Box::pin(decoded.unwrap().and_then(|decoded| std::future::ready(decoded.into_rows())))
             }
-            _ => super::avro::read(file, Arc::clone(schema), Arc::clone(&projected), 1024),
+            _ => super::avro::read(
+                file,
+                Arc::clone(schema),
+                Arc::clone(&projected),
+                super::avro::Calendar::of(options),
+                1024,
+            ),
         };
         block_on(batches.try_collect()).map_err(|error| error.chain())
     }

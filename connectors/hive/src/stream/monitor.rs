@@ -14,30 +14,31 @@ use thalweg_metastore::Metastore;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
-    definition::Definition,
+    definition::TableDefinition,
     error::of_metastore,
-    listing::{self, Directory},
+    listing::{self, DataDirectory},
     options::START_OFFSET,
-    partitions::Keys,
+    partitions::PartitionKeys,
 };
 
 /// The names and files of partitions, in the order of their values.
-pub type Listing = Vec<(String, Vec<DataFile>)>;
+pub type PartitionFiles = Vec<(String, Vec<DataFile>)>;
 
-pub struct Monitor {
+/// Finds the files of the partitions that one subtask reads.
+pub struct PartitionMonitor {
     pub env: Environment,
     pub metastore: Metastore,
     pub table: TableDescriptor,
     pub subtask: Subtask,
 }
 
-impl Monitor {
+impl PartitionMonitor {
     pub fn owns(&self, partition: &str) -> bool {
         xxh3_64(partition.as_bytes()) % u64::from(self.subtask.parallelism) == u64::from(self.subtask.index)
     }
 
-    pub async fn poll(&self) -> Result<Listing> {
-        let definition = Definition::fetch(&self.metastore, &self.table).await?;
+    pub async fn poll(&self) -> Result<PartitionFiles> {
+        let definition = TableDefinition::fetch(&self.metastore, &self.table).await?;
         definition.readable_encoding()?;
         let root = listing::locate(&self.env, definition.location())?;
         let (mut partitions, replaced) = between_commits(&root, || self.list(&definition)).await?;
@@ -45,27 +46,27 @@ impl Monitor {
         Ok(partitions)
     }
 
-    async fn list(&self, definition: &Definition) -> Result<Listing> {
-        let (keys, start) = (Keys::of(definition)?, start_offset(definition, &self.table)?);
+    async fn list(&self, definition: &TableDefinition) -> Result<PartitionFiles> {
+        let (keys, start) = (PartitionKeys::of(definition)?, start_offset(definition, &self.table)?);
         let mut names = Vec::new();
         for name in self.metastore.partition_names(&definition.table).await.map_err(of_metastore)? {
-            if self.owns(&name) && keys.values(&keys.texts_in(&name)?)? >= start {
+            if self.owns(&name) && keys.values_in(&name)? >= start {
                 names.push(name);
             }
         }
         let partitions =
             self.metastore.partitions_by_name(&definition.table, &names).await.map_err(of_metastore)?;
-        let mut directories = Directory::of_partitions(&self.env, definition, &self.table, &partitions)?;
+        let mut directories = DataDirectory::of_partitions(&self.env, definition, &self.table, &partitions)?;
         directories.sort_by(|a, b| a.values.partial_cmp(&b.values).unwrap_or(Ordering::Equal));
-        let files = listing::files(definition, &self.table, &directories).await?;
+        let files = listing::files(&self.metastore, definition, &self.table, &directories).await?;
         Ok(directories.into_iter().map(|directory| directory.name).zip(files).collect())
     }
 }
 
 /// Returns the values of the first keys in the first partition to read. Without an offset, there are none.
-pub fn start_offset(definition: &Definition, table: &TableDescriptor) -> Result<Vec<ScalarValue>> {
+pub fn start_offset(definition: &TableDefinition, table: &TableDescriptor) -> Result<Vec<ScalarValue>> {
     let Some(offset) = table.options.get(START_OFFSET) else { return Ok(Vec::new()) };
-    let keys = Keys::of(definition)?;
+    let keys = PartitionKeys::of(definition)?;
     let text = |(index, part): (usize, &str)| {
         let (key, value) = part.split_once('=')?;
         keys.names.get(index)?.eq_ignore_ascii_case(key).then(|| unescape(value))

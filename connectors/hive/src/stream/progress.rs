@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 use thalweg_connector_core::error::{Error, Result};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The hash of a file's URL.
+/// The hash of a [`FileVersion`]. The URL would not do, because an overwrite by Hive uses the same names again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct FileId(u64);
+struct FileId(u64);
 
 impl FileId {
-    pub fn of(url: &str) -> Self {
-        Self(xxh3_64(url.as_bytes()))
+    fn of(file: &FileVersion) -> Self {
+        Self(xxh3_64(format!("{} {} {}", file.url, file.bytes, file.modified_ms).as_bytes()))
     }
 }
 
-/// A file with what changes when it is replaced.
+/// A file's URL, with the size and the time that change when the file is replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileVersion {
     pub url: String,
@@ -24,18 +24,19 @@ pub struct FileVersion {
     pub modified_ms: i64,
 }
 
+/// The files of a partition that were read, or skipped.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Progress {
+pub struct PartitionProgress {
     done: BTreeSet<FileId>,
     /// The partly read file, and the position of its next row.
     current: Option<(FileVersion, u64)>,
 }
 
-impl Progress {
+impl PartitionProgress {
     /// Takes a listing of the partition. Returns the index and the next position of each unread file, starting with
     /// the partly read one.
     pub fn unread(&mut self, partition: &str, listed: &[FileVersion]) -> Result<Vec<(usize, u64)>> {
-        let ids = Vec::from_iter(listed.iter().map(|file| FileId::of(&file.url)));
+        let ids = Vec::from_iter(listed.iter().map(FileId::of));
         let mut unread = Vec::new();
         if let Some((current, position)) = &self.current {
             let index = listed.iter().position(|file| file == current).ok_or_else(|| {
@@ -47,18 +48,18 @@ impl Progress {
             })?;
             unread.push((index, *position));
         }
+        let current = unread.first().map(|(index, _)| *index);
         let existing = BTreeSet::from_iter(ids.iter().copied());
-        if self.done.is_empty() || !self.done.is_disjoint(&existing) || self.current.is_some() {
-            self.done.retain(|id| existing.contains(id));
-        } else if !existing.is_empty() {
-            // A compaction must not repeat the rows.
-            tracing::warn!(
-                partition,
-                "a partition was overwritten after it was read; its new files are skipped"
-            );
+        // After an overwrite or a compaction, new files have rows that were read. Hive deletes the old files first.
+        if !self.done.is_subset(&existing) && !existing.is_empty() {
+            if !existing.is_subset(&self.done) {
+                tracing::warn!(
+                    partition,
+                    "a partition was rewritten after it was read; its new files are skipped"
+                );
+            }
             self.done = existing;
         }
-        let current = unread.first().map(|(index, _)| *index);
         let new = (0..ids.len()).filter(|index| !self.done.contains(&ids[*index]) && current != Some(*index));
         unread.extend(new.map(|index| (index, 0)));
         Ok(unread)
@@ -69,7 +70,7 @@ impl Progress {
     }
 
     pub fn finish(&mut self, file: &FileVersion) {
-        self.done.insert(FileId::of(&file.url));
+        self.done.insert(FileId::of(file));
         self.current = None;
     }
 }
@@ -86,9 +87,9 @@ mod tests {
     fn a_stored_progress_resumes_within_its_file() {
         let stored = format!(
             r#"{{"done":[{}],"current":[{{"url":"c","bytes":1,"modified_ms":0}},7]}}"#,
-            xxh3_64(b"a")
+            xxh3_64(b"a 1 0")
         );
-        let mut progress: Progress = serde_json::from_str(&stored).unwrap();
+        let mut progress: PartitionProgress = serde_json::from_str(&stored).unwrap();
         assert_eq!(progress.unread("p", &files(&["a", "b", "c"])).unwrap(), [(2, 7), (1, 0)]);
         let error = progress.unread("p", &files(&["a", "b"])).unwrap_err().to_string();
         assert!(error.contains("`c` was replaced or deleted"), "{error}");
@@ -96,12 +97,22 @@ mod tests {
 
     #[test]
     fn added_files_are_read_but_an_overwrite_is_not() {
-        let mut progress = Progress::default();
+        let mut progress = PartitionProgress::default();
         progress.finish(&files(&["a"])[0]);
         assert_eq!(progress.unread("p", &files(&["a", "b"])).unwrap(), [(1, 0)]);
         // Hive deletes the old files before it moves the new ones in.
         assert_eq!(progress.unread("p", &[]).unwrap(), []);
         assert_eq!(progress.unread("p", &files(&["c"])).unwrap(), []);
         assert_eq!(progress.unread("p", &files(&["c", "d"])).unwrap(), [(1, 0)]);
+    }
+
+    #[test]
+    fn a_rewrite_that_keeps_some_names_is_not_read() {
+        let replaced = FileVersion { modified_ms: 1, ..files(&["b"]).remove(0) };
+        for listed in [files(&["a", "merged"]), [files(&["a", "c"]), vec![replaced]].concat()] {
+            let mut progress = PartitionProgress::default();
+            files(&["a", "b"]).iter().for_each(|file| progress.finish(file));
+            assert_eq!(progress.unread("p", &listed).unwrap(), []);
+        }
     }
 }

@@ -17,10 +17,10 @@ use thalweg_files::file_list::{DataFile, FileReader, FileRows};
 use tokio::time::sleep;
 
 use super::{
-    monitor::{Listing, Monitor},
-    progress::{FileVersion, Progress},
+    monitor::{PartitionFiles, PartitionMonitor},
+    progress::{FileVersion, PartitionProgress},
 };
-use crate::{calendar, definition::Definition, listing::scan_columns, options::client};
+use crate::{definition::TableDefinition, listing::scan_columns, options::client, padding::PaddedColumns};
 
 /// The split that has all rows.
 const ROWS: u32 = 0;
@@ -29,19 +29,20 @@ const ROWS: u32 = 0;
 const BACKLOG: u32 = 1;
 
 struct PartitionReader {
-    monitor: Arc<Monitor>,
+    monitor: Arc<PartitionMonitor>,
     files: FileReader,
+    padded: PaddedColumns,
     interval: Duration,
-    progress: BTreeMap<String, Progress>,
+    progress: BTreeMap<String, PartitionProgress>,
     /// The unread files, each with its partition and its next position.
     queue: VecDeque<(String, DataFile, u64)>,
     events: VecDeque<SourceEvent>,
-    step: Step,
+    state: ReaderState,
 }
 
 /// Owns the pending future, which makes `next` cancel safe.
-enum Step {
-    Polling(BoxFuture<'static, Result<Listing>>),
+enum ReaderState {
+    Polling(BoxFuture<'static, Result<PartitionFiles>>),
     Reading(String, FileVersion, BoxStream<'static, Result<FileRows>>),
 }
 
@@ -53,9 +54,9 @@ pub async fn open_reader(
 ) -> Result<Box<dyn SourceReader>> {
     let table = request.scan.table.clone();
     let metastore = client(env, &table.options)?;
-    let columns = scan_columns(&Definition::fetch(&metastore, &table).await?, &table);
+    let columns = scan_columns(&TableDefinition::fetch(&metastore, &table).await?, &table);
     let begin = SourceEvent::Begin { split: ROWS, name: table.path.table.clone() };
-    let monitor = Arc::new(Monitor { env: env.clone(), metastore, table, subtask: request.subtask });
+    let monitor = Arc::new(PartitionMonitor { env: env.clone(), metastore, table, subtask: request.subtask });
     let mut progress = BTreeMap::new();
     for SplitPosition { split, position } in request.restored.unwrap_or_default() {
         if monitor.owns(split) {
@@ -66,7 +67,8 @@ pub async fn open_reader(
     }
     Ok(Box::new(PartitionReader {
         files: FileReader::new(env, columns, request.scan.projection.clone(), request.batch_rows, None)?,
-        step: poll_after(&monitor, Duration::ZERO),
+        padded: PaddedColumns::of(&monitor.table),
+        state: poll_after(&monitor, Duration::ZERO),
         monitor,
         interval,
         progress,
@@ -75,9 +77,9 @@ pub async fn open_reader(
     }))
 }
 
-fn poll_after(monitor: &Arc<Monitor>, pause: Duration) -> Step {
+fn poll_after(monitor: &Arc<PartitionMonitor>, pause: Duration) -> ReaderState {
     let monitor = Arc::clone(monitor);
-    Step::Polling(Box::pin(async move {
+    ReaderState::Polling(Box::pin(async move {
         sleep(pause).await;
         monitor.poll().await
     }))
@@ -89,7 +91,7 @@ fn version(file: &DataFile) -> FileVersion {
 
 impl PartitionReader {
     /// Queues the unread files, and forgets the partitions that were dropped.
-    fn enqueue(&mut self, listing: Listing) -> Result<()> {
+    fn enqueue(&mut self, listing: PartitionFiles) -> Result<()> {
         let mut earlier = std::mem::take(&mut self.progress);
         for (partition, files) in listing {
             let mut progress = earlier.remove(&partition).unwrap_or_default();
@@ -109,17 +111,17 @@ impl PartitionReader {
     /// Opens the next file, or schedules the next poll.
     fn advance(&mut self) {
         if let Some((partition, file, from)) = self.queue.pop_front() {
-            self.step = Step::Reading(partition, version(&file), self.files.read(file, from));
+            self.state = ReaderState::Reading(partition, version(&file), self.files.read(file, from));
             return;
         }
-        if matches!(self.step, Step::Reading(..)) {
+        if matches!(self.state, ReaderState::Reading(..)) {
             self.events.push_back(SourceEvent::End { split: BACKLOG });
         }
         // A sole reader is never idle: other tables' event time would pass the rows of its next partition.
         if self.monitor.subtask.parallelism > 1 {
             self.events.push_back(SourceEvent::Idle { split: ROWS });
         }
-        self.step = poll_after(&self.monitor, self.interval);
+        self.state = poll_after(&self.monitor, self.interval);
     }
 }
 
@@ -127,18 +129,16 @@ impl PartitionReader {
 impl SourceReader for PartitionReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         while self.events.is_empty() {
-            match &mut self.step {
-                Step::Polling(poll) => {
+            match &mut self.state {
+                ReaderState::Polling(poll) => {
                     let listing = poll.await?;
                     self.enqueue(listing)?;
                 }
-                Step::Reading(partition, file, rows) => {
+                ReaderState::Reading(partition, file, rows) => {
                     let rows = rows.next().await.transpose()?;
                     let progress = self.progress.entry(partition.clone()).or_default();
                     if let Some(FileRows { batch, next_position }) = rows {
-                        if calendar::is_uncertain(&self.monitor.table) {
-                            calendar::check(&self.monitor.table, &batch)?;
-                        }
+                        let batch = self.padded.trim_batch(batch)?;
                         progress.advance(file, next_position);
                         return Ok(Some(SourceEvent::Rows { split: ROWS, batch }));
                     }
@@ -151,7 +151,7 @@ impl SourceReader for PartitionReader {
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {
-        let position = |(partition, progress): (&String, &Progress)| {
+        let position = |(partition, progress): (&String, &PartitionProgress)| {
             let json = serde_json::to_vec(progress).map_err(|error| Error::Internal(error.to_string()))?;
             Ok(SplitPosition { split: partition.clone(), position: json.into() })
         };
