@@ -79,6 +79,8 @@ pub fn logical_rules() -> Vec<LogicalRule> {
                 Arc::new(SeparateInLists),
                 rule,
             ],
+            // It would lose the overflow of a decimal sum. The batch planner has a rewrite of its own.
+            "single_distinct_aggregation_to_group_by" => vec![],
             "propagate_empty_relation" => vec![Arc::new(GuardedEmptyRelations::default())],
             "decorrelate_predicate_subquery" => vec![rule, Arc::new(NotInWithoutNulls)],
             "eliminate_cross_join" => vec![Arc::new(NullSafeKeys::Release), rule],

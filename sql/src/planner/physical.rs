@@ -14,7 +14,7 @@ use datafusion::{
     physical_plan::ExecutionPlan,
     physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner},
 };
-use thalweg_graph::{RuntimeMode, VertexOutput};
+use thalweg_graph::{Options, RuntimeMode, VertexOutput, options};
 use thalweg_plan::{
     exec::InsertedRowsVertex,
     hinted::HintPlanner,
@@ -27,8 +27,9 @@ use thalweg_plan::{
 };
 
 use super::{
+    distinct_aggregates,
     fragmenter::Fragmenter,
-    match_recognize, moving_percentiles, read_fields,
+    match_recognize, moving_percentiles, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
 };
 use crate::{bind::BoundOperator, window};
@@ -69,7 +70,8 @@ impl BatchPlanner {
 
     fn optimized(&self, plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
         let plan = versions::lower(window::lower(moving_percentiles::lower(plan.clone())?, state)?, state)?;
-        let plan = recursion::lower(read_fields::push_into_scans(optimize(&plan, state)?)?)?;
+        let plan = lower_aggregates(optimize(&plan, state)?, state)?;
+        let plan = recursion::lower(read_fields::push_into_scans(plan)?)?;
         if self.inlined.is_empty() {
             return Ok(plan);
         }
@@ -97,6 +99,14 @@ fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     let mut state = state.clone();
     state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
     state.optimize(plan)
+}
+
+fn lower_aggregates(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    let given = state.config().get_extension::<Options>();
+    if given.is_some_and(|given| given.get(&options::OPTIMIZER_ENABLED).is_ok_and(|is_enabled| !is_enabled)) {
+        return Ok(plan);
+    }
+    distinct_aggregates::lower(percentiles::lower(plan)?, state)
 }
 
 struct OperatorPlanner(BTreeMap<u32, InsertedRowsVertex>);

@@ -1,7 +1,7 @@
 //! `PERCENTILE(number, fraction [, frequency])`: collects the numbers, and interpolates linearly between the
 //! two nearest ranks.
 
-use std::sync::Arc;
+use std::{iter::repeat, sync::Arc};
 
 use arrow::{
     array::{Array, ArrayRef, AsArray, Float64Array, Float64Builder, ListBuilder, StructArray},
@@ -15,6 +15,9 @@ use crate::{
     canonical_floats::Canonical,
     functions::argument::{Call, numbers},
 };
+
+/// For more percentiles of one group than this, sorting it once is faster than selecting each.
+const SELECTIONS_MAX: usize = 16;
 
 /// Coerces the argument types: a number, a fraction or an array of fractions, and an optional integer
 /// frequency.
@@ -72,45 +75,66 @@ pub fn entry(call: &Call) -> Result<ArrayRef> {
     Ok(Arc::new(StructArray::try_new(fields, vec![values, frequencies], counted)?))
 }
 
-/// `percentile_of(entries, fraction)`: computes the percentiles of the collected entries.
+/// `percentile_of(entries, fraction)`: computes the percentiles of the collected entries. Bare numbers are
+/// entries with a frequency of 1.
 pub fn of(call: &Call) -> Result<ArrayRef> {
     let lists = call.column(0)?;
     let lists = lists.as_list::<i32>();
-    let entries = lists.values().as_struct();
-    let values = Canonical::NanLast.column(entries.column(0))?;
-    let (values, counts) =
-        (values.as_primitive::<Float64Type>(), entries.column(1).as_primitive::<Int64Type>());
-    let collected = |row: usize| {
+    let (values, counts) = match lists.values().as_struct_opt() {
+        Some(entries) => (entries.column(0), Some(entries.column(1).as_primitive::<Int64Type>().values())),
+        None => (lists.values(), None),
+    };
+    let values = Canonical::NanLast.column(values)?;
+    let values = values.as_primitive::<Float64Type>().values();
+    let collected = |row: usize, fraction_count: usize| {
         let offsets = lists.value_offsets();
         let range = offsets[row] as usize..offsets[row + 1] as usize;
         (lists.is_valid(row) && !range.is_empty())
-            .then(|| (&values.values()[range.clone()], &counts.values()[range]))
+            .then(|| Numbers::of(&values[range.clone()], counts.map(|counts| &counts[range]), fraction_count))
     };
-    let sorted =
-        |(values, counts): (&[f64], &[i64])| Sorted::of(values.iter().copied().zip(counts.iter().copied()));
     let fractions = call.column(1)?;
     if let Some(fractions) = fractions.as_list_opt::<i32>() {
-        return percentile_arrays(call.rows, fractions, |row| collected(row).map(sorted));
+        return percentile_arrays(call.rows, fractions, collected);
     }
     let fractions = fractions.as_primitive::<Float64Type>();
-    numbers::<Float64Type>(call.rows, |row| match collected(row).filter(|_| fractions.is_valid(row)) {
-        Some((values, counts)) if counts.iter().all(|count| *count == 1) => {
-            selected(values, fractions.value(row)).map(Some)
-        }
-        Some(weighted) => sorted(weighted).at(fractions.value(row)).map(Some),
-        None => Ok(None),
+    numbers::<Float64Type>(call.rows, |row| {
+        let numbers = collected(row, 1).filter(|_| fractions.is_valid(row));
+        numbers.map(|mut numbers| numbers.at(fractions.value(row))).transpose()
     })
 }
 
-/// Returns one percentile of numbers that count once each, without sorting them.
-fn selected(numbers: &[f64], fraction: f64) -> Result<f64> {
-    // This maps the bits of floats to integers in the order of `total_cmp`, and back.
-    let flipped = |bits: i64| bits ^ ((bits >> 63) as u64 >> 1) as i64;
-    let number = |key: i64| f64::from_bits(flipped(key) as u64);
-    let mut keys: Vec<i64> = numbers.iter().map(|number| flipped(number.to_bits() as i64)).collect();
-    let rank = rank(fraction, keys.len() as i64)?;
-    let (_, lower, above) = keys.select_nth_unstable(rank as usize);
-    Ok(interpolated(rank, number(*lower), number(*above.iter().min().unwrap_or(lower))))
+/// The numbers of one group.
+enum Numbers {
+    /// Numbers that count once each, as integers with the same order.
+    Unsorted(Vec<i64>),
+    Sorted(Sorted),
+}
+
+impl Numbers {
+    fn of(numbers: &[f64], counts: Option<&[i64]>, fraction_count: usize) -> Self {
+        let numbers = numbers.iter().copied();
+        match counts.filter(|counts| counts.iter().any(|count| *count != 1)) {
+            Some(counts) => Self::Sorted(Sorted::of(numbers.zip(counts.iter().copied()))),
+            None if fraction_count > SELECTIONS_MAX => Self::Sorted(Sorted::of(numbers.zip(repeat(1)))),
+            None => Self::Unsorted(numbers.map(|number| flipped(number.to_bits() as i64)).collect()),
+        }
+    }
+
+    fn at(&mut self, fraction: f64) -> Result<f64> {
+        let keys = match self {
+            Self::Unsorted(keys) => keys,
+            Self::Sorted(sorted) => return sorted.at(fraction),
+        };
+        let number = |key: i64| f64::from_bits(flipped(key) as u64);
+        let rank = rank(fraction, keys.len() as i64)?;
+        let (_, lower, above) = keys.select_nth_unstable(rank as usize);
+        Ok(interpolated(rank, number(*lower), number(above.iter().copied().min().unwrap_or(*lower))))
+    }
+}
+
+/// Maps the bits of floats to integers in the order of `total_cmp`, and back.
+fn flipped(bits: i64) -> i64 {
+    bits ^ ((bits >> 63) as u64 >> 1) as i64
 }
 
 /// Returns the zero-based rank of a percentile among `count` numbers.
@@ -132,18 +156,19 @@ fn interpolated(rank: f64, lower: f64, upper: f64) -> f64 {
 fn percentile_arrays(
     rows: usize,
     fractions: &arrow::array::ListArray,
-    sorted: impl Fn(usize) -> Option<Sorted>,
+    collected: impl Fn(usize, usize) -> Option<Numbers>,
 ) -> Result<ArrayRef> {
     let mut lists = ListBuilder::new(Float64Builder::new());
     for row in 0..rows {
-        let sorted = sorted(row).filter(|_| fractions.is_valid(row));
-        if let Some(sorted) = &sorted {
+        let fraction_count = fractions.value_length(row) as usize;
+        let mut numbers = collected(row, fraction_count).filter(|_| fractions.is_valid(row));
+        if let Some(numbers) = &mut numbers {
             let of_row: &Float64Array = &fractions.value(row).as_primitive::<Float64Type>().clone();
             for fraction in of_row {
-                lists.values().append_option(fraction.map(|fraction| sorted.at(fraction)).transpose()?);
+                lists.values().append_option(fraction.map(|fraction| numbers.at(fraction)).transpose()?);
             }
         }
-        lists.append(sorted.is_some());
+        lists.append(numbers.is_some());
     }
     Ok(Arc::new(lists.finish()))
 }
@@ -194,9 +219,10 @@ mod tests {
             [3.5, -0.0, f64::MAX, -2.0, 0.0, 3.5, f64::NEG_INFINITY, -7.25, f64::NAN, f64::INFINITY];
         for numbers in (1..=numbers.len()).map(|count| &numbers[..count]) {
             let sorted = Sorted::of(numbers.iter().map(|number| (*number, 1)));
+            let mut unsorted = Numbers::of(numbers, None, 1);
             for fraction in (-1..=25).map(|step| f64::from(step) / 24.0) {
                 assert_eq!(
-                    format!("{:?}", selected(numbers, fraction).ok()),
+                    format!("{:?}", unsorted.at(fraction).ok()),
                     format!("{:?}", sorted.at(fraction).ok())
                 );
             }

@@ -19,16 +19,10 @@ use thalweg_plan::{
 use super::source_reuse::SharedSources;
 use crate::planner::read_fields;
 
-/// The optimizer rules that streaming skips. The first splits an aggregation in two, and the inner one would
-/// never finish. The second relies on ordered or bounded input. The third would hide the keys by which Top-N
-/// and windows are recognized. The last two would change what stored state means.
-const BATCH_ONLY: &[&str] = &[
-    "single_distinct_aggregation_to_group_by",
-    "push_down_limit",
-    "canonical_floats",
-    "sound_batch_simplifications",
-    "exact_comparisons",
-];
+/// The optimizer rules that streaming skips. The first relies on ordered or bounded input. The second would
+/// hide the keys by which Top-N and windows are recognized. The last two would change what stored state means.
+const BATCH_ONLY: &[&str] =
+    &["push_down_limit", "canonical_floats", "sound_batch_simplifications", "exact_comparisons"];
 
 /// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
 /// joins, window joins and Top-N are recognized.

@@ -1,19 +1,18 @@
-//! `FIRST_VALUE` and `LAST_VALUE` in the order of arrival, for values of any type. DataFusion has an
-//! accumulator for each group. The state is the same as there: the value, and whether the group has one.
+//! `FIRST_VALUE` and `LAST_VALUE` in the order of arrival for values of any type, and `MIN` and `MAX` of
+//! strings. DataFusion allocates for each group. The state is the same as there.
 
-use std::sync::Arc;
+use std::{cmp::Ordering, sync::Arc};
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray as _, BooleanArray, UInt32Array, new_null_array},
+    array::{Array, ArrayRef, AsArray as _, BooleanArray, StringViewArray, UInt32Array, new_null_array},
     buffer::{BooleanBuffer, NullBuffer},
-    compute::{interleave, take},
+    compute::{interleave, nullif, take},
+    datatypes::DataType,
 };
 use datafusion::{
     common::assert_or_internal_err,
     error::Result,
-    functions_aggregate::first_last::{FirstValue, LastValue},
     logical_expr::{EmitTo, GroupsAccumulator},
-    physical_expr::aggregate::AggregateFunctionExpr,
 };
 
 use super::rows::counted_rows;
@@ -22,9 +21,19 @@ use crate::own_bytes::{column_bytes, compacted_column};
 /// The place of the NULL that a group without a value points to.
 const UNSET: (usize, usize) = (0, 0);
 
-/// Keeps the first or the last value of each group.
+/// Which of its values a group keeps.
+#[derive(Clone, Copy)]
+pub enum End {
+    First,
+    Last,
+    /// The values must be string views, also for `MaxString`.
+    MinString,
+    MaxString,
+}
+
+/// Keeps one value of each group.
 pub struct EndValue {
-    is_last: bool,
+    end: End,
     skips_nulls: bool,
     /// A NULL, and then the values that each batch has contributed. Later ones may have replaced them.
     pieces: Vec<ArrayRef>,
@@ -35,18 +44,10 @@ pub struct EndValue {
 }
 
 impl EndValue {
-    /// Returns `None` for another function. The call must have neither `DISTINCT` nor `ORDER BY`.
-    pub fn of(call: &AggregateFunctionExpr) -> Option<Self> {
-        let function = call.fun().inner();
-        let is_last = function.downcast_ref::<LastValue>().is_some();
-        (is_last || function.downcast_ref::<FirstValue>().is_some()).then(|| Self {
-            is_last,
-            skips_nulls: call.ignore_nulls(),
-            pieces: vec![new_null_array(call.field().data_type(), 1)],
-            piece_rows: 0,
-            piece_bytes: 0,
-            positions: Vec::new(),
-        })
+    /// Creates an accumulator for values of `data_type`.
+    pub fn new(end: End, data_type: &DataType, skips_nulls: bool) -> Self {
+        let pieces = vec![new_null_array(data_type, 1)];
+        Self { end, skips_nulls, pieces, piece_rows: 0, piece_bytes: 0, positions: Vec::new() }
     }
 
     fn add(
@@ -57,27 +58,66 @@ impl EndValue {
         count: usize,
     ) -> Result<()> {
         self.positions.resize(count, UNSET);
-        let (piece, mut chosen) = (self.pieces.len(), Vec::new());
-        let rows = groups.iter().enumerate();
+        let rows = groups.iter().copied().enumerate();
         let rows = rows.filter(|(row, _)| counted.as_ref().is_none_or(|counted| counted.is_valid(*row)));
-        // A first value replaces nothing, and a last one those of earlier batches.
-        let replaced_pieces = if self.is_last { piece } else { 1 };
-        let choose = |(row, group): (usize, &usize)| {
-            let position = &mut self.positions[*group];
-            if position.0 < replaced_pieces {
-                *position = (piece, chosen.len());
-                chosen.push(row as u32);
-            }
+        let chosen = match self.end {
+            // A first value replaces nothing, and a last one those of earlier batches.
+            End::First => self.choose_first(rows, 1),
+            End::Last => self.choose_first(rows.rev(), self.pieces.len()),
+            End::MinString => self.choose_strings(rows, values.as_string_view(), Ordering::Less),
+            End::MaxString => self.choose_strings(rows, values.as_string_view(), Ordering::Greater),
         };
-        if self.is_last {
-            rows.rev().for_each(choose)
-        } else {
-            rows.for_each(choose)
-        }
         if !chosen.is_empty() {
             self.push(&take(values, &UInt32Array::from(chosen), None)?)?;
         }
         if self.piece_rows > 2 * count { self.drop_replaced() } else { Ok(()) }
+    }
+
+    /// Returns the rows of the next piece: the first of each group whose value is in the `replaced_pieces`.
+    fn choose_first(
+        &mut self,
+        rows: impl Iterator<Item = (usize, usize)>,
+        replaced_pieces: usize,
+    ) -> Vec<u32> {
+        let (piece, mut chosen) = (self.pieces.len(), Vec::new());
+        for (row, group) in rows {
+            let position = &mut self.positions[group];
+            if position.0 < replaced_pieces {
+                *position = (piece, chosen.len());
+                chosen.push(row as u32);
+            }
+        }
+        chosen
+    }
+
+    /// Returns the rows of the next piece: the best of each group, if its old string is not as good.
+    fn choose_strings(
+        &mut self,
+        rows: impl Iterator<Item = (usize, usize)>,
+        strings: &StringViewArray,
+        better: Ordering,
+    ) -> Vec<u32> {
+        let (piece, mut chosen) = (self.pieces.len(), Vec::<u32>::new());
+        for (row, group) in rows {
+            let (position, string) = (&mut self.positions[group], strings.value(row));
+            if position.0 == piece {
+                let best = &mut chosen[position.1];
+                if string.cmp(strings.value(*best as usize)) == better {
+                    *best = row as u32;
+                }
+            } else if *position == UNSET
+                || string.cmp(self.pieces[position.0].as_string_view().value(position.1)) == better
+            {
+                *position = (piece, chosen.len());
+                chosen.push(row as u32);
+            }
+        }
+        chosen
+    }
+
+    /// Returns whether the state says which groups have a value. That of `MIN` and `MAX` is only the value.
+    fn has_flags(&self) -> bool {
+        matches!(self.end, End::First | End::Last)
     }
 
     fn push(&mut self, values: &ArrayRef) -> Result<()> {
@@ -120,7 +160,8 @@ impl GroupsAccumulator for EndValue {
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], count: usize) -> Result<()> {
-        self.add(&states[0], groups, counted_rows(&states[0], false, Some(states[1].as_boolean())), count)
+        let is_set = states.get(1).map(|is_set| is_set.as_boolean());
+        self.add(&states[0], groups, counted_rows(&states[0], is_set.is_none(), is_set), count)
     }
 
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {
@@ -131,6 +172,9 @@ impl GroupsAccumulator for EndValue {
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
+        if !self.has_flags() {
+            return Ok(vec![self.evaluate(emit_to)?]);
+        }
         let is_set =
             BooleanBuffer::collect_bool(self.positions.len(), |group| self.positions[group] != UNSET);
         Ok(vec![self.evaluate(emit_to)?, Arc::new(BooleanArray::from(is_set))])
@@ -143,7 +187,10 @@ impl GroupsAccumulator for EndValue {
     ) -> Result<Vec<ArrayRef>> {
         let counted = counted_rows(&values[0], self.skips_nulls, condition);
         let is_set = counted.map_or_else(|| BooleanBuffer::new_set(values[0].len()), NullBuffer::into_inner);
-        Ok(vec![Arc::clone(&values[0]), Arc::new(BooleanArray::from(is_set))])
+        Ok(match self.has_flags() {
+            true => vec![Arc::clone(&values[0]), Arc::new(BooleanArray::from(is_set))],
+            false => vec![nullif(&values[0], &(!&is_set).into())?],
+        })
     }
 
     fn size(&self) -> usize {

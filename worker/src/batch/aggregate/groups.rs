@@ -10,16 +10,14 @@ use datafusion::{
     error::Result,
     execution::memory_pool::MemoryReservation,
     logical_expr::{EmitTo, GroupsAccumulator},
-    physical_expr::{
-        GroupsAccumulatorAdapter, PhysicalExprRef, aggregate::AggregateFunctionExpr, expressions::Column,
-    },
+    physical_expr::{PhysicalExprRef, aggregate::AggregateFunctionExpr, expressions::Column},
     physical_plan::{
         ExecutionPlan as _,
         aggregates::{AggregateExec, AggregateInputMode, AggregateMode, aggregate_expressions},
     },
 };
 
-use super::{array_agg::ArrayAgg, end_value::EndValue, group_keys::GroupKeys};
+use super::{accumulators, group_keys::GroupKeys};
 use crate::batch::{keys, run::Run};
 
 /// What to group by and what to compute.
@@ -69,6 +67,11 @@ impl Aggregation {
         Ok(Self { keys, key_schema, calls, merges, state_schema, output_schema: node.schema() })
     }
 
+    /// Returns whether a group's state grows with its rows.
+    pub fn collects(&self) -> bool {
+        self.calls.iter().any(|call| accumulators::collects(&call.function))
+    }
+
     /// Returns the aggregation by all keys of a node with grouping sets.
     pub fn without_grouping_id(&self) -> Result<Self> {
         let without = |schema: &Schema| {
@@ -100,22 +103,6 @@ impl Aggregation {
 }
 
 impl Call {
-    fn accumulator(&self) -> Result<Box<dyn GroupsAccumulator>> {
-        if !self.function.is_distinct() && self.function.order_bys().is_empty() {
-            if let Some(arrays) = ArrayAgg::of(&self.function) {
-                return Ok(Box::new(arrays));
-            }
-            if let Some(values) = EndValue::of(&self.function) {
-                return Ok(Box::new(values));
-            }
-        }
-        if self.function.groups_accumulator_supported() {
-            return self.function.create_groups_accumulator();
-        }
-        let function = Arc::clone(&self.function);
-        Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
-    }
-
     fn inputs(&self, batch: &RecordBatch) -> Result<(Vec<ArrayRef>, Option<BooleanArray>)> {
         let filter = keys::columns(self.filter.as_slice(), batch)?.pop();
         Ok((keys::columns(&self.arguments, batch)?, filter.map(|filter| filter.as_boolean().clone())))
@@ -136,10 +123,11 @@ pub struct Groups<'a> {
 impl<'a> Groups<'a> {
     /// Creates an empty table.
     pub fn new(aggregation: &'a Aggregation, run: &Run) -> Result<Self> {
+        let accumulators = aggregation.calls.iter().map(|call| accumulators::create(&call.function));
         Ok(Self {
             aggregation,
             keys: GroupKeys::new(Arc::clone(&aggregation.key_schema))?,
-            accumulators: aggregation.calls.iter().map(Call::accumulator).collect::<Result<_>>()?,
+            accumulators: accumulators.collect::<Result<_>>()?,
             last_batch: Vec::new(),
             rows: 0,
             reservation: run.reserve(),

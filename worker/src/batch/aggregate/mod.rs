@@ -1,10 +1,15 @@
-//! `GROUP BY` in a hash table. Most accumulators are DataFusion's; what is kept, emitted or spilled is
-//! decided here.
+//! `GROUP BY` in a hash table. The accumulators of numbers are DataFusion's; what is kept, emitted or spilled
+//! is decided here.
 
 mod group_keys;
 mod rows;
+mod lists;
 mod array_agg;
+mod sorted_array_agg;
+mod distinct;
+mod string_agg;
 mod end_value;
+mod accumulators;
 mod groups;
 mod partial;
 mod complete;

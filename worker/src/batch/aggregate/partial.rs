@@ -16,6 +16,9 @@ use crate::batch::{
 const CACHED_GROUPS: usize = 64 << 10;
 /// Rows are passed on ungrouped only after this many, because the first ones cannot find earlier groups.
 const TRIAL_ROWS: usize = 128 << 10;
+/// Collected values are emitted after this many rows. They are then put in order within the cache, and are
+/// not held both here and in the final aggregate.
+const COLLECTED_ROWS: usize = 256 << 10;
 
 /// Returns states for the groups of `input`.
 pub fn states(aggregation: Arc<Aggregation>, input: Batches, run: Run) -> Batches {
@@ -30,11 +33,12 @@ async fn aggregate(
     output: &mut Output,
 ) -> Result<()> {
     let mut groups = Groups::new(aggregation, run)?;
+    let rows_max = if aggregation.collects() { COLLECTED_ROWS } else { usize::MAX };
     let mut is_useless = false;
     while !is_useless && let Some(batch) = input.try_next().await? {
         let (busy, before) = (run.busy(), groups.count());
         groups.add(&batch)?;
-        let is_full = !groups.fits(run);
+        let is_full = !groups.fits(run) || groups.rows >= rows_max;
         let is_stale = groups.count() >= CACHED_GROUPS && is_rarely_hit(&groups.last_batch, before);
         let reduces = groups.count() <= groups.rows / 5 * 4;
         drop(busy);

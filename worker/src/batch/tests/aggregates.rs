@@ -3,7 +3,8 @@ use datafusion::error::DataFusionError;
 use super::*;
 
 const CALLS: &str = "count(*), sum(id), min(string), avg(dense), count(DISTINCT few), median(id), \
-                     max(id) FILTER (WHERE few = 1), first_value(viewed ORDER BY id)";
+                     max(id) FILTER (WHERE few = 1), first_value(viewed ORDER BY id), \
+                     count(DISTINCT viewed), max(viewed)";
 
 #[tokio::test]
 async fn groups_are_right_in_any_memory() {
@@ -115,7 +116,59 @@ async fn collected_first_and_last_values_are_right_in_any_memory() {
 async fn rows_that_pass_a_full_partial_aggregate_are_states_of_their_own() {
     let rows = table(2_000, 200, 8);
     let sql = "SELECT id + 1, array_agg(viewed), array_agg(dense) FILTER (WHERE few = 1) IGNORE NULLS, \
-               first_value(string) FILTER (WHERE few = 0), last_value(sparse) IGNORE NULLS FROM t GROUP BY 1";
+               first_value(string) FILTER (WHERE few = 0), last_value(sparse) IGNORE NULLS, \
+               min(viewed) FILTER (WHERE few = 1), string_agg(viewed, ',') FILTER (WHERE few = 0), \
+               count(DISTINCT dense) FILTER (WHERE few = 1), count(DISTINCT viewed) FROM t GROUP BY 1";
     let planned = async || plan(sql, config().with_target_partitions(2), &[&rows]).await;
     assert!(actual(planned().await, LITTLE_BYTES).await.sorted() == expected(planned().await).await.sorted());
+}
+
+/// Compares calls whose results do not depend on the order in which partitions arrive.
+async fn assert_right_in_any_memory(calls: &str) {
+    let rows = table(3_000, 200, 9);
+    for keys in ["dense", "id / 5"] {
+        for partitions in [1, 3] {
+            let sql = format!("SELECT {keys}, {calls} FROM t GROUP BY {keys}");
+            let planned = async || plan(&sql, config().with_target_partitions(partitions), &[&rows]).await;
+            let right = expected(planned().await).await.sorted();
+            assert!(actual(planned().await, PLENTY_BYTES).await.sorted() == right, "{keys}, {partitions}");
+            let answer = actual(planned().await, LITTLE_BYTES).await;
+            assert!(answer.spilled_bytes > 0 && answer.sorted() == right, "{keys}, {partitions}, spilled");
+        }
+    }
+}
+
+#[tokio::test]
+async fn distinct_counts_and_extremes_are_right_in_any_memory() {
+    let values = ["dense", "sparse", "viewed", "string", "dense > 90", "CAST(dense AS DECIMAL(20, 2))"];
+    let calls = values.map(|value| {
+        let calls = [format!("count(DISTINCT {value})"), format!("min({value})"), format!("max({value})")];
+        calls.map(|call| format!("{call}, {call} FILTER (WHERE few = 1)"))
+    });
+    assert_right_in_any_memory(&calls.as_flattened().join(", ")).await;
+}
+
+#[tokio::test]
+async fn sorted_lists_are_right_in_any_memory() {
+    assert_right_in_any_memory(
+        "string_agg(viewed, ', ' ORDER BY sparse DESC, id), array_agg(string ORDER BY viewed NULLS FIRST, id), \
+         array_agg(nested ORDER BY few, id DESC) FILTER (WHERE few = 1) IGNORE NULLS",
+    )
+    .await;
+    assert_right_in_any_memory(
+        "array_agg(DISTINCT viewed ORDER BY viewed DESC), string_agg(DISTINCT string, '' ORDER BY string)",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn strings_are_joined_in_their_order_of_arrival() {
+    let rows = table(3_000, 200, 10);
+    let sql = "SELECT dense, string_agg(viewed, ', '), string_agg(string, '') FILTER (WHERE sparse < 0), \
+               string_agg(left(viewed, 0), '-') FROM t GROUP BY dense";
+    let planned = async || plan(sql, config().with_target_partitions(1), &[&rows]).await;
+    let right = expected(planned().await).await.sorted();
+    assert!(actual(planned().await, PLENTY_BYTES).await.sorted() == right);
+    let answer = actual(planned().await, LITTLE_BYTES).await;
+    assert!(answer.spilled_bytes > 0 && answer.sorted() == right);
 }
