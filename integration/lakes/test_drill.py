@@ -16,13 +16,13 @@ from waiting import wait_until
 
 import services
 
-SHORT_KILLS = 3
-KILLS = int(os.environ.get("THALWEG_KILLS") or SHORT_KILLS)
+KILLS = int(os.environ.get("THALWEG_KILLS") or 3)
 SEED = int(os.environ.get("THALWEG_SEED") or random.randrange(2**32))
 CHECKPOINT_INTERVAL_S = 0.5
 ROWS_PER_FILE = 20
-# Spark's commit must get in between those of the stream.
-SPARK_RETRIES = "'commit.retry.num-retries' = '20', 'commit.retry.max-wait-ms' = '500'"
+# Spark's commit must get in between those of the stream, and must give up before the harness does.
+ICEBERG = """USING iceberg TBLPROPERTIES ('commit.retry.num-retries' = '50', 'commit.retry.max-wait-ms' = '200',
+    'commit.retry.total-timeout-ms' = '30000')"""
 
 
 class Feed:
@@ -54,18 +54,13 @@ class Drill(LakeTest):
         self.drill_in("hive", "STORED AS PARQUET", services.metastore(), hint)
 
     def test_iceberg_in_a_metastore(self):
-        # A killed process leaves its lock until that expires, so the short run commits without locks.
-        locks = f"'engine.hive.lock-enabled' = '{str(KILLS > SHORT_KILLS).lower()}'"
-        storage = f"USING iceberg TBLPROPERTIES ({SPARK_RETRIES}, {locks})"
-        self.drill_in("iceberg_hive", storage, services.metastore())
+        self.drill_in("iceberg_hive", ICEBERG, services.metastore())
 
     def test_iceberg_in_a_rest_catalog(self):
-        self.drill_in(
-            "iceberg_rest", f"USING iceberg TBLPROPERTIES ({SPARK_RETRIES})", services.rest_catalog()
-        )
+        self.drill_in("iceberg_rest", ICEBERG, services.rest_catalog())
 
     def test_iceberg_in_a_hadoop_catalog(self):
-        self.drill_in("iceberg_hadoop", f"USING iceberg TBLPROPERTIES ({SPARK_RETRIES})", None)
+        self.drill_in("iceberg_hadoop", ICEBERG, None)
 
     def test_delta(self):
         path = self.folder / "table"

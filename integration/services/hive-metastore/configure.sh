@@ -50,6 +50,9 @@ metastore.thrift.port $port
 metastore.server.min.threads 4
 metastore.warehouse.dir $warehouse
 javax.jdo.option.ConnectionURL jdbc:derby:$data/db
+# On Derby, Hive 4.0.0 deadlocks for ten minutes when two clients ask for locks at once: `lock` holds a mutex
+# and waits to read a row, which `check_lock` has updated before it waits for that mutex.
+hikaricp.transactionIsolation TRANSACTION_READ_UNCOMMITTED
 # The defaults of these name classes of hive-exec, which a standalone metastore lacks.
 metastore.expression.proxy $package.DefaultPartitionExpressionProxy
 metastore.task.threads.always $package.events.EventCleanerTask
