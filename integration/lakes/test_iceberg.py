@@ -3,12 +3,16 @@
 import json
 import uuid
 
+import metastore_calls
 import pyarrow as pa
+import pyarrow.fs
 import pyarrow.parquet as pq
 import rest_gateway
 from harness import ICEBERG_CATALOGS, LakeTest, create_catalog
+from metastore_calls import Struct
 from proxy import METASTORE_COMMIT, REST_COMMIT
 from thalweg import ThalwegError
+from values import rows_of
 from waiting import wait_until
 
 import services
@@ -35,6 +39,17 @@ class IcebergTest(LakeTest):
         for field, name in zip(metadata["schemas"][0]["fields"], types, strict=False):
             field["type"] = name
         file.with_name("v2.metadata.json").write_text(json.dumps(metadata))
+
+    def use_through_proxy(self, kind):
+        """Creates the test's database in the REST catalog or the metastore, which a proxy stands in front of."""
+        server = services.rest_catalog() if kind == "rest" else services.metastore()
+        proxy = self.new_proxy(server.port)
+        uri = server.uri.replace(str(server.port), str(proxy.port))
+        self.sql(
+            f"""CREATE CATALOG {kind}_proxy WITH ('type' = 'iceberg', 'catalog-type' = '{kind}', 'uri' = '{uri}');
+            USE CATALOG {kind}_proxy; CREATE DATABASE {self.db}; USE {self.db}"""
+        )
+        return proxy
 
     def start_stream(self, insert, from_savepoint=None):
         self.sql(
@@ -173,6 +188,18 @@ class Reads(IcebergTest):
         rows = self.sql("SELECT CAST(a AS STRING), CAST(b AS STRING), CAST(c AS STRING) FROM t")
         self.assertEqual(rows, [(instant, instant, "01:00:00.000001")])
 
+    def test_a_scan_is_that_of_plain_parquet_files_with_their_statistics(self):
+        t = f"{self.use('iceberg_hadoop')}.t"
+        self.spark(f"CREATE TABLE {t} USING iceberg AS SELECT id, id % 7 AS k FROM range(5000)")
+        self.sql("CREATE TABLE small AS SELECT CAST(3 AS BIGINT) AS k")
+        ((plan,),) = self.sql("EXPLAIN SELECT COUNT(*), MAX(id) FROM t")
+        self.assertRegex(plan, r"expr=\[5000 as .*, 4999 as ")
+        for tables in ("t JOIN small", "small JOIN t"):
+            ((plan,),) = self.sql(f"EXPLAIN SELECT id FROM {tables} ON t.k = small.k")
+            build_side, probe_side = (line for line in plan.splitlines() if "DataSourceExec" in line)
+            self.assertIn("/small/data/", build_side)
+            self.assertIn("DynamicFilter", probe_side)
+
     def test_time_travel(self):
         t = f"{self.use('iceberg_rest')}.t"
         ((committed_ms,),) = self.spark(
@@ -260,6 +287,22 @@ class Writes(IcebergTest):
             self.sql(f"SELECT u, f FROM t WHERE u = X'{theirs.hex}'"), [(theirs.bytes, b"\xff\xfe")]
         )
 
+    def test_a_partition_of_type_fixed_is_refused(self):
+        t = f"{self.use('iceberg_hadoop')}.t"
+        self.sql("CREATE TABLE t (f BYTES, id INT) PARTITIONED BY (f)")
+        self.change_types("fixed[2]")
+        self.assert_refused("INSERT INTO t VALUES (X'0102', 1)", "`f`", "`fixed`")
+        self.spark(f"INSERT INTO {t} VALUES (X'FFFE', 2)")
+        # Spark's manifest has a length before the value, so the specification would have us read 04FF.
+        self.assert_refused("SELECT * FROM t", "`f`", "`fixed`")
+
+    def test_the_least_integers_are_found_although_their_partition_wraps_around(self):
+        t = f"{self.use('iceberg_hadoop')}.t"
+        self.sql("CREATE TABLE t (id INT) PARTITIONED BY (truncate(10, id)); INSERT INTO t VALUES (5)")
+        self.spark(f"INSERT INTO {t} VALUES (-2147483647)")
+        self.assert_rows(self.sql("SELECT * FROM t WHERE id < 0"), [(-2147483647,)])
+        self.assert_rows(self.sql("SELECT * FROM t WHERE id >= -2147483647"), [(-2147483647,), (5,)])
+
     def test_filters_on_transformed_columns_skip_partitions(self):
         self.use("iceberg_hadoop")
         self.sql(
@@ -313,24 +356,30 @@ class Writes(IcebergTest):
                 self.assert_rows(self.sql("DROP TABLE t; SHOW TABLES"), [])
 
     def test_a_lost_answer_and_a_lost_request_each_commit_once(self):
-        for kind, port, scheme, commit in [
-            ("rest", services.rest_catalog().port, "http", REST_COMMIT),
-            ("hive", services.metastore().port, "thrift", METASTORE_COMMIT),
-        ]:
+        for kind, commit in [("rest", REST_COMMIT), ("hive", METASTORE_COMMIT)]:
             with self.subTest(kind):
-                proxy = self.new_proxy(port)
-                self.sql(
-                    f"""CREATE CATALOG {kind}_proxy WITH ('type' = 'iceberg', 'catalog-type' = '{kind}',
-                        'uri' = '{scheme}://127.0.0.1:{proxy.port}');
-                    USE CATALOG {kind}_proxy; CREATE DATABASE {self.db}; CREATE TABLE {self.db}.t (id INT)"""
-                )
+                proxy = self.use_through_proxy(kind)
+                self.sql("CREATE TABLE t (id INT)")
                 for number, lose in enumerate((proxy.drop_answer, proxy.drop_request)):
                     lost = lose(commit)
-                    self.sql(f"INSERT INTO {self.db}.t VALUES ({number})")
+                    self.sql(f"INSERT INTO t VALUES ({number})")
                     self.assertTrue(lost.is_set())
                 self.assert_rows(self.spark(f"SELECT * FROM iceberg_{kind}.{self.db}.t"), [(0,), (1,)])
-                self.assert_refused(f"DROP DATABASE {self.db}", self.db)
-                self.sql(f"DROP DATABASE {self.db} CASCADE")
+                self.sql("USE CATALOG default_catalog")
+                self.assert_refused(f"DROP DATABASE {kind}_proxy.{self.db}", self.db, "empty")
+                self.sql(f"DROP DATABASE {kind}_proxy.{self.db} CASCADE")
+
+    def test_the_lock_of_a_killed_thalweg_is_released_and_that_of_another_engine_is_awaited(self):
+        proxy = self.use_through_proxy("hive")
+        self.sql("CREATE TABLE t (id INT)")
+        exclusive_on_table = Struct({1: 3, 2: 2, 3: self.db, 4: "t"})
+        for agent in ("thalweg-killed", "Iceberg-killed"):
+            request = Struct({1: [exclusive_on_table], 3: "user", 4: "host", 5: agent})
+            metastore_calls.call(services.metastore().port, "lock", Struct({1: request}))
+        lost = proxy.drop_answer(b"thalweg-")
+        self.assertEqual(self.sql("INSERT INTO t VALUES (1); SELECT * FROM t"), [(1,)])
+        self.assertTrue(lost.is_set())
+        self.assertEqual(proxy.count(b"unlock"), 2, "the killed process's lock, and the commit's own")
 
     def test_properties_that_change_where_and_how_metadata_is_stored(self):
         for catalog, codec in (("iceberg_hive", "zstd"), ("iceberg_hadoop", "snappy")):
@@ -347,6 +396,33 @@ class Writes(IcebergTest):
                 self.assert_as_in_spark(f"SELECT * FROM {t}", 3)
                 self.assertEqual(len(list(folder.glob("*.parquet"))), 3)
         self.assertEqual(len(list(self.folder.glob("iceberg_hive/table/metadata/*.gz.metadata.json"))), 4)
+
+    def test_a_table_on_s3(self):
+        minio = services.minio()
+        self.session = self.new_session(environment=minio.environment())
+        self.use("iceberg_hive")
+        for scheme in ("s3", "s3a"):
+            with self.subTest(scheme):
+                folder = f"lake/{self.db}/{scheme}"
+                self.sql(
+                    f"""CREATE TABLE {scheme} (id INT, p STRING, v INT, PRIMARY KEY (id, p) NOT ENFORCED) PARTITIONED BY (p)
+                    WITH ('location' = '{scheme}://{folder}', 'write.upsert.enabled' = 'true');
+                    INSERT INTO {scheme} VALUES (1, 'a/b %ü', 1), (2, 'a/b %ü', 2), (3, 'c', 3);
+                    INSERT INTO {scheme} VALUES (3, 'c', 4); DELETE FROM {scheme} WHERE id = 1"""
+                )
+                expected = [(2, "a/b %ü", 2), (3, "c", 4)]
+                self.assert_rows(self.sql(f"SELECT * FROM {scheme}"), expected)
+                self.sql(
+                    f"""CALL system.rewrite_data_files('{self.db}.{scheme}');
+                    CALL system.expire_snapshots('{self.db}.{scheme}', TIMESTAMP '2999-01-01 00:00:00')"""
+                )
+                # Other engines take a manifest's URL for the key as it is. No other data file is left.
+                urls = self.sql(f"SELECT DISTINCT _file FROM {scheme}")
+                keys = [url.removeprefix(f"{scheme}://") for (url,) in urls]
+                files = minio.files().get_file_info(pyarrow.fs.FileSelector(f"{folder}/data", recursive=True))
+                self.assertCountEqual([file.path for file in files if file.is_file], keys)
+                tables = (pq.read_table(minio.files().open_input_file(key)) for key in keys)
+                self.assert_rows([row for table in tables for row in rows_of(table)], expected)
 
     def test_nested_namespaces(self):
         for catalog in ("iceberg_rest", "iceberg_hadoop"):
@@ -453,6 +529,29 @@ class Streams(IcebergTest):
         wait_until("the event", lambda: (9,) in self.sql("SELECT * FROM copied"))
         job.stop_with_savepoint(str(self.folder / "savepoints"))
         self.assert_rows(self.sql("SELECT * FROM copied"), [(1,), (3,), (9,)])
+
+    def test_a_stream_goes_on_while_the_schemas_change_and_the_metastore_drops_its_connections(self):
+        proxy = self.use_through_proxy("hive")
+        source, sink = (f"iceberg_hive.{self.db}.{name}" for name in ("source", "sink"))
+        self.sql(
+            "CREATE TABLE source AS SELECT 1 AS id, 'a' AS name; CREATE TABLE sink (id INT, name STRING)"
+        )
+        job = self.start_stream(
+            "INSERT INTO sink SELECT * FROM source /*+ OPTIONS('streaming' = 'true', 'monitor-interval' = '100 ms') */"
+        )
+        wait_until("the first row", lambda: self.sql("SELECT * FROM sink"))
+        proxy.cut()
+        changes = ["RENAME COLUMN name TO label", "ADD COLUMN name INT FIRST"]
+        self.spark(
+            *(f"ALTER TABLE {table} {change}" for table in (source, sink) for change in changes),
+            f"ALTER TABLE {sink} ALTER COLUMN id TYPE BIGINT",
+            f"INSERT INTO {source} VALUES (7, 2, 'b')",
+        )
+        wait_until("the second row", lambda: len(self.sql("SELECT * FROM sink")) == 2)
+        self.assert_rows(self.spark(f"SELECT * FROM {sink}"), [(None, 1, "a"), (None, 2, "b")])
+        self.spark(f"DROP TABLE {source}")
+        with self.assertRaisesRegex(ThalwegError, "dropped or replaced"):
+            job.wait(60)
 
     def test_a_stream_follows_a_branch_from_a_snapshot(self):
         t = f"{self.use('iceberg_rest')}.t"

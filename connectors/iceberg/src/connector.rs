@@ -12,6 +12,7 @@ use thalweg_connector_core::{
     Connector, Environment, committable,
     error::{Error, Result},
     options::{DeclaredOptions, TableOptions},
+    provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
@@ -29,12 +30,12 @@ use thalweg_plan::{
 };
 
 use crate::{
-    commit::{self, Output},
+    commit::{self, SinkCommittable},
     definition::describe,
-    manifest::entry::Content,
+    manifest::entry::FileContent,
     operation::Operation,
     options::{CONNECTION_OPTIONS, TABLE_OPTIONS, TABLE_UUID, TIME_TRAVEL, TableName, check_table},
-    pin::{HiddenOption, Pin},
+    pin::{HiddenOption, PinnedSnapshot},
     scan::{self, IcebergTable},
     sink,
     spec::sql_types::arrow_schema,
@@ -54,7 +55,7 @@ impl Connector for IcebergConnector {
 
     fn validate(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
         let mut options = table.options.clone();
-        options.remove(Pin::NAME);
+        options.remove(PinnedSnapshot::NAME);
         check_table(env, &options)?;
         TableName::of(table)?;
         let mut unused = vec![(FILE_KEY, "STRING"), (POSITION_KEY, "BIGINT")];
@@ -109,7 +110,7 @@ impl Connector for IcebergConnector {
 
     async fn discover(&self, env: &Environment, descriptor: &mut TableDescriptor) -> Result<Schema> {
         let table = Table::load(env, descriptor).await?;
-        let schema = Pin::select(&table, descriptor, None)?.schema(&table)?;
+        let schema = PinnedSnapshot::select(&table, descriptor, None)?.schema(&table)?;
         *descriptor = describe(&table, schema, descriptor.clone())?.descriptor;
         arrow_schema(&schema.fields).map(Arc::unwrap_or_clone)
     }
@@ -131,7 +132,7 @@ impl Connector for IcebergConnector {
         }
         // A write creates a missing table, and a scan reports it.
         let Some(table) = Table::find(env, descriptor).await? else { return Ok(Some(descriptor.clone())) };
-        let pin = Pin::select(&table, descriptor, time_ms)?;
+        let pin = PinnedSnapshot::select(&table, descriptor, time_ms)?;
         // A declared table keeps its columns.
         let mut pinned = match descriptor.options.contains_key(TABLE_UUID) {
             true => describe(&table, pin.schema(&table)?, descriptor.clone())?.descriptor,
@@ -147,7 +148,7 @@ impl Connector for IcebergConnector {
         table: &TableDescriptor,
         schema: SchemaRef,
     ) -> Result<Arc<dyn TableProvider>> {
-        Ok(Arc::new(IcebergTable::load(env, table, schema).await?))
+        Ok(Arc::new(Provider(IcebergTable::load(env, table, schema).await?)))
     }
 
     fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
@@ -210,7 +211,7 @@ impl Connector for IcebergConnector {
             return expiry.run(Table::load(env, &sink.table).await?).await;
         }
         let outputs = outputs(committables)?;
-        let Some(vertex) = outputs.first().map(|output| output.staging.vertex) else {
+        let Some(vertex) = outputs.first().map(|output| output.sink_id.vertex) else {
             return Ok(CommitOutcome::default());
         };
         let table = Table::load(env, &sink.table).await?;
@@ -235,8 +236,8 @@ impl Connector for IcebergConnector {
 
     async fn partitions(&self, env: &Environment, descriptor: &TableDescriptor) -> Result<Vec<Partition>> {
         let (table, mut names) = (Table::load(env, descriptor).await?, BTreeSet::new());
-        let entries = table.all_entries(Pin::select(&table, descriptor, None)?.snapshot).await?;
-        let data = entries.iter().map(|entry| &entry.file).filter(|file| file.content == Content::Data);
+        let entries = table.all_entries(PinnedSnapshot::select(&table, descriptor, None)?.snapshot).await?;
+        let data = entries.iter().map(|entry| &entry.file).filter(|file| file.content == FileContent::Data);
         for (spec_id, partition) in data.map(|file| (file.spec_id, &file.partition)).collect::<BTreeSet<_>>()
         {
             names.insert(table.metadata().spec(spec_id)?.folder(partition));
@@ -249,6 +250,6 @@ impl Connector for IcebergConnector {
     }
 }
 
-fn outputs(committables: &[Committable]) -> Result<Vec<Output>> {
+fn outputs(committables: &[Committable]) -> Result<Vec<SinkCommittable>> {
     committables.iter().map(committable::decode).collect()
 }

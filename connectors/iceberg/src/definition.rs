@@ -18,8 +18,8 @@ use crate::{
     table::Table,
 };
 
-/// The properties of a new table, unless the statement sets them. Without the second, a streaming job would leave
-/// a metadata file for every checkpoint.
+/// The properties of a new table, unless the statement sets them. Without the second, a streaming job would
+/// leave a metadata file for every checkpoint.
 const DEFAULT_PROPERTIES: [(&str, &str); 2] =
     [("write.parquet.compression-codec", "zstd"), ("write.metadata.delete-after-commit.enabled", "true")];
 

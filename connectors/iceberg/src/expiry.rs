@@ -1,4 +1,5 @@
-//! `expire_snapshots`: removes old snapshots from the metadata, and then deletes the files that only they had.
+//! `expire_snapshots`: removes old snapshots from the metadata, and then deletes the files that only they
+//! had.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -10,12 +11,12 @@ use thalweg_connector_core::{
 };
 
 use crate::{
-    catalog::Outcome,
+    catalog::CommitStatus,
     manifest::list::Manifest,
     pin::HiddenOption,
     spec::{
         metadata::{MAIN, Metadata, Snapshot},
-        update::Update,
+        update::MetadataUpdate,
     },
     storage::now_ms,
     table::{Backoff, READ_CONCURRENCY, Table},
@@ -23,7 +24,8 @@ use crate::{
 
 const SNAPSHOT_AGE_MS_MAX: i64 = 5 * 24 * 3600 * 1000;
 
-/// The arguments of one call. They override the table's properties, and a branch's own retention overrides both.
+/// The arguments of one call. They override the table's properties, and a branch's own retention overrides
+/// both.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Expiry {
     pub older_than_ms: Option<i64>,
@@ -45,11 +47,11 @@ impl Expiry {
                 break;
             }
             match table.commit(&updates).await? {
-                Outcome::Committed => {
+                CommitStatus::Committed => {
                     table.refresh().await?;
                     break;
                 }
-                outcome => backoff.retry(&mut table, outcome).await?,
+                status => backoff.retry(&mut table, status).await?,
             }
         }
         let files = unreferenced_files(&first, &table).await?;
@@ -58,7 +60,7 @@ impl Expiry {
     }
 
     /// Applies the retention policy of the specification.
-    pub fn updates(&self, metadata: &Metadata, now_ms: i64) -> Vec<Update> {
+    pub fn updates(&self, metadata: &Metadata, now_ms: i64) -> Vec<MetadataUpdate> {
         let before = |age_ms: i64| now_ms.saturating_sub(age_ms);
         let age_ms = metadata.property("history.expire.max-snapshot-age-ms").unwrap_or(SNAPSHOT_AGE_MS_MAX);
         let oldest_ms = self.older_than_ms.unwrap_or(before(age_ms));
@@ -71,7 +73,7 @@ impl Expiry {
             let is_old =
                 history.first().zip(age_ms_max).is_some_and(|(head, age)| head.timestamp_ms < before(age));
             if is_old && name != MAIN {
-                updates.push(Update::RemoveSnapshotRef { ref_name: name.clone() });
+                updates.push(MetadataUpdate::RemoveSnapshotRef { ref_name: name.clone() });
                 continue;
             }
             if reference.kind != "branch" {
@@ -93,7 +95,8 @@ impl Expiry {
         };
         let expired = metadata.snapshots.iter().filter(|snapshot| !is_kept(snapshot));
         let snapshot_ids: BTreeSet<_> = expired.map(|snapshot| snapshot.snapshot_id).collect();
-        updates.extend((!snapshot_ids.is_empty()).then_some(Update::RemoveSnapshots { snapshot_ids }));
+        updates
+            .extend((!snapshot_ids.is_empty()).then_some(MetadataUpdate::RemoveSnapshots { snapshot_ids }));
         updates
     }
 }

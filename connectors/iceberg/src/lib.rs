@@ -14,6 +14,7 @@ mod storage;
 mod catalog;
 mod table;
 mod pin;
+mod position_deletes;
 mod delete_index;
 mod compaction;
 mod expiry;

@@ -7,7 +7,7 @@ use thalweg_plan::row_changes;
 use crate::{
     compaction::Compaction,
     expiry::Expiry,
-    pin::{HiddenOption, Pin},
+    pin::{HiddenOption, PinnedSnapshot},
 };
 
 /// The kinds of job that end with a commit.
@@ -17,17 +17,18 @@ pub enum Operation {
     Insert,
     Overwrite,
     /// `DELETE`, `UPDATE` or `MERGE`, with the snapshot that it has read.
-    RowChanges(Pin),
+    RowChanges(PinnedSnapshot),
     Compaction(Compaction),
     Expiry(Expiry),
 }
 
 impl Operation {
+    /// Reads the operation from the options that planning has set.
     pub fn of(sink: &SinkDescriptor) -> Result<Self> {
         if row_changes::is_marked(sink) {
             let unpinned =
                 || Error::Internal(format!("the changes to `{}` have no snapshot", sink.table.path));
-            return Pin::of(&sink.table)?.map(Self::RowChanges).ok_or_else(unpinned);
+            return PinnedSnapshot::of(&sink.table)?.map(Self::RowChanges).ok_or_else(unpinned);
         }
         Ok(match (Compaction::of(&sink.table)?, Expiry::of(&sink.table)?) {
             (Some(compaction), _) => Self::Compaction(compaction),

@@ -82,7 +82,7 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option(IGNORE_MISSING_OUTPUT, ValueType::Bool, "Restores although a checkpoint's output cannot be found"),
 ];
 
-/// The kinds of catalog.
+/// The values of `catalog-type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CatalogType {
     Hive,
@@ -91,6 +91,7 @@ pub enum CatalogType {
 }
 
 impl CatalogType {
+    /// Reads `catalog-type`, whose default is `hive` as in Flink.
     pub fn of(given: TableOptions<'_>) -> Self {
         match given.text("catalog-type").map(str::to_ascii_lowercase).as_deref() {
             Some("hadoop") => Self::Hadoop,

@@ -29,7 +29,7 @@ pub trait HiddenOption: Serialize + DeserializeOwned {
 
 /// A snapshot, with the schema by which it is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pin {
+pub struct PinnedSnapshot {
     /// `None` if the table was never written.
     pub snapshot: Option<i64>,
     /// Files with a higher sequence number were added after the snapshot.
@@ -37,11 +37,11 @@ pub struct Pin {
     pub schema_id: i32,
 }
 
-impl HiddenOption for Pin {
+impl HiddenOption for PinnedSnapshot {
     const NAME: &'static str = "$snapshot";
 }
 
-impl Pin {
+impl PinnedSnapshot {
     /// Selects the snapshot at `time_ms`, or else the one that the options name, or else the current one.
     pub fn select(table: &Table, descriptor: &TableDescriptor, time_ms: Option<i64>) -> Result<Self> {
         let given = TableOptions(&descriptor.options);
@@ -73,11 +73,13 @@ impl Pin {
         Ok(Self { snapshot, sequence, schema_id: table.metadata().current_schema_id })
     }
 
+    /// Time travel reads a snapshot with the schema that it was written with.
     fn past(table: &Table, id: i64) -> Result<Self> {
         let pin = Self::with_current_schema(table, Some(id))?;
         Ok(Self { schema_id: table.snapshot(id)?.schema_id.unwrap_or(pin.schema_id), ..pin })
     }
 
+    /// Finds the schema in a version of the table that may be newer than the snapshot.
     pub fn schema<'a>(&self, table: &'a Table) -> Result<&'a Schema> {
         table.metadata().schema(self.schema_id).ok_or_else(|| {
             Error::Invalid(format!(

@@ -14,13 +14,14 @@ use crate::{
     compaction::Compaction,
     definition::describe,
     expiry::{Expiry, check_owns_files},
-    pin::{HiddenOption, Pin},
+    pin::{HiddenOption, PinnedSnapshot},
     table::Table,
 };
 
 const REWRITE_DATA_FILES: &str = "rewrite_data_files";
 const INPUT_FILES_MIN: usize = 5;
 
+/// The procedures, with the parameters that follow the table's name.
 pub const PROCEDURES: &[Procedure] = &[
     Procedure { name: REWRITE_DATA_FILES, parameters: &[("options", ParameterType::Map)] },
     Procedure {
@@ -38,7 +39,7 @@ pub async fn plan(
 ) -> Result<ProcedureJob> {
     let (table, mut arguments) = (Table::load(env, &descriptor).await?, Arguments(arguments));
     table.check_writable()?;
-    let pin = Pin::select(&table, &descriptor, None)?;
+    let pin = PinnedSnapshot::select(&table, &descriptor, None)?;
     let mut descriptor = describe(&table, pin.schema(&table)?, descriptor)?.descriptor;
     let mut source = None;
     if procedure == REWRITE_DATA_FILES {
@@ -77,6 +78,7 @@ pub async fn plan(
     })
 }
 
+/// The arguments that no parameter has taken yet. A map's entries are named `parameter.key`.
 struct Arguments(BTreeMap<String, String>);
 
 impl Arguments {

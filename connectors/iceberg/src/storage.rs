@@ -25,14 +25,17 @@ const DELETE_BATCH: usize = 1000;
 pub struct Storage(Arc<FileSystems>);
 
 impl Storage {
+    /// Shares the file systems of `env`.
     pub fn of(env: &Environment) -> Self {
         Self(Arc::clone(&env.file_systems))
     }
 
+    /// Resolves a URL, and checks it against the allowlist.
     pub fn locate(&self, url: &str) -> Result<Location> {
         self.0.locate(url)
     }
 
+    /// Reads a whole file into memory.
     pub async fn read(&self, url: &str) -> Result<Bytes> {
         let Location { file_system, path } = self.locate(url)?;
         file_system.read(&path).await
@@ -52,6 +55,7 @@ impl Storage {
         file_system.write_all(vec![(path, vec![content.into()])]).await
     }
 
+    /// Returns whether there is a file or a directory.
     pub async fn exists(&self, url: &str) -> Result<bool> {
         let Location { file_system, path } = self.locate(url)?;
         Ok(file_system.status(&path).await?.is_some())

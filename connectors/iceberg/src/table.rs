@@ -12,9 +12,9 @@ use thalweg_graph::{FailureKind, table::TableDescriptor};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    catalog::{self, Catalog, Outcome, Version},
+    catalog::{self, Catalog, CommitStatus, TableVersion},
     manifest::{
-        entry::Entry,
+        entry::ManifestEntry,
         list::{self, Manifest},
         reader,
     },
@@ -22,7 +22,7 @@ use crate::{
     spec::{
         metadata::{Metadata, Snapshot, WRITTEN_VERSION},
         partition::{Partition, TypedSpec},
-        update::Update,
+        update::MetadataUpdate,
     },
     storage::{Storage, corrupt},
 };
@@ -30,13 +30,13 @@ use crate::{
 /// The number of manifests that are fetched at once.
 pub const READ_CONCURRENCY: usize = 16;
 
-/// One version of a table.
+/// A loaded table. Its metadata changes only with [`refresh`](Self::refresh), and clones share it.
 #[derive(Clone)]
 pub struct Table {
     pub name: TableName,
     pub storage: Storage,
     catalog: Arc<dyn Catalog>,
-    version: Arc<Version>,
+    version: Arc<TableVersion>,
 }
 
 impl Table {
@@ -59,11 +59,12 @@ impl Table {
         }))
     }
 
+    /// Returns the metadata as it was loaded.
     pub fn metadata(&self) -> &Metadata {
         &self.version.metadata
     }
 
-    /// Loads the newest version.
+    /// Loads the newest version. Fails if the table was dropped or replaced.
     pub async fn refresh(&mut self) -> Result<()> {
         let version = self.catalog.load(&self.name).await?;
         let version = version.filter(|version| version.metadata.table_uuid == self.metadata().table_uuid);
@@ -92,7 +93,7 @@ impl Table {
     }
 
     /// Applies updates that were made for this version.
-    pub async fn commit(&self, updates: &[Update]) -> Result<Outcome> {
+    pub async fn commit(&self, updates: &[MetadataUpdate]) -> Result<CommitStatus> {
         self.catalog.commit(&self.name, &self.version, updates).await
     }
 
@@ -124,16 +125,17 @@ impl Table {
         manifest: &Manifest,
         spec: &TypedSpec,
         wanted: impl Fn(&Partition) -> bool,
-    ) -> Result<Vec<Entry>> {
+    ) -> Result<Vec<ManifestEntry>> {
         if manifest.live_files() == Some(0) {
             return Ok(Vec::new());
         }
+        spec.check_encoding()?;
         let file = self.read(&manifest.path).await?;
         reader::decode(&file, manifest, spec, wanted).map_err(corrupt(&manifest.path, "Iceberg manifest"))
     }
 
     /// Reads the live entries of each manifest.
-    pub async fn entries(&self, manifests: &[Manifest]) -> Result<Vec<Vec<Entry>>> {
+    pub async fn entries(&self, manifests: &[Manifest]) -> Result<Vec<Vec<ManifestEntry>>> {
         let mut reads = Vec::new();
         for manifest in manifests {
             let spec = self.metadata().spec(manifest.spec_id)?;
@@ -143,7 +145,7 @@ impl Table {
     }
 
     /// Reads all live entries of a snapshot.
-    pub async fn all_entries(&self, snapshot: Option<i64>) -> Result<Vec<Entry>> {
+    pub async fn all_entries(&self, snapshot: Option<i64>) -> Result<Vec<ManifestEntry>> {
         Ok(self.entries(&self.manifests(snapshot).await?).await?.into_iter().flatten().collect())
     }
 
@@ -178,25 +180,26 @@ pub struct Backoff {
 
 #[derive(Debug, thiserror::Error)]
 #[error("other writers kept changing the Iceberg table `{0}` for {seconds} s; commit less often", seconds = Backoff::TIMEOUT.as_secs())]
-struct Contended(TableName);
+struct TooManyConflicts(TableName);
 
 impl Backoff {
     const TIMEOUT: Duration = Duration::from_secs(120);
     const FIRST_DELAY: Duration = Duration::from_millis(20);
     const DELAY_MAX: Duration = Duration::from_secs(2);
 
+    /// Starts the time that all tries of one commit may take.
     pub fn start() -> Self {
         Self { delay: Self::FIRST_DELAY, deadline: Instant::now() + Self::TIMEOUT }
     }
 
     /// Waits after a try that has not succeeded, and loads the table again. Fails once the time is up.
-    pub async fn retry(&mut self, table: &mut Table, outcome: Outcome) -> Result<()> {
-        let failure = match outcome {
-            Outcome::Unknown(error) => {
+    pub async fn retry(&mut self, table: &mut Table, status: CommitStatus) -> Result<()> {
+        let failure = match status {
+            CommitStatus::Unknown(error) => {
                 tracing::warn!(table = %table.name, error = error.chain(), "checking whether a commit was applied");
                 error
             }
-            _ => Error::external(FailureKind::Io, Contended(table.name.clone())),
+            _ => Error::external(FailureKind::Io, TooManyConflicts(table.name.clone())),
         };
         if Instant::now() > self.deadline {
             return Err(failure);

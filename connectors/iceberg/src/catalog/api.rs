@@ -1,4 +1,4 @@
-//! What all kinds of catalog can do.
+//! The trait that the REST, Hive and Hadoop catalogs implement.
 
 use std::collections::BTreeMap;
 
@@ -9,21 +9,21 @@ use crate::{
     options::TableName,
     spec::{
         metadata::{Metadata, NewTable},
-        update::Update,
+        update::MetadataUpdate,
     },
 };
 
-/// One version of a table.
+/// A table's metadata as its catalog has returned it.
 #[derive(Debug)]
-pub struct Version {
+pub struct TableVersion {
     pub metadata: Metadata,
     /// The URL of the metadata file.
     pub file: String,
 }
 
-/// What became of a commit.
+/// The result of one request to commit.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum CommitStatus {
     Committed,
     /// Another commit came first.
     Conflict,
@@ -31,7 +31,8 @@ pub enum Outcome {
     Unknown(Error),
 }
 
-/// A catalog of Iceberg tables. The methods that create or drop return `false` if the name is taken or missing.
+/// A catalog of Iceberg tables. The methods that create or drop return `false` if the name is taken or
+/// missing.
 #[async_trait]
 pub trait Catalog: Send + Sync {
     async fn databases(&self) -> Result<Vec<String>>;
@@ -41,13 +42,18 @@ pub trait Catalog: Send + Sync {
     async fn drop_database(&self, database: &str) -> Result<bool>;
 
     async fn tables(&self, database: &str) -> Result<Vec<String>>;
-    async fn load(&self, name: &TableName) -> Result<Option<Version>>;
+    async fn load(&self, name: &TableName) -> Result<Option<TableVersion>>;
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool>;
     async fn drop_table(&self, name: &TableName) -> Result<bool>;
 
     /// Applies the updates, unless a branch or tag has moved since `base`. An error means that the table is
     /// certainly unchanged.
-    async fn commit(&self, name: &TableName, base: &Version, updates: &[Update]) -> Result<Outcome>;
+    async fn commit(
+        &self,
+        name: &TableName,
+        base: &TableVersion,
+        updates: &[MetadataUpdate],
+    ) -> Result<CommitStatus>;
 
     /// Fails if commits are not safe, so that a job is refused before it writes.
     fn check_writable(&self) -> Result<()> {

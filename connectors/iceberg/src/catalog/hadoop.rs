@@ -4,19 +4,23 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
     options::TableOptions,
-    storage::{Location, concurrently, file_name},
+    storage::{Location, concurrently, file_name, parent},
 };
 
-use super::api::{Catalog, Outcome, Version};
+use super::{
+    api::{Catalog, CommitStatus, TableVersion},
+    local_renames::wait_for_renames,
+};
 use crate::{
     options::{CONNECTOR, TableName},
     spec::{
         metadata::{Metadata, NewTable},
-        update::{NextVersion, Update},
+        update::{MetadataUpdate, NextVersion},
     },
     storage::{Storage, encode_metadata, now_ms},
 };
@@ -24,6 +28,7 @@ use crate::{
 const HINT: &str = "version-hint.text";
 const SUFFIXES: [&str; 2] = [".metadata.json", ".gz.metadata.json"];
 
+/// The tables below one directory.
 pub struct HadoopCatalog {
     storage: Storage,
     warehouse: String,
@@ -32,7 +37,8 @@ pub struct HadoopCatalog {
 impl HadoopCatalog {
     pub fn new(env: &Environment, given: TableOptions<'_>) -> Result<Self> {
         let (storage, warehouse) = (Storage::of(env), given.required(CONNECTOR, "warehouse")?.trim());
-        // The metadata stores the path, so a relative one is resolved. Other engines may need a URL's own scheme.
+        // The metadata stores the path, so a relative one is resolved. Other engines may need a URL's own
+        // scheme.
         let warehouse =
             if warehouse.contains("://") { warehouse.to_owned() } else { storage.locate(warehouse)?.url() };
         Ok(Self { storage, warehouse: warehouse.strip_suffix('/').unwrap_or(&warehouse).to_owned() })
@@ -91,35 +97,57 @@ impl HadoopCatalog {
     }
 
     /// Writes the version after `base`, unless there is one.
-    async fn publish(&self, name: &TableName, base: Option<&str>, metadata: &Metadata) -> Result<Outcome> {
+    async fn publish(
+        &self,
+        name: &TableName,
+        base: Option<&str>,
+        metadata: &Metadata,
+    ) -> Result<CommitStatus> {
         self.check_writable()?;
         let folder = format!("{}/metadata", self.table_folder(name));
         let number = base.and_then(version_number).unwrap_or(0) + 1;
         let (suffix, content) = encode_metadata(metadata);
-        let Location { file_system, path } = self.storage.locate(&format!("{folder}/v{number}{suffix}"))?;
+        let (file, content) =
+            (self.storage.locate(&format!("{folder}/v{number}{suffix}"))?, Bytes::from(content));
         // If old versions are deleted, a free name proves nothing once the base is gone.
         let has_base = async || match base {
             Some(base) => self.storage.exists(base).await,
             None => Ok(true),
         };
         if !has_base().await? || self.version_file(&folder, number).await?.is_some() {
-            return Ok(Outcome::Conflict);
+            return Ok(CommitStatus::Conflict);
         }
-        match file_system.create_exclusively(&path, content.into()).await {
-            Ok(()) if has_base().await.unwrap_or(false) => {}
-            Ok(()) | Err(Error::AlreadyExists { .. }) => return Ok(Outcome::Conflict),
+        match file.file_system.create_exclusively(&file.path, content.clone()).await {
+            Ok(()) => {}
+            Err(Error::AlreadyExists { .. }) => return Ok(CommitStatus::Conflict),
             Err(error @ (Error::Io { .. } | Error::Unreachable { .. })) => {
-                return Ok(Outcome::Unknown(error));
+                return Ok(CommitStatus::Unknown(error));
             }
             Err(error) => return Err(error),
+        }
+        let is_current = async { Ok(!is_replaced(&file, &content).await? && has_base().await?) };
+        match is_current.await {
+            Ok(true) => {}
+            Ok(false) => return Ok(CommitStatus::Conflict),
+            Err(error) => return Ok(CommitStatus::Unknown(error)),
         }
         // Hadoop's local file system would find its checksum of the old hint.
         self.storage.discard(&[format!("{folder}/.{HINT}.crc")]).await;
         if let Err(error) = self.storage.write(&format!("{folder}/{HINT}"), number.to_string().into()).await {
             tracing::warn!(table = %name, error = error.chain(), "cannot update the version hint");
         }
-        Ok(Outcome::Committed)
+        Ok(CommitStatus::Committed)
     }
+}
+
+/// Returns whether another engine has renamed its own version over the one that was just created.
+async fn is_replaced(file: &Location, content: &Bytes) -> Result<bool> {
+    if file.file_system.root() != "file://" {
+        return Ok(false);
+    }
+    let folder = parent(&file.path);
+    wait_for_renames(folder.into()).await.map_err(|error| Error::from_io("list", folder, error))?;
+    Ok(file.file_system.read(&file.path).await? != *content)
 }
 
 fn version_number(file: &str) -> Option<u64> {
@@ -166,9 +194,9 @@ impl Catalog for HadoopCatalog {
         self.folders(&self.database_folder(database), true).await
     }
 
-    async fn load(&self, name: &TableName) -> Result<Option<Version>> {
+    async fn load(&self, name: &TableName) -> Result<Option<TableVersion>> {
         let Some(file) = self.newest(&self.table_folder(name)).await? else { return Ok(None) };
-        Ok(Some(Version { metadata: self.storage.read_metadata(name, &file).await?, file }))
+        Ok(Some(TableVersion { metadata: self.storage.read_metadata(name, &file).await?, file }))
     }
 
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool> {
@@ -189,9 +217,9 @@ impl Catalog for HadoopCatalog {
             )));
         }
         match self.publish(name, None, &Metadata::new(table, folder, now_ms())).await? {
-            Outcome::Committed => Ok(true),
-            Outcome::Conflict => Ok(false),
-            Outcome::Unknown(error) => Err(error),
+            CommitStatus::Committed => Ok(true),
+            CommitStatus::Conflict => Ok(false),
+            CommitStatus::Unknown(error) => Err(error),
         }
     }
 
@@ -204,13 +232,18 @@ impl Catalog for HadoopCatalog {
         file_system.delete(&path).await.map(|()| true)
     }
 
-    async fn commit(&self, name: &TableName, base: &Version, updates: &[Update]) -> Result<Outcome> {
+    async fn commit(
+        &self,
+        name: &TableName,
+        base: &TableVersion,
+        updates: &[MetadataUpdate],
+    ) -> Result<CommitStatus> {
         let NextVersion { metadata, obsolete } = base.metadata.updated(&base.file, updates, now_ms());
-        let outcome = self.publish(name, Some(&base.file), &metadata).await?;
-        if matches!(outcome, Outcome::Committed) {
+        let status = self.publish(name, Some(&base.file), &metadata).await?;
+        if matches!(status, CommitStatus::Committed) {
             self.storage.discard(&obsolete).await;
         }
-        Ok(outcome)
+        Ok(status)
     }
 
     fn check_writable(&self) -> Result<()> {

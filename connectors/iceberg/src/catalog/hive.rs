@@ -1,5 +1,5 @@
-//! The Hive catalog: a table's parameter `metadata_location` in the metastore names its metadata file. A commit
-//! locks the table, compares that parameter and replaces it, as Iceberg's Java library does.
+//! The Hive catalog: a table's parameter `metadata_location` in the metastore names its metadata file. A
+//! commit locks the table, compares that parameter and replaces it, as Iceberg's Java library does.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -15,19 +15,20 @@ use thalweg_metastore::{
     Column, Database, Error as MetastoreError, Lock, Metastore, SerDe, Settings, StorageDescriptor, Table,
 };
 
-use super::api::{Catalog, Outcome, Version};
+use super::api::{Catalog, CommitStatus, TableVersion};
 use crate::{
     options::TableName,
     spec::{
         metadata::{Metadata, NewTable},
         schema::{Field, Nested, Primitive, Type},
-        update::{NextVersion, Update},
+        update::{MetadataUpdate, NextVersion},
     },
     storage::{Storage, encode_metadata, now_ms},
 };
 
 const LOCATION: &str = "metadata_location";
 
+/// The Iceberg tables of one metastore.
 pub struct HiveCatalog {
     storage: Storage,
     metastore: Metastore,
@@ -66,16 +67,17 @@ impl HiveCatalog {
         self.storage.write(&file, content).await.map(|()| file)
     }
 
+    /// Replaces the metadata file `base` by `next`, unless another commit has replaced `base`.
     async fn swap(
         &self,
         name: &TableName,
         base: &str,
-        next: &Version,
+        next: &TableVersion,
         lock: Option<&Lock>,
-    ) -> Result<Outcome> {
+    ) -> Result<CommitStatus> {
         let current = self.table(name).await?;
         let Some(mut table) = current.filter(|table| table.parameters[LOCATION] == base) else {
-            return Ok(Outcome::Conflict);
+            return Ok(CommitStatus::Conflict);
         };
         table.parameters.insert("previous_metadata_location".to_owned(), base.to_owned());
         describe(&mut table.parameters, next);
@@ -83,10 +85,10 @@ impl HiveCatalog {
             lock.check().await.map_err(failed)?;
         }
         match self.metastore.alter_table(&table, Some((LOCATION, base))).await {
-            Ok(()) => Ok(Outcome::Committed),
+            Ok(()) => Ok(CommitStatus::Committed),
             Err(error @ (MetastoreError::Denied(_) | MetastoreError::Refused(_))) => Err(failed(error)),
             // The server repeats the call by itself, so even `Modified` may follow its success.
-            Err(error) => Ok(Outcome::Unknown(failed(error))),
+            Err(error) => Ok(CommitStatus::Unknown(failed(error))),
         }
     }
 }
@@ -132,10 +134,10 @@ impl Catalog for HiveCatalog {
         Ok(tables.into_iter().filter(is_iceberg).map(|table| table.name).collect())
     }
 
-    async fn load(&self, name: &TableName) -> Result<Option<Version>> {
+    async fn load(&self, name: &TableName) -> Result<Option<TableVersion>> {
         let Some(table) = self.table(name).await? else { return Ok(None) };
         let file = table.parameters[LOCATION].clone();
-        Ok(Some(Version { metadata: self.storage.read_metadata(name, &file).await?, file }))
+        Ok(Some(TableVersion { metadata: self.storage.read_metadata(name, &file).await?, file }))
     }
 
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool> {
@@ -147,7 +149,7 @@ impl Catalog for HiveCatalog {
             None => self.default_location(name).await?,
         };
         let metadata = Metadata::new(table, location, now_ms());
-        let version = Version { file: self.write_metadata(&metadata, None).await?, metadata };
+        let version = TableVersion { file: self.write_metadata(&metadata, None).await?, metadata };
         let created = self.metastore.create_table(&new_table(name, &version, self.metastore.user())).await;
         took_effect(created)
     }
@@ -159,26 +161,31 @@ impl Catalog for HiveCatalog {
         }
     }
 
-    async fn commit(&self, name: &TableName, base: &Version, updates: &[Update]) -> Result<Outcome> {
+    async fn commit(
+        &self,
+        name: &TableName,
+        base: &TableVersion,
+        updates: &[MetadataUpdate],
+    ) -> Result<CommitStatus> {
         let NextVersion { metadata, obsolete } = base.metadata.updated(&base.file, updates, now_ms());
-        let next = Version { file: self.write_metadata(&metadata, Some(&base.file)).await?, metadata };
-        let outcome = match base.metadata.property("engine.hive.lock-enabled").unwrap_or(true) {
+        let next = TableVersion { file: self.write_metadata(&metadata, Some(&base.file)).await?, metadata };
+        let status = match base.metadata.property("engine.hive.lock-enabled").unwrap_or(true) {
             false => self.swap(name, &base.file, &next, None).await,
             true => match self.metastore.lock_table(&name.database, &name.table).await {
                 Err(error) => Err(failed(error)),
                 Ok(lock) => {
-                    let outcome = self.swap(name, &base.file, &next, Some(&lock)).await;
+                    let status = self.swap(name, &base.file, &next, Some(&lock)).await;
                     lock.release().await;
-                    outcome
+                    status
                 }
             },
         };
-        match outcome {
-            Ok(Outcome::Committed) => self.storage.discard(&obsolete).await,
-            Ok(Outcome::Conflict) | Err(_) => self.storage.discard(&[next.file]).await,
-            Ok(Outcome::Unknown(_)) => {}
+        match status {
+            Ok(CommitStatus::Committed) => self.storage.discard(&obsolete).await,
+            Ok(CommitStatus::Conflict) | Err(_) => self.storage.discard(&[next.file]).await,
+            Ok(CommitStatus::Unknown(_)) => {}
         }
-        outcome
+        status
     }
 }
 
@@ -188,7 +195,7 @@ fn is_iceberg(table: &Table) -> bool {
         && table.parameters.contains_key(LOCATION)
 }
 
-fn new_table(name: &TableName, version: &Version, owner: String) -> Table {
+fn new_table(name: &TableName, version: &TableVersion, owner: String) -> Table {
     let metadata = &version.metadata;
     let mut parameters = metadata.properties.clone();
     let marks = [("table_type", "ICEBERG"), ("EXTERNAL", "TRUE"), ("uuid", metadata.table_uuid.as_str())];
@@ -216,9 +223,10 @@ fn new_table(name: &TableName, version: &Version, owner: String) -> Table {
 }
 
 /// Points a table's parameters at a version, and updates what they repeat of it.
-fn describe(parameters: &mut BTreeMap<String, String>, version: &Version) {
+fn describe(parameters: &mut BTreeMap<String, String>, version: &TableVersion) {
     let snapshot = version.metadata.current_snapshot();
-    let total = |name: &str| snapshot?.summary.get(name).cloned();
+    let summary = snapshot.map(|snapshot| snapshot.summary()).unwrap_or_default();
+    let total = |name: &str| summary.get(name).cloned();
     for (name, value) in [
         (LOCATION, Some(version.file.clone())),
         ("snapshot-count", Some(version.metadata.snapshots.len().to_string())),
@@ -255,6 +263,7 @@ fn hive_type(field: &Field) -> String {
     }
 }
 
+/// Turns a name that is taken or missing into `false`.
 fn took_effect(result: Result<(), MetastoreError>) -> Result<bool> {
     match result {
         Err(MetastoreError::AlreadyExists(_) | MetastoreError::NotFound(_)) => Ok(false),
@@ -263,6 +272,7 @@ fn took_effect(result: Result<(), MetastoreError>) -> Result<bool> {
 }
 
 fn failed(error: MetastoreError) -> Error {
-    let kind = if error.is_transient() { FailureKind::Io } else { FailureKind::Deterministic };
-    Error::external(kind, error)
+    // The server reports a deadlock or an outage of its database as `Failed`, which must not end a stream.
+    let is_transient = error.is_transient() || matches!(error, MetastoreError::Failed(_));
+    Error::external(if is_transient { FailureKind::Io } else { FailureKind::Deterministic }, error)
 }

@@ -1,6 +1,7 @@
 //! Catalogs. A catalog finds a table's current metadata by its name, and replaces that metadata atomically.
 
 mod api;
+mod local_renames;
 mod hadoop;
 mod hive;
 mod rest;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use thalweg_connector_core::{Environment, error::Result, options::TableOptions};
 
-pub use self::api::{Catalog, Outcome, Version};
+pub use self::api::{Catalog, CommitStatus, TableVersion};
 use crate::options::CatalogType;
 
 /// Opens the catalog that validated options name, without connecting. Secrets must be decrypted.

@@ -1,7 +1,8 @@
 //! Works out what an operation adds to and removes from the current snapshot, and refuses it if another
 //! commit has changed what the job read.
 //!
-//! The checks look at the live files and their sequence numbers, so they hold after snapshots have expired.
+//! The checks compare the live files with the snapshot that the job read, so they hold after the snapshots in
+//! between have expired.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,18 +11,18 @@ use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::SinkDescriptor;
 
 use super::{
-    snapshot::{Base, Change},
-    staging::Staged,
+    snapshot::{BaseManifests, SnapshotChange},
+    staging::StagedFiles,
 };
 use crate::{
     compaction::Compaction,
     delete_index::DeleteIndex,
     manifest::{
-        entry::{Content, ContentFile},
+        entry::{ContentFile, FileContent, ManifestEntry},
         list::Manifest,
     },
     operation::Operation,
-    pin::{HiddenOption, Pin},
+    pin::{HiddenOption, PinnedSnapshot},
     spec::{
         datum::Datum,
         partition::{Partition, TypedSpec},
@@ -35,9 +36,9 @@ use crate::{
 pub async fn plan(
     table: &Table,
     sink: &SinkDescriptor,
-    base: &mut Base,
-    staged: Vec<Staged>,
-) -> Result<Change> {
+    base: &mut BaseManifests,
+    staged: Vec<StagedFiles>,
+) -> Result<SnapshotChange> {
     let has_unmatched_rows = staged.iter().any(|staged| staged.has_unmatched_rows);
     let deltas: Vec<_> = staged.into_iter().flat_map(|staged| staged.deltas).collect();
     match Operation::of(sink)? {
@@ -55,12 +56,13 @@ pub async fn plan(
     }
 }
 
-/// Each delta with equality deletes gets a sequence number of its own, so a key's last row replaces all others.
-fn insert(table: &Table, base: &Base, deltas: Vec<Vec<ContentFile>>) -> Result<Change> {
-    let (mut sequence, mut change) = (table.metadata().last_sequence_number + 1, Change::default());
+/// Each delta with equality deletes gets a sequence number of its own, so a key's last row replaces all
+/// others.
+fn insert(table: &Table, base: &BaseManifests, deltas: Vec<Vec<ContentFile>>) -> Result<SnapshotChange> {
+    let (mut sequence, mut change) = (table.metadata().last_sequence_number + 1, SnapshotChange::default());
     change.operation = "append";
     for delta in deltas {
-        if let Some(deletes) = delta.iter().find(|file| file.content == Content::EqualityDeletes) {
+        if let Some(deletes) = delta.iter().find(|file| file.content == FileContent::EqualityDeletes) {
             check_one_spec(table, base, deletes.spec_id, "upserts")?;
             sequence += i64::from(!change.added.is_empty());
             change.operation = "overwrite";
@@ -71,7 +73,7 @@ fn insert(table: &Table, base: &Base, deltas: Vec<Vec<ContentFile>>) -> Result<C
 }
 
 /// A partition's deletes and overwrites do not reach the files of another spec.
-fn check_one_spec(table: &Table, base: &Base, spec_id: i32, what: &str) -> Result<()> {
+fn check_one_spec(table: &Table, base: &BaseManifests, spec_id: i32, what: &str) -> Result<()> {
     let is_other = |manifest: &Manifest| {
         manifest.spec_id != spec_id && !manifest.has_deletes && manifest.live_files() != Some(0)
     };
@@ -87,9 +89,9 @@ fn check_one_spec(table: &Table, base: &Base, spec_id: i32, what: &str) -> Resul
 async fn overwrite(
     table: &Table,
     sink: &SinkDescriptor,
-    base: &mut Base,
+    base: &mut BaseManifests,
     files: Vec<ContentFile>,
-) -> Result<Change> {
+) -> Result<SnapshotChange> {
     let spec = table.metadata().spec(table.metadata().default_spec_id)?;
     let (spec_id, is_whole) = (spec.spec.spec_id, spec.spec.is_unpartitioned());
     let identities = identity_columns(table, &spec);
@@ -102,19 +104,51 @@ async fn overwrite(
     }
     check_one_spec(table, base, spec_id, "an overwrite")?;
     let mut partitions: HashSet<Partition> = files.iter().map(|file| file.partition.clone()).collect();
-    if partitions.is_empty() {
-        partitions.extend(static_partition(sink, &identities));
+    if partitions.is_empty() && !is_whole {
+        partitions.extend(static_partition(sink, &spec, &identities)?);
     }
     let may_hold =
         |manifest: &Manifest| manifest.spec_id == spec_id && may_hold_any(manifest, &spec, &partitions);
     base.read(table, |manifest| is_whole || may_hold(manifest)).await?;
-    let replaced = base.entries().filter(|entry| is_whole || partitions.contains(&entry.file.partition));
-    let (replaced, pin): (Vec<_>, _) = (replaced.collect(), Pin::of(&sink.table)?);
-    if pin.is_some_and(|pin| replaced.iter().any(|entry| entry.sequence > pin.sequence)) {
-        return Err(conflict(table, "changed rows that would be overwritten", ""));
+    let is_replaced = |entry: &&ManifestEntry| {
+        is_whole || (entry.file.spec_id == spec_id && partitions.contains(&entry.file.partition))
+    };
+    let replaced: Vec<_> = base.entries().filter(is_replaced).collect();
+    let removed: HashSet<_> = replaced.iter().map(|entry| entry.file.path.clone()).collect();
+    if let Some(pin) = PinnedSnapshot::of(&sink.table)? {
+        // A delete of whole files leaves no newer file, and the job may have copied their rows.
+        let read =
+            if has_deleted_since(table, pin) { table.all_entries(pin.snapshot).await? } else { Vec::new() };
+        let is_gone = |entry: &ManifestEntry| {
+            entry.file.content == FileContent::Data && !removed.contains(&entry.file.path)
+        };
+        if replaced.iter().any(|entry| entry.sequence > pin.sequence)
+            || read.iter().filter(is_replaced).any(is_gone)
+        {
+            return Err(conflict(table, "changed rows that would be overwritten", ""));
+        }
     }
-    let removed = replaced.into_iter().map(|entry| entry.file.path.clone()).collect();
-    Ok(Change { operation: "overwrite", added: at_next_sequence(table, files), removed, ..Change::default() })
+    Ok(SnapshotChange {
+        operation: "overwrite",
+        added: at_next_sequence(table, files),
+        removed,
+        ..SnapshotChange::default()
+    })
+}
+
+/// Returns whether a snapshot after `pin` may have deleted rows. One that has expired may have.
+fn has_deleted_since(table: &Table, pin: PinnedSnapshot) -> bool {
+    let metadata = table.metadata();
+    if metadata.current_snapshot_id == pin.snapshot {
+        return false;
+    }
+    let history = metadata.ancestors(metadata.current_snapshot_id);
+    let first = history.iter().position(|snapshot| snapshot.parent_snapshot_id == pin.snapshot);
+    first.is_none_or(|first| {
+        history[..=first]
+            .iter()
+            .any(|snapshot| !matches!(snapshot.operation().as_str(), "append" | "replace"))
+    })
 }
 
 /// Returns the column and the type of each partition field that is a plain column.
@@ -126,18 +160,34 @@ fn identity_columns(table: &Table, spec: &TypedSpec) -> Vec<Option<(String, Prim
     columns.collect()
 }
 
-/// Returns the partition that the `PARTITION` clause names in full. An instant is never named, since its text
-/// depends on the session's zone.
-fn static_partition(sink: &SinkDescriptor, identities: &[Option<(String, Primitive)>]) -> Option<Partition> {
-    let value = |identity: &Option<(String, Primitive)>| {
-        let (name, primitive) =
-            identity.as_ref().filter(|(_, primitive)| *primitive != Primitive::TimestampTz)?;
-        let text = ScalarValue::Utf8(sink.static_partition.get(name)?.clone());
-        Some(Datum::of_scalar(&text.cast_to(&primitive.sql_type()?.to_arrow()).ok()?))
-    };
-    identities.iter().map(value).collect()
+/// Returns the partition that the `PARTITION` clause names in full.
+fn static_partition(
+    sink: &SinkDescriptor,
+    spec: &TypedSpec,
+    identities: &[Option<(String, Primitive)>],
+) -> Result<Option<Partition>> {
+    let mut partition = Partition::new();
+    for (field, identity) in spec.spec.fields.iter().zip(identities) {
+        if field.transform == Transform::Void {
+            partition.push(None);
+            continue;
+        }
+        let Some((name, primitive)) = identity else { return Ok(None) };
+        let Some(text) = sink.static_partition.get(name) else { return Ok(None) };
+        // The text of an instant depends on the session's zone, which the commit does not know.
+        let sql_type = primitive.sql_type().filter(|_| *primitive != Primitive::TimestampTz);
+        let value = sql_type.and_then(|own| ScalarValue::Utf8(text.clone()).cast_to(&own.to_arrow()).ok());
+        let value = value.ok_or_else(|| {
+            Error::Unsupported(format!(
+                "an overwrite without rows cannot empty a partition of `{name}`; use DELETE"
+            ))
+        })?;
+        partition.push(Datum::of_scalar(&value));
+    }
+    Ok(Some(partition))
 }
 
+/// Tests a manifest's partition summaries.
 fn may_hold_any(manifest: &Manifest, spec: &TypedSpec, partitions: &HashSet<Partition>) -> bool {
     let bounds = manifest.partitions.iter().zip(&spec.types).map(|(summary, primitive)| {
         let decode = |bound: &Option<Vec<u8>>| Datum::of_bound(bound.as_ref()?, primitive.as_ref()?);
@@ -151,11 +201,13 @@ fn may_hold_any(manifest: &Manifest, spec: &TypedSpec, partitions: &HashSet<Part
     })
 }
 
-fn check_no_new_rows(table: &Table, base: &Base, pin: Pin) -> Result<()> {
+fn check_no_new_rows(table: &Table, base: &BaseManifests, pin: PinnedSnapshot) -> Result<()> {
     let is_serializable =
         table.metadata().property::<String>("write.merge.isolation-level").as_deref() != Some("snapshot");
     if is_serializable
-        && base.entries().any(|entry| entry.file.content == Content::Data && entry.sequence > pin.sequence)
+        && base
+            .entries()
+            .any(|entry| entry.file.content == FileContent::Data && entry.sequence > pin.sequence)
     {
         let advice =
             "; with the table property `write.merge.isolation-level` = `snapshot`, new rows are no conflict";
@@ -164,7 +216,13 @@ fn check_no_new_rows(table: &Table, base: &Base, pin: Pin) -> Result<()> {
     Ok(())
 }
 
-fn change_rows(table: &Table, base: &Base, pin: Pin, files: Vec<ContentFile>) -> Result<Change> {
+/// Gives each position delete file the partition of its data file, or removes that file if no row is left.
+fn change_rows(
+    table: &Table,
+    base: &BaseManifests,
+    pin: PinnedSnapshot,
+    files: Vec<ContentFile>,
+) -> Result<SnapshotChange> {
     let live: HashMap<_, _> = base.entries().map(|entry| (entry.file.path.as_str(), entry)).collect();
     let newer =
         DeleteIndex::new(table.metadata(), base.entries().filter(|entry| entry.sequence > pin.sequence));
@@ -174,9 +232,9 @@ fn change_rows(table: &Table, base: &Base, pin: Pin, files: Vec<ContentFile>) ->
             *deleted_rows.entry(target.clone()).or_default() += file.rows;
         }
     }
-    let (mut change, mut added) = (Change::default(), Vec::new());
+    let (mut change, mut added) = (SnapshotChange::default(), Vec::new());
     change.operation =
-        if files.iter().any(|file| file.content == Content::Data) { "overwrite" } else { "delete" };
+        if files.iter().any(|file| file.content == FileContent::Data) { "overwrite" } else { "delete" };
     for file in files {
         let Some(target) = &file.referenced_file else {
             added.push(file);
@@ -198,23 +256,24 @@ fn change_rows(table: &Table, base: &Base, pin: Pin, files: Vec<ContentFile>) ->
             });
         }
     }
-    Ok(Change { added: at_next_sequence(table, added), ..change })
+    Ok(SnapshotChange { added: at_next_sequence(table, added), ..change })
 }
 
-/// The new files keep the sequence number of the snapshot that was read, so later equality deletes apply to them.
+/// The new files keep the sequence number of the snapshot that was read, so later equality deletes apply to
+/// them.
 async fn compact(
     table: &Table,
-    base: &mut Base,
+    base: &mut BaseManifests,
     compaction: &Compaction,
     files: Vec<ContentFile>,
-) -> Result<Change> {
+) -> Result<SnapshotChange> {
     let (metadata, pin) = (table.metadata(), compaction.pin);
     let read = table.all_entries(pin.snapshot).await?;
     base.read(table, |_| true).await?;
     let live: HashSet<_> = base.entries().map(|entry| entry.file.path.as_str()).collect();
     let newer = DeleteIndex::new(metadata, base.entries().filter(|entry| entry.sequence > pin.sequence));
     // Every file that has deletes is rewritten, so those deletes go too.
-    let read_deletes = read.iter().filter(|entry| entry.file.content != Content::Data);
+    let read_deletes = read.iter().filter(|entry| entry.file.content != FileContent::Data);
     let mut removed: HashSet<_> = read_deletes.map(|entry| entry.file.path.clone()).collect();
     if let Some(path) = removed.iter().find(|path| !live.contains(path.as_str())) {
         return Err(conflict(table, &format!("removed `{path}`"), ""));
@@ -233,7 +292,7 @@ async fn compact(
         removed.insert(path.clone());
     }
     let added = files.into_iter().map(|file| (pin.sequence, file)).collect();
-    Ok(Change { operation: "replace", added, removed, ..Change::default() })
+    Ok(SnapshotChange { operation: "replace", added, removed, ..SnapshotChange::default() })
 }
 
 fn at_next_sequence(table: &Table, files: Vec<ContentFile>) -> Vec<(i64, ContentFile)> {

@@ -1,19 +1,18 @@
-//! Each sink's latest commit, as a table property. A commit sets it together with its snapshot, and unlike the
-//! snapshot it does not expire.
+//! Each sink's latest commit, as a table property. A commit sets it together with its snapshot, and unlike
+//! the snapshot it does not expire.
 
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::error::Result;
 
-use super::staging::Staging;
+use super::staging::SinkId;
 use crate::{
-    spec::{metadata::Metadata, update::Update},
+    spec::{metadata::Metadata, update::MetadataUpdate},
     table::Table,
 };
 
-/// The start of the names of these properties.
-pub const PREFIX: &str = "thalweg.commit.";
+const PREFIX: &str = "thalweg.commit.";
 /// A batch job repeats its commit only after a failover.
 const BATCH_MARKERS_MAX: usize = 10;
 /// A streaming job repeats its last commit whenever it is restored, which may be months later.
@@ -22,7 +21,7 @@ const STREAMING_MARKERS_MAX: usize = 100;
 /// The latest commit of one sink of one job.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Marker {
+pub struct CommitMarker {
     pub commit_id: String,
     /// The highest epoch that the sink has committed.
     pub epoch: u64,
@@ -31,20 +30,21 @@ pub struct Marker {
     pub is_streaming: bool,
 }
 
-impl Marker {
-    pub fn of(metadata: &Metadata, staging: Staging) -> Option<Self> {
-        serde_json::from_str(metadata.properties.get(&property(staging))?).ok()
+impl CommitMarker {
+    /// Reads a sink's marker from the table's properties.
+    pub fn of(metadata: &Metadata, sink_id: SinkId) -> Option<Self> {
+        serde_json::from_str(metadata.properties.get(&property(sink_id))?).ok()
     }
 
     /// Returns the updates that store this marker, and that remove the oldest ones of its kind.
-    pub async fn updates(&self, table: &Table, staging: Staging) -> Result<Vec<Update>> {
+    pub async fn updates(&self, table: &Table, sink_id: SinkId) -> Result<Vec<MetadataUpdate>> {
         let others = table.metadata().properties.keys().filter_map(|name| {
             let (job, vertex) = name.strip_prefix(PREFIX)?.split_once('.')?;
-            let other = Staging { job: job.parse().ok()?, vertex: vertex.parse().ok()? };
+            let other = SinkId { job: job.parse().ok()?, vertex: vertex.parse().ok()? };
             Some((other, Self::of(table.metadata(), other)?))
         });
         let mut others: Vec<_> = others
-            .filter(|(other, marker)| *other != staging && marker.is_streaming == self.is_streaming)
+            .filter(|(other, marker)| *other != sink_id && marker.is_streaming == self.is_streaming)
             .collect();
         others.sort_by_key(|(_, marker)| Reverse(marker.sequence));
         let kept = if self.is_streaming { STREAMING_MARKERS_MAX } else { BATCH_MARKERS_MAX };
@@ -55,16 +55,16 @@ impl Marker {
                 removals.push(property(other));
             }
         }
-        let set = Update::SetProperties {
-            updates: [(property(staging), serde_json::json!(self).to_string())].into(),
+        let set = MetadataUpdate::SetProperties {
+            updates: [(property(sink_id), serde_json::json!(self).to_string())].into(),
         };
         Ok([set]
             .into_iter()
-            .chain((!removals.is_empty()).then_some(Update::RemoveProperties { removals }))
+            .chain((!removals.is_empty()).then_some(MetadataUpdate::RemoveProperties { removals }))
             .collect())
     }
 }
 
-fn property(Staging { job, vertex }: Staging) -> String {
+fn property(SinkId { job, vertex }: SinkId) -> String {
     format!("{PREFIX}{job}.{vertex}")
 }

@@ -1,4 +1,5 @@
-//! The JobManager's half of a write: turns the files that writers have staged into one snapshot, exactly once.
+//! The JobManager's half of a write: turns the files that writers have staged into one snapshot, exactly
+//! once.
 
 mod staging;
 mod marker;
@@ -8,5 +9,5 @@ mod committer;
 
 pub use self::{
     committer::commit,
-    staging::{Output, Staged, Staging, abort},
+    staging::{SinkCommittable, SinkId, StagedFiles, abort},
 };

@@ -1,12 +1,14 @@
-//! Writes a snapshot's manifests and manifest list. Merges small manifests, so that their number stays bounded.
+//! Writes a snapshot's manifests and manifest list. Merges small manifests, so that their number stays
+//! bounded.
 
 use std::collections::{BTreeMap, HashSet};
 
+use serde_json::value::to_raw_value;
 use thalweg_connector_core::error::Result;
 
 use crate::{
     manifest::{
-        entry::{Content, ContentFile, Entry, Status},
+        entry::{ContentFile, EntryStatus, FileContent, ManifestEntry},
         list::{self, Manifest},
         writer,
     },
@@ -16,18 +18,20 @@ use crate::{
 };
 
 /// The key of a snapshot's summary that identifies the commit.
-pub const COMMIT_ID: &str = "thalweg.commit-id";
+const COMMIT_ID: &str = "thalweg.commit-id";
 /// The most entries of a manifest. With 20 columns, that is about 2 MB before compression.
 const MANIFEST_ENTRIES_MAX: usize = 4000;
+/// The default of `commit.manifest.min-count-to-merge`.
 const MERGE_COUNT_MIN: usize = 100;
 
 /// The manifests of the snapshot that a commit builds on.
-pub struct Base {
+pub struct BaseManifests {
     pub unread: Vec<Manifest>,
-    read: Vec<(Manifest, Vec<Entry>)>,
+    read: Vec<(Manifest, Vec<ManifestEntry>)>,
 }
 
-impl Base {
+impl BaseManifests {
+    /// Reads the manifest list of the current snapshot.
     pub async fn load(table: &Table) -> Result<Self> {
         Ok(Self { unread: table.manifests(table.metadata().current_snapshot_id).await?, read: Vec::new() })
     }
@@ -41,29 +45,36 @@ impl Base {
     }
 
     /// Returns the live entries of the manifests that were read.
-    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+    pub fn entries(&self) -> impl Iterator<Item = &ManifestEntry> {
         self.read.iter().flat_map(|(_, entries)| entries)
     }
 }
 
 /// What a snapshot adds and removes.
 #[derive(Debug, Default)]
-pub struct Change {
+pub struct SnapshotChange {
     /// `append`, `overwrite`, `delete` or `replace`.
     pub operation: &'static str,
     /// Each file with its data sequence number.
     pub added: Vec<(i64, ContentFile)>,
-    /// The paths of files in the manifests that the [`Base`] has read.
+    /// The paths of files in the manifests that the [`BaseManifests`] has read.
     pub removed: HashSet<String>,
     /// Staged files that turned out not to be needed.
     pub unused: Vec<String>,
 }
 
-/// Writes the snapshot that applies `change` to `base`. Adds each file's URL to `written` before it is created.
+/// Returns whether a snapshot is that of a commit. The id is a hash, so no other text of a summary contains
+/// it.
+pub fn has_commit_id(snapshot: &Snapshot, commit_id: &str) -> bool {
+    snapshot.summary_json.as_ref().is_some_and(|json| json.get().contains(commit_id))
+}
+
+/// Writes the snapshot that applies `change` to `base`. Adds each file's URL to `written` before it is
+/// created.
 pub async fn write(
     table: &Table,
-    base: Base,
-    change: &Change,
+    base: BaseManifests,
+    change: &SnapshotChange,
     (snapshot_id, commit_id): (i64, &str),
     written: &mut Vec<String>,
 ) -> Result<Snapshot> {
@@ -80,12 +91,17 @@ pub async fn write(
         ..Snapshot::default()
     };
     let (kept, entries) = rewritten(table, base, change, &snapshot).await?;
-    snapshot.summary = summary(metadata.current_snapshot(), change.operation, &entries);
-    snapshot.summary.insert(COMMIT_ID.to_owned(), commit_id.to_owned());
+    let mut summary = summary(metadata.current_snapshot(), change.operation, &entries);
+    summary.insert(COMMIT_ID.to_owned(), commit_id.to_owned());
+    snapshot.summary_json = Some(to_raw_value(&summary).expect("all keys are strings"));
     // Scans skip a manifest that has only deleted entries.
-    let mut groups = BTreeMap::<_, Vec<Entry>>::new();
+    let mut groups = BTreeMap::<_, Vec<ManifestEntry>>::new();
     for entry in entries {
-        let kind = (entry.file.spec_id, entry.file.content != Content::Data, entry.status == Status::Deleted);
+        let kind = (
+            entry.file.spec_id,
+            entry.file.content != FileContent::Data,
+            entry.status == EntryStatus::Deleted,
+        );
         groups.entry(kind).or_default().push(entry);
     }
     let mut manifests = Vec::new();
@@ -109,10 +125,10 @@ pub async fn write(
 /// Returns the manifests that stay as they are, and the entries of the new ones.
 async fn rewritten(
     table: &Table,
-    mut base: Base,
-    change: &Change,
+    mut base: BaseManifests,
+    change: &SnapshotChange,
     snapshot: &Snapshot,
-) -> Result<(Vec<Manifest>, Vec<Entry>)> {
+) -> Result<(Vec<Manifest>, Vec<ManifestEntry>)> {
     let metadata = table.metadata();
     let is_small = |manifest: &Manifest| {
         manifest.live_files().is_some_and(|files| (files as usize) < MANIFEST_ENTRIES_MAX / 2)
@@ -122,56 +138,61 @@ async fn rewritten(
         && all.filter(|manifest| is_small(manifest)).count()
             >= metadata.property("commit.manifest.min-count-to-merge").unwrap_or(MERGE_COUNT_MIN);
     let can_write =
-        |manifest: &Manifest| metadata.spec(manifest.spec_id).is_ok_and(|spec| spec.known_types().is_ok());
+        |manifest: &Manifest| metadata.spec(manifest.spec_id).is_ok_and(|spec| spec.writable_types().is_ok());
     let is_merged = |manifest: &Manifest| {
         manifest.counts.is_none() || (merges && is_small(manifest) && can_write(manifest))
     };
     base.read(table, is_merged).await?;
     let (snapshot_id, file_sequence) = (snapshot.snapshot_id, Some(snapshot.sequence_number));
     let added = change.added.iter().cloned();
-    let added = added.map(|(sequence, file)| Entry {
-        status: Status::Added,
+    let added = added.map(|(sequence, file)| ManifestEntry {
+        status: EntryStatus::Added,
         snapshot_id,
         sequence,
         file_sequence,
         file,
     });
     let (mut kept, mut entries): (_, Vec<_>) = (base.unread, added.collect());
-    let is_removed = |entry: &Entry| change.removed.contains(&entry.file.path);
+    let is_removed = |entry: &ManifestEntry| change.removed.contains(&entry.file.path);
     for (manifest, old) in base.read {
         if !is_merged(&manifest) && !old.iter().any(is_removed) {
             kept.push(manifest);
             continue;
         }
         entries.extend(old.into_iter().map(|entry| match is_removed(&entry) {
-            true => Entry { status: Status::Deleted, snapshot_id, ..entry },
-            false => Entry { status: Status::Existing, ..entry },
+            true => ManifestEntry { status: EntryStatus::Deleted, snapshot_id, ..entry },
+            false => ManifestEntry { status: EntryStatus::Existing, ..entry },
         }));
     }
     kept.retain(|manifest| manifest.live_files() != Some(0));
     Ok((kept, entries))
 }
 
-fn summary(parent: Option<&Snapshot>, operation: &str, entries: &[Entry]) -> BTreeMap<String, String> {
+fn summary(
+    parent: Option<&Snapshot>,
+    operation: &str,
+    entries: &[ManifestEntry],
+) -> BTreeMap<String, String> {
     type Measure = fn(&ContentFile) -> i64;
-    fn rows(file: &ContentFile, content: Content) -> i64 {
+    fn rows(file: &ContentFile, content: FileContent) -> i64 {
         if file.content == content { file.rows } else { 0 }
     }
     let measures: [(&str, &str, Measure); 6] = [
-        ("data-files", "deleted", |file| (file.content == Content::Data).into()),
-        ("delete-files", "removed", |file| (file.content != Content::Data).into()),
-        ("records", "deleted", |file| rows(file, Content::Data)),
-        ("position-deletes", "removed", |file| rows(file, Content::PositionDeletes)),
-        ("equality-deletes", "removed", |file| rows(file, Content::EqualityDeletes)),
+        ("data-files", "deleted", |file| (file.content == FileContent::Data).into()),
+        ("delete-files", "removed", |file| (file.content != FileContent::Data).into()),
+        ("records", "deleted", |file| rows(file, FileContent::Data)),
+        ("position-deletes", "removed", |file| rows(file, FileContent::PositionDeletes)),
+        ("equality-deletes", "removed", |file| rows(file, FileContent::EqualityDeletes)),
         ("files-size", "removed", |file| file.bytes),
     ];
-    let mut summary = BTreeMap::new();
+    let (parent, mut summary) = (parent.map(Snapshot::summary), BTreeMap::new());
     for (name, verb, measure) in measures {
-        let sum = |status: Status| -> i64 {
+        let sum = |status: EntryStatus| -> i64 {
             entries.iter().filter(|entry| entry.status == status).map(|entry| measure(&entry.file)).sum()
         };
-        let (added, removed, total) = (sum(Status::Added), sum(Status::Deleted), format!("total-{name}"));
-        let before = parent.map_or(Some(0), |parent| parent.summary.get(&total)?.parse::<i64>().ok());
+        let (added, removed, total) =
+            (sum(EntryStatus::Added), sum(EntryStatus::Deleted), format!("total-{name}"));
+        let before = parent.as_ref().map_or(Some(0), |parent| parent.get(&total)?.parse::<i64>().ok());
         summary.extend(before.map(|before| (total, before.saturating_add(added - removed).to_string())));
         let changes = [("added", added), (verb, removed)].into_iter().filter(|(_, count)| *count != 0);
         summary.extend(changes.map(|(verb, count)| (format!("{verb}-{name}"), count.to_string())));

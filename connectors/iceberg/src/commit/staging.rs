@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
-    error::Result,
+    error::{Error, Result},
     storage::{Location, concurrently},
 };
 use thalweg_graph::JobId;
@@ -15,28 +15,29 @@ const INTENT_SUFFIX: &str = ".committing";
 
 /// The committable of one writer for one checkpoint, or for the end of its input.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Output {
+pub struct SinkCommittable {
     pub table_uuid: String,
-    pub staging: Staging,
+    #[serde(rename = "staging")]
+    pub sink_id: SinkId,
     pub is_streaming: bool,
     /// The checkpoint. For the end of the input, it is one more than the writer's last checkpoint.
     pub epoch: u64,
-    /// The URL of the file with the [`Staged`] output.
+    /// The URL of the file with the [`StagedFiles`].
     pub list: String,
     pub files: u64,
     pub bytes: u64,
 }
 
-/// The files of one [`Output`].
+/// The content of a list: the files of one [`SinkCommittable`].
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Staged {
+pub struct StagedFiles {
     /// The equality deletes of a delta apply to the rows of earlier deltas, and not to its own.
     pub deltas: Vec<Vec<ContentFile>>,
     /// Whether a `MERGE` has inserted a row because it found no match.
     pub has_unmatched_rows: bool,
 }
 
-impl Staged {
+impl StagedFiles {
     /// Reads a list. Returns `None` if a commit or an abort has deleted it.
     pub async fn read(table: &Table, url: &str) -> Result<Option<Self>> {
         let json = table.storage.read_if_present(url).await?;
@@ -44,19 +45,20 @@ impl Staged {
         parsed.map_err(|error| corrupt(url, "JSON")(error.into()))
     }
 
+    /// Returns the URLs of the data files and delete files.
     pub fn paths(&self) -> Vec<String> {
         self.deltas.iter().flatten().map(|file| file.path.clone()).collect()
     }
 }
 
-/// Names the staged files of one sink of one job.
+/// Identifies one sink of one job, in the names of its staged files and of its marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Staging {
+pub struct SinkId {
     pub job: JobId,
     pub vertex: u32,
 }
 
-impl Staging {
+impl SinkId {
     /// Returns a URL for a new list.
     pub fn new_list(&self, table: &Table) -> String {
         format!("{}/{}-{}{LIST_SUFFIX}", folder(table, self.job), self.vertex, uuid::Uuid::new_v4().simple())
@@ -93,9 +95,9 @@ pub async fn abort(table: &Table, job: JobId, vertex: Option<u32>) -> Result<()>
 }
 
 async fn paths_in(table: &Table, list: &str) -> Result<Vec<String>> {
-    match Staged::read(table, list).await {
-        // Its writer was killed.
-        Err(thalweg_connector_core::Error::Corrupt { .. }) => Ok(Vec::new()),
+    match StagedFiles::read(table, list).await {
+        // The writer was killed while it wrote the list.
+        Err(Error::Corrupt { .. }) => Ok(Vec::new()),
         staged => Ok(staged?.unwrap_or_default().paths()),
     }
 }

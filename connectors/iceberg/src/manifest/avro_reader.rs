@@ -51,14 +51,17 @@ impl<'a> Value<'a> {
         fields.iter().find(|(own, _)| *own == id).map_or(&Value::Null, |(_, value)| value)
     }
 
+    /// Returns an `int`, a `long` or a boolean.
     pub fn long(&self) -> Option<i64> {
         if let Value::Long(value) = self { Some(*value) } else { None }
     }
 
+    /// Returns a `bytes`, a `fixed` or a string.
     pub fn bytes(&self) -> Option<&'a [u8]> {
         if let Value::Bytes(bytes) = self { Some(bytes) } else { None }
     }
 
+    /// Returns a string, unless it is not UTF-8.
     pub fn text(&self) -> Option<String> {
         str::from_utf8(self.bytes()?).ok().map(str::to_owned)
     }

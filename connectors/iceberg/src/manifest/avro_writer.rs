@@ -12,6 +12,7 @@ use super::avro_reader::{MAGIC, MARKER_BYTES};
 pub struct Encoder(Vec<u8>);
 
 impl Encoder {
+    /// Writes an `int` or a `long`, as a zigzag varint.
     pub fn long(&mut self, value: i64) {
         let mut rest = ((value << 1) ^ (value >> 63)) as u64;
         while rest >= 0x80 {
@@ -21,11 +22,13 @@ impl Encoder {
         self.0.push(rest as u8);
     }
 
+    /// Writes bytes or a string after their length.
     pub fn bytes(&mut self, bytes: impl AsRef<[u8]>) {
         self.long(bytes.as_ref().len() as i64);
         self.fixed(bytes.as_ref());
     }
 
+    /// Writes bytes without their length.
     pub fn fixed(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
@@ -38,6 +41,7 @@ impl Encoder {
         }
     }
 
+    /// Writes an array as one block.
     pub fn array<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) {
         if !items.is_empty() {
             self.long(items.len() as i64);
@@ -72,18 +76,22 @@ impl Encoder {
     }
 }
 
+/// Returns the schema of a record. Avro wants a unique `name`, which Iceberg ignores.
 pub fn record(name: &str, fields: Vec<Json>) -> Json {
     json!({"type": "record", "name": name, "fields": fields})
 }
 
+/// Returns the schema of a field with an Iceberg id.
 pub fn required(id: i32, name: &str, avro_type: impl Into<Json>) -> Json {
     json!({"name": name, "type": avro_type.into(), "field-id": id})
 }
 
+/// Like [`required`], for a union of null and `avro_type`.
 pub fn optional(id: i32, name: &str, avro_type: impl Into<Json>) -> Json {
     json!({"name": name, "type": ["null", avro_type.into()], "default": null, "field-id": id})
 }
 
+/// Returns the schema of an array whose element has an Iceberg id.
 pub fn list(element_id: i32, element: impl Into<Json>) -> Json {
     json!({"type": "array", "items": element.into(), "element-id": element_id})
 }

@@ -11,9 +11,9 @@ pub const DELETE_POSITION_ID: i32 = 2147483545;
 
 /// A file, with the commit that added it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Entry {
-    pub status: Status,
-    /// The snapshot that added the file, or for [`Status::Deleted`] removed it.
+pub struct ManifestEntry {
+    pub status: EntryStatus,
+    /// The snapshot that added the file, or for [`EntryStatus::Deleted`] removed it.
     pub snapshot_id: i64,
     /// The age of the rows, which decides the deletes that apply. A compaction keeps it.
     pub sequence: i64,
@@ -23,15 +23,15 @@ pub struct Entry {
 
 /// What the snapshot that wrote a manifest did to a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Status {
+pub enum EntryStatus {
     Existing = 0,
     Added = 1,
     Deleted = 2,
 }
 
-/// What a file holds.
+/// Whether a file has rows or deletes. The numbers are those of the specification.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Content {
+pub enum FileContent {
     #[default]
     Data = 0,
     PositionDeletes = 1,
@@ -41,7 +41,7 @@ pub enum Content {
 /// A data file or a delete file. Staged output stores it as JSON.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ContentFile {
-    pub content: Content,
+    pub content: FileContent,
     pub path: String,
     /// `PARQUET`, `ORC`, `AVRO` or `PUFFIN`.
     pub format: String,
@@ -59,7 +59,7 @@ pub struct ContentFile {
     pub deletion_vector: Option<(u64, u64)>,
 }
 
-/// Figures about a file's columns, by field id. Any of them may be missing.
+/// The statistics of a file's columns, by field id. Any of them may be missing.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Metrics {
     pub column_bytes: Vec<(i32, i64)>,

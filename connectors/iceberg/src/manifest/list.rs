@@ -20,14 +20,14 @@ pub struct Manifest {
     pub sequence_min: i64,
     pub added_snapshot_id: i64,
     /// Format version 1 may lack them.
-    pub counts: Option<Counts>,
+    pub counts: Option<ManifestCounts>,
     /// One for each partition field, or none.
     pub partitions: Vec<FieldSummary>,
 }
 
 /// The numbers of a manifest's added, existing and deleted files, and of their rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Counts {
+pub struct ManifestCounts {
     pub files: [i64; 3],
     pub rows: [i64; 3],
 }
@@ -44,7 +44,7 @@ pub struct FieldSummary {
 impl Manifest {
     /// Returns the number of files that are part of the snapshot, if it is known.
     pub fn live_files(&self) -> Option<i64> {
-        self.counts.map(|Counts { files: [added, existing, _], .. }| added.saturating_add(existing))
+        self.counts.map(|ManifestCounts { files: [added, existing, _], .. }| added.saturating_add(existing))
     }
 }
 
@@ -77,7 +77,7 @@ fn manifest(record: &Value<'_>, partitions: Vec<FieldSummary>) -> Option<Manifes
         sequence: long(515).unwrap_or(0),
         sequence_min: long(516).unwrap_or(0),
         added_snapshot_id: long(503)?,
-        counts: three(504).zip(three(512)).map(|(files, rows)| Counts { files, rows }),
+        counts: three(504).zip(three(512)).map(|(files, rows)| ManifestCounts { files, rows }),
         partitions,
     })
 }

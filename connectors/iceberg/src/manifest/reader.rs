@@ -2,7 +2,7 @@
 
 use super::{
     avro_reader::{Decoded, Value, for_each_record},
-    entry::{Content, ContentFile, Entry, Metrics, Status},
+    entry::{ContentFile, EntryStatus, FileContent, ManifestEntry, Metrics},
     list::Manifest,
 };
 use crate::spec::{
@@ -19,20 +19,21 @@ pub fn decode(
     manifest: &Manifest,
     spec: &TypedSpec,
     wanted: impl Fn(&Partition) -> bool,
-) -> Decoded<Vec<Entry>> {
+) -> Decoded<Vec<ManifestEntry>> {
     let (mut entries, mut live_files) = (Vec::new(), 0);
     for_each_record(file, |record| {
         let status = match record.field(0).long().ok_or(INCOMPLETE)? {
-            0 => Status::Existing,
-            1 => Status::Added,
+            0 => EntryStatus::Existing,
+            1 => EntryStatus::Added,
             2 => return Ok(()),
             other => return Err(format!("an entry has the unknown status {other}").into()),
         };
         live_files += 1;
         let partition = partition(record.field(2).field(102), spec)?;
         if wanted(&partition) {
-            let inherited = (status == Status::Added || manifest.sequence == 0).then_some(manifest.sequence);
-            entries.push(Entry {
+            let inherited =
+                (status == EntryStatus::Added || manifest.sequence == 0).then_some(manifest.sequence);
+            entries.push(ManifestEntry {
                 status,
                 snapshot_id: record.field(1).long().unwrap_or(manifest.added_snapshot_id),
                 sequence: record.field(3).long().or(inherited).unwrap_or(0),
@@ -82,9 +83,9 @@ fn content_file(record: &Value<'_>, spec_id: i32, partition: Partition) -> Decod
     }
     Ok(ContentFile {
         content: match long(134).unwrap_or(0) {
-            0 => Content::Data,
-            1 => Content::PositionDeletes,
-            2 => Content::EqualityDeletes,
+            0 => FileContent::Data,
+            1 => FileContent::PositionDeletes,
+            2 => FileContent::EqualityDeletes,
             other => return Err(format!("an entry has the unknown content type {other}").into()),
         },
         path: record.field(100).text().ok_or(INCOMPLETE)?,

@@ -5,8 +5,8 @@ use thalweg_connector_core::error::Result;
 
 use super::{
     avro_writer::{Encoder, list, map, optional, record, required},
-    entry::{Content, Entry, Status},
-    list::{Counts, FieldSummary, Manifest},
+    entry::{EntryStatus, FileContent, ManifestEntry},
+    list::{FieldSummary, Manifest, ManifestCounts},
 };
 use crate::spec::{
     datum::Datum,
@@ -15,23 +15,24 @@ use crate::spec::{
     schema::{Primitive, Schema},
 };
 
-/// Returns a manifest for `snapshot`, and its bytes. The entries are all of data files, or all of delete files.
+/// Returns a manifest for `snapshot`, and its bytes. The entries are all of data files, or all of delete
+/// files.
 pub fn encode(
     path: String,
     snapshot: &Snapshot,
     table: &Schema,
     spec: &TypedSpec,
-    entries: &[Entry],
+    entries: &[ManifestEntry],
 ) -> Result<(Manifest, Vec<u8>)> {
-    let types = spec.known_types()?;
-    let has_deletes = entries.iter().any(|entry| entry.file.content != Content::Data);
-    let (mut out, mut counts) = (Encoder::default(), Counts::default());
+    let types = spec.writable_types()?;
+    let has_deletes = entries.iter().any(|entry| entry.file.content != FileContent::Data);
+    let (mut out, mut counts) = (Encoder::default(), ManifestCounts::default());
     for entry in entries {
         write_entry(&mut out, entry, &types);
         let position = match entry.status {
-            Status::Added => 0,
-            Status::Existing => 1,
-            Status::Deleted => 2,
+            EntryStatus::Added => 0,
+            EntryStatus::Existing => 1,
+            EntryStatus::Deleted => 2,
         };
         counts.files[position] += 1;
         counts.rows[position] += entry.file.rows;
@@ -45,7 +46,7 @@ pub fn encode(
         ("content", if has_deletes { "deletes" } else { "data" }.to_owned()),
     ];
     let file = out.into_file(entries.len(), &schema(&spec.spec.fields, &types), &metadata);
-    let live = entries.iter().filter(|entry| entry.status != Status::Deleted);
+    let live = entries.iter().filter(|entry| entry.status != EntryStatus::Deleted);
     let manifest = Manifest {
         path,
         bytes: file.len() as i64,
@@ -60,8 +61,9 @@ pub fn encode(
     Ok((manifest, file))
 }
 
-fn summaries(entries: &[Entry], types: &[&Primitive]) -> Vec<FieldSummary> {
-    // A `Datum` orders neither of these as Java does, and a summary without bounds would say that all are null.
+fn summaries(entries: &[ManifestEntry], types: &[&Primitive]) -> Vec<FieldSummary> {
+    // A `Datum` orders neither of these as Java does, and a summary without bounds would say that all are
+    // null.
     if types
         .iter()
         .any(|primitive| matches!(primitive, Primitive::Float | Primitive::Double | Primitive::Uuid))
@@ -80,7 +82,7 @@ fn summaries(entries: &[Entry], types: &[&Primitive]) -> Vec<FieldSummary> {
     types.iter().enumerate().map(summary).collect()
 }
 
-fn write_entry(out: &mut Encoder, entry: &Entry, types: &[&Primitive]) {
+fn write_entry(out: &mut Encoder, entry: &ManifestEntry, types: &[&Primitive]) {
     let (file, metrics) = (&entry.file, &entry.file.metrics);
     out.long(entry.status as i64);
     for number in [Some(entry.snapshot_id), Some(entry.sequence), entry.file_sequence] {
@@ -114,10 +116,7 @@ fn write_entry(out: &mut Encoder, entry: &Entry, types: &[&Primitive]) {
 
 fn write_datum(out: &mut Encoder, value: &Datum, primitive: &Primitive) {
     match (value, primitive) {
-        (
-            _,
-            Primitive::Boolean | Primitive::Float | Primitive::Double | Primitive::Uuid | Primitive::Fixed(_),
-        ) => {
+        (_, Primitive::Boolean | Primitive::Float | Primitive::Double | Primitive::Uuid) => {
             out.fixed(&value.to_bound(primitive));
         }
         (Datum::Integer(value), Primitive::Decimal(precision, _)) => {
@@ -179,8 +178,8 @@ fn avro_type(primitive: &Primitive, id: i32) -> Json {
             "logicalType": "decimal", "precision": precision, "scale": scale,
         }),
         Primitive::Uuid => json!({"type": "fixed", "name": name, "size": 16, "logicalType": "uuid"}),
-        Primitive::Fixed(length) => json!({"type": "fixed", "name": name, "size": length}),
-        Primitive::Binary => json!("bytes"),
+        // Only a void partition field is `fixed`.
+        Primitive::Fixed(_) | Primitive::Binary => json!("bytes"),
         other => json!(other),
     }
 }

@@ -21,9 +21,9 @@ use crate::{
 
 const NAME_MAPPING: &str = "schema.name-mapping.default";
 
-/// The columns of a scan.
+/// The columns of a scan, each with the field that it reads.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Columns {
+pub struct ResolvedColumns {
     all: Vec<ScanColumn>,
     /// The metadata column with each row's file.
     pub file: Option<String>,
@@ -35,7 +35,8 @@ struct ScanColumn {
     column: Column,
     /// `None` for a metadata column.
     field: Option<Field>,
-    /// Whether the column has the field's own type, so that a value compares with the table's bounds and keys.
+    /// Whether the column has the field's own type, so that a value compares with the table's bounds and
+    /// keys.
     is_exact: bool,
 }
 
@@ -49,7 +50,7 @@ struct NameMapping {
     fields: Vec<NameMapping>,
 }
 
-impl Columns {
+impl ResolvedColumns {
     /// Finds the columns of a SQL table in `schema`.
     pub fn resolve(table: &Table, schema: &Schema, descriptor: &TableDescriptor) -> Result<Self> {
         let declared =
@@ -90,7 +91,8 @@ impl Columns {
         self.all.iter().position(|own| own.field.as_ref().is_some_and(|field| field.id == id))
     }
 
-    /// Returns the position and the field of a column by which rows are deleted. Adds the column if the scan lacks it.
+    /// Returns the position and the field of a column by which rows are deleted. Adds the column if the scan
+    /// lacks it.
     pub fn key_column(&mut self, metadata: &Metadata, id: i32) -> Result<(usize, Field)> {
         let refusal = |why: &str| {
             let name = metadata.field(id).map_or_else(|| id.to_string(), |field| field.name.clone());

@@ -11,7 +11,7 @@ use crate::{options::CONNECTOR, pin::head, spec::metadata::Snapshot, table::Tabl
 /// How far some of a table's files have been read. Checkpoints store it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Cursor {
+pub enum StreamCursor {
     /// All rows up to this snapshot are read. `None` is the empty table before the first snapshot.
     After(Option<i64>),
     /// The files before `path` are read, and that file up to the row at `position`.
@@ -26,7 +26,7 @@ pub struct Increment {
     pub is_whole: bool,
 }
 
-impl Cursor {
+impl StreamCursor {
     /// Returns where a new stream begins.
     pub fn start(table: &Table, given: TableOptions<'_>) -> Result<Self> {
         let head = head(table, given.text("branch"))?;
@@ -80,10 +80,11 @@ impl Cursor {
     }
 }
 
-/// Returns whether a stream reads the files that a snapshot has added. Refuses a snapshot that has changed rows.
+/// Returns whether a stream reads the files that a snapshot has added. Refuses a snapshot that has changed
+/// rows.
 pub fn is_appended(table: &Table, snapshot: &Snapshot, given: TableOptions<'_>) -> Result<bool> {
-    let operation = snapshot.summary.get("operation").map_or("overwrite", String::as_str);
-    let option = match operation {
+    let operation = snapshot.operation();
+    let option = match operation.as_str() {
         "append" => return Ok(true),
         "replace" => return Ok(false),
         "delete" => "streaming-skip-delete-snapshots",

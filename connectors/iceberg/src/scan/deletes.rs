@@ -6,9 +6,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, AsArray, RecordBatch},
+    array::{ArrayRef, RecordBatch},
     buffer::BooleanBuffer,
-    datatypes::Int64Type,
     row::{RowConverter, SortField},
 };
 use async_trait::async_trait;
@@ -27,11 +26,12 @@ use thalweg_formats::FileFormat;
 use thalweg_graph::FailureKind;
 use tokio::sync::Mutex;
 
-use super::columns::Columns;
+use super::columns::ResolvedColumns;
 use crate::{
-    manifest::entry::{ContentFile, DELETE_PATH_ID, DELETE_POSITION_ID, Entry},
+    manifest::entry::{ContentFile, ManifestEntry},
     pin::HiddenOption,
-    spec::schema::{Field, Primitive, Type},
+    position_deletes::{self, PositionsByFile},
+    spec::schema::Field,
     storage::corrupt,
 };
 
@@ -80,19 +80,12 @@ pub struct EqualityGroup {
 }
 
 impl DeleteFile {
-    pub fn of(entry: &Entry) -> Self {
+    /// Leaves out the entry's partition and metrics.
+    pub fn of(entry: &ManifestEntry) -> Self {
         let ContentFile { path, format, bytes, deletion_vector, .. } = &entry.file;
         let (path, format) = (path.clone(), format.clone());
         Self { path, format, bytes: *bytes as u64, sequence: entry.sequence, vector: *deletion_vector }
     }
-}
-
-/// Returns the columns of a position delete file.
-pub fn position_delete_fields() -> [Field; 2] {
-    [
-        Field::new(DELETE_PATH_ID, "file_path", true, Type::Primitive(Primitive::String)),
-        Field::new(DELETE_POSITION_ID, "pos", true, Type::Primitive(Primitive::Long)),
-    ]
 }
 
 /// Returns how the file at `path` is stored.
@@ -112,8 +105,6 @@ pub fn layout(path: &str, format: &str, constants: Vec<String>) -> Result<Arc<Fi
     Ok(Arc::new(FileLayout { format, options, constants }))
 }
 
-type PositionsByFile = HashMap<String, RoaringTreemap>;
-
 /// Loads each delete file of a task's scan once.
 pub struct DeleteLoader {
     env: Environment,
@@ -123,6 +114,7 @@ pub struct DeleteLoader {
     positions_by_path: Mutex<HashMap<String, PositionsByFile>>,
 }
 
+/// Each key of an [`EqualityGroup`], with the sequence number of its newest delete.
 struct DeletedKeys {
     columns: Vec<usize>,
     converter: RowConverter,
@@ -137,6 +129,7 @@ struct DeletedKeys {
 struct TooManyKeys(#[source] datafusion::error::DataFusionError);
 
 impl DeleteLoader {
+    /// Creates the loader that all files of one task's scan share.
     pub fn shared(env: &Environment, EqualityDeletes(groups): EqualityDeletes) -> Arc<dyn LoadDeletes> {
         Arc::new(Self {
             env: env.clone(),
@@ -147,7 +140,13 @@ impl DeleteLoader {
     }
 
     fn reader(&self, fields: &[Field]) -> Result<FileReader> {
-        FileReader::new(&self.env, Columns::of_fields(fields)?.for_files(None)?, None, BATCH_ROWS, None)
+        FileReader::new(
+            &self.env,
+            ResolvedColumns::of_fields(fields)?.for_files(None)?,
+            None,
+            BATCH_ROWS,
+            None,
+        )
     }
 
     async fn positions(&self, delete: &DeleteFile, data_path: &str) -> Result<RoaringTreemap> {
@@ -156,22 +155,15 @@ impl DeleteLoader {
         }
         let mut cached = self.positions_by_path.lock().await;
         if let Some(by_file) = cached.get(&delete.path) {
-            return Ok(by_file.get(data_path).cloned().unwrap_or_default());
+            return Ok(by_file.0.get(data_path).cloned().unwrap_or_default());
         }
-        let mut batches = batches(&self.reader(&position_delete_fields())?, delete)?;
+        let mut batches = batches(&self.reader(&position_deletes::fields())?, delete)?;
         let mut by_file = PositionsByFile::default();
         while let Some(batch) = batches.try_next().await? {
-            let (paths, positions) =
-                (batch.column(0).as_string_view(), batch.column(1).as_primitive::<Int64Type>());
-            for (path, position) in paths.iter().flatten().zip(positions.values()) {
-                match by_file.get_mut(path) {
-                    Some(deleted) => _ = deleted.insert(*position as u64),
-                    None => _ = by_file.insert(path.to_owned(), RoaringTreemap::from([*position as u64])),
-                }
-            }
+            by_file.add(&batch)?;
         }
-        let own = by_file.get(data_path).cloned().unwrap_or_default();
-        if by_file.len() > 1 {
+        let own = by_file.0.get(data_path).cloned().unwrap_or_default();
+        if by_file.0.len() > 1 {
             cached.insert(delete.path.clone(), by_file);
         }
         Ok(own)
@@ -250,6 +242,7 @@ impl LoadDeletes for DeleteLoader {
     }
 }
 
+/// Removes the rows of a data file whose key was deleted after the file was written.
 struct NewerDeletes {
     keys: Arc<DeletedKeys>,
     data_sequence: i64,

@@ -17,7 +17,7 @@ use thalweg_connector_core::{
 use thalweg_graph::source::Split;
 use thalweg_plan::exec::{ConnectorScan, ConnectorSourceExec};
 
-use super::{columns::Columns, file_set::FileSet};
+use super::{columns::ResolvedColumns, file_set::FileSet};
 use crate::{compaction::Compaction, delete_index::DeleteIndex, table::Table};
 
 /// Assigns the groups to up to `partitions` plan partitions. A split has only the number of its group.
@@ -68,7 +68,7 @@ async fn file_sets(
     splits: &[Split],
 ) -> Result<Vec<FileSet>> {
     let (metadata, entries) = (table.metadata(), table.all_entries(compaction.pin.snapshot).await?);
-    let columns = Columns::resolve(table, compaction.pin.schema(table)?, &scan.table)?;
+    let columns = ResolvedColumns::resolve(table, compaction.pin.schema(table)?, &scan.table)?;
     let (groups, deletes) = (compaction.groups(metadata, &entries), DeleteIndex::new(metadata, &entries));
     let file_set = |split: &Split| {
         let number = str::from_utf8(&split.descriptor).ok().and_then(|number| number.parse::<usize>().ok());

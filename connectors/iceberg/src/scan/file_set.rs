@@ -14,13 +14,13 @@ use thalweg_connector_core::{
 use thalweg_files::file_list::{DataFile, FileLayout, FileReader, ScanColumns};
 
 use super::{
-    columns::Columns,
+    columns::ResolvedColumns,
     deletes::{DeleteFile, DeleteLoader, EqualityDeletes, EqualityGroup, FileDeletes, layout},
     predicate::Predicate,
 };
 use crate::{
-    delete_index::{DeleteIndex, Scope},
-    manifest::entry::{Content, ContentFile, Entry},
+    delete_index::{DeleteIndex, DeleteScope},
+    manifest::entry::{ContentFile, FileContent, ManifestEntry},
     spec::{metadata::Metadata, schema::Primitive, transform::Transform},
     table::{READ_CONCURRENCY, Table},
 };
@@ -30,7 +30,7 @@ pub async fn matching_entries(
     table: &Table,
     snapshot: Option<i64>,
     predicate: &Predicate,
-) -> Result<Vec<Entry>> {
+) -> Result<Vec<ManifestEntry>> {
     let (mut by_spec, mut reads) = (HashMap::new(), Vec::new());
     for manifest in table.manifests(snapshot).await? {
         if let hash_map::Entry::Vacant(vacant) = by_spec.entry(manifest.spec_id) {
@@ -44,11 +44,11 @@ pub async fn matching_entries(
                 let mut entries = table
                     .entries_where(&manifest, spec, |values| on_partitions.may_match_partition(values))
                     .await?;
-                entries.retain(|Entry { file, .. }| {
-                    file.content != Content::Data || predicate.may_match_file(&file.metrics)
+                entries.retain(|ManifestEntry { file, .. }| {
+                    file.content != FileContent::Data || predicate.may_match_file(&file.metrics)
                 });
                 // The metrics take most of the memory, and only those of delete files are still needed.
-                let data = entries.iter_mut().filter(|entry| entry.file.content == Content::Data);
+                let data = entries.iter_mut().filter(|entry| entry.file.content == FileContent::Data);
                 data.for_each(|entry| entry.file.metrics = Default::default());
                 Ok::<_, Error>(entries)
             });
@@ -75,8 +75,8 @@ impl FileSet {
     /// Describes the data files in the given order.
     pub fn new<'a>(
         metadata: &Metadata,
-        columns: &Columns,
-        data: &[&'a Entry],
+        columns: &ResolvedColumns,
+        data: &[&'a ManifestEntry],
         index: &DeleteIndex<'a>,
     ) -> Result<Self> {
         let mut columns = columns.clone();
@@ -118,15 +118,15 @@ impl FileSet {
     }
 }
 
-type GroupsByScope<'a> = HashMap<Scope<'a>, std::ops::Range<usize>>;
+type GroupsByScope<'a> = HashMap<DeleteScope<'a>, std::ops::Range<usize>>;
 
 fn equality_groups<'a>(
     metadata: &Metadata,
-    columns: &mut Columns,
-    data: &[&'a Entry],
+    columns: &mut ResolvedColumns,
+    data: &[&'a ManifestEntry],
     index: &DeleteIndex<'a>,
 ) -> Result<(EqualityDeletes, GroupsByScope<'a>)> {
-    let mut needed = BTreeMap::<Scope<'a>, &[&Entry]>::new();
+    let mut needed = BTreeMap::<DeleteScope<'a>, &[&ManifestEntry]>::new();
     for (scope, newer) in data.iter().flat_map(|entry| index.equalities(entry)) {
         let longest = needed.entry(scope).or_default();
         if newer.len() > longest.len() {
@@ -157,7 +157,7 @@ fn equality_groups<'a>(
 
 impl SpecLayout {
     /// The files of a table that was migrated from Hive lack their partition columns.
-    fn new(metadata: &Metadata, columns: &Columns, file: &ContentFile) -> Result<Self> {
+    fn new(metadata: &Metadata, columns: &ResolvedColumns, file: &ContentFile) -> Result<Self> {
         let (spec, mut names, mut identities) = (metadata.spec(file.spec_id)?, Vec::new(), Vec::new());
         for (position, (field, primitive)) in spec.fields().enumerate() {
             if field.transform == Transform::Identity
@@ -172,7 +172,7 @@ impl SpecLayout {
         Ok(Self { layout: layout(&file.path, &file.format, names)?, identities })
     }
 
-    fn constants(&self, columns: &Columns, file: &ContentFile) -> Result<Vec<ScalarValue>> {
+    fn constants(&self, columns: &ResolvedColumns, file: &ContentFile) -> Result<Vec<ScalarValue>> {
         let value = |(position, primitive): &(usize, Primitive)| match &file.partition[*position] {
             None => Ok(ScalarValue::Null),
             Some(value) => value.to_scalar(primitive).ok_or_else(|| {

@@ -10,7 +10,6 @@ mod file_groups;
 mod provider;
 
 pub use self::{
-    deletes::position_delete_fields,
     provider::{IcebergTable, open_scan},
     stream::open_reader,
 };

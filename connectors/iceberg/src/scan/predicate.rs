@@ -2,10 +2,13 @@
 //!
 //! A filter that is not understood matches everything, and the query still applies every filter to the rows.
 
-use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
+use datafusion::{
+    common::ScalarValue,
+    logical_expr::{BinaryExpr, Expr, Operator},
+};
 use serde::{Deserialize, Serialize};
 
-use super::columns::Columns;
+use super::columns::ResolvedColumns;
 use crate::{
     manifest::{
         entry::{Metrics, metric},
@@ -24,16 +27,18 @@ use crate::{
 pub enum Predicate {
     And(Vec<Predicate>),
     Or(Vec<Predicate>),
-    Field(i32, Primitive, Test),
+    Field(i32, Primitive, Condition),
 }
 
+/// A condition on the values of one field.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Test {
+pub enum Condition {
     IsNull,
     IsNotNull,
     Compare(Comparison, Datum),
 }
 
+/// The operators that can prune, with the field on the left.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub enum Comparison {
     Eq,
@@ -59,7 +64,7 @@ impl Comparison {
 }
 
 /// What is known of a field's values in some rows.
-struct Range {
+struct ValueRange {
     may_have_null: bool,
     may_have_value: bool,
     lower: Option<Datum>,
@@ -70,17 +75,17 @@ impl Predicate {
     const ALWAYS: Self = Self::And(Vec::new());
 
     /// Converts filters that must all hold.
-    pub fn of_filters(filters: &[Expr], columns: &Columns) -> Self {
+    pub fn of_filters(filters: &[Expr], columns: &ResolvedColumns) -> Self {
         Self::And(filters.iter().filter_map(|filter| Self::of(filter, columns)).collect())
     }
 
-    fn of(filter: &Expr, columns: &Columns) -> Option<Self> {
-        let on_column = |column: &Expr, test: Test| {
+    fn of(filter: &Expr, columns: &ResolvedColumns) -> Option<Self> {
+        let on_column = |column: &Expr, condition: Condition| {
             let field = columns.exact_field(&column.try_as_col()?.name)?;
             // The bounds leave out NaN, and tell -0.0 from 0.0.
             let primitive =
                 field.primitive().filter(|own| !matches!(own, Primitive::Float | Primitive::Double))?;
-            Some(Self::Field(field.id, primitive.clone(), test))
+            Some(Self::Field(field.id, primitive.clone(), condition))
         };
         let comparison = |column: &Expr, operator: Operator, literal: &Expr| {
             let (field, value) = (columns.exact_field(&column.try_as_col()?.name)?, literal.as_literal()?);
@@ -88,7 +93,7 @@ impl Predicate {
             let is_comparable =
                 *own.data_type() == given || (own.data_type().is_string() && given.is_string());
             let value = Datum::of_scalar(value).filter(|_| is_comparable)?;
-            on_column(column, Test::Compare(Comparison::of(operator)?, value))
+            on_column(column, Condition::Compare(Comparison::of(operator)?, value))
         };
         match filter {
             Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op {
@@ -102,9 +107,9 @@ impl Predicate {
                 let equalities = list.list.iter().map(|item| comparison(&list.expr, Operator::Eq, item));
                 equalities.collect::<Option<_>>().map(Self::Or)
             }
-            Expr::IsNull(column) => on_column(column, Test::IsNull),
-            Expr::IsNotNull(column) => on_column(column, Test::IsNotNull),
-            Expr::Column(_) => on_column(filter, Test::Compare(Comparison::Eq, Datum::Integer(1))),
+            Expr::IsNull(column) => on_column(column, Condition::IsNull),
+            Expr::IsNotNull(column) => on_column(column, Condition::IsNotNull),
+            Expr::Column(_) => on_column(filter, Condition::Compare(Comparison::Eq, Datum::Integer(1))),
             _ => None,
         }
     }
@@ -115,15 +120,23 @@ impl Predicate {
         match self {
             Self::And(parts) => Self::And(all(parts)),
             Self::Or(parts) => Self::Or(all(parts)),
-            Self::Field(id, source, test) => {
+            Self::Field(id, source, condition) => {
                 let fields = (0..).zip(spec.fields()).filter(|(_, (field, _))| field.source_id == *id);
-                let tests = fields.map(|(position, (field, primitive))| {
+                let conditions = fields.map(|(position, (field, primitive))| {
                     // A column that was widened from `date` to a timestamp has other values in older files.
                     let primitive =
                         primitive.filter(|own| field.transform.result_type(source).as_ref() == Some(own))?;
-                    Some(Self::Field(position, primitive.clone(), test.transformed(field, source)?))
+                    let on_field = |condition: Condition| Self::Field(position, primitive.clone(), condition);
+                    let projected = condition.transformed(field, source)?;
+                    Some(match (&projected, wrapped_partition(field, source)) {
+                        (Condition::Compare(Comparison::LtEq, _), Some(wrapped)) => Self::Or(vec![
+                            on_field(projected),
+                            on_field(Condition::Compare(Comparison::Eq, wrapped)),
+                        ]),
+                        _ => on_field(projected),
+                    })
                 });
-                Self::And(tests.map(|test| test.unwrap_or(Self::ALWAYS)).collect())
+                Self::And(conditions.map(|condition| condition.unwrap_or(Self::ALWAYS)).collect())
             }
         }
     }
@@ -133,7 +146,7 @@ impl Predicate {
         self.may_match(&|position, primitive| {
             let summary = manifest.partitions.get(position as usize)?;
             let decode = |bound: &Option<Vec<u8>>| Datum::of_bound(bound.as_ref()?, primitive);
-            Some(Range {
+            Some(ValueRange {
                 may_have_null: summary.contains_null,
                 may_have_value: summary.lower_bound.is_some() || !summary.contains_null,
                 lower: decode(&summary.lower_bound),
@@ -147,7 +160,7 @@ impl Predicate {
         self.may_match(&|position, _| {
             let value = partition.get(position as usize)?;
             let (lower, upper) = (value.clone(), value.clone());
-            Some(Range { may_have_null: value.is_none(), may_have_value: value.is_some(), lower, upper })
+            Some(ValueRange { may_have_null: value.is_none(), may_have_value: value.is_some(), lower, upper })
         })
     }
 
@@ -156,7 +169,7 @@ impl Predicate {
         self.may_match(&|id, primitive| {
             let nulls = metric(&metrics.nulls, id);
             let decode = |bounds: &[(i32, Vec<u8>)]| Datum::of_bound(metric(bounds, id)?, primitive);
-            Some(Range {
+            Some(ValueRange {
                 may_have_null: nulls != Some(&0),
                 may_have_value: nulls.is_none() || nulls != metric(&metrics.values, id),
                 lower: decode(&metrics.lower_bounds),
@@ -165,19 +178,19 @@ impl Predicate {
         })
     }
 
-    fn may_match(&self, range_of: &dyn Fn(i32, &Primitive) -> Option<Range>) -> bool {
+    fn may_match(&self, range_of: &dyn Fn(i32, &Primitive) -> Option<ValueRange>) -> bool {
         match self {
             Self::And(parts) => parts.iter().all(|part| part.may_match(range_of)),
             Self::Or(parts) => parts.iter().any(|part| part.may_match(range_of)),
-            Self::Field(field, primitive, test) => {
-                range_of(*field, primitive).is_none_or(|range| test.may_hold(&range))
+            Self::Field(field, primitive, condition) => {
+                range_of(*field, primitive).is_none_or(|range| condition.may_hold(&range))
             }
         }
     }
 }
 
-impl Test {
-    fn may_hold(&self, range: &Range) -> bool {
+impl Condition {
+    fn may_hold(&self, range: &ValueRange) -> bool {
         let (lower, upper) = (range.lower.as_ref(), range.upper.as_ref());
         match self {
             Self::IsNull => range.may_have_null,
@@ -194,6 +207,7 @@ impl Test {
         }
     }
 
+    /// Returns the condition on a partition field that follows from this one on its column, if there is one.
     fn transformed(&self, field: &PartitionField, source: &Primitive) -> Option<Self> {
         use Comparison::{Eq, Gt, GtEq, Lt, LtEq};
         let (operator, value) = match (&field.transform, self) {
@@ -207,9 +221,29 @@ impl Test {
             (_, Self::Compare(Gt | GtEq, value)) => (GtEq, value.clone()),
             _ => return None,
         };
-        let values = field.transform.apply(&value.to_scalar(source)?.to_array().ok()?, source).ok()?;
-        let value = Datum::of_scalar(&datafusion::common::ScalarValue::try_from_array(&values, 0).ok()?)?;
-        // Iceberg 0.10 and older rounded times before 1970 up.
-        (!field.is_time() || value >= Datum::Integer(0)).then_some(Self::Compare(operator, value))
+        let partition = partition_of(&value, field, source)?;
+        match field.transform {
+            // The partition of the least integers wraps around, and so is no lower bound.
+            Transform::Truncate(_) if matches!(operator, GtEq) && partition > value => None,
+            // Iceberg 0.10 and older rounded times before 1970 up.
+            _ if field.is_time() && partition < Datum::Integer(0) => None,
+            _ => Some(Self::Compare(operator, partition)),
+        }
     }
+}
+
+fn partition_of(value: &Datum, field: &PartitionField, source: &Primitive) -> Option<Datum> {
+    let values = field.transform.apply(&value.to_scalar(source)?.to_array().ok()?, source).ok()?;
+    Datum::of_scalar(&ScalarValue::try_from_array(&values, 0).ok()?)
+}
+
+/// Returns the partition of the least integers, which `truncate` may round down past the type's range. The
+/// value then wraps around to a large one, in Java too.
+fn wrapped_partition(field: &PartitionField, source: &Primitive) -> Option<Datum> {
+    let least = match (&field.transform, source) {
+        (Transform::Truncate(_), Primitive::Int) => i32::MIN.into(),
+        (Transform::Truncate(_), Primitive::Long) => i64::MIN.into(),
+        _ => return None,
+    };
+    partition_of(&Datum::Integer(least), field, source)
 }

@@ -5,10 +5,8 @@ use std::{fmt, sync::Arc};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
-    catalog::{Session, TableProvider},
+    catalog::Session,
     common::project_schema,
-    datasource::TableType,
-    error::DataFusionError,
     execution::SendableRecordBatchStream,
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::ExecutionPlan,
@@ -17,18 +15,19 @@ use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
     options::TableOptions,
+    provider::PlanScan,
     source::OpenScan,
 };
 use thalweg_files::file_list::{self, FileScan};
-use thalweg_graph::{SqlError, table::TableDescriptor};
+use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
     locality::BatchJob,
 };
 
 use super::{
-    columns::Columns,
-    cursor::Cursor,
+    columns::ResolvedColumns,
+    cursor::StreamCursor,
     deletes::{DeleteLoader, EqualityDeletes},
     file_groups,
     file_set::{FileSet, matching_entries},
@@ -38,19 +37,19 @@ use super::{
 use crate::{
     compaction::Compaction,
     delete_index::DeleteIndex,
-    manifest::entry::Content,
-    pin::{HiddenOption, Pin},
+    manifest::entry::FileContent,
+    pin::{HiddenOption, PinnedSnapshot},
     table::Table,
 };
 
-/// The DataFusion table provider for one snapshot of a table, or for a stream of its snapshots.
+/// Plans the scans of one snapshot of a table, or of a stream of its snapshots.
 pub struct IcebergTable {
     env: Environment,
     descriptor: TableDescriptor,
     schema: SchemaRef,
     table: Table,
-    pin: Pin,
-    columns: Columns,
+    pin: PinnedSnapshot,
+    columns: ResolvedColumns,
 }
 
 impl fmt::Debug for IcebergTable {
@@ -63,13 +62,34 @@ impl IcebergTable {
     /// Loads the table's metadata. `schema` has the descriptor's readable columns.
     pub async fn load(env: &Environment, descriptor: &TableDescriptor, schema: SchemaRef) -> Result<Self> {
         let table = Table::load(env, descriptor).await?;
-        let pin = Pin::select(&table, descriptor, None)?;
-        let columns = Columns::resolve(&table, pin.schema(&table)?, descriptor)?;
+        let pin = PinnedSnapshot::select(&table, descriptor, None)?;
+        let columns = ResolvedColumns::resolve(&table, pin.schema(&table)?, descriptor)?;
         Ok(Self { env: env.clone(), descriptor: descriptor.clone(), schema, table, pin, columns })
     }
 
     fn is_streaming(&self) -> bool {
         TableOptions(&self.descriptor.options).is_set("streaming")
+    }
+
+    async fn matching_files(&self, predicate: &Predicate) -> Result<FileSet> {
+        let metadata = self.table.metadata();
+        let entries = matching_entries(&self.table, self.pin.snapshot, predicate).await?;
+        let data: Vec<_> = entries.iter().filter(|entry| entry.file.content == FileContent::Data).collect();
+        FileSet::new(metadata, &self.columns, &data, &DeleteIndex::new(metadata, &entries))
+    }
+}
+
+#[async_trait]
+impl PlanScan for IcebergTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn pushdown(&self, _filter: &Expr) -> TableProviderFilterPushDown {
+        match self.is_streaming() {
+            true => TableProviderFilterPushDown::Unsupported,
+            false => TableProviderFilterPushDown::Inexact,
+        }
     }
 
     async fn plan(
@@ -89,8 +109,8 @@ impl IcebergTable {
         // A compaction moves rows between files, so a streaming job's position must name its snapshot.
         if self.is_streaming() || session.config().get_extension::<BatchJob>().is_none() {
             let start = match self.is_streaming() {
-                true => Cursor::start(&self.table, TableOptions(&self.descriptor.options))?,
-                false => Cursor::before(self.pin.snapshot, true),
+                true => StreamCursor::start(&self.table, TableOptions(&self.descriptor.options))?,
+                false => StreamCursor::before(self.pin.snapshot, true),
             };
             let plan = StreamPlan { columns: self.columns.clone(), predicate, start };
             scan.taken =
@@ -105,46 +125,6 @@ impl IcebergTable {
         FileScan { file_systems, table: &table, columns, projection, filters, limit }
             .plan(session, files)
             .await
-    }
-
-    async fn matching_files(&self, predicate: &Predicate) -> Result<FileSet> {
-        let metadata = self.table.metadata();
-        let entries = matching_entries(&self.table, self.pin.snapshot, predicate).await?;
-        let data: Vec<_> = entries.iter().filter(|entry| entry.file.content == Content::Data).collect();
-        FileSet::new(metadata, &self.columns, &data, &DeleteIndex::new(metadata, &entries))
-    }
-}
-
-#[async_trait]
-impl TableProvider for IcebergTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
-        let support = match self.is_streaming() {
-            true => TableProviderFilterPushDown::Unsupported,
-            false => TableProviderFilterPushDown::Inexact,
-        };
-        Ok(vec![support; filters.len()])
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> datafusion::error::Result<Arc<dyn ExecutionPlan>> {
-        let plan = self.plan(session, projection, filters, limit).await;
-        plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads a table in a streaming job: one snapshot, and with the option `streaming` the appends after it.
 //!
-//! Files are hashed into a fixed number of buckets, each with its own cursor. Every subtask polls the catalog and
-//! reads its own buckets, so a restore may have another parallelism.
+//! Files are hashed into a fixed number of buckets, each with its own cursor. Every subtask polls the catalog
+//! and reads its own buckets, so a restore may have another parallelism.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,14 +21,14 @@ use thalweg_files::file_list::{DataFile, FileReader, FileRows};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
-    columns::Columns,
-    cursor::{Cursor, Increment, is_appended},
+    columns::ResolvedColumns,
+    cursor::{Increment, StreamCursor, is_appended},
     file_set::{FileSet, matching_entries},
     predicate::Predicate,
 };
 use crate::{
     delete_index::DeleteIndex,
-    manifest::entry::{Content, Entry, Status},
+    manifest::entry::{EntryStatus, FileContent, ManifestEntry},
     pin::head,
     table::Table,
 };
@@ -44,12 +44,12 @@ const BACKLOG: u32 = 1;
 /// What planning fixes for all subtasks.
 #[derive(Serialize, Deserialize)]
 pub struct StreamPlan {
-    pub columns: Columns,
+    pub columns: ResolvedColumns,
     pub predicate: Predicate,
-    pub start: Cursor,
+    pub start: StreamCursor,
 }
 
-type Cursors = BTreeMap<u32, Cursor>;
+type Cursors = BTreeMap<u32, StreamCursor>;
 
 /// Opens one subtask's reader.
 pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<Box<dyn SourceReader>> {
@@ -66,8 +66,8 @@ pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<B
         cursors.insert(bucket, stored.unwrap_or_else(|| start.clone()));
     }
     let table = Table::load(env, &scan.table).await?;
-    let follower = Follower {
-        steps: VecDeque::from([Step::Event(SourceEvent::Begin {
+    let follower = ReadPlanner {
+        steps: VecDeque::from([ReadStep::Event(SourceEvent::Begin {
             split: ROWS,
             name: table.name.to_string(),
         })]),
@@ -79,7 +79,7 @@ pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<B
             .unwrap_or_else(|| (0..scan.table.readable_columns().count()).collect()),
         is_alone: subtask.parallelism == 1,
         cursors: cursors.clone(),
-        state: State::Started,
+        state: ReaderState::Started,
         table,
         columns,
         predicate,
@@ -121,7 +121,7 @@ impl SourceReader for SnapshotReader {
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {
-        let position = |(bucket, cursor): (&u32, &Cursor)| SplitPosition {
+        let position = |(bucket, cursor): (&u32, &StreamCursor)| SplitPosition {
             split: split_name(*bucket),
             position: serde_json::json!(cursor).to_string().into(),
         };
@@ -129,36 +129,38 @@ impl SourceReader for SnapshotReader {
     }
 }
 
-struct Follower {
+/// Turns the table's unread snapshots into steps, one snapshot at a time.
+struct ReadPlanner {
     env: Environment,
     table: Table,
     options: BTreeMap<String, String>,
-    columns: Columns,
+    columns: ResolvedColumns,
     predicate: Predicate,
     projection: Vec<usize>,
     batch_rows: usize,
     is_alone: bool,
     /// The cursors as they will be after the `steps`.
     cursors: Cursors,
-    steps: VecDeque<Step>,
-    state: State,
+    steps: VecDeque<ReadStep>,
+    state: ReaderState,
 }
 
-enum Step {
+/// What the reader does next: emit an event, read a file, or move the cursors of finished buckets.
+enum ReadStep {
     Event(SourceEvent),
     Read { increment: Increment, reader: FileReader, file: DataFile, from: u64 },
     Move(Cursors),
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum State {
+enum ReaderState {
     Started,
     CatchingUp,
     CaughtUp,
     Ended,
 }
 
-impl Step {
+impl ReadStep {
     fn run(self) -> BoxStream<'static, Result<Progress>> {
         match self {
             Self::Event(event) => stream::iter([Ok((Some(event), Cursors::new()))]).boxed(),
@@ -166,7 +168,8 @@ impl Step {
             Self::Read { increment, reader, file, from } => {
                 let path = file.url.clone();
                 let progress = reader.read(file, from).map_ok(move |FileRows { batch, next_position }| {
-                    let cursor = Cursor::Within { increment, path: path.clone(), position: next_position };
+                    let cursor =
+                        StreamCursor::Within { increment, path: path.clone(), position: next_position };
                     (
                         Some(SourceEvent::Rows { split: ROWS, batch }),
                         Cursors::from([(bucket_of(&path), cursor)]),
@@ -178,9 +181,9 @@ impl Step {
     }
 }
 
-impl Follower {
-    async fn next_step(&mut self) -> Result<Option<Step>> {
-        while self.steps.is_empty() && self.state != State::Ended {
+impl ReadPlanner {
+    async fn next_step(&mut self) -> Result<Option<ReadStep>> {
+        while self.steps.is_empty() && self.state != ReaderState::Ended {
             self.plan().await?;
         }
         Ok(self.steps.pop_front())
@@ -194,8 +197,8 @@ impl Follower {
     fn unread(&self) -> Result<Vec<(usize, u32, Increment)>> {
         if !self.follows() {
             let begun = self.cursors.iter().filter_map(|(bucket, cursor)| match cursor {
-                Cursor::Within { increment, .. } => Some((0, *bucket, *increment)),
-                Cursor::After(_) => None,
+                StreamCursor::Within { increment, .. } => Some((0, *bucket, *increment)),
+                StreamCursor::After(_) => None,
             });
             return Ok(begun.collect());
         }
@@ -218,59 +221,62 @@ impl Follower {
         let buckets =
             waiting.into_iter().filter(|(.., increment)| *increment == oldest).map(|(_, bucket, _)| bucket);
         let finished: Cursors =
-            buckets.map(|bucket| (bucket, Cursor::After(Some(oldest.snapshot)))).collect();
+            buckets.map(|bucket| (bucket, StreamCursor::After(Some(oldest.snapshot)))).collect();
         let reads = self.reads(oldest, &finished).await?;
-        if !reads.is_empty() && std::mem::replace(&mut self.state, State::CatchingUp) != State::CatchingUp {
+        if !reads.is_empty()
+            && std::mem::replace(&mut self.state, ReaderState::CatchingUp) != ReaderState::CatchingUp
+        {
             let name = format!("unread files of {}", self.table.name);
-            self.steps.push_back(Step::Event(SourceEvent::Begin { split: BACKLOG, name }));
+            self.steps.push_back(ReadStep::Event(SourceEvent::Begin { split: BACKLOG, name }));
         }
         self.cursors.extend(finished.clone());
-        self.steps.extend(reads.into_iter().chain([Step::Move(finished)]));
+        self.steps.extend(reads.into_iter().chain([ReadStep::Move(finished)]));
         Ok(())
     }
 
     async fn wait(&mut self) -> Result<()> {
-        let before = std::mem::replace(&mut self.state, State::CaughtUp);
-        if before == State::CaughtUp {
+        let before = std::mem::replace(&mut self.state, ReaderState::CaughtUp);
+        if before == ReaderState::CaughtUp {
             let interval = TableOptions(&self.options).value("monitor-interval").unwrap_or(MONITOR_INTERVAL);
             tokio::time::sleep(interval.max(Duration::from_millis(10))).await;
             return self.table.refresh().await;
         }
-        if before == State::CatchingUp {
-            self.steps.push_back(Step::Event(SourceEvent::End { split: BACKLOG }));
+        if before == ReaderState::CatchingUp {
+            self.steps.push_back(ReadStep::Event(SourceEvent::End { split: BACKLOG }));
         }
         if !self.follows() {
-            self.state = State::Ended;
-            self.steps.push_back(Step::Event(SourceEvent::End { split: ROWS }));
+            self.state = ReaderState::Ended;
+            self.steps.push_back(ReadStep::Event(SourceEvent::End { split: ROWS }));
             return Ok(());
         }
         // A sole reader is never idle: other tables' event time would pass the rows of its next snapshot.
         if !self.is_alone {
-            self.steps.push_back(Step::Event(SourceEvent::Idle { split: ROWS }));
+            self.steps.push_back(ReadStep::Event(SourceEvent::Idle { split: ROWS }));
         }
         Ok(())
     }
 
     /// Returns a step for each unread file of the increment in these buckets.
-    async fn reads(&self, increment: Increment, buckets: &Cursors) -> Result<Vec<Step>> {
+    async fn reads(&self, increment: Increment, buckets: &Cursors) -> Result<Vec<ReadStep>> {
         let entries = self.entries(increment).await?;
         let first_row = |path: &str| match self
             .cursors
             .get(&bucket_of(path))
             .filter(|_| buckets.contains_key(&bucket_of(path)))?
         {
-            Cursor::Within { path: reached, position, .. } if path == reached => Some(*position),
-            Cursor::Within { path: reached, .. } if path < reached.as_str() => None,
+            StreamCursor::Within { path: reached, position, .. } if path == reached => Some(*position),
+            StreamCursor::Within { path: reached, .. } if path < reached.as_str() => None,
             _ => Some(0),
         };
-        let is_unread =
-            |entry: &&Entry| entry.file.content == Content::Data && first_row(&entry.file.path).is_some();
+        let is_unread = |entry: &&ManifestEntry| {
+            entry.file.content == FileContent::Data && first_row(&entry.file.path).is_some()
+        };
         let mut data: Vec<_> = entries.iter().filter(is_unread).collect();
         data.sort_by_key(|entry| &entry.file.path);
         let metadata = self.table.metadata();
         let files = FileSet::new(metadata, &self.columns, &data, &DeleteIndex::new(metadata, &entries))?;
         let (reader, files) = files.open(&self.env, self.projection.clone(), self.batch_rows)?;
-        let read = |file: DataFile| Step::Read {
+        let read = |file: DataFile| ReadStep::Read {
             increment,
             reader: reader.clone(),
             from: first_row(&file.url).unwrap_or(0),
@@ -279,7 +285,7 @@ impl Follower {
         Ok(files.into_iter().map(read).collect())
     }
 
-    async fn entries(&self, Increment { snapshot, is_whole }: Increment) -> Result<Vec<Entry>> {
+    async fn entries(&self, Increment { snapshot, is_whole }: Increment) -> Result<Vec<ManifestEntry>> {
         if is_whole {
             return matching_entries(&self.table, Some(snapshot), &self.predicate).await;
         }
@@ -289,6 +295,8 @@ impl Follower {
         let mut manifests = self.table.manifests(Some(snapshot)).await?;
         manifests.retain(|manifest| manifest.added_snapshot_id == snapshot && !manifest.has_deletes);
         let entries = self.table.entries(&manifests).await?.into_iter().flatten();
-        Ok(entries.filter(|entry| entry.status == Status::Added && entry.snapshot_id == snapshot).collect())
+        Ok(entries
+            .filter(|entry| entry.status == EntryStatus::Added && entry.snapshot_id == snapshot)
+            .collect())
     }
 }

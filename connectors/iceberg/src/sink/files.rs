@@ -16,7 +16,7 @@ use thalweg_connector_core::{
 use thalweg_files::data_files::{ColumnMetrics, DataFileWriter, FileSettings, WrittenFile};
 
 use crate::{
-    manifest::entry::{Content, ContentFile, Metrics},
+    manifest::entry::{ContentFile, FileContent, Metrics},
     spec::{
         datum::Datum,
         metadata::Metadata,
@@ -53,11 +53,11 @@ pub struct PartitionedWriter {
     /// The data directory as a path, and as the table spells its URL.
     root: (String, String),
     /// `None` for a void partition field.
-    sources: Vec<Option<Source>>,
+    sources: Vec<Option<PartitionSource>>,
 }
 
 /// Where a partition field's values come from.
-struct Source {
+struct PartitionSource {
     /// The position of the column, and then of the field in each struct.
     positions: Vec<usize>,
     primitive: Primitive,
@@ -70,34 +70,39 @@ impl PartitionedWriter {
         env: &Environment,
         table: &Table,
         fields: &[Field],
-        content: Content,
+        content: FileContent,
         target_file_bytes: u64,
     ) -> Result<Self> {
         let metadata = table.metadata();
         let spec = metadata.spec(metadata.default_spec_id)?;
-        spec.known_types()?;
+        spec.writable_types()?;
         let columns = Schema { schema_id: 0, identifier_field_ids: Vec::new(), fields: fields.to_vec() };
-        let sources =
-            spec.spec.fields.iter().map(|field| Source::of(table, field, &columns)).collect::<Result<_>>()?;
+        let sources = spec
+            .spec
+            .fields
+            .iter()
+            .map(|field| PartitionSource::of(table, field, &columns))
+            .collect::<Result<_>>()?;
         let mut template = ContentFile { content, spec_id: spec.spec.spec_id, ..ContentFile::default() };
-        if content == Content::EqualityDeletes {
+        if content == FileContent::EqualityDeletes {
             template.equality_ids = fields.iter().map(|field| field.id).collect();
         }
         let (url, settings) = (metadata.data_folder(), file_settings(metadata, fields)?);
         let location = table.storage.locate(&url)?;
         let root = (location.path.clone(), url);
-        let prefix = if content == Content::Data { "part" } else { "deletes" };
+        let prefix = if content == FileContent::Data { "part" } else { "deletes" };
         let folder_of = Box::new(move |values: &[ScalarValue]| Ok(spec.folder(&partition(values))));
         let writer =
             DataFileWriter::new(&env.runtime, location, prefix, settings, target_file_bytes, folder_of);
         Ok(Self { table: table.clone(), writer, template, root, sources })
     }
 
+    /// Adds each row to the file of its partition.
     pub async fn write(&mut self, rows: &RecordBatch) -> Result<()> {
         if rows.num_rows() == 0 {
             return Ok(());
         }
-        let values = |source: &Option<Source>| match source {
+        let values = |source: &Option<PartitionSource>| match source {
             Some(source) => source.values(rows).map_err(|error| Error::Rows(error.into())),
             None => Ok(new_null_array(&DataType::Int32, rows.num_rows())),
         };
@@ -115,12 +120,13 @@ impl PartitionedWriter {
         Ok(described.collect())
     }
 
+    /// Deletes the files since the last flush.
     pub async fn abort(self) {
         self.writer.abort().await;
     }
 }
 
-impl Source {
+impl PartitionSource {
     fn of(table: &Table, field: &PartitionField, columns: &Schema) -> Result<Option<Self>> {
         if field.transform == Transform::Void {
             return Ok(None);

@@ -1,27 +1,28 @@
-//! Buffers upserts and keeps each key's last change. A flush deletes all these keys, and writes their new rows.
+//! Buffers upserts and keeps each key's last change. A flush deletes all these keys, and writes their new
+//! rows.
 
 use arrow::{
     array::{Array, DynComparator, Int64Array, RecordBatch, make_comparator},
     compute::{SortOptions, interleave_record_batch},
+    datatypes::Schema,
     error::ArrowError,
     row::{RowConverter, SortField},
 };
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use foldhash::HashMap;
-use thalweg_connector_core::{
-    Environment,
-    error::{Error, Result},
-    last_rows::last_of_each_key,
-};
+use thalweg_connector_core::{Environment, last_rows::last_of_each_key};
+
+use crate::spec::schema::Field;
 
 const BUFFER_BYTES_MAX: usize = 64 << 20;
 /// Less than this is not worth files of its own, however short memory is.
 const BUFFER_BYTES_MIN: usize = 1 << 20;
+/// The memory of a map's entry and of its key's allocation.
 const KEY_OVERHEAD_BYTES: usize = 80;
 const BATCH_ROWS: usize = 8192;
 
 /// The changes since the last flush.
-pub struct Upserts {
+pub struct UpsertBuffer {
     /// The positions of the key's columns.
     key: Vec<usize>,
     converter: RowConverter,
@@ -32,19 +33,21 @@ pub struct Upserts {
     memory: MemoryReservation,
 }
 
-/// A row that is compared with others of its batch only if they have its key.
-struct Row<'a>(usize, &'a [DynComparator]);
+/// A row of a batch, which compares with the batch's other rows by all columns.
+struct ComparedRow<'a>(usize, &'a [DynComparator]);
 
-impl PartialEq for Row<'_> {
+impl PartialEq for ComparedRow<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.1.iter().all(|compare| compare(self.0, other.0).is_eq())
     }
 }
 
-impl Upserts {
-    pub fn new(env: &Environment, schema: &arrow::datatypes::Schema, key: Vec<usize>) -> Result<Self> {
+impl UpsertBuffer {
+    /// Creates a buffer for batches of `schema`, which has the columns of `key`.
+    pub fn new(env: &Environment, schema: &Schema, key: &[Field]) -> Result<Self, ArrowError> {
+        let key = key.iter().map(|field| schema.index_of(&field.name)).collect::<Result<Vec<_>, _>>()?;
         let fields = key.iter().map(|position| SortField::new(schema.field(*position).data_type().clone()));
-        let converter = RowConverter::new(fields.collect()).map_err(|error| Error::Rows(error.into()))?;
+        let converter = RowConverter::new(fields.collect())?;
         let memory = MemoryConsumer::new("upserts").with_can_spill(true).register(&env.runtime.memory_pool);
         Ok(Self { key, converter, batches: Vec::new(), last: HashMap::default(), bytes: 0, memory })
     }
@@ -56,7 +59,7 @@ impl Upserts {
         let comparators =
             rows.columns().iter().map(|column| make_comparator(column, column, SortOptions::default()));
         let comparators = comparators.collect::<Result<Vec<_>, _>>()?;
-        let values: Vec<_> = (0..rows.num_rows()).map(|row| Row(row, &comparators)).collect();
+        let values: Vec<_> = (0..rows.num_rows()).map(|row| ComparedRow(row, &comparators)).collect();
         for (row, exists) in last_of_each_key(&keys, &values, weights) {
             if self.last.insert(keys[row].into(), (self.batches.len(), row, exists)).is_none() {
                 self.bytes += keys[row].len() + KEY_OVERHEAD_BYTES;

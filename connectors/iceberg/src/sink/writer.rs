@@ -1,11 +1,11 @@
-//! The sink writer of every operation. At each checkpoint and at the end of its input, it closes its files and
-//! stages their list.
+//! The sink writer of every operation. At each checkpoint and at the end of its input, it closes its files
+//! and stages their list.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use arrow::{
     array::{Array, AsArray, RecordBatch},
-    datatypes::{Int64Type, Schema as ArrowSchema, SchemaRef},
+    datatypes::{Int64Type, SchemaRef},
     error::ArrowError,
 };
 use async_trait::async_trait;
@@ -26,15 +26,16 @@ use thalweg_plan::{
     stream::changelog::{WEIGHT, is_updating},
 };
 
-use super::{files::PartitionedWriter, positions::Positions, upserts::Upserts};
+use super::{files::PartitionedWriter, positions::write_position_deletes, upserts::UpsertBuffer};
 use crate::{
-    commit::{Output, Staged, Staging},
+    commit::{SinkCommittable, SinkId, StagedFiles},
     definition::new_table,
-    manifest::entry::Content,
+    manifest::entry::FileContent,
     operation::Operation,
     options::{TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT},
+    position_deletes::PositionsByFile,
     spec::{
-        schema::Schema,
+        schema::{Field, Schema},
         sql_types::{Access, arrow_schema, key_fields, resolve},
     },
     storage::Storage,
@@ -49,72 +50,62 @@ pub async fn open_writer(env: &Environment, request: OpenWriter<'_>) -> Result<B
     let OpenWriter { sink, schema: input, attempt, stream, .. } = request;
     let (operation, table) = (Operation::of(sink)?, load_or_create(env, &sink.table).await?);
     table.check_writable()?;
-    let (given, metadata) = (TableOptions(&sink.table.options), table.metadata());
-    let mut target_file_bytes = given.value(TARGET_FILE_BYTES).unwrap_or(metadata.target_file_bytes());
-    let schema = match &operation {
-        Operation::Overwrite if stream.is_some() => {
-            return Err(Error::Unsupported(
-                "INSERT OVERWRITE needs `execution.runtime-mode` = `BATCH`".to_owned(),
-            ));
-        }
-        Operation::Insert | Operation::Overwrite | Operation::Expiry(_) => metadata.current_schema(),
-        Operation::RowChanges(pin) => pin.schema(&table)?,
-        Operation::Compaction(compaction) => {
-            // A group slightly exceeds the target, and should not end in a small file.
-            target_file_bytes = compaction.target_file_bytes.saturating_mul(2);
-            compaction.pin.schema(&table)?
-        }
-    };
-    let updates_rows =
-        matches!(operation, Operation::RowChanges(_)) && input.fields().len() > ROW_CHANGE_COLUMNS;
-    if updates_rows || !matches!(operation, Operation::RowChanges(_)) {
-        check_columns(&table, schema, &sink.table, updates_rows)?;
+    if operation == Operation::Overwrite && stream.is_some() {
+        return Err(Error::Unsupported(
+            "INSERT OVERWRITE needs `execution.runtime-mode` = `BATCH`".to_owned(),
+        ));
     }
-    let fields = arrow_schema(&schema.fields)?;
+    let (given, metadata) = (TableOptions(&sink.table.options), table.metadata());
+    let configured_bytes = given.value(TARGET_FILE_BYTES).unwrap_or(metadata.target_file_bytes());
+    let (schema, target_file_bytes) = match &operation {
+        Operation::RowChanges(pin) => (pin.schema(&table)?, configured_bytes),
+        // A group slightly exceeds the target, and should not end in a small file.
+        Operation::Compaction(compaction) => {
+            (compaction.pin.schema(&table)?, compaction.target_file_bytes.saturating_mul(2))
+        }
+        _ => (metadata.current_schema(), configured_bytes),
+    };
+    let changes_rows = matches!(operation, Operation::RowChanges(_));
+    let only_deletes = changes_rows && input.fields().len() == ROW_CHANGE_COLUMNS;
+    if !only_deletes {
+        check_columns(&table, schema, &sink.table, changes_rows)?;
+    }
     // A change that deletes a key may have no other values. The files still refuse NULL in a required column.
-    let fields: Vec<_> =
-        fields.fields().iter().map(|field| field.as_ref().clone().with_nullable(true)).collect();
-    let columns = Arc::new(ArrowSchema::new(fields));
+    let optional: Vec<_> =
+        schema.fields.iter().map(|field| Field { required: false, ..field.clone() }).collect();
+    let columns = arrow_schema(&optional)?;
     let upserts = is_updating(&input) || given.value(UPSERT).or(metadata.property(UPSERT)).unwrap_or(false);
     let deletes = match operation {
-        Operation::RowChanges(_) => Deletes::Positions(Positions::default()),
+        Operation::RowChanges(_) => BufferedDeletes::Positions(PositionsByFile::default()),
         Operation::Insert if upserts => {
-            let names = if sink.table.primary_key.is_empty() {
-                schema.primary_key()
-            } else {
-                sink.table.primary_key.clone()
-            };
-            if names.is_empty() {
-                return Err(Error::Invalid(format!("upserts into `{}` need a PRIMARY KEY", table.name)));
-            }
-            let writer = PartitionedWriter::new(
-                env,
-                &table,
-                &key_fields(schema, &names)?,
-                Content::EqualityDeletes,
-                target_file_bytes,
-            )?;
-            let key = names
-                .iter()
-                .map(|name| columns.index_of(name))
-                .collect::<Result<_, _>>()
-                .map_err(rows_error)?;
-            Deletes::Keys(Upserts::new(env, &columns, key)?, writer)
+            let key = upsert_key(&table, schema, &sink.table)?;
+            let writer =
+                PartitionedWriter::new(env, &table, &key, FileContent::EqualityDeletes, target_file_bytes)?;
+            BufferedDeletes::Keys(UpsertBuffer::new(env, &columns, &key).map_err(rows_error)?, writer)
         }
-        _ => Deletes::None,
+        _ => BufferedDeletes::None,
     };
     Ok(Box::new(IcebergWriter {
-        data: PartitionedWriter::new(env, &table, &schema.fields, Content::Data, target_file_bytes)?,
-        staging: Staging { job: attempt.job, vertex: attempt.subtask.vertex.0 },
+        data: PartitionedWriter::new(env, &table, &schema.fields, FileContent::Data, target_file_bytes)?,
+        sink_id: SinkId { job: attempt.job, vertex: attempt.subtask.vertex.0 },
         is_streaming: stream.is_some(),
         removes_files: matches!(operation, Operation::Overwrite | Operation::Compaction(_)),
-        staged: Staged::default(),
+        staged: StagedFiles::default(),
         last_checkpoint: 0,
         bytes_written: 0,
         table,
         columns,
         deletes,
     }))
+}
+
+/// Returns the fields of the declared primary key, or else the table's identifier fields.
+fn upsert_key(table: &Table, schema: &Schema, descriptor: &TableDescriptor) -> Result<Vec<Field>> {
+    let identifiers = schema.primary_key();
+    match [&descriptor.primary_key, &identifiers].into_iter().find(|names| !names.is_empty()) {
+        Some(names) => key_fields(schema, names),
+        None => Err(Error::Invalid(format!("upserts into `{}` need a PRIMARY KEY", table.name))),
+    }
 }
 
 /// As in Flink, the first write to a declared table creates it in its catalog.
@@ -154,17 +145,11 @@ fn check_columns(
             )));
         }
     }
-    match schema
-        .fields
-        .iter()
-        .find(|field| (field.required || updates_rows) && written.index_of(&field.name).is_err())
-    {
-        Some(field) => Err(Error::Invalid(format!(
-            "this write to `{}` needs the column `{}`, which is not declared",
-            table.name, field.name
-        ))),
-        None => Ok(()),
-    }
+    let is_lacking =
+        |field: &&Field| (field.required || updates_rows) && written.index_of(&field.name).is_err();
+    let Some(field) = schema.fields.iter().find(is_lacking) else { return Ok(()) };
+    let (name, column) = (&table.name, &field.name);
+    Err(Error::Invalid(format!("this write to `{name}` needs the column `{column}`, which is not declared")))
 }
 
 struct IcebergWriter {
@@ -172,21 +157,22 @@ struct IcebergWriter {
     /// All columns of the table.
     columns: SchemaRef,
     data: PartitionedWriter,
-    deletes: Deletes,
-    staging: Staging,
+    deletes: BufferedDeletes,
+    sink_id: SinkId,
     is_streaming: bool,
     /// Whether there is something to commit even without rows.
     removes_files: bool,
     /// The closed files since the last checkpoint.
-    staged: Staged,
+    staged: StagedFiles,
     last_checkpoint: u64,
     bytes_written: u64,
 }
 
-enum Deletes {
+/// The deletes that the writer has buffered since its last flush.
+enum BufferedDeletes {
     None,
-    Positions(Positions),
-    Keys(Upserts, PartitionedWriter),
+    Positions(PositionsByFile),
+    Keys(UpsertBuffer, PartitionedWriter),
 }
 
 impl IcebergWriter {
@@ -194,9 +180,13 @@ impl IcebergWriter {
     async fn flush(&mut self) -> Result<()> {
         let delta = self.staged.deltas.push_mut(Vec::new());
         match &mut self.deletes {
-            Deletes::None => {}
-            Deletes::Positions(positions) => positions.flush(&self.table, delta).await?,
-            Deletes::Keys(upserts, writer) => {
+            BufferedDeletes::None => {}
+            BufferedDeletes::Positions(by_file) => {
+                for (data_file, positions) in std::mem::take(&mut by_file.0) {
+                    delta.push(write_position_deletes(&self.table, data_file, &positions).await?);
+                }
+            }
+            BufferedDeletes::Keys(upserts, writer) => {
                 let (keys, rows) = upserts.take().map_err(rows_error)?;
                 for batch in &keys {
                     writer.write(batch).await?;
@@ -211,21 +201,22 @@ impl IcebergWriter {
         Ok(())
     }
 
+    /// Writes the list of the files since the last checkpoint, unless there is nothing to commit.
     async fn stage(&mut self, epoch: u64) -> Result<Option<Committable>> {
         self.flush().await?;
         self.staged.deltas.retain(|delta| !delta.is_empty());
         if self.staged.deltas.is_empty() && !self.removes_files {
             return Ok(None);
         }
-        let list = self.staging.new_list(&self.table);
+        let list = self.sink_id.new_list(&self.table);
         let json = serde_json::to_vec(&self.staged).map_err(|error| Error::Internal(error.to_string()))?;
         self.table.storage.write(&list, json).await?;
         let files = std::mem::take(&mut self.staged).deltas.concat();
         let bytes = files.iter().map(|file| file.bytes as u64).sum();
         self.bytes_written += bytes;
         let (table_uuid, files) = (self.table.metadata().table_uuid.clone(), files.len() as u64);
-        let (staging, is_streaming) = (self.staging, self.is_streaming);
-        committable::encode(&Output { table_uuid, staging, is_streaming, epoch, list, files, bytes })
+        let (sink_id, is_streaming) = (self.sink_id, self.is_streaming);
+        committable::encode(&SinkCommittable { table_uuid, sink_id, is_streaming, epoch, list, files, bytes })
             .map(Some)
     }
 }
@@ -236,8 +227,8 @@ impl SinkWriter for IcebergWriter {
         let columns = Arc::clone(&self.columns);
         let converted = move |rows: &RecordBatch| convert_batch(rows, &columns, &cast).map_err(rows_error);
         match &mut self.deletes {
-            Deletes::None => self.data.write(&converted(&batch)?).await,
-            Deletes::Positions(positions) => {
+            BufferedDeletes::None => self.data.write(&converted(&batch)?).await,
+            BufferedDeletes::Positions(positions) => {
                 let Changes { deleted, inserted } = row_changes::split(&batch).map_err(rows_error)?;
                 positions.add(&deleted)?;
                 let Some(inserted) = inserted else { return Ok(()) };
@@ -245,7 +236,7 @@ impl SinkWriter for IcebergWriter {
                 self.staged.has_unmatched_rows |= matched.is_some_and(|positions| positions.null_count() > 0);
                 self.data.write(&converted(&inserted)?).await
             }
-            Deletes::Keys(upserts, _) => {
+            BufferedDeletes::Keys(upserts, _) => {
                 let weights = batch.column_by_name(WEIGHT).map(|weights| weights.as_primitive::<Int64Type>());
                 match upserts.add(converted(&batch)?, weights).map_err(rows_error)? {
                     true => self.flush().await,
@@ -272,7 +263,7 @@ impl SinkWriter for IcebergWriter {
 
     async fn abort(self: Box<Self>) {
         self.data.abort().await;
-        if let Deletes::Keys(_, writer) = self.deletes {
+        if let BufferedDeletes::Keys(_, writer) = self.deletes {
             writer.abort().await;
         }
         self.table.storage.discard(&self.staged.paths()).await;

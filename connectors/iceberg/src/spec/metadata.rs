@@ -9,7 +9,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value, json, value::RawValue};
 use thalweg_connector_core::error::{Cause, Error, Result};
 
 use super::{
@@ -39,7 +39,7 @@ pub struct Metadata {
     pub properties: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_snapshot_id: Option<i64>,
-    pub refs: BTreeMap<String, Reference>,
+    pub refs: BTreeMap<String, SnapshotRef>,
     pub snapshots: Vec<Snapshot>,
     pub snapshot_log: Vec<SnapshotLogEntry>,
     pub metadata_log: Vec<MetadataLogEntry>,
@@ -62,18 +62,32 @@ pub struct Snapshot {
     /// The first releases of Iceberg wrote none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manifest_list: Option<String>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub summary: BTreeMap<String, String>,
+    /// Summaries are most of a table's metadata, and few are ever needed, so they are parsed on demand.
+    #[serde(rename = "summary", skip_serializing_if = "Option::is_none")]
+    pub summary_json: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schema_id: Option<i32>,
     #[serde(flatten)]
     pub other: Map<String, Value>,
 }
 
+impl Snapshot {
+    /// Parses the summary. Format version 1 may lack it.
+    pub fn summary(&self) -> BTreeMap<String, String> {
+        self.summary_json.as_ref().and_then(|json| serde_json::from_str(json.get()).ok()).unwrap_or_default()
+    }
+
+    /// Returns `append`, `replace`, `delete` or `overwrite`. A snapshot that does not say may have done
+    /// anything.
+    pub fn operation(&self) -> String {
+        self.summary().remove("operation").unwrap_or_else(|| "overwrite".to_owned())
+    }
+}
+
 /// A branch or a tag, with its own retention.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Reference {
+pub struct SnapshotRef {
     pub snapshot_id: i64,
     #[serde(rename = "type")]
     pub kind: String,
@@ -85,7 +99,7 @@ pub struct Reference {
     pub max_ref_age_ms: Option<i64>,
 }
 
-impl Reference {
+impl SnapshotRef {
     /// Creates a branch that has the table's retention.
     pub fn branch(snapshot_id: i64) -> Self {
         let kind = "branch".to_owned();
@@ -180,7 +194,7 @@ impl Metadata {
         self.current_snapshot_id = self.current_snapshot_id.filter(|id| *id != -1);
         if let Some(id) = self.current_snapshot_id {
             self.snapshot(id).ok_or("its current snapshot is missing")?;
-            self.refs.entry(MAIN.to_owned()).or_insert_with(|| Reference::branch(id));
+            self.refs.entry(MAIN.to_owned()).or_insert_with(|| SnapshotRef::branch(id));
         }
         self.schema(self.current_schema_id).ok_or("its current schema is missing")?;
         Ok(self)
@@ -196,12 +210,12 @@ impl Metadata {
         Err(Error::Unsupported(format!("the Iceberg table `{table}` uses {feature}, which is not supported")))
     }
 
-    /// Returns the schema with this id.
+    /// Finds a schema, which may have been removed with the last snapshot that used it.
     pub fn schema(&self, id: i32) -> Option<&Schema> {
         self.schemas.iter().find(|schema| schema.schema_id == id)
     }
 
-    /// Returns the schema that the table has now.
+    /// Returns the schema for writes, and for reads of a branch.
     pub fn current_schema(&self) -> &Schema {
         self.schema(self.current_schema_id).expect("`normalized` has checked it")
     }
@@ -212,7 +226,7 @@ impl Metadata {
         schemas.find_map(|schema| Some(schema.find(id)?.1))
     }
 
-    /// Returns the partition spec with this id.
+    /// Finds a partition spec, and gives its fields the types that their columns have now.
     pub fn spec(&self, id: i32) -> Result<TypedSpec> {
         let spec = self.partition_specs.iter().find(|spec| spec.spec_id == id).ok_or_else(|| {
             Error::Invalid(format!(

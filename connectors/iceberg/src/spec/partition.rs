@@ -28,7 +28,7 @@ pub struct PartitionSpec {
     pub fields: Vec<PartitionField>,
 }
 
-/// A transform of one column.
+/// A transform of one column, whose result is one of a file's partition values.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct PartitionField {
@@ -116,13 +116,29 @@ pub struct TypedSpec {
 }
 
 impl TypedSpec {
-    /// Returns each field with its type.
+    /// Pairs each field with the type of its values.
     pub fn fields(&self) -> impl Iterator<Item = (&PartitionField, Option<&Primitive>)> {
         self.spec.fields.iter().zip(self.types.iter().map(Option::as_ref))
     }
 
-    /// Returns the types that writing needs.
-    pub fn known_types(&self) -> Result<Vec<&Primitive>> {
+    /// Refuses a spec whose manifests have two encodings. Iceberg 1.12 writes and expects a length before a
+    /// `fixed` partition value. Avro and the specification have none, and a manifest does not show which it
+    /// has.
+    pub fn check_encoding(&self) -> Result<()> {
+        let is_ambiguous = |(field, primitive): &(&PartitionField, Option<&Primitive>)| {
+            field.transform == Transform::Identity && matches!(primitive, Some(Primitive::Fixed(_)))
+        };
+        let Some((field, _)) = self.fields().find(is_ambiguous) else { return Ok(()) };
+        Err(Error::Unsupported(format!(
+            "the partition field `{}` has Iceberg's type `fixed`, which engines store in incompatible ways; \
+             partition by `bucket(N, column)` or by a `binary` column",
+            field.name
+        )))
+    }
+
+    /// Returns the type of each field, or refuses a spec that cannot be written.
+    pub fn writable_types(&self) -> Result<Vec<&Primitive>> {
+        self.check_encoding()?;
         let known = self.fields().map(|(PartitionField { name, transform, .. }, primitive)| {
             primitive.ok_or_else(|| {
                 Error::Unsupported(format!(

@@ -103,7 +103,7 @@ impl Field {
     }
 }
 
-/// The type of a field.
+/// A primitive type is a string in JSON, and a nested type is an object.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Type {
@@ -111,7 +111,7 @@ pub enum Type {
     Nested(Box<Nested>),
 }
 
-/// A type that has fields.
+/// A struct, a list or a map. An element, a key and a value have ids like fields.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase", rename_all_fields = "kebab-case")]
 pub enum Nested {
@@ -120,7 +120,7 @@ pub enum Nested {
     Map { key_id: i32, key: Type, value_id: i32, value: Type, value_required: bool },
 }
 
-/// A type that has no fields.
+/// A primitive type. `Decimal` has the precision and the scale.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum Primitive {

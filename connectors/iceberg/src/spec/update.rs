@@ -5,21 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::metadata::{MAIN, Metadata, MetadataLogEntry, Reference, Snapshot, SnapshotLogEntry};
+use super::metadata::{MAIN, Metadata, MetadataLogEntry, Snapshot, SnapshotLogEntry, SnapshotRef};
 
 const PREVIOUS_VERSIONS_MAX: usize = 100;
 
-/// One change to table metadata.
+/// One change to table metadata, named as in the REST protocol.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "action", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
-pub enum Update {
+pub enum MetadataUpdate {
     AddSnapshot {
         snapshot: Snapshot,
     },
     SetSnapshotRef {
         ref_name: String,
         #[serde(flatten)]
-        reference: Reference,
+        reference: SnapshotRef,
     },
     RemoveSnapshotRef {
         ref_name: String,
@@ -44,7 +44,7 @@ pub struct NextVersion {
 
 impl Metadata {
     /// Applies the updates to this version, which is stored in `file`.
-    pub fn updated(&self, file: &str, updates: &[Update], now_ms: i64) -> NextVersion {
+    pub fn updated(&self, file: &str, updates: &[MetadataUpdate], now_ms: i64) -> NextVersion {
         let mut next = self.clone();
         // Other readers refuse logs that go back in time.
         next.last_updated_ms = now_ms.max(self.last_updated_ms);
@@ -60,13 +60,13 @@ impl Metadata {
         NextVersion { metadata: next, obsolete }
     }
 
-    fn apply(&mut self, update: Update) {
+    fn apply(&mut self, update: MetadataUpdate) {
         match update {
-            Update::AddSnapshot { snapshot } => {
+            MetadataUpdate::AddSnapshot { snapshot } => {
                 self.last_sequence_number = snapshot.sequence_number;
                 self.snapshots.push(snapshot);
             }
-            Update::SetSnapshotRef { ref_name, reference } => {
+            MetadataUpdate::SetSnapshotRef { ref_name, reference } => {
                 if ref_name == MAIN {
                     let snapshot_id = reference.snapshot_id;
                     let timestamp_ms =
@@ -76,18 +76,19 @@ impl Metadata {
                 }
                 self.refs.insert(ref_name, reference);
             }
-            Update::RemoveSnapshotRef { ref_name } => _ = self.refs.remove(&ref_name),
-            Update::RemoveSnapshots { snapshot_ids } => {
+            MetadataUpdate::RemoveSnapshotRef { ref_name } => _ = self.refs.remove(&ref_name),
+            MetadataUpdate::RemoveSnapshots { snapshot_ids } => {
                 self.snapshots.retain(|snapshot| !snapshot_ids.contains(&snapshot.snapshot_id));
                 self.statistics.retain(|file| !snapshot_ids.contains(&file.snapshot_id));
                 self.partition_statistics.retain(|file| !snapshot_ids.contains(&file.snapshot_id));
-                // Across a gap in the log, time travel would find a snapshot that was not current at that time.
+                // Across a gap in the log, time travel would find a snapshot that was not current at that
+                // time.
                 let gap =
                     self.snapshot_log.iter().rposition(|entry| snapshot_ids.contains(&entry.snapshot_id));
                 self.snapshot_log.drain(..gap.map_or(0, |gap| gap + 1));
             }
-            Update::SetProperties { updates } => self.properties.extend(updates),
-            Update::RemoveProperties { removals } => {
+            MetadataUpdate::SetProperties { updates } => self.properties.extend(updates),
+            MetadataUpdate::RemoveProperties { removals } => {
                 self.properties.retain(|name, _| !removals.contains(name))
             }
         }

@@ -1,21 +1,21 @@
-use std::{fs, sync::Arc};
+use std::{fs, sync::Arc, time::Duration};
 
 use arrow::array::Int64Array;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use thalweg_connector_core::{ConnectorsConfig, Environment, committable, options::TableOptions};
 use thalweg_graph::{CheckpointId, table::Committable};
 use thalweg_object_stores::CloudStores;
 use thalweg_plan::stream::changelog::WEIGHT;
 
-use super::lake::{Job, Lake, Row, batch, options, with_columns};
-use crate::commit::Output;
+use super::lake::{Lake, Row, StagedJob, batch, options, with_columns};
+use crate::commit::SinkCommittable;
 
 fn list_of(committable: &Committable) -> String {
-    committable::decode::<Output>(committable).unwrap().list.trim_start_matches("file://").to_owned()
+    committable::decode::<SinkCommittable>(committable).unwrap().list.trim_start_matches("file://").to_owned()
 }
 
 /// Returns the committable of each checkpoint of a streaming writer.
-async fn checkpoints(lake: &Lake, job: &Job, rows: &[&[Row]]) -> Vec<Committable> {
+async fn checkpoints(lake: &Lake, job: &StagedJob, rows: &[&[Row]]) -> Vec<Committable> {
     let (mut writer, mut committables) = (lake.writer(job, &batch(&[]), true).await, Vec::new());
     for (checkpoint, rows) in (1..).zip(rows) {
         writer.write(batch(rows)).await.unwrap();
@@ -45,13 +45,15 @@ async fn a_repeated_commit_is_recognised_after_later_commits_and_after_expiry() 
 async fn a_commit_that_was_not_cleaned_up_keeps_its_marker_and_its_files() {
     let lake = Lake::new(&[]).await;
     let job = lake.stage(lake.job(), &[batch(&[(0, 0)])]).await;
-    let (list, output) =
-        (list_of(&job.committables[0]), committable::decode::<Output>(&job.committables[0]).unwrap());
+    let (list, output) = (
+        list_of(&job.committables[0]),
+        committable::decode::<SinkCommittable>(&job.committables[0]).unwrap(),
+    );
     let content = fs::read(&list).unwrap();
     lake.commit(&job).await.unwrap();
     // The state in which a leader dies right after the catalog has applied its commit.
     let table = lake.table().await;
-    let intent = output.staging.intent(&table, &table.metadata().snapshots[0].summary["thalweg.commit-id"]);
+    let intent = output.sink_id.intent(&table, &table.metadata().snapshots[0].summary()["thalweg.commit-id"]);
     table.storage.write(&intent, Vec::new()).await.unwrap();
     fs::write(&list, content).unwrap();
 
@@ -120,6 +122,26 @@ async fn a_slow_committer_does_not_reuse_the_number_of_a_deleted_version() {
     let outputs = vec![committable::decode(&job.committables[0]).unwrap()];
     crate::commit::commit(stale, &job.sink, outputs).await.unwrap();
     assert_eq!(lake.rows().await, [(0, 0), (1, 0), (2, 0), (3, 0)]);
+}
+
+#[tokio::test]
+async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() {
+    let lake = Lake::new(&[]).await;
+    let job = lake.stage(lake.job(), &[batch(&[(1, 1)])]).await;
+    // Spark has written its version 2, and has found that name free.
+    let first = lake.files("v1.metadata.json").remove(0);
+    let second = first.with_file_name("v2.metadata.json");
+    let temporary = first.with_file_name(format!("{}.metadata.json", uuid::Uuid::new_v4()));
+    fs::write(&temporary, fs::read(&first).unwrap()).unwrap();
+    let rename = async {
+        while !second.exists() {
+            tokio::task::yield_now().await;
+        }
+        fs::rename(&temporary, &second).unwrap();
+    };
+    let both = tokio::time::timeout(Duration::from_secs(60), join(lake.commit(&job), rename));
+    both.await.unwrap().0.unwrap();
+    assert_eq!((lake.rows().await, lake.files("v3.metadata.json").len()), (vec![(1, 1)], 1));
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-use super::lake::{Job, Lake, Row, batch};
+use super::lake::{Lake, Row, StagedJob, batch};
 
 const ROWS: [Row; 4] = [(1, 0), (2, 0), (3, 0), (4, 0)];
 
@@ -8,12 +8,12 @@ async fn lake() -> Lake {
     lake
 }
 
-async fn compaction(lake: &Lake) -> Job {
+async fn compaction(lake: &Lake) -> StagedJob {
     lake.call("rewrite_data_files", &[("options.rewrite-all", "true")]).await
 }
 
 /// The job is refused, and its abort deletes its files.
-async fn assert_conflict(lake: &Lake, job: Job, reason: &str) {
+async fn assert_conflict(lake: &Lake, job: StagedJob, reason: &str) {
     let (rows, files) = (lake.rows().await, lake.files(".parquet").len());
     let error = lake.commit(&job).await.unwrap_err().to_string();
     assert!(error.contains(reason) && error.contains("nothing was changed"), "{error}");
@@ -85,7 +85,7 @@ async fn a_merge_that_inserts_conflicts_with_new_rows_unless_the_table_allows_th
 }
 
 #[tokio::test]
-async fn an_overwrite_conflicts_with_new_rows_in_its_partitions_only() {
+async fn an_overwrite_conflicts_with_changes_in_its_partitions_only() {
     let lake = lake().await;
     let overwrite = async |row: Row| {
         let mut job = lake.pinned_job().await;
@@ -97,6 +97,12 @@ async fn an_overwrite_conflicts_with_new_rows_in_its_partitions_only() {
     assert_conflict(&lake, odd, "would be overwritten").await;
     lake.commit(&even).await.unwrap();
     assert_eq!(lake.rows().await, [(1, 0), (3, 0), (5, 0), (8, 0)]);
+
+    let (odd, even) = (overwrite((7, 0)).await, overwrite((6, 0)).await);
+    lake.commit(&lake.merge("id = 8", &[]).await).await.unwrap();
+    assert_conflict(&lake, even, "would be overwritten").await;
+    lake.commit(&odd).await.unwrap();
+    assert_eq!(lake.rows().await, [(7, 0)]);
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ pub struct Lake {
 }
 
 /// A job whose output is staged.
-pub struct Job {
+pub struct StagedJob {
     pub id: JobId,
     pub sink: SinkDescriptor,
     pub committables: Vec<Committable>,
@@ -112,23 +112,28 @@ impl Lake {
         files
     }
 
-    pub fn job(&self) -> Job {
+    pub fn job(&self) -> StagedJob {
         let sink = SinkDescriptor {
             table: self.descriptor.clone(),
             overwrite: false,
             static_partition: BTreeMap::new(),
         };
-        Job { id: JobId(rand::random()), sink, committables: Vec::new() }
+        StagedJob { id: JobId(rand::random()), sink, committables: Vec::new() }
     }
 
-    pub async fn pinned_job(&self) -> Job {
+    pub async fn pinned_job(&self) -> StagedJob {
         let mut job = self.job();
         job.sink.table =
             IcebergConnector.pin_snapshot(&self.env, &self.descriptor, None).await.unwrap().unwrap();
         job
     }
 
-    pub async fn writer(&self, job: &Job, first: &RecordBatch, is_streaming: bool) -> Box<dyn SinkWriter> {
+    pub async fn writer(
+        &self,
+        job: &StagedJob,
+        first: &RecordBatch,
+        is_streaming: bool,
+    ) -> Box<dyn SinkWriter> {
         let attempt =
             Attempt { job: job.id, subtask: SubtaskId { vertex: VertexId(1), index: 0 }, number: 0 };
         let stream =
@@ -140,7 +145,7 @@ impl Lake {
     }
 
     /// Adds the output of one writer for each batch.
-    pub async fn stage(&self, mut job: Job, batches: &[RecordBatch]) -> Job {
+    pub async fn stage(&self, mut job: StagedJob, batches: &[RecordBatch]) -> StagedJob {
         for batch in batches {
             let outcome = self.writer(&job, batch, false).await.finish().await.unwrap();
             job.committables.extend(outcome.committable);
@@ -148,15 +153,15 @@ impl Lake {
         job
     }
 
-    pub async fn commit(&self, job: &Job) -> Result<()> {
+    pub async fn commit(&self, job: &StagedJob) -> Result<()> {
         IcebergConnector.commit(&self.env, job.id, &job.sink, &job.committables).await.map(drop)
     }
 
-    pub async fn commit_checkpoint(&self, job: &Job, committables: &[Committable]) -> Result<()> {
+    pub async fn commit_checkpoint(&self, job: &StagedJob, committables: &[Committable]) -> Result<()> {
         IcebergConnector.commit_checkpoint(&self.env, &job.sink, committables).await.map(drop)
     }
 
-    pub async fn abort(&self, job: &Job) {
+    pub async fn abort(&self, job: &StagedJob) {
         IcebergConnector.abort(&self.env, job.id, &job.sink).await.unwrap();
     }
 
@@ -171,7 +176,7 @@ impl Lake {
     }
 
     /// Stages a `MERGE` that deletes the rows that match `condition`, and inserts others.
-    pub async fn merge(&self, condition: &str, inserted: &[Row]) -> Job {
+    pub async fn merge(&self, condition: &str, inserted: &[Row]) -> StagedJob {
         let mut job = self.pinned_job().await;
         let mut source = job.sink.table.clone();
         let metadata = |key: &str, data_type: &str| MetadataColumn {
@@ -201,17 +206,17 @@ impl Lake {
     }
 
     /// Stages the job of a procedure.
-    pub async fn call(&self, procedure: &str, arguments: &[(&str, &str)]) -> Job {
+    pub async fn call(&self, procedure: &str, arguments: &[(&str, &str)]) -> StagedJob {
         let planned =
             procedures::plan(&self.env, procedure, self.descriptor.clone(), options(arguments)).await;
         let ProcedureJob { source, sink } = planned.unwrap();
-        let job = Job { sink, ..self.job() };
+        let job = StagedJob { sink, ..self.job() };
         let Some(source) = source else { return job };
         let mut writer = self.writer(&job, &batch(&[]), false).await;
         for batch in self.query(&source, "SELECT * FROM t").await {
             writer.write(batch).await.unwrap();
         }
-        Job { committables: Vec::from_iter(writer.finish().await.unwrap().committable), ..job }
+        StagedJob { committables: Vec::from_iter(writer.finish().await.unwrap().committable), ..job }
     }
 
     pub async fn expire_all(&self) {

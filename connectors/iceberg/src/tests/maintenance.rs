@@ -5,7 +5,7 @@ use serde_json::json;
 use super::lake::Lake;
 use crate::{
     expiry::Expiry,
-    spec::{metadata::Metadata, update::Update},
+    spec::{metadata::Metadata, update::MetadataUpdate},
 };
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn after_compaction_and_expiry_the_table_has_the_files_of_a_fresh_one() {
     let table = lake.table().await;
     let manifests = table.manifests(table.metadata().current_snapshot_id).await.unwrap();
     assert_eq!((lake.files(".parquet").len(), lake.files(".avro").len()), (2, manifests.len() + 1));
-    let summary = &table.metadata().current_snapshot().unwrap().summary;
+    let summary = table.metadata().current_snapshot().unwrap().summary();
     assert_eq!(
         ["total-records", "total-data-files", "total-delete-files"].map(|name| &summary[name]),
         ["4", "2", "0"]
@@ -42,7 +42,8 @@ async fn an_expiry_keeps_the_files_of_staged_output() {
 
 #[test]
 fn branches_tags_and_young_snapshots_are_retained() {
-    // A snapshot's time is its id. 1 to 5 are the main branch; 6 and 7 branch off 2; 8 and 9 are on no branch.
+    // A snapshot's time is its id. 1 to 5 are the main branch; 6 and 7 branch off 2; 8 and 9 are on no
+    // branch.
     let parents = [None, Some(1), Some(2), Some(3), Some(4), Some(2), Some(6), Some(5), Some(5)];
     let snapshots = (1..)
         .zip(parents)
@@ -58,8 +59,10 @@ fn branches_tags_and_young_snapshots_are_retained() {
     let expired = |older_than_ms, retain_last| match &(Expiry { older_than_ms, retain_last })
         .updates(&metadata, 10)[..]
     {
-        [Update::RemoveSnapshotRef { ref_name }] if ref_name == "stale" => BTreeSet::new(),
-        [Update::RemoveSnapshotRef { .. }, Update::RemoveSnapshots { snapshot_ids }] => snapshot_ids.clone(),
+        [MetadataUpdate::RemoveSnapshotRef { ref_name }] if ref_name == "stale" => BTreeSet::new(),
+        [MetadataUpdate::RemoveSnapshotRef { .. }, MetadataUpdate::RemoveSnapshots { snapshot_ids }] => {
+            snapshot_ids.clone()
+        }
         other => panic!("{other:?}"),
     };
     assert_eq!(expired(None, None), [].into());

@@ -30,6 +30,7 @@ use crate::options::CONNECTOR;
 /// A token is renewed after half of its lifetime, and at the latest after this time.
 const TOKEN_AGE_MAX: Duration = Duration::from_secs(3600);
 
+/// How requests are authenticated.
 pub enum Auth {
     None,
     Token(HeaderValue),
@@ -37,6 +38,7 @@ pub enum Auth {
     SigV4(SigV4),
 }
 
+/// The client credentials flow, with its current token.
 pub struct OAuth {
     pub server: Url,
     form: String,
@@ -44,6 +46,7 @@ pub struct OAuth {
     token: Mutex<Option<(HeaderValue, Instant)>>,
 }
 
+/// AWS's Signature Version 4.
 pub struct SigV4 {
     service: String,
     region: String,
@@ -51,13 +54,13 @@ pub struct SigV4 {
 }
 
 #[derive(Deserialize)]
-struct Grant {
+struct TokenResponse {
     access_token: String,
     expires_in: Option<u64>,
 }
 
 impl Auth {
-    /// `catalog` is the catalog's URL, without a final slash.
+    /// Chooses the method by the options. `catalog` is the catalog's URL, without a final slash.
     pub fn new(env: &Environment, given: TableOptions<'_>, catalog: &str) -> Result<Self> {
         match (given.is_set("rest.sigv4-enabled"), given.text("credential"), given.text("token")) {
             (false, None, None) => Ok(Self::None),
@@ -70,6 +73,7 @@ impl Auth {
         }
     }
 
+    /// Adds the headers to a request. May first fetch a token or AWS credentials.
     pub async fn authorize(&self, transport: &Transport, request: &mut Request) -> Result<(), RestError> {
         match self {
             Self::None => {}
@@ -114,7 +118,7 @@ impl OAuth {
             .headers_mut()
             .insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
         *request.body_mut() = Some(self.form.clone().into());
-        let grant: Grant = match transport.send(request).await {
+        let grant: TokenResponse = match transport.send(request).await {
             Ok(answer) => answer.parse()?,
             Err(error) if error.is_transient() => return Err(error),
             // The caller must not take this server's "not found" for the catalog's.

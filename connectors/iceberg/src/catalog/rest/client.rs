@@ -20,7 +20,7 @@ use url::{Url, form_urlencoded::byte_serialize};
 use super::{
     auth::Auth,
     error::RestError,
-    transport::{Answer, Transport, parse_url},
+    transport::{ResponseBody, Transport, parse_url},
 };
 use crate::options::{CONNECTION_OPTIONS, CONNECTOR};
 
@@ -36,16 +36,17 @@ type ConnectionOptions = Vec<Option<String>>;
 /// The process's clients, so that a scan or a commit does not fetch a token and the configuration anew.
 static CLIENTS: Mutex<BTreeMap<ConnectionOptions, Arc<Client>>> = Mutex::new(BTreeMap::new());
 
+/// Sends authenticated requests to one catalog. A process shares it among all tables of that catalog.
 pub struct Client {
     catalog: Url,
     warehouse: Option<String>,
     transport: Transport,
     auth: Auth,
-    paths: OnceCell<Paths>,
+    paths: OnceCell<PathSettings>,
 }
 
 /// How the server wants the paths of its resources.
-struct Paths {
+struct PathSettings {
     /// The segments after `v1`, each with its slash.
     prefix: String,
     /// What stands between the levels of a namespace, escaped.
@@ -53,7 +54,7 @@ struct Paths {
 }
 
 #[derive(Deserialize)]
-struct Config {
+struct ConfigResponse {
     #[serde(default)]
     defaults: Value,
     #[serde(default)]
@@ -88,19 +89,20 @@ impl Client {
         Ok(Self { catalog, warehouse, transport, auth, paths: OnceCell::new() })
     }
 
-    /// Returns the URL of a resource, whose path is escaped already. The first call asks the server for its configuration.
+    /// Returns the URL of a resource, whose path is escaped already. The first call asks the server for its
+    /// configuration.
     pub async fn url(&self, resource: &str) -> Result<Url> {
-        let Paths { prefix, separator } = self.paths.get_or_try_init(|| self.fetch_paths()).await?;
+        let PathSettings { prefix, separator } = self.paths.get_or_try_init(|| self.fetch_paths()).await?;
         Ok(self.below_root(&format!("{prefix}{}", resource.replace(SEPARATOR, separator))))
     }
 
-    async fn fetch_paths(&self) -> Result<Paths> {
+    async fn fetch_paths(&self) -> Result<PathSettings> {
         let mut url = self.below_root("config");
         url.set_query(self.warehouse.as_ref().map(|name| format!("warehouse={}", escaped(name))).as_deref());
-        let Config { defaults, overrides } = self.get(url).await?;
+        let ConfigResponse { defaults, overrides } = self.get(url).await?;
         let setting =
             |name: &str| overrides[name].as_str().or(defaults[name].as_str()).filter(|text| !text.is_empty());
-        Ok(Paths {
+        Ok(PathSettings {
             prefix: setting("prefix")
                 .map(|prefix| format!("{}/", prefix.trim_matches('/')))
                 .unwrap_or_default(),
@@ -134,7 +136,12 @@ impl Client {
     }
 
     /// Sends a request. Repeats it only if the server has rejected its token.
-    pub async fn send(&self, method: Method, url: &Url, body: Option<&Value>) -> Result<Answer, RestError> {
+    pub async fn send(
+        &self,
+        method: Method,
+        url: &Url,
+        body: Option<&Value>,
+    ) -> Result<ResponseBody, RestError> {
         // Iceberg uses 419 for an expired token.
         let is_expired = |status: StatusCode| matches!(status.as_u16(), 401 | 419);
         let answer = self.send_once(method.clone(), url, body).await;
@@ -146,7 +153,12 @@ impl Client {
         answer
     }
 
-    async fn send_once(&self, method: Method, url: &Url, body: Option<&Value>) -> Result<Answer, RestError> {
+    async fn send_once(
+        &self,
+        method: Method,
+        url: &Url,
+        body: Option<&Value>,
+    ) -> Result<ResponseBody, RestError> {
         let mut request = Request::new(method, url.clone());
         if let Some(body) = body {
             request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));

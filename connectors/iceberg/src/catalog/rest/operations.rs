@@ -17,20 +17,21 @@ use thalweg_connector_core::{
 
 use super::client::{Client, SEPARATOR, escaped};
 use crate::{
-    catalog::api::{Catalog, Outcome, Version},
+    catalog::api::{Catalog, CommitStatus, TableVersion},
     options::TableName,
     spec::{
         metadata::{MAIN, Metadata, NewTable, WRITTEN_VERSION},
-        update::Update,
+        update::MetadataUpdate,
     },
     storage::checked,
 };
 
+/// The tables of one warehouse of a REST server.
 pub struct RestCatalog(Arc<Client>);
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-struct Page {
+struct ListResponse {
     namespaces: Vec<Vec<String>>,
     identifiers: Vec<Identifier>,
     next_page_token: Option<String>,
@@ -43,7 +44,7 @@ struct Identifier {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
-struct Loaded {
+struct LoadTableResponse {
     metadata_location: Option<String>,
     metadata: Metadata,
 }
@@ -64,7 +65,7 @@ impl RestCatalog {
     async fn list(&self, resource: &str) -> Result<Vec<String>> {
         let (mut url, mut names, mut tokens) = (self.0.url(resource).await?, Vec::new(), BTreeSet::new());
         loop {
-            let page: Page = self.0.get(url.clone()).await?;
+            let page: ListResponse = self.0.get(url.clone()).await?;
             names.extend(page.namespaces.iter().map(|levels| levels.join(".")));
             names.extend(page.identifiers.into_iter().map(|identifier| identifier.name));
             let Some(token) = page.next_page_token.filter(|token| !token.is_empty()) else {
@@ -102,6 +103,7 @@ fn table(name: &TableName) -> String {
     format!("{}/tables/{}", namespace(&name.database), escaped(&name.table))
 }
 
+/// Makes the server refuse a commit if the table was replaced, or if a branch or tag has moved.
 fn requirements(base: &Metadata) -> Vec<Value> {
     let mut heads = BTreeMap::from([(MAIN, None)]);
     heads.extend(base.refs.iter().map(|(name, reference)| (name.as_str(), Some(reference.snapshot_id))));
@@ -134,12 +136,12 @@ impl Catalog for RestCatalog {
         self.list(&format!("{}/tables", namespace(database))).await
     }
 
-    async fn load(&self, name: &TableName) -> Result<Option<Version>> {
-        let Some(Loaded { metadata_location, metadata }) = self.find(&table(name)).await? else {
+    async fn load(&self, name: &TableName) -> Result<Option<TableVersion>> {
+        let Some(LoadTableResponse { metadata_location, metadata }) = self.find(&table(name)).await? else {
             return Ok(None);
         };
         let file = metadata_location.unwrap_or_default();
-        Ok(Some(Version { metadata: checked(name, &file, metadata)?, file }))
+        Ok(Some(TableVersion { metadata: checked(name, &file, metadata)?, file }))
     }
 
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool> {
@@ -157,12 +159,17 @@ impl Catalog for RestCatalog {
         self.delete(&table(name)).await
     }
 
-    async fn commit(&self, name: &TableName, base: &Version, updates: &[Update]) -> Result<Outcome> {
+    async fn commit(
+        &self,
+        name: &TableName,
+        base: &TableVersion,
+        updates: &[MetadataUpdate],
+    ) -> Result<CommitStatus> {
         let body = json!({"requirements": requirements(&base.metadata), "updates": updates});
         match self.0.send(Method::POST, &self.0.url(&table(name)).await?, Some(&body)).await {
-            Ok(_) => Ok(Outcome::Committed),
-            Err(error) if error.has_status(StatusCode::CONFLICT) => Ok(Outcome::Conflict),
-            Err(error) if error.is_transient() => Ok(Outcome::Unknown(error.into())),
+            Ok(_) => Ok(CommitStatus::Committed),
+            Err(error) if error.has_status(StatusCode::CONFLICT) => Ok(CommitStatus::Conflict),
+            Err(error) if error.is_transient() => Ok(CommitStatus::Unknown(error.into())),
             Err(error) => Err(error.into()),
         }
     }

@@ -16,16 +16,17 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const MESSAGE_CHARACTERS_MAX: usize = 500;
 
-/// An HTTP client.
+/// An HTTP client that follows no redirect and keeps no connection.
 pub struct Transport(reqwest::Client);
 
 /// The body of a successful answer.
-pub struct Answer {
+pub struct ResponseBody {
     request: String,
     body: Bytes,
 }
 
-impl Answer {
+impl ResponseBody {
+    /// Decodes the body as JSON.
     pub fn parse<T: DeserializeOwned>(self) -> Result<T, RestError> {
         let Self { request, body } = self;
         serde_json::from_slice(&body).map_err(|error| RestError::Malformed { request, source: error.into() })
@@ -59,14 +60,15 @@ impl Transport {
         client.map(Self).map_err(|error| Error::Internal(format!("cannot set up an HTTP client: {error}")))
     }
 
-    pub async fn send(&self, request: Request) -> Result<Answer, RestError> {
+    /// Fails unless the status is a success.
+    pub async fn send(&self, request: Request) -> Result<ResponseBody, RestError> {
         let name = format!("{} {}", request.method(), &request.url()[..url::Position::AfterPath]);
         let exchange = async {
             let response = self.0.execute(request).await?;
             Ok::<_, reqwest::Error>((response.status(), response.bytes().await?))
         };
         match exchange.await {
-            Ok((status, body)) if status.is_success() => Ok(Answer { request: name, body }),
+            Ok((status, body)) if status.is_success() => Ok(ResponseBody { request: name, body }),
             Ok((status, body)) => Err(RestError::Refused { request: name, status, message: message(&body) }),
             Err(error) => Err(RestError::NoAnswer { request: name, source: error.without_url().into() }),
         }
