@@ -51,9 +51,12 @@ impl HiveCatalog {
         client(&self.env, &self.address)
     }
 
-    /// Returns the URL of a user's path, because the metastore would resolve a bare one in its own file system.
+    /// Returns the URL of a user's path, because the metastore would resolve a bare one in its own file system. A
+    /// bucket keeps the user's scheme: Hadoop knows `s3a`, but not `s3`.
     fn url(&self, path: Option<&String>) -> Result<Option<String>> {
-        path.map(|path| Ok(self.env.file_systems.locate(path)?.url())).transpose()
+        let Some(path) = path else { return Ok(None) };
+        let location = self.env.file_systems.locate(path)?;
+        Ok(Some(if location.file_system.is_object_store() { path.trim().to_owned() } else { location.url() }))
     }
 
     async fn table(&self, path: &TablePath) -> Result<Option<Table>, SqlError> {
@@ -132,7 +135,7 @@ impl WritableCatalog for HiveCatalog {
     }
 
     async fn drop_database(&self, name: &str) -> Result<(), SqlError> {
-        self.metastore()?.drop_database(name, false).await.map_err(to_sql_error)
+        self.metastore()?.drop_database(name).await.map_err(to_sql_error)
     }
 
     async fn create_table(&self, declared: &ExternalTable) -> Result<(), SqlError> {

@@ -16,6 +16,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     lookup::FullCache,
     options::{DeclaredOptions, TableOptions},
+    provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
@@ -98,7 +99,7 @@ impl Connector for HiveConnector {
             let directory = stream::watched_directory(env, &metastore, table, interval).await?;
             return FilesystemConnector.table_provider(env, &directory, schema).await;
         }
-        Ok(Arc::new(HiveTable { env: env.clone(), metastore, descriptor: table.clone(), schema }))
+        Ok(Arc::new(Provider(HiveTable { env: env.clone(), metastore, descriptor: table.clone(), schema })))
     }
 
     fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {

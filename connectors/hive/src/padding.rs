@@ -30,6 +30,8 @@ pub struct PaddedColumns(BTreeMap<String, SqlType>);
 impl PaddedColumns {
     pub fn of(table: &TableDescriptor) -> Self {
         let stored = table.columns.iter().filter(|column| !table.partition_keys.contains(&column.name));
+        // This runs for each filter of a query, and parsing a type is slow.
+        let stored = stored.filter(|column| column.data_type.contains("CHAR("));
         let typed = stored.filter_map(|column| Some((column.name.clone(), column.data_type.parse().ok()?)));
         Self(typed.filter(|(_, sql_type)| has_char(sql_type)).collect())
     }

@@ -5,20 +5,18 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use datafusion::{
-    catalog::{Session, TableProvider},
+    catalog::Session,
     common::{Statistics, project_schema, stats::Precision},
-    datasource::TableType,
-    error::DataFusionError,
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::ExecutionPlan,
 };
-use thalweg_connector_core::{Environment, error::Result, options::TableOptions};
+use thalweg_connector_core::{Environment, error::Result, options::TableOptions, provider::PlanScan};
 use thalweg_files::{
     between_commits,
     file_list::{DataFile, FileScan, is_on_columns},
 };
 use thalweg_formats::options::with_session_zone;
-use thalweg_graph::{SqlError, table::TableDescriptor};
+use thalweg_graph::table::TableDescriptor;
 use thalweg_metastore::Metastore;
 use thalweg_plan::exec::{ConnectorScan, ConnectorSourceExec};
 
@@ -32,7 +30,7 @@ use crate::{
     stream::start_offset,
 };
 
-/// The table provider for `hive`.
+/// A table that a statement reads.
 #[derive(Debug)]
 pub struct HiveTable {
     pub env: Environment,
@@ -41,7 +39,24 @@ pub struct HiveTable {
     pub schema: SchemaRef,
 }
 
-impl HiveTable {
+#[async_trait]
+impl PlanScan for HiveTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        let table = &self.descriptor;
+        let is_read = |name: &String| filter.column_refs().iter().any(|column| column.name == *name);
+        if monitor_interval(table).is_some() || PaddedColumns::of(table).names().any(is_read) {
+            TableProviderFilterPushDown::Unsupported
+        } else if is_on_columns(filter, &table.partition_keys) {
+            TableProviderFilterPushDown::Exact
+        } else {
+            TableProviderFilterPushDown::Inexact
+        }
+    }
+
     async fn plan(
         &self,
         session: &dyn Session,
@@ -65,11 +80,8 @@ impl HiveTable {
         let columns = listing::scan_columns(&definition, table);
         let scan = FileScan { file_systems, table, columns, projection, filters, limit };
         let padded = PaddedColumns::of(table);
-        let plan = match project_schema(&self.schema, projection)?
-            .fields()
-            .iter()
-            .any(|field| padded.is_nested(field.name()))
-        {
+        let output = project_schema(&self.schema, projection)?;
+        let plan = match output.fields().iter().any(|field| padded.is_nested(field.name())) {
             true => scan.plan_as_splits(session, files).await?,
             false => scan.plan(session, files).await?,
         };
@@ -83,7 +95,9 @@ impl HiveTable {
             (None, _) => padded.trim_scan(session, plan),
         }
     }
+}
 
+impl HiveTable {
     /// Returns the files, and the number of rows if all partitions have one.
     async fn list(
         &self,
@@ -117,47 +131,5 @@ impl HiveTable {
         let (scan, schema) =
             (ConnectorScan::new(table, projection.cloned(), None), project_schema(&self.schema, projection)?);
         Ok(Arc::new(ConnectorSourceExec::new(scan, schema, vec![Vec::new(); readers])))
-    }
-}
-
-#[async_trait]
-impl TableProvider for HiveTable {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
-    }
-
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> datafusion::error::Result<Vec<TableProviderFilterPushDown>> {
-        let (keys, padded) = (&self.descriptor.partition_keys, PaddedColumns::of(&self.descriptor));
-        let support = |filter: &&Expr| match monitor_interval(&self.descriptor) {
-            Some(_) => TableProviderFilterPushDown::Unsupported,
-            None if is_on_columns(filter, keys) => TableProviderFilterPushDown::Exact,
-            None if filter
-                .column_refs()
-                .iter()
-                .any(|column| padded.names().any(|name| *name == column.name)) =>
-            {
-                TableProviderFilterPushDown::Unsupported
-            }
-            None => TableProviderFilterPushDown::Inexact,
-        };
-        Ok(filters.iter().map(support).collect())
-    }
-
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> datafusion::error::Result<Arc<dyn ExecutionPlan>> {
-        let plan = self.plan(session, projection, filters, limit).await;
-        plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))
     }
 }

@@ -31,8 +31,9 @@ impl Metastore {
         self.call(&CREATE, Struct::new().with(1, database)).await
     }
 
-    /// Drops a database, and leaves its directory. It must be empty unless `cascade` is set.
-    pub async fn drop_database(&self, name: &str, cascade: bool) -> Result<()> {
-        self.call(&DROP, Struct::new().with(1, name).with(2, &false).with(3, &cascade)).await
+    /// Drops an empty database, and leaves its directory.
+    pub async fn drop_database(&self, name: &str) -> Result<()> {
+        let (deletes_data, cascades) = (false, false);
+        self.call(&DROP, Struct::new().with(1, name).with(2, &deletes_data).with(3, &cascades)).await
     }
 }

@@ -40,7 +40,7 @@ impl HiveCatalog {
         let settings =
             Settings::load(given.text("uri"), given.text("hive-conf-dir").map(Path::new)).map_err(failed)?;
         let warehouse = given.text("warehouse").map(|path| path.trim_end_matches('/').to_owned());
-        Ok(Self { storage: Storage::of(env), metastore: Metastore::new(settings), warehouse })
+        Ok(Self { storage: Storage::of(env), metastore: Metastore::shared(settings), warehouse })
     }
 
     async fn table(&self, name: &TableName) -> Result<Option<Table>> {
@@ -84,7 +84,8 @@ impl HiveCatalog {
         if let Some(lock) = lock {
             lock.check().await.map_err(failed)?;
         }
-        match self.metastore.alter_table(&table, Some((LOCATION, base))).await {
+        // As in Java, the lock replaces the condition, which Hive 2.3.10 cannot evaluate in every database.
+        match self.metastore.alter_table(&table, lock.is_none().then_some((LOCATION, base))).await {
             Ok(()) => Ok(CommitStatus::Committed),
             Err(error @ (MetastoreError::Denied(_) | MetastoreError::Refused(_))) => Err(failed(error)),
             // The server repeats the call by itself, so even `Modified` may follow its success.
@@ -125,7 +126,7 @@ impl Catalog for HiveCatalog {
     }
 
     async fn drop_database(&self, database: &str) -> Result<bool> {
-        took_effect(self.metastore.drop_database(database, false).await)
+        took_effect(self.metastore.drop_database(database).await)
     }
 
     async fn tables(&self, database: &str) -> Result<Vec<String>> {
