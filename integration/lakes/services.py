@@ -70,8 +70,8 @@ class Catalog(Service):
 
 
 class Metastore(Catalog):
-    def __init__(self, name: str, hadoop: Service | None = None) -> None:
-        super().__init__("hive-metastore", name, *([hadoop.folder] if hadoop else []))
+    def __init__(self, name: str, *arguments: str | Path) -> None:
+        super().__init__("hive-metastore", name, *arguments)
         self.conf_dir = self.folder / "conf"
 
     def environment(self) -> dict[str, str]:
@@ -140,6 +140,12 @@ def metastore() -> Metastore:
 
 
 @functools.cache
+def earlier_metastore(version: str) -> Metastore:
+    """Returns a metastore of Hive 2.3.10 or 3.1.3, which Spark does not see."""
+    return Metastore(f"metastore-{version}", version)
+
+
+@functools.cache
 def rest_catalog() -> Catalog:
     return Catalog("iceberg-rest", "rest")
 
@@ -183,4 +189,4 @@ def secure_hadoop() -> Service:
 @functools.cache
 def secure_metastore() -> Metastore:
     """Returns a metastore with Kerberos and delegation tokens, whose warehouse is in `secure_hadoop`."""
-    return Metastore("secure-metastore", secure_hadoop())
+    return Metastore("secure-metastore", secure_hadoop().folder)

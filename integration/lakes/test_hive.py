@@ -1,13 +1,16 @@
 """The catalog and the connector `hive`, against a real metastore and Spark."""
 
 import datetime
+import re
 import shutil
 import subprocess
 from decimal import Decimal
 
+import pyarrow
 from engine import binary, clean_environment
 from harness import LakeTest, create_catalog
 from metastore_calls import Long, Struct, call
+from pyarrow import parquet
 from thalweg import ThalwegError
 from waiting import TIMEOUT_S, wait_until
 
@@ -34,6 +37,25 @@ def orc_storage(id_type):
     return Struct({1: columns, 3: f"{orc}InputFormat", 4: f"{orc}OutputFormat", 7: serde})
 
 
+def parquet_storage():
+    package = "org.apache.hadoop.hive.ql.io.parquet"
+    serde = Struct({2: f"{package}.serde.ParquetHiveSerDe", 3: {}})
+    return Struct({**orc_storage("int"), 3: f"{package}.MapredParquetInputFormat", 7: serde})
+
+
+def create_as_hive(metastore, database, name, parameters, column_type="int", kind="EXTERNAL_TABLE"):
+    """Creates an ORC table with the column `id`, by a call that all versions have."""
+    table = Struct({1: name, 2: database, 7: orc_storage(column_type), 9: parameters, 12: kind})
+    call(metastore.port, "create_table", Struct({1: table}))
+
+
+def analyze_as_hive(metastore, database, table, distinct_ids):
+    data = Struct({2: Struct({3: Long(5), 4: Long(distinct_ids)})})
+    target = Struct({1: True, 2: database, 3: table})
+    statistics = Struct({1: target, 2: [Struct({1: "id", 2: "int", 3: data})]})
+    call(metastore.port, "update_table_column_statistics", Struct({1: statistics}))
+
+
 class HiveTest(LakeTest):
     def setUp(self):
         super().setUp()
@@ -52,11 +74,6 @@ class HiveTest(LakeTest):
         self.sql(f"""CREATE CATALOG proxied WITH ('type' = 'hive', 'uri' = 'thrift://127.0.0.1:{proxy.port}');
                      USE CATALOG proxied; USE {self.db}""")
         return proxy
-
-    def create_as_hive(self, name, parameters, column_type="int", kind="EXTERNAL_TABLE"):
-        table = Struct({1: name, 2: self.db, 7: orc_storage(column_type), 9: parameters, 12: kind})
-        capabilities = ["HIVEFULLACIDWRITE", "HIVEMANAGEDINSERTWRITE", "EXTWRITE"]
-        call(services.metastore().port, "create_table_req", Struct({1: Struct({1: table, 9: capabilities})}))
 
 
 class Reads(HiveTest):
@@ -107,6 +124,23 @@ class Reads(HiveTest):
             self.spark(f"SELECT id, added FROM {self.t} WHERE p = 'text'"), [(2, None), (5, "x")]
         )
 
+    def test_a_partition_has_the_tables_properties_unless_it_has_its_own(self):
+        self.spark(
+            f"CREATE TABLE {self.t} (s STRING) PARTITIONED BY (p STRING) STORED AS TEXTFILE",
+            f"INSERT INTO {self.t} VALUES ('x', 'old'), ('y', 'old'), ('x', 'own'), ('y', 'own')",
+            f"ALTER TABLE {self.t} SET SERDEPROPERTIES ('serialization.null.format' = 'x')",
+            f"ALTER TABLE {self.t} PARTITION (p = 'own') SET SERDEPROPERTIES ('serialization.null.format' = 'y')",
+            settings=DYNAMIC,
+        )
+        query, expected = f"SELECT * FROM {self.t} WHERE s IS NOT NULL", [("y", "old"), ("x", "own")]
+        self.assert_rows(self.spark(query), expected)
+        self.assert_rows(self.sql(query), expected)
+
+        self.spark(f"ALTER TABLE {self.t} SET TBLPROPERTIES ('serialization.null.format' = '')")
+        self.sql("INSERT INTO t VALUES ('x', 'new'), (NULL, 'new')")
+        for engine in (self.sql, self.spark):
+            self.assert_rows(engine(f"SELECT s FROM {self.t} WHERE p = 'new'"), [("x",), (None,)])
+
     def test_an_orc_partition_with_a_narrower_column_in_a_parquet_table(self):
         self.sql(f"""CREATE TABLE old WITH ('format' = 'orc', 'path' = '{self.folder}') AS SELECT 1 AS id;
                      CREATE TABLE t (id BIGINT, added STRING, p STRING) PARTITIONED BY (p);
@@ -151,6 +185,18 @@ class Reads(HiveTest):
             self.assert_rows(self.sql(f"SELECT id FROM t WHERE {condition}"), [(3,)])
         self.assertEqual(proxy.count(b"land=fr"), 0)
 
+    def test_parquet_has_the_plan_of_plain_files_after_few_calls(self):
+        self.sql(f"""CREATE TABLE t AS SELECT 1 AS id, 'a' AS name;
+            CREATE TEMPORARY TABLE plain (id INT, name STRING)
+            WITH ('connector' = 'filesystem', 'format' = 'parquet', 'path' = '{self.directory}')""")
+        explain = "EXPLAIN SELECT COUNT(*) FROM {0} a JOIN {0} b USING (id) WHERE a.name > ''".format
+        [(by_path,)] = self.sql(explain("plain"))
+        proxy = self.use_proxy()
+        [(by_name,)] = self.sql(explain("t"))
+        self.assertEqual(by_name, by_path.replace("plain", "t"))
+        # One connection serves the look-up and both scans.
+        self.assertEqual((proxy.count(b"set_ugi"), proxy.count(b"get_table_req")), (1, 3))
+
     def test_a_partition_whose_directory_is_gone(self):
         self.create()
         self.sql("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
@@ -161,33 +207,49 @@ class Reads(HiveTest):
         )
 
     def test_the_padding_of_char_is_ignored(self):
+        columns = "id INT, c CHAR(3), n STRUCT<a: ARRAY<CHAR(2)>, m: MAP<CHAR(2), STRING>>, p CHAR(2)"
+        nested = "struct(array('b', NULL), map('k', 'v '))"
         for index, how in enumerate(["STORED AS ORC", "USING parquet"]):
+            table = f"{self.t}{index}"
             self.spark(
-                f"CREATE TABLE {self.t}{index} (id INT, c CHAR(3), p CHAR(2)) {how} PARTITIONED BY (p)",
-                f"INSERT INTO {self.t}{index} PARTITION (p = 'x') VALUES (1, 'a'), (2, 'abc'), (3, NULL)",
+                f"CREATE TABLE {table} ({columns}) {how} PARTITIONED BY (p)",
+                f"INSERT INTO {table} PARTITION (p = 'x') VALUES (1, 'a', {nested}), (2, 'abc', NULL), (3, NULL, NULL)",
             )
-            query = f"SELECT id FROM {self.t}{index} WHERE c = 'a' AND p = 'x'"
+            query = f"SELECT id FROM {table} WHERE c = 'a' AND p = 'x'"
             self.assertEqual((self.sql(query), self.spark(query)), ([(1,)], [(1,)]))
+            trimmed = [("a", (["b", None], {"k": "v "}))]
+            self.assertEqual(self.sql(f"SELECT c, n FROM {table} WHERE n.a[1] = 'b'"), trimmed)
         self.assert_refused("INSERT INTO t0 SELECT * FROM t1", "spell the partition value `x`")
-        self.sql(STREAMING)
+        self.sql(f"CREATE TABLE flat (c CHAR(3)); {STREAMING}")
         self.assertEqual(self.sql(query), [(1,)])
-        self.assert_refused(f"SELECT * FROM t0 /*+ OPTIONS({FOLLOW}) */", "column `c`")
-
-    def test_early_dates_in_avro_are_refused(self):
-        self.spark(
-            f"CREATE TABLE {self.t} (first DATE, early ARRAY<TIMESTAMP>) STORED AS AVRO",
-            f"INSERT INTO {self.t} VALUES (DATE '1582-10-15', array(TIMESTAMP '1000-03-01 00:00:00'))",
+        self.assertEqual(
+            self.sql(f"SELECT c, n FROM t1 /*+ OPTIONS({FOLLOW}) */ WHERE id = 1 LIMIT 1"), trimmed
         )
-        self.assertEqual(self.sql("SELECT `first` FROM t"), [(datetime.date(1582, 10, 15),)])
-        self.assert_refused("SELECT early FROM t", "column `early`", "calendar")
-        self.assert_refused("INSERT INTO t (`first`) VALUES (DATE '1582-10-14')", "calendar")
+        self.assert_refused(f"SELECT * FROM flat /*+ OPTIONS({FOLLOW}) */", "column `c`")
+
+    def test_avro_has_the_calendar_of_hive_unless_it_is_sparks_own(self):
+        for index, how in enumerate(["STORED AS AVRO", "USING avro"]):
+            table = f"{self.t}{index}"
+            self.spark(
+                f"CREATE TABLE {table} (d DATE) {how}", f"INSERT INTO {table} VALUES (DATE '1000-03-01')"
+            )
+            self.sql(f"INSERT INTO {table} VALUES (DATE '0001-01-01')")
+            for engine in (self.sql, self.spark):
+                self.assert_rows(
+                    engine(f"SELECT CAST(d AS STRING) FROM {table}"), [("1000-03-01",), ("0001-01-01",)]
+                )
+        self.assert_refused("INSERT INTO t0 VALUES (DATE '1582-10-14')", "has no dates from 1582-10-05")
 
     def test_views(self):
         self.create()
         self.sql("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
-        self.spark(f"CREATE VIEW {self.db}.v AS SELECT id FROM {self.t} WHERE p = 'b'")
+        self.spark(
+            f"CREATE VIEW {self.db}.v AS SELECT id FROM {self.t} WHERE p = 'b'",
+            f"CREATE VIEW {self.db}.halves AS SELECT id / 2 AS half FROM {self.t}",
+        )
         self.assert_rows(self.sql("SELECT * FROM v"), [(2,)])
-        self.assert_rows(self.sql("SHOW VIEWS"), [("v",)])
+        self.assert_refused("SELECT * FROM halves", "halves")
+        self.assert_rows(self.sql("SHOW VIEWS"), [("halves",), ("v",)])
 
     def test_tables_of_iceberg_and_delta(self):
         self.spark(
@@ -197,12 +259,8 @@ class Reads(HiveTest):
         self.assert_rows(self.sql("SELECT id FROM ice UNION ALL SELECT id FROM del"), [(1,), (2,)])
 
     def test_the_statistics_of_hive_and_spark(self):
-        self.create_as_hive("h", {"EXTERNAL": "TRUE", "numRows": "1000"})
-        data = Struct({2: Struct({3: Long(5), 4: Long(70)})})
-        statistics = Struct(
-            {1: Struct({1: True, 2: self.db, 3: "h"}), 2: [Struct({1: "id", 2: "int", 3: data})]}
-        )
-        call(services.metastore().port, "update_table_column_statistics", Struct({1: statistics}))
+        create_as_hive(services.metastore(), self.db, "h", {"EXTERNAL": "TRUE", "numRows": "1000"})
+        analyze_as_hive(services.metastore(), self.db, "h", distinct_ids=70)
         self.spark(
             f"CREATE TABLE {self.db}.s STORED AS ORC AS SELECT id % 3 AS id FROM range(9)",
             f"ANALYZE TABLE {self.db}.s COMPUTE STATISTICS FOR ALL COLUMNS",
@@ -212,13 +270,35 @@ class Reads(HiveTest):
             self.assertIn(f"'statistics.row-count' = '{rows}'", definition)
             self.assertIn(f"'statistics.distinct-count.id' = '{distinct}'", definition)
 
+    def test_the_statistics_choose_the_build_side_of_a_join(self):
+        # All tables and partitions have the same file, so only the metastore's counts can decide.
+        self.sql(f"CREATE TABLE t WITH ('format' = 'orc', 'path' = '{self.folder}') AS SELECT 1 AS id")
+        self.sql("CREATE TABLE parts (id INT, p STRING) PARTITIONED BY (p) WITH ('format' = 'orc')")
+        storage = Struct({**orc_storage("int"), 2: self.folder.as_uri()})
+        for name, rows in (("small", "10"), ("large", "1000000")):
+            parameters = {"EXTERNAL": "TRUE", "numRows": rows, "DO_NOT_UPDATE_STATS": "true"}
+            table = Struct({1: name, 2: self.db, 7: storage, 9: parameters, 12: "EXTERNAL_TABLE"})
+            call(services.metastore().port, "create_table", Struct({1: table}))
+            partition = Struct({1: [name], 2: self.db, 3: "parts", 6: storage, 7: parameters})
+            call(services.metastore().port, "add_partition", Struct({1: partition}))
+        for join, build_side in [
+            ("small JOIN large USING (id)", "small"),
+            ("large JOIN small USING (id)", "small"),
+            ("parts JOIN small USING (id) WHERE p = 'large'", "small"),
+            ("large JOIN parts USING (id) WHERE p = 'small'", "parts"),
+        ]:
+            [(plan,)] = self.sql(f"EXPLAIN SELECT id FROM {join}")
+            self.assertEqual(re.findall(r"Exec: table=hive\.\w+\.(\w+)", plan)[0], build_side, plan)
+
     def test_what_is_refused(self):
-        # A metastore without Hive's own classes creates only this kind of ACID table.
+        # Without Hive's own classes, a metastore creates only this kind of ACID table. `EarlierVersions` has the other.
         parameters = {"transactional": "true", "transactional_properties": "insert_only"}
-        self.create_as_hive("t", parameters, kind="MANAGED_TABLE")
+        table = Struct({1: "t", 2: self.db, 7: orc_storage("int"), 9: parameters, 12: "MANAGED_TABLE"})
+        request = Struct({1: table, 9: ["HIVEMANAGEDINSERTWRITE"]})
+        call(services.metastore().port, "create_table_req", Struct({1: request}))
         for statement in ("SELECT * FROM t", "INSERT INTO t VALUES (1)", "DROP TABLE t"):
             self.assert_refused(statement, "ACID", self.t)
-        self.create_as_hive("unions", {"EXTERNAL": "TRUE"}, "uniontype<int,string>")
+        create_as_hive(services.metastore(), self.db, "unions", {"EXTERNAL": "TRUE"}, "uniontype<int,string>")
         self.assert_refused("SELECT * FROM unions", "column `id`", "uniontype")
         self.spark(
             f"CREATE TABLE {self.db}.rc (id INT) STORED AS RCFILE",
@@ -282,6 +362,14 @@ class Writes(HiveTest):
         self.assert_refused("INSERT INTO t VALUES (2, TIMESTAMP '2026-01-01 10:00:00.5')", "whole seconds")
         self.assertEqual(self.partitions(), ["ts=2026-01-01 10%3A00%3A00"])
 
+    def test_an_overwrite_of_another_spelling_is_refused(self):
+        self.sql("CREATE TABLE t (id INT, h INT) PARTITIONED BY (h) WITH ('format' = 'orc')")
+        partition = Struct({1: ["03"], 2: self.db, 3: "t", 6: orc_storage("int"), 7: {}})
+        call(services.metastore().port, "add_partition", Struct({1: partition}))
+        self.assert_refused("INSERT OVERWRITE t VALUES (1, 3)", "`h=03`", "spells")
+        self.sql("INSERT OVERWRITE t VALUES (1, 4); INSERT OVERWRITE t VALUES (2, 4)")
+        self.assertEqual(self.sql("SELECT * FROM t"), [(2, 4)])
+
     def test_statistics_are_invalidated(self):
         self.create()
         self.sql("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
@@ -310,6 +398,13 @@ class Writes(HiveTest):
             self.sql(f"INSERT INTO t VALUES ({id}, 'p{id}')")
             self.assertTrue(lost.is_set())
         self.assert_rows(self.spark(f"SELECT * FROM {self.t}"), [(0, "p0"), (1, "p1")])
+
+    def test_a_lost_answer_to_the_removal_of_statistics(self):
+        create_as_hive(services.metastore(), self.db, "t", {"EXTERNAL": "TRUE", "numRows": "1000"})
+        lost = self.use_proxy().drop_answer(b"alter_table")
+        self.sql("INSERT INTO t VALUES (1)")
+        self.assertTrue(lost.is_set())
+        self.assertEqual(self.sql("SELECT * FROM t"), [(1,)])
 
     def test_a_new_leader_registers_the_files_of_the_old_one(self):
         self.create()
@@ -496,6 +591,74 @@ class Streams(HiveTest):
         )
         self.spark(f"INSERT INTO {self.t} PARTITION (h = 3) VALUES (7)")
         self.assertEqual(wait_until("the report", lambda: self.sql("SELECT * FROM report")), [(7,)])
+
+
+class EarlierVersions(LakeTest):
+    def test_hive_2_3(self):
+        self.check_calls(services.earlier_metastore("2.3.10"))
+
+    def test_hive_3_1(self):
+        self.check_calls(services.earlier_metastore("3.1.3"))
+
+    def check_calls(self, metastore):
+        proxy = self.new_proxy(metastore.port)
+        uri = f"'uri' = 'thrift://127.0.0.1:{proxy.port}'"
+        self.sql(f"""CREATE CATALOG h WITH ('type' = 'hive', {uri}); CREATE DATABASE h.{self.db}; USE h.{self.db};
+            CREATE TABLE t (id INT, p STRING) PARTITIONED BY (p);
+            INSERT INTO t VALUES (1, 'a'), (2, 'b:é'); INSERT INTO t VALUES (3, 'a'), (4, NULL)""")
+        self.assert_rows(self.sql("SELECT id FROM t WHERE p = 'a'"), [(1,), (3,)])
+        self.assertEqual((proxy.count(b'p = "a"'), proxy.count(b"get_partition_names")), (1, 0))
+        self.assert_rows(self.sql("SELECT * FROM t WHERE p IS DISTINCT FROM 'a'"), [(2, "b:é"), (4, None)])
+        self.assertGreater(proxy.count(b"alter_partitions"), 0)
+
+        create_as_hive(metastore, self.db, "analyzed", {"EXTERNAL": "TRUE", "numRows": "1000"})
+        analyze_as_hive(metastore, self.db, "analyzed", distinct_ids=70)
+        self.assertIn("'statistics.distinct-count.id' = '70'", self.sql("SHOW CREATE TABLE analyzed")[0][0])
+        self.sql("INSERT INTO analyzed VALUES (1)")
+        self.assertNotIn("statistics", self.sql("SHOW CREATE TABLE analyzed")[0][0])
+
+        self.sql(f"""CREATE CATALOG i WITH ('type' = 'iceberg', 'catalog-type' = 'hive', {uri});
+            CREATE TABLE i.{self.db}.ice (id INT); INSERT INTO ice VALUES (1); INSERT INTO ice VALUES (2)""")
+        self.assert_rows(self.sql("SELECT * FROM ice"), [(1,), (2,)])
+        self.assertEqual(proxy.count(b"unlock"), 2)
+        self.assertEqual(self.sql(f"SHOW TABLES FROM i.{self.db}"), [("ice",)])
+
+        self.sql("DROP TABLE t")
+        self.assertFalse((metastore.folder / "warehouse" / f"{self.db}.db" / "t").exists())
+        self.assert_rows(self.sql("SHOW TABLES"), [("analyzed",), ("ice",)])
+
+        # Hive 2 wants buckets in a full ACID table.
+        storage = Struct({**orc_storage("int"), 6: 2, 8: ["id"]})
+        table = Struct({1: "acid", 2: self.db, 7: storage, 9: {"transactional": "true"}, 12: "MANAGED_TABLE"})
+        call(metastore.port, "create_table", Struct({1: table}))
+        for statement in ("SELECT * FROM acid", "INSERT INTO acid VALUES (1)", "DROP TABLE acid"):
+            self.assert_refused(statement, "ACID", f"{self.db}.acid")
+
+
+class ObjectStore(LakeTest):
+    def test_a_table_in_s3(self):
+        files, folder = services.minio().files(), f"lake/{self.db}/t"
+        self.session = self.new_session(environment=services.minio().environment())
+        self.sql(f"""{create_catalog("hive")}
+            CREATE DATABASE hive.{self.db} WITH ('hive.database.location-uri' = 's3a://lake/{self.db}');
+            USE hive.{self.db}; CREATE TABLE t (id INT, p STRING) PARTITIONED BY (p)""")
+        self.assertEqual(self.sql("SELECT * FROM t"), [])
+
+        # Hadoop's S3A marks each directory with an empty object, as Arrow does.
+        files.create_dir(f"{folder}/p=a")
+        parquet.write_table(
+            pyarrow.table({"id": pyarrow.array([1], "int32")}), f"{folder}/p=a/000000_0", filesystem=files
+        )
+        storage = Struct({**parquet_storage(), 2: f"s3a://{folder}/p=a"})
+        partition = Struct({1: ["a"], 2: self.db, 3: "t", 6: storage, 7: {}})
+        call(services.metastore().port, "add_partition", Struct({1: partition}))
+        self.assertEqual(self.sql("SELECT * FROM t"), [(1, "a")])
+
+        self.sql("""INSERT INTO t VALUES (2, 'b: é'), (3, 'c'); INSERT OVERWRITE t VALUES (4, 'a');
+                    INSERT OVERWRITE t PARTITION (p = 'c') SELECT id FROM t WHERE id < 0""")
+        self.assert_rows(self.sql("SELECT * FROM t"), [(4, "a"), (2, "b: é")])
+        self.assertEqual(parquet.read_table(folder, filesystem=files).sort_by("id")["id"].to_pylist(), [2, 4])
+        self.assertIn("'path' = 's3a://", self.sql("SHOW CREATE TABLE t")[0][0])
 
 
 class Kerberos(LakeTest):

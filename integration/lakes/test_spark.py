@@ -8,11 +8,11 @@ import zoneinfo
 
 import pyarrow.parquet
 import samples
+import thalweg
 from harness import LakeTest, create_catalog, create_database
 from values import rows_of
 
 import services
-import thalweg
 
 ZONES = ("UTC", "America/Los_Angeles")
 
@@ -246,8 +246,12 @@ class HiveAvro(HiveTable, LakeTest):
     spark_clause = "STORED AS AVRO"
     our_options = "'format' = 'avro'"
     has_clock_times = False
-    # Hive's Avro has milliseconds. Old dates are refused, because its files do not state their calendar.
-    lacks = (*HiveTable.lacks, "by_number", "microseconds", "old_dates", "far_instants")
+    # Hive's Avro has milliseconds.
+    lacks = (*HiveTable.lacks, "by_number", "microseconds")
+
+    def zone_beside(self, sparks_zone):
+        """Hive counts instants before 1900 with the present offset of its zone."""
+        return sparks_zone
 
     def our_columns(self):
         return super().our_columns().replace("TIMESTAMP_LTZ(6)", "TIMESTAMP_LTZ(3)")

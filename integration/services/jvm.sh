@@ -31,10 +31,10 @@ fetch_once() {
   echo "$programs"
 }
 
-# fetch_jars FOLDER: downloads the jars of pom.xml into FOLDER/lib. Maven leaves files next to pom.xml.
+# fetch_jars FOLDER [POM]: downloads the jars of pom.xml into FOLDER/lib. Maven leaves files next to pom.xml.
 fetch_jars() (
   "$here/../require.sh" java mvn
-  cp "$here/pom.xml" "$1"
+  cp "$here/${2:-pom.xml}" "$1"
   cd "$1" &&
     MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" \
       mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=lib

@@ -11,11 +11,11 @@ site() {
   echo '</configuration>'
 }
 
-mkdir -p "$data"/{conf,server,warehouse}
+mkdir -p "$data"/{conf,server,warehouse,lake}
 cp -RT "$programs/empty-db" "$data/db"
 cp "$here/log4j2.properties" "$data/server"
 host=127.0.0.1 warehouse=file://$data/warehouse client='' server=''
-options=(-Xmx512m "-Dderby.stream.error.file=$data/derby.log" "-Dlog4j2.configurationFile=$data/server/log4j2.properties")
+options=(-Xmx512m "-Dderby.stream.error.file=$data/derby.log" "-Dlog4j.configurationFile=$data/server/log4j2.properties")
 printf 'export HIVE_CONF_DIR=%q\n' "$data/conf" >"$data/env"
 
 if [ $# = 2 ]; then
@@ -43,24 +43,35 @@ if [ $# = 2 ] && [ -d "$hadoop/kerberos" ]; then
     metastore.cluster.delegation.token.store.class org.apache.hadoop.hive.metastore.security.DBTokenStore"
 fi
 
-package=org.apache.hadoop.hive.metastore
-site >"$data/server/metastore-site.xml" <<END
-metastore.thrift.bind.host 127.0.0.1
-metastore.thrift.port $port
-metastore.server.min.threads 4
-metastore.warehouse.dir $warehouse
+if [ -n "$version" ]; then
+  options+=(--add-opens=java.base/java.net=ALL-UNNAMED)
+  server='datanucleus.connectionPoolingType BONECP'
+else
+  package=org.apache.hadoop.hive.metastore
+  server+="
+    metastore.thrift.bind.host 127.0.0.1
+    # On Derby, Hive 4.0.0 deadlocks for ten minutes when two clients ask for locks at once: lock() holds a mutex
+    # and waits to read a row, which check_lock() has updated before it waits for that mutex.
+    hikaricp.transactionIsolation TRANSACTION_READ_UNCOMMITTED
+    # The defaults of these name classes of hive-exec, which a standalone metastore lacks.
+    metastore.expression.proxy $package.DefaultPartitionExpressionProxy
+    metastore.task.threads.always $package.events.EventCleanerTask
+    metastore.task.threads.remote $package.txn.service.AcidHouseKeeperService
+    # The lock of a killed client ends after 20 s instead of 5 min.
+    metastore.housekeeping.threads.on true
+    metastore.acid.housekeeper.interval 5s
+    metastore.txn.timeout 20s"
+fi
+
+site >"$data/server/hive-site.xml" <<END
+hive.metastore.port $port
+hive.metastore.server.min.threads 4
+hive.metastore.warehouse.dir $warehouse
 javax.jdo.option.ConnectionURL jdbc:derby:$data/db
-# On Derby, Hive 4.0.0 deadlocks for ten minutes when two clients ask for locks at once: `lock` holds a mutex
-# and waits to read a row, which `check_lock` has updated before it waits for that mutex.
-hikaricp.transactionIsolation TRANSACTION_READ_UNCOMMITTED
-# The defaults of these name classes of hive-exec, which a standalone metastore lacks.
-metastore.expression.proxy $package.DefaultPartitionExpressionProxy
-metastore.task.threads.always $package.events.EventCleanerTask
-metastore.task.threads.remote $package.txn.service.AcidHouseKeeperService
-# The lock of a killed client ends after 20 s instead of 5 min.
-metastore.housekeeping.threads.on true
-metastore.acid.housekeeper.interval 5s
-metastore.txn.timeout 20s
+# The metastore only creates and deletes directories. A local folder stands in for the bucket "lake" of S3.
+fs.s3.impl org.apache.hadoop.fs.viewfs.ViewFileSystemOverloadScheme
+fs.s3a.impl org.apache.hadoop.fs.viewfs.ViewFileSystemOverloadScheme
+fs.viewfs.mounttable.lake.linkFallback file://$data/lake
 $server
 END
 site >"$data/conf/hive-site.xml" <<END

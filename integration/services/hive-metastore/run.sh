@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the metastore in a temporary directory until standard input closes, then kills it and deletes the data.
 #
-# usage: run.sh [HADOOP_DIR]
+# usage: run.sh [HADOOP_DIR | VERSION]
 # prints: what start.sh prints, then `data=DIR`, then `ready`
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
