@@ -349,7 +349,7 @@ class OnS3(DeltaTest):
             for file in self.minio.files().get_file_info(FileSelector(f"{self.key}/_delta_log"))
         ]
 
-    def test_a_write_needs_the_promise_that_no_other_engine_writes(self):
+    def test_a_write_needs_the_option_that_no_other_engine_writes(self):
         self.session = self.connect()
         self.sql("INSERT INTO t VALUES (1, 'a')")
         for scheme in ("s3", "s3a"):
@@ -387,8 +387,8 @@ class OnS3(DeltaTest):
         self.assert_rows(self.sql("SELECT id FROM t"), [(1,), (2,)])
         self.assertEqual(len(self.log_files()), 3)
 
-    def test_a_user_without_access_is_not_told_that_the_table_is_missing(self):
+    def test_rejected_credentials_are_not_taken_for_a_missing_table(self):
         self.connect().sql("INSERT INTO t VALUES (1, 'a')")
         self.session = self.connect(AWS_ACCESS_KEY_ID="bob")
         for statement in ("SELECT * FROM t", "INSERT INTO t VALUES (2, 'a')"):
-            self.assert_refused(statement, "may not", self.path)
+            self.assert_refused(statement, "rejects the credentials", self.path)
