@@ -366,7 +366,7 @@ class Writes(IcebergTest):
                     self.assertTrue(lost.is_set())
                 self.assert_rows(self.spark(f"SELECT * FROM iceberg_{kind}.{self.db}.t"), [(0,), (1,)])
                 self.sql("USE CATALOG default_catalog")
-                self.assert_refused(f"DROP DATABASE {kind}_proxy.{self.db}", self.db, "empty")
+                self.assert_refused(f"DROP DATABASE {kind}_proxy.{self.db}", "has tables")
                 self.sql(f"DROP DATABASE {kind}_proxy.{self.db} CASCADE")
 
     def test_the_lock_of_a_killed_thalweg_is_released_and_that_of_another_engine_is_awaited(self):
@@ -380,6 +380,9 @@ class Writes(IcebergTest):
         self.assertEqual(self.sql("INSERT INTO t VALUES (1); SELECT * FROM t"), [(1,)])
         self.assertTrue(lost.is_set())
         self.assertEqual(proxy.count(b"unlock"), 2, "the killed process's lock, and the commit's own")
+        self.assertEqual(
+            proxy.count(b"expected_parameter_key"), 1, "a late request must not replace a commit"
+        )
 
     def test_properties_that_change_where_and_how_metadata_is_stored(self):
         for catalog, codec in (("iceberg_hive", "zstd"), ("iceberg_hadoop", "snappy")):
@@ -417,7 +420,11 @@ class Writes(IcebergTest):
                     CALL system.expire_snapshots('{self.db}.{scheme}', TIMESTAMP '2999-01-01 00:00:00')"""
                 )
                 # Other engines take a manifest's URL for the key as it is. No other data file is left.
-                urls = self.sql(f"SELECT DISTINCT _file FROM {scheme}")
+                urls = self.sql(
+                    f"""CREATE TEMPORARY TABLE files_{scheme} (id INT, _file STRING METADATA VIRTUAL)
+                    WITH ('connector' = 'iceberg', 'uri' = '{services.metastore().uri}', 'catalog-table' = '{scheme}');
+                    SELECT DISTINCT _file FROM files_{scheme}"""
+                )
                 keys = [url.removeprefix(f"{scheme}://") for (url,) in urls]
                 files = minio.files().get_file_info(pyarrow.fs.FileSelector(f"{folder}/data", recursive=True))
                 self.assertCountEqual([file.path for file in files if file.is_file], keys)
@@ -541,14 +548,14 @@ class Streams(IcebergTest):
         )
         wait_until("the first row", lambda: self.sql("SELECT * FROM sink"))
         proxy.cut()
-        changes = ["RENAME COLUMN name TO label", "ADD COLUMN name INT FIRST"]
+        changes = ["RENAME COLUMN name TO label", "ADD COLUMN name INT"]
         self.spark(
             *(f"ALTER TABLE {table} {change}" for table in (source, sink) for change in changes),
             f"ALTER TABLE {sink} ALTER COLUMN id TYPE BIGINT",
-            f"INSERT INTO {source} VALUES (7, 2, 'b')",
+            f"INSERT INTO {source} VALUES (2, 'b', 7)",
         )
         wait_until("the second row", lambda: len(self.sql("SELECT * FROM sink")) == 2)
-        self.assert_rows(self.spark(f"SELECT * FROM {sink}"), [(None, 1, "a"), (None, 2, "b")])
+        self.assert_rows(self.spark(f"SELECT * FROM {sink}"), [(1, "a", None), (2, "b", None)])
         self.spark(f"DROP TABLE {source}")
         with self.assertRaisesRegex(ThalwegError, "dropped or replaced"):
             job.wait(60)

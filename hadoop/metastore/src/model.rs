@@ -35,6 +35,13 @@ pub struct Table {
     pub other: Struct,
 }
 
+impl Table {
+    /// Returns whether a server before Hive 3 has sent the table. Later ones add `catName`.
+    pub fn is_from_hive_2(&self) -> bool {
+        !self.other.0.contains_key(&17)
+    }
+}
+
 /// A partition of a table, which may have its own location, format and columns.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Partition {

@@ -84,8 +84,10 @@ impl HiveCatalog {
         if let Some(lock) = lock {
             lock.check().await.map_err(failed)?;
         }
-        // As in Java, the lock replaces the condition, which Hive 2.3.10 cannot evaluate in every database.
-        match self.metastore.alter_table(&table, lock.is_none().then_some((LOCATION, base))).await {
+        // The condition also stops a request that arrives after its lock was released. Hive 2.3.10 cannot
+        // evaluate it in every database, so there the lock alone must do, as in Java.
+        let condition = (lock.is_none() || !table.is_from_hive_2()).then_some((LOCATION, base));
+        match self.metastore.alter_table(&table, condition).await {
             Ok(()) => Ok(CommitStatus::Committed),
             Err(error @ (MetastoreError::Denied(_) | MetastoreError::Refused(_))) => Err(failed(error)),
             // The server repeats the call by itself, so even `Modified` may follow its success.
