@@ -192,10 +192,11 @@ class Reads(HiveTest):
         explain = "EXPLAIN SELECT COUNT(*) FROM {0} a JOIN {0} b USING (id) WHERE a.name > ''".format
         [(by_path,)] = self.sql(explain("plain"))
         proxy = self.use_proxy()
-        [(by_name,)] = self.sql(explain("t"))
-        self.assertEqual(by_name, by_path.replace("plain", "t"))
-        # One connection serves the look-up and both scans.
-        self.assertEqual((proxy.count(b"set_ugi"), proxy.count(b"get_table_req")), (1, 3))
+        for _ in range(3):
+            self.assertEqual(self.sql(explain("t")), [(by_path.replace("plain", "t"),)])
+        # Each statement has one look-up, and two scans that are planned at the same time.
+        self.assertEqual(proxy.count(b"get_table_req"), 9)
+        self.assertLessEqual(proxy.count(b"set_ugi"), 2)
 
     def test_a_partition_whose_directory_is_gone(self):
         self.create()
