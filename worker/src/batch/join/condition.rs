@@ -23,6 +23,7 @@ use datafusion::{
 };
 
 use super::spec::Join;
+use crate::expressions;
 
 /// Each alternative needs an index of its own.
 const ALTERNATIVES_MAX: usize = 16;
@@ -198,14 +199,16 @@ impl Filter<'_> {
         let side =
             sides.next().filter(|side| sides.all(|other| other == *side) && !is_volatile(expression))?;
         let data_type = expression.data_type(self.0.schema()).ok()?;
-        let of_side = Arc::clone(expression).transform_up(|part| {
-            Ok(match part.downcast_ref::<Column>() {
-                Some(column) => {
-                    Transformed::yes(Arc::new(Column::new(column.name(), sources[column.index()].index)) as _)
-                }
-                None => Transformed::no(part),
-            })
-        });
+        let of_side =
+            expressions::lower(Arc::clone(expression), self.0.schema()).ok()?.transform_up(|part| {
+                Ok(match part.downcast_ref::<Column>() {
+                    Some(column) => Transformed::yes(Arc::new(Column::new(
+                        column.name(),
+                        sources[column.index()].index,
+                    )) as _),
+                    None => Transformed::no(part),
+                })
+            });
         Some(Operand { expression: of_side.ok()?.data, side, data_type })
     }
 

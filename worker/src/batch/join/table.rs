@@ -3,7 +3,10 @@
 
 use std::{
     ops::Range,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use arrow::{
@@ -11,7 +14,10 @@ use arrow::{
     compute::{filter, take},
     datatypes::UInt32Type,
 };
-use datafusion::{error::Result, execution::memory_pool::MemoryReservation};
+use datafusion::{
+    error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExprRef,
+    physical_plan::joins::utils::JoinFilter,
+};
 
 use super::{
     condition::Alternative,
@@ -20,17 +26,20 @@ use super::{
     pairs::{AllCandidates, FirstCandidates, Product},
     spec::{Join, Joined, Picked, UnpairedRows},
 };
-use crate::batch::{
-    held::BufferedBatches,
-    keys,
-    run::{Output, Run},
+use crate::{
+    batch::{
+        held::BufferedBatches,
+        keys,
+        run::{Output, Run},
+    },
+    expressions,
 };
 
 /// The most that the index takes for each row while it is built, unless there is memory to spare.
 pub const INDEX_BYTES_PER_ROW: usize = 16;
 
 /// Up to this many rows of a key, checking each pair is cheaper than another index.
-const CHECKED_ROWS_PER_KEY_MAX: usize = 16;
+const CHECKED_ROWS_PER_KEY_MAX: usize = 8;
 
 /// Indexed build rows. Several threads may probe them at once.
 pub struct Table {
@@ -40,6 +49,8 @@ pub struct Table {
     pub index: Option<Index>,
     /// One for each alternative of the filter, unless `index` is good enough.
     by_condition: Vec<ConditionIndex>,
+    /// The expression of the join's filter, with our own kernels.
+    filter: Option<PhysicalExprRef>,
     /// Whether each row has found a match. Empty if the join does not need to know.
     matched: Vec<AtomicBool>,
     _reservation: MemoryReservation,
@@ -74,7 +85,10 @@ impl Table {
             index.iter().map(Index::bytes).chain(by_condition.iter().map(ConditionIndex::bytes)).sum();
         reservation.resize(reservation.size() - rows.num_rows() * INDEX_BYTES_PER_ROW + bytes + tracked);
         let matched = (0..tracked).map(|_| AtomicBool::new(false)).collect();
-        Ok(Self { rows, keys, index, by_condition, matched, _reservation: reservation })
+        let lower =
+            |filter: &JoinFilter| expressions::lower(Arc::clone(filter.expression()), filter.schema());
+        let filter = join.filter.as_ref().map(lower).transpose()?;
+        Ok(Self { rows, keys, index, by_condition, filter, matched, _reservation: reservation })
     }
 
     /// Returns whether there are no build rows.
@@ -194,11 +208,13 @@ impl Table {
             let same = keys::same(&take(build_key, &build, None)?, &take(probe_key, &probe, None)?)?;
             (build, probe) = (kept(&build, &same)?, kept(&probe, &same)?);
         }
-        if let Some(condition) = join.filter.as_ref().filter(|_| !build.is_empty()) {
+        if let Some((condition, expression)) = join.filter.as_ref().zip(self.filter.as_ref())
+            && !build.is_empty()
+        {
             let sides = (Picked::Rows(&self.rows, &build), picked(batch, &probe));
             let joined = Joined { build: sides.0, probe: sides.1, marks: None, rows: build.len() };
             let joined = joined.batch(condition.column_indices(), condition.schema())?;
-            let passes = condition.expression().evaluate(&joined)?.into_array(build.len())?;
+            let passes = expression.evaluate(&joined)?.into_array(build.len())?;
             let passes =
                 passes.as_boolean_opt().cloned().unwrap_or_else(|| BooleanArray::new_null(build.len()));
             (build, probe) = (kept(&build, &passes)?, kept(&probe, &passes)?);
