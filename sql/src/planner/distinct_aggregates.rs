@@ -9,7 +9,7 @@ use std::sync::Arc;
 use datafusion::{
     arrow::datatypes::DataType,
     common::{
-        Result, ScalarValue,
+        Result,
         tree_node::{Transformed, TransformedResult as _},
     },
     execution::{FunctionRegistry as _, SessionState},
@@ -23,10 +23,9 @@ use datafusion::{
 };
 use thalweg_plan::{bare_expr::unaliased, functions::aggregate::SAFE_PRECISION};
 
-/// Each argument repeats the rows and widens them, so the work grows with the square of their number.
+/// Each argument repeats the rows and widens them, so the work grows with the square of their number. An
+/// aggregate with keys gets only one: it can spill by key, and was three times slower with two.
 const ARGUMENTS_MAX: usize = 4;
-/// The id of a grouping set has a bit for each key.
-const KEYS_MAX: usize = 64;
 
 /// Rewrites the aggregates of an optimized plan.
 pub(super) fn lower(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
@@ -63,8 +62,8 @@ impl<'a> TwoAggregates<'a> {
             }
             calls.push(call);
         }
-        let applies = (1..=ARGUMENTS_MAX).contains(&arguments.len())
-            && original.group_expr.len() + arguments.len() <= KEYS_MAX
+        let arguments_max = if original.group_expr.is_empty() { ARGUMENTS_MAX } else { 1 };
+        let applies = (1..=arguments_max).contains(&arguments.len())
             && !original.group_expr.iter().any(|key| matches!(key, Expr::GroupingSet(_)));
         applies.then(|| Self { original, state, calls, arguments, inner_calls: vec![], outer_calls: vec![] })
     }
@@ -135,15 +134,9 @@ impl<'a> TwoAggregates<'a> {
 
     /// Returns the condition for the inner groups of one argument, unless there are no others.
     fn is_in_set(&self, index: usize) -> Option<Expr> {
-        // The id has a 1 for each key that the set lacks, and the arguments are its lowest bits.
+        // The id has a 1 for each argument that the set lacks.
         let count = self.arguments.len();
         let id: u8 = ((1 << count) - 1) ^ (1 << (count - 1 - index));
-        let id = match self.original.group_expr.len() + count {
-            ..=8 => ScalarValue::from(id),
-            9..=16 => u16::from(id).into(),
-            17..=32 => u32::from(id).into(),
-            _ => u64::from(id).into(),
-        };
         (count > 1).then(|| ident(Aggregate::INTERNAL_GROUPING_ID).eq(lit(id)))
     }
 
