@@ -294,6 +294,8 @@ class Writes(DeltaTest):
             "INSERT OVERWRITE t PARTITION (p = 2) SELECT id FROM g WHERE FALSE"
         )
         self.assert_both("SELECT * FROM {t}", [(100, 0), (101, 1), *((n, n) for n in range(3, 20))])
+        self.assert_rows(self.sql(f"SELECT * FROM '{self.path}'"), self.sql("SELECT * FROM t"))
+        self.assert_refused("SHOW PARTITIONS t", "DISTINCT")
 
     def test_features_of_spark(self):
         properties = "'delta.enableInCommitTimestamps' = 'true', 'delta.checkpointPolicy' = 'v2', "

@@ -62,6 +62,12 @@ class IcebergTest(LakeTest):
 
 
 class Reads(IcebergTest):
+    def test_a_query_of_the_directory_is_refused(self):
+        self.use("iceberg_hadoop")
+        self.sql("CREATE TABLE t AS SELECT 1 AS id")
+        folder = services.spark().hadoop_warehouse / self.db / "t"
+        self.assert_refused(f"SELECT * FROM '{folder}'", "holds an Iceberg table")
+
     def test_each_format_version_with_its_deletes(self):
         for version, catalog in enumerate(ICEBERG_CATALOGS, 1):
             with self.subTest(version=version):

@@ -22,7 +22,10 @@ use thalweg_graph::{
     table::{Column, Committable, SinkDescriptor, TableDescriptor},
     task::Written,
 };
-use thalweg_plan::{connect::LookupKind, sql_type};
+use thalweg_plan::{
+    connect::{LookupKind, Partition},
+    sql_type,
+};
 
 use crate::{
     commit,
@@ -70,6 +73,13 @@ impl Connector for DeltaConnector {
         }
         table.partition_keys = schema.partition_keys();
         Ok(Arc::unwrap_or_clone(schema.logical))
+    }
+
+    async fn partitions(&self, _: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
+        Err(Error::Unsupported(format!(
+            "the partitions of the Delta table `{}` cannot be listed; select their columns with DISTINCT",
+            table.path
+        )))
     }
 
     async fn pin_snapshot(

@@ -14,7 +14,7 @@ use crate::{engine, partition_values::PartitionValues};
 
 /// Explains why a file of a snapshot is missing.
 pub const VACUUMED: &str =
-    "does not exist; VACUUM deletes the files of old versions, so read a newer version";
+    "does not exist; read a newer version if VACUUM has deleted it, or else restore the file";
 
 /// A file as its `add` action describes it.
 #[derive(Debug, Clone)]

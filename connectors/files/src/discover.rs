@@ -20,14 +20,36 @@ use crate::{
     table::schema_of_files,
 };
 
-/// Adds the options and partition keys that `table` lacks, and returns its columns.
+/// Adds the options and partition keys that `table` lacks, and returns its columns. A Delta table only gets its
+/// own connector, which knows the rest.
 pub async fn complete(
     session: &dyn Session,
     file_systems: &FileSystems,
     table: &mut TableDescriptor,
 ) -> Result<Schema> {
     let location = file_systems.locate(TableOptions(&table.options).required("filesystem", "path")?)?;
+    let is_format_open = !table.options.contains_key("format");
+    let delta_log = format!("{}/_delta_log", location.path.trim_end_matches('/'));
+    if is_format_open && matches!(location.file_system.status(&delta_log).await, Ok(Some(_))) {
+        table.options.insert("connector".to_owned(), "delta".to_owned());
+        table.options.insert("path".to_owned(), location.url());
+        return Ok(Schema::empty());
+    }
     let statuses = files::some_statuses(&location).await?;
+    let is_iceberg = |file: &FileStatus| {
+        file.path.ends_with(".metadata.json") && parent(&file.path).ends_with("/metadata")
+    };
+    // A query may also look at the metadata itself.
+    if is_format_open
+        && statuses.iter().any(is_iceberg)
+        && statuses.iter().any(|file| !parent(&file.path).ends_with("/metadata"))
+    {
+        return Err(Error::Invalid(format!(
+            "`{}` holds an Iceberg table, whose files may have deleted rows; read it through a catalog of type \
+             `iceberg`",
+            location.url()
+        )));
+    }
     if statuses.is_empty() {
         return Err(Error::Invalid(format!(
             "`{}` has no data to take the columns from; empty files and names that begin with `_` or `.` do \

@@ -65,7 +65,7 @@ impl Binder<'_> {
             (_, None | Some(Position)) => {
                 return Err(cannot(
                     descriptor,
-                    "cannot delete or update rows (`jdbc` can, and `filesystem` can delete)",
+                    "cannot delete or update rows (`iceberg` and `jdbc` can, and `filesystem` can delete)",
                 ));
             }
             (Truncate, _) | (Delete { has_condition: false, .. }, Some(Partition)) => {

@@ -1,8 +1,8 @@
 //! Binds a path that stands in place of a table, as in `SELECT * FROM 'data/*.parquet'`.
 //!
 //! The path becomes a `filesystem` table that lasts for one statement. The connector finds its format and
-//! columns, and an `OPTIONS` hint overrides what it would guess. A table, view or `WITH` query of the same
-//! name comes first.
+//! columns, or that it is a Delta table, and an `OPTIONS` hint overrides what it would guess. A table, view or
+//! `WITH` query of the same name comes first.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -34,7 +34,10 @@ impl Binder<'_> {
             let message = format!("a hint after the path `{name}` cannot set `{option}`: declare a table");
             return Err(at_path(PlanError::new(SqlErrorCode::InvalidOption, message)));
         }
-        let found = self.connectors.discover(wanted).await.map_err(|error| at_path(error.into()))?;
+        let mut found = self.connectors.discover(wanted).await.map_err(|error| at_path(error.into()))?;
+        if found.connector() != "filesystem" {
+            found = self.connectors.discover(found).await.map_err(|error| at_path(error.into()))?;
+        }
         Ok(Some((found.path.clone(), Table::of(found).map_err(|error| at_path(error.into()))?)))
     }
 

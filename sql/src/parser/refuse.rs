@@ -94,7 +94,7 @@ fn unsupported_table_factor(factor: &TableFactor) -> Option<String> {
         TableFactor::Table { version: Some(version), .. }
             if !matches!(version, TableVersion::ForSystemTimeAsOf(_)) =>
         {
-            Some(format!("`{version}`"))
+            Some(format!("`{version}`, unlike `FOR SYSTEM_TIME AS OF` or an `OPTIONS` hint with a version,"))
         }
         TableFactor::Table { sample: Some(_), .. } | TableFactor::Derived { sample: Some(_), .. } => {
             Some("`TABLESAMPLE`".to_owned())

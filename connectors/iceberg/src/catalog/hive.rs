@@ -46,7 +46,7 @@ impl HiveCatalog {
     async fn table(&self, name: &TableName) -> Result<Option<Table>> {
         match self.metastore.table(&name.database, &name.table).await.map_err(failed)? {
             Some(table) if !is_iceberg(&table) => Err(Error::Invalid(format!(
-                "`{name}` is no Iceberg table; read it through a catalog of type `hive`"
+                "`{name}` is not an Iceberg table; read it through a catalog of type `hive`"
             ))),
             table => Ok(table),
         }

@@ -125,6 +125,13 @@ impl PlanScan for IcebergTable {
         FileScan { file_systems, table: &table, columns, projection, filters, limit }
             .plan(session, files)
             .await
+            .map_err(|error| match error {
+                Error::Vanished { path } => Error::Invalid(format!(
+                    "the snapshot has the file `{path}`, which does not exist; read a newer snapshot if this one \
+                     has expired, or else restore the file"
+                )),
+                other => other,
+            })
     }
 }
 
