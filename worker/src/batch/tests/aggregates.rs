@@ -140,7 +140,7 @@ async fn assert_right_in_any_memory(calls: &str) {
 
 #[tokio::test]
 async fn distinct_counts_and_extremes_are_right_in_any_memory() {
-    let values = ["dense", "sparse", "viewed", "string", "dense > 90", "CAST(dense AS DECIMAL(20, 2))"];
+    let values = ["dense", "sparse", "viewed", "string", "dense > 90", "CAST(dense + 1 AS DECIMAL(20, 2))"];
     let calls = values.map(|value| {
         let calls = [format!("count(DISTINCT {value})"), format!("min({value})"), format!("max({value})")];
         calls.map(|call| format!("{call}, {call} FILTER (WHERE few = 1)"))

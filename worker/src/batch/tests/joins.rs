@@ -224,11 +224,11 @@ async fn an_index_on_the_filter_changes_no_answer() {
         // The difference wraps around.
         "t.sparse * 256 - u.sparse * 256 BETWEEN 0 AND 1",
         "t.id = u.dense OR t.viewed = u.viewed",
-        "(t.dense = u.dense OR t.float IS NOT DISTINCT FROM u.float) AND t.id < u.id",
+        "(t.dense = u.dense OR (t.float IS NOT DISTINCT FROM u.float)) AND t.id < u.id",
         "t.id IN (u.id, u.sparse, u.few, u.id + 1)",
         "t.dense = u.dense OR t.dense IS NULL OR u.dense IS NULL",
         "t.few = u.few AND t.id BETWEEN u.id - 3 AND u.id",
-        "t.few = u.few AND (t.dense IS NOT DISTINCT FROM u.dense OR t.id = u.id)",
+        "t.few = u.few AND ((t.dense IS NOT DISTINCT FROM u.dense) OR t.id = u.id)",
         // Rows with a zero have no partner, so nothing is divided by it.
         "t.few = nullif(u.few, 0) AND t.id / t.few < u.id AND t.id > u.id - 5",
     ] {
@@ -247,7 +247,7 @@ async fn an_index_on_the_filter_changes_no_answer() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cross_join_spills() {
-    let tables = [&table(400, 60, 16), &table(400, 60, 17)];
+    let tables = [&table(1_500, 60, 16), &table(400, 60, 17)];
     for sql in [
         "SELECT t.viewed, u.viewed FROM t CROSS JOIN u WHERE u.id % 50 = 0",
         "SELECT count(*) FROM t CROSS JOIN u WHERE t.id >= 0 AND u.id % 50 = 0",

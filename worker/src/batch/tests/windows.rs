@@ -6,6 +6,8 @@ use super::*;
 /// Plans a query over `t` with Thalweg's functions. DataFusion's own ranks are unsigned and are not lowered.
 async fn plan(sql: &str, partitions: usize, rows: &RecordBatch) -> Plan {
     let session = SessionContext::new_with_config(config().with_target_partitions(partitions));
+    // The rule gives a computed sort key an alias in only some calls, which fails a debug assertion of DataFusion.
+    session.remove_optimizer_rule("common_sub_expression_eliminate");
     for function in window::functions() {
         session.register_udwf(Arc::unwrap_or_clone(function.into_udwf()));
     }
