@@ -38,4 +38,6 @@ class Restore(LakeTest):
 
         earlier = "INSERT INTO copied SELECT * FROM t /*+ OPTIONS('versionAsOf' = '0') */"
         session.submit(earlier, from_savepoint=savepoint).wait(120)
-        self.assertEqual(self.sql(f"{tables} SELECT COUNT(*), COUNT(DISTINCT id) FROM copied"), [(ROWS, ROWS)])
+        self.assertEqual(
+            self.sql(f"{tables} SELECT COUNT(*), COUNT(DISTINCT id) FROM copied"), [(ROWS, ROWS)]
+        )
