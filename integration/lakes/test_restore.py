@@ -26,7 +26,7 @@ class Restore(LakeTest):
             SET 'table.exec.source.rows-per-second' = '5'""")
         job = session.submit("INSERT INTO copied SELECT * FROM t")
         wait_until("two commits", lambda: len(list(self.folder.glob("copied/_delta_log/*.json"))) >= 2)
-        self.spark(f"OPTIMIZE delta.`{path}`")
+        self.spark(f"OPTIMIZE delta.`{path}`", "SELECT 1")
 
         rescale = [os.environ["THALWEG"], "rescale", "-m", cluster.address, "-p", "3", job.id]
         refusal = subprocess.run(rescale, capture_output=True, text=True, check=False).stderr
@@ -36,8 +36,8 @@ class Restore(LakeTest):
         with self.assertRaisesRegex(thalweg.ThalwegError, "may repeat its rows"):
             session.submit("INSERT INTO copied SELECT * FROM t", from_savepoint=savepoint).wait(120)
 
-        earlier = "INSERT INTO copied SELECT * FROM t /*+ OPTIONS('versionAsOf' = '0') */"
-        session.submit(earlier, from_savepoint=savepoint).wait(120)
+        session.sql("ALTER TABLE t SET ('versionAsOf' = '0')")
+        session.submit("INSERT INTO copied SELECT * FROM t", from_savepoint=savepoint).wait(120)
         self.assertEqual(
             self.sql(f"{tables} SELECT COUNT(*), COUNT(DISTINCT id) FROM copied"), [(ROWS, ROWS)]
         )
