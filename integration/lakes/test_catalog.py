@@ -114,10 +114,13 @@ class OnCluster(LakeTest):
             CREATE TABLE nothing (a INT) WITH ('connector' = 'blackhole');
             DROP TABLE IF EXISTS {database}.t;
             CREATE TABLE {database}.t AS SELECT 1 AS a;
-            CREATE TABLE {database}.marker (a INT);
+            CREATE TABLE {database}.once (a INT);
+            -- The leader may die during this statement, which then runs again.
+            CREATE TABLE IF NOT EXISTS {database}.marker (a INT);
             SET 'table.dml-sync' = 'true';
             INSERT INTO nothing SELECT a FROM slow LIMIT 1;
             INSERT INTO {database}.t VALUES (2);
+            DROP TABLE {database}.once;
             DROP TABLE {database}.marker;
         """)
         wait_until("the marker", lambda: ("marker",) in self.sql("SHOW TABLES"))
