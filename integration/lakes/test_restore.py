@@ -3,10 +3,9 @@
 import os
 import subprocess
 
+import thalweg
 from harness import LakeTest
 from waiting import wait_until
-
-import thalweg
 
 ROWS = 3000
 
