@@ -11,7 +11,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-use super::condition::{Bound, Reach};
+use super::condition::{Bound, BoundKind};
 
 /// Decimals below this magnitude are their own ordinals, with room to add a distance.
 const DECIMAL_MAX: u128 = 1 << 62;
@@ -80,19 +80,19 @@ impl BoundedColumn {
     #[inline]
     fn limit(&self, bound: &Bound, value: i64) -> Option<i64> {
         let outward = if bound.is_upper { 1 } else { -1 };
-        match (bound.reach, &self.ordinals) {
-            (Reach::Inclusive, _) => Some(value),
-            (Reach::Exclusive, _) => Some(value.saturating_sub(outward)),
-            (Reach::Within { distance, wraps_at }, Ordinals::Integers) => {
+        match (bound.kind, &self.ordinals) {
+            (BoundKind::Inclusive, _) => Some(value),
+            (BoundKind::Exclusive, _) => Some(value.saturating_sub(outward)),
+            (BoundKind::Within { distance, wraps_at }, Ordinals::Integers) => {
                 let wraps = self.extent.iter().any(|end| end.abs_diff(value) as f64 >= wraps_at);
                 (!wraps).then(|| value.saturating_add(outward * distance.floor() as i64))
             }
-            (Reach::Within { distance, .. }, Ordinals::Floats) => {
+            (BoundKind::Within { distance, .. }, Ordinals::Floats) => {
                 let limit = f64::from_bits(ordered_bits(value) as u64) + outward as f64 * distance;
                 // One more, for the rounding of the sum.
                 Some(float_ordinal(limit).saturating_add(outward))
             }
-            (Reach::Within { .. }, Ordinals::Ranks { .. }) => None,
+            (BoundKind::Within { .. }, Ordinals::Ranks { .. }) => None,
         }
     }
 }

@@ -49,12 +49,12 @@ pub struct Bound {
     pub build: PhysicalExprRef,
     pub probe: PhysicalExprRef,
     pub is_upper: bool,
-    pub reach: Reach,
+    pub kind: BoundKind,
 }
 
 /// How far a build row's value may lie beyond the probe row's.
 #[derive(Clone, Copy)]
-pub enum Reach {
+pub enum BoundKind {
     Inclusive,
     Exclusive,
     /// In the units in which the values are stored. The filter computes a difference, which wraps around from
@@ -180,7 +180,11 @@ impl Filter<'_> {
         };
         if let Some((low, high)) = self.operands(low, high) {
             let is_strict = matches!(operator, Operator::Lt | Operator::Gt);
-            to.bounds.push(bound(&low, &high, if is_strict { Reach::Exclusive } else { Reach::Inclusive }));
+            to.bounds.push(bound(
+                &low,
+                &high,
+                if is_strict { BoundKind::Exclusive } else { BoundKind::Inclusive },
+            ));
         } else if let Some([value]) = arguments(low, "abs") {
             let (difference, max) = (self.difference(value)?, number(high)?);
             to.bounds.extend([difference.at_most(max)?, difference.negated().at_most(max)?]);
@@ -246,16 +250,16 @@ impl Difference {
     fn at_most(&self, max: f64) -> Option<Bound> {
         let distance = (max + self.rounding) * self.unit;
         let distance = distance + distance.abs() * DISTANCE_TOLERANCE;
-        let reach = Reach::Within { distance, wraps_at: self.wraps_at * self.unit };
-        (distance.abs() < DISTANCE_MAX).then(|| bound(&self.minuend, &self.subtrahend, reach))
+        let kind = BoundKind::Within { distance, wraps_at: self.wraps_at * self.unit };
+        (distance.abs() < DISTANCE_MAX).then(|| bound(&self.minuend, &self.subtrahend, kind))
     }
 }
 
 /// Returns the bound by which `low` is below `high`.
-fn bound(low: &Operand, high: &Operand, reach: Reach) -> Bound {
+fn bound(low: &Operand, high: &Operand, kind: BoundKind) -> Bound {
     let is_upper = low.side == JoinSide::Left;
     let (build, probe) = if is_upper { (low, high) } else { (high, low) };
-    Bound { build: Arc::clone(&build.expression), probe: Arc::clone(&probe.expression), is_upper, reach }
+    Bound { build: Arc::clone(&build.expression), probe: Arc::clone(&probe.expression), is_upper, kind }
 }
 
 fn number(expression: &PhysicalExprRef) -> Option<f64> {

@@ -10,12 +10,12 @@ use super::{
 };
 
 /// All pairs. Each build row meets the whole probe batch, which thus need not be copied.
-pub struct Product {
+pub struct CrossProduct {
     pub build: Range<u32>,
     pub probe_rows: usize,
 }
 
-impl PairSource for Product {
+impl PairSource for CrossProduct {
     fn next_pairs(&mut self, limit: usize, _: &[bool]) -> Pairs {
         let mut pairs = Pairs::default();
         for row in self.build.by_ref().take((limit / self.probe_rows).max(1)) {

@@ -23,7 +23,7 @@ use super::{
     condition::Alternative,
     condition_index::ConditionIndex,
     index::{Candidates, Index, PairSource, Pairs},
-    pairs::{AllCandidates, FirstCandidates, Product},
+    pairs::{AllCandidates, CrossProduct, FirstCandidates},
     spec::{Join, Joined, Picked, UnpairedRows},
 };
 use crate::{
@@ -106,7 +106,7 @@ impl Table {
                 None
             }
             (Some(index), []) => Some(Box::new(index.find(&keys)?)),
-            (None, []) => Some(Box::new(Product {
+            (None, []) => Some(Box::new(CrossProduct {
                 build: 0..self.rows.num_rows() as u32,
                 probe_rows: probe.batch.num_rows(),
             })),

@@ -13,7 +13,7 @@ use datafusion::{
 use thalweg_plan::functions::aggregate::FloatFrame;
 
 use super::{
-    backlog::Memory,
+    backlog::SharedReservation,
     bound::Bound,
     kernel::Kernel,
     moving::{FrameState, Moving},
@@ -26,7 +26,7 @@ pub fn kernel(
     aggregate: &AggregateFunctionExpr,
     arguments: &[DataType],
     [start, end]: [&Bound; 2],
-    memory: &Memory,
+    memory: &SharedReservation,
 ) -> Result<Box<dyn Kernel>> {
     use DataType::{Decimal128, Float64, Int64};
     let (name, field, slides) = (aggregate.fun().name(), aggregate.field(), *start != Bound::PartitionStart);

@@ -25,7 +25,7 @@ const UNSPILLED_BLOCKS: usize = 3;
 
 /// The memory that all backlogs of one window share.
 #[derive(Clone)]
-pub struct Memory {
+pub struct SharedReservation {
     run: Run,
     reservation: Arc<MemoryReservation>,
 }
@@ -36,7 +36,7 @@ pub struct Backlog {
     end: usize,
     /// The file is deleted with its last block.
     file: Weak<SpillFile>,
-    memory: Memory,
+    memory: SharedReservation,
 }
 
 enum Stored {
@@ -53,7 +53,7 @@ pub trait Block: Send {
 /// Keeps the block that was read last, even after the backlog has released it.
 pub struct Cursor<B>(Option<(Range<usize>, B)>);
 
-impl Memory {
+impl SharedReservation {
     /// Starts with nothing reserved.
     pub fn new(run: &Run) -> Self {
         Self { run: run.clone(), reservation: Arc::new(run.reserve()) }
@@ -62,7 +62,7 @@ impl Memory {
 
 impl Backlog {
     /// Starts with no rows.
-    pub fn new(memory: &Memory) -> Self {
+    pub fn new(memory: &SharedReservation) -> Self {
         Self { blocks: VecDeque::new(), end: 0, file: Weak::new(), memory: memory.clone() }
     }
 
@@ -82,7 +82,7 @@ impl Backlog {
         if rows.is_empty() {
             return Ok(());
         }
-        let Memory { run, reservation } = &self.memory;
+        let SharedReservation { run, reservation } = &self.memory;
         let stored = if self.blocks.len() < UNSPILLED_BLOCKS || run.may_keep(reservation.size()) {
             let columns = columns.iter().map(compacted_column).collect::<Result<Vec<_>, _>>()?;
             let bytes = columns.iter().map(column_bytes).sum();

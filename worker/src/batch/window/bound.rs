@@ -11,7 +11,7 @@ use datafusion::{
 };
 
 use super::{
-    backlog::Memory,
+    backlog::SharedReservation,
     boundaries::CurrentBatch,
     range::{RangeOffset, RangeSearch},
 };
@@ -62,7 +62,7 @@ impl Bound {
     }
 
     /// Prepares the bound for one run.
-    pub fn start(&self, memory: &Memory) -> Bound<RangeSearch> {
+    pub fn start(&self, memory: &SharedReservation) -> Bound<RangeSearch> {
         match self {
             Self::PartitionStart => Bound::PartitionStart,
             Self::PartitionEnd => Bound::PartitionEnd,

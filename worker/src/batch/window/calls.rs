@@ -16,7 +16,8 @@ use datafusion::{
 };
 
 use super::{
-    aggregate, backlog::Memory, bound::Bound, kernel::Kernel, nth_value::NthValue, ranking::Ranking,
+    aggregate, backlog::SharedReservation, bound::Bound, kernel::Kernel, nth_value::NthValue,
+    ranking::Ranking,
 };
 use crate::expressions;
 
@@ -61,7 +62,7 @@ impl Calls {
 
 impl Call {
     /// Returns the kernel for one run.
-    pub fn kernel(&self, memory: &Memory) -> Result<Box<dyn Kernel>> {
+    pub fn kernel(&self, memory: &SharedReservation) -> Result<Box<dyn Kernel>> {
         match &self.function {
             Function::Ranking(ranking) => Ok(Box::new(*ranking)),
             Function::NthValue(wanted) => Ok(wanted.kernel(self.frame[0] != Bound::PartitionStart, memory)),

@@ -9,7 +9,7 @@ use arrow::{
 use datafusion::{error::Result, physical_expr::PhysicalExprRef};
 
 use super::{
-    backlog::{Backlog, Memory},
+    backlog::{Backlog, SharedReservation},
     bound::Bound,
     boundaries::{Boundaries, CurrentBatch},
     calls::Calls,
@@ -41,7 +41,8 @@ struct RunningCall {
 impl Evaluator {
     /// Starts with no rows. `schema` has the input columns, and one for each call.
     pub fn new(calls: &Calls, schema: &SchemaRef, run: Run) -> Result<Self> {
-        let (memory, mut bounds, mut running) = (Memory::new(&run), Vec::<&Bound>::new(), Vec::new());
+        let (memory, mut bounds, mut running) =
+            (SharedReservation::new(&run), Vec::<&Bound>::new(), Vec::new());
         for call in &calls.calls {
             let frame = call.frame.each_ref().map(|bound| {
                 bounds.iter().position(|known| *known == bound).unwrap_or_else(|| {

@@ -7,7 +7,7 @@ use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::error::Result;
 
 use super::{
-    backlog::{Backlog, Block, Cursor, Memory},
+    backlog::{Backlog, Block, Cursor, SharedReservation},
     boundaries::CurrentBatch,
     kernel::Kernel,
 };
@@ -52,7 +52,7 @@ pub struct Moving<S: FrameState> {
 
 impl<S: FrameState> Moving<S> {
     /// Returns the kernel. Frames that do not slide start with their partition.
-    pub fn kernel(state: S, slides: bool, result: &DataType, memory: &Memory) -> Box<dyn Kernel> {
+    pub fn kernel(state: S, slides: bool, result: &DataType, memory: &SharedReservation) -> Box<dyn Kernel> {
         let (arguments, added, removed) = (Backlog::new(memory), Cursor::new(), Cursor::new());
         Box::new(Self { state, frame: 0..0, slides, result: result.clone(), arguments, added, removed })
     }

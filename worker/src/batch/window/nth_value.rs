@@ -10,7 +10,7 @@ use arrow::{
 use datafusion::error::Result;
 
 use super::{
-    backlog::{Backlog, Cursor, Memory},
+    backlog::{Backlog, Cursor, SharedReservation},
     boundaries::CurrentBatch,
     kernel::Kernel,
 };
@@ -39,7 +39,7 @@ struct Lookup {
 
 impl NthValue {
     /// Returns the kernel. Frames that do not slide start with their partition.
-    pub fn kernel(&self, slides: bool, memory: &Memory) -> Box<dyn Kernel> {
+    pub fn kernel(&self, slides: bool, memory: &SharedReservation) -> Box<dyn Kernel> {
         Box::new(Lookup {
             wanted: self.clone(),
             slides,

@@ -23,7 +23,7 @@ use datafusion::{
 };
 
 use super::{
-    backlog::{Backlog, Cursor, Memory},
+    backlog::{Backlog, Cursor, SharedReservation},
     boundaries::CurrentBatch,
 };
 use crate::expressions;
@@ -131,7 +131,7 @@ impl PartialEq for RangeOffset {
 
 impl RangeSearch {
     /// Starts before the first row.
-    pub fn new(offset: &RangeOffset, memory: &Memory) -> Self {
+    pub fn new(offset: &RangeOffset, memory: &SharedReservation) -> Self {
         Self {
             offset: offset.clone(),
             codes: Backlog::new(memory),
