@@ -87,6 +87,9 @@ pub struct TaskMetrics {
     /// Set when the task has ended a round of an iteration.
     #[serde(default)]
     pub iteration: Option<IterationMetrics>,
+    /// Rows that wait for a streaming source to read them, if its connector can tell. This also shrinks.
+    #[serde(default)]
+    pub backlog_rows: Option<u64>,
 }
 
 /// How far an iteration is.
@@ -186,6 +189,8 @@ impl TaskMetrics {
         if let Some(other) = other.written {
             self.written.get_or_insert_default().add(other);
         }
+        self.backlog_rows =
+            self.backlog_rows.into_iter().chain(other.backlog_rows).reduce(u64::saturating_add);
         self.iteration = self.iteration.into_iter().chain(other.iteration).max_by_key(|it| it.round);
     }
 }

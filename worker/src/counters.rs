@@ -125,6 +125,8 @@ pub struct TaskCounters {
     pub records_late: Counter,
     /// Malformed records and files that a streaming source skipped.
     pub records_skipped: Counter,
+    /// Rows that wait for a streaming source, if its reader can tell.
+    pub backlog_rows: Mutex<Option<u64>>,
     /// Bytes of state spilled to the local disk.
     pub bytes_spilled: Counter,
     /// The id of the newest checkpoint whose barrier has reached the task.

@@ -97,6 +97,12 @@ pub trait SourceReader: Send {
         None
     }
 
+    /// Returns about how many rows have arrived and are still to be read, if the reader can tell. The
+    /// autoscaler follows this. It is called after every event, so it must be cheap.
+    fn backlog_rows(&self) -> Option<u64> {
+        None
+    }
+
     /// Called when the checkpoint with these positions has completed, for example to commit offsets.
     async fn checkpoint_completed(&mut self, _positions: &[SplitPosition]) -> Result<()> {
         Ok(())

@@ -42,8 +42,8 @@ pub enum Fetched {
     /// Newly discovered partitions, whose records will follow.
     Discovered(Vec<Range>),
     /// The result of one poll. `positions` lists the partitions whose offset moved beyond their last record,
-    /// by skipping transaction markers or aborted records.
-    Records { records: Vec<ConsumerRecord>, positions: Vec<(TopicPartition, i64)> },
+    /// by skipping transaction markers or aborted records. `lag` is the number of offsets after this poll.
+    Records { records: Vec<ConsumerRecord>, positions: Vec<(TopicPartition, i64)>, lag: Option<u64> },
 }
 
 /// Polls a consumer and forwards the results over a channel.
@@ -117,6 +117,7 @@ impl Poller {
     async fn run(&mut self, sender: &mpsc::Sender<Result<Fetched>>) -> Result<()> {
         let interval = self.options.discovery_interval.filter(|_| self.subtask.is_some());
         let mut discover_at = interval.map(|interval| TokioInstant::now() + interval);
+        let mut reported_lag = None;
         loop {
             self.pause_finished().await;
             if self.options.bounded.is_some() && self.partitions.values().all(|progress| progress.done) {
@@ -147,10 +148,12 @@ impl Poller {
                 false => self.last_response = Instant::now(),
             }
             let positions = self.positions(&records).await?;
-            if records.is_empty() && positions.is_empty() {
+            let lag = self.lag().await;
+            if records.is_empty() && positions.is_empty() && lag == reported_lag {
                 continue;
             }
-            if sender.send(Ok(Fetched::Records { records, positions })).await.is_err() {
+            reported_lag = lag;
+            if sender.send(Ok(Fetched::Records { records, positions, lag })).await.is_err() {
                 return Ok(());
             }
         }
@@ -178,6 +181,18 @@ impl Poller {
             }
         }
         Ok(advanced)
+    }
+
+    /// Returns the offsets left to read, by the end offsets that came with the latest fetches. `None` until
+    /// every partition has answered.
+    async fn lag(&self) -> Option<u64> {
+        let lags = self.consumer.lag().await;
+        let unfinished = self.partitions.iter().filter(|(_, progress)| !progress.done);
+        let left = unfinished.map(|((topic, partition), progress)| match progress.stop {
+            Some(stop) => Some(u64::try_from(stop - progress.reported).unwrap_or(0)),
+            None => lags.get(&TopicPartition::new(topic.clone(), *partition))?.lag,
+        });
+        left.sum()
     }
 
     /// Pauses the partitions that reached their stop offset.

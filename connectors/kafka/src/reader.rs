@@ -97,6 +97,8 @@ pub struct KafkaReader {
     pending: VecDeque<Pending>,
     dead_letters: Option<DeadLetters>,
     malformed_count: u64,
+    /// As of the latest poll that was decoded.
+    lag: Option<u64>,
 }
 
 /// Opens one subtask's reader, at the restored offsets or else at those of the startup mode.
@@ -188,6 +190,7 @@ impl KafkaReader {
             pending: VecDeque::new(),
             dead_letters,
             malformed_count: 0,
+            lag: None,
         };
         reader.add_ranges(ranges);
         Ok(reader)
@@ -209,7 +212,10 @@ impl KafkaReader {
                 self.add_ranges(ranges);
                 return Ok(());
             }
-            Fetched::Records { records, positions } => (records, positions),
+            Fetched::Records { records, positions, lag } => {
+                self.lag = lag;
+                (records, positions)
+            }
         };
         let mut malformed = Vec::new();
         for run in records.chunk_by(|a, b| a.partition == b.partition && a.topic == b.topic) {
@@ -327,6 +333,10 @@ impl SourceReader for KafkaReader {
             Ok(SplitPosition { split: split.name(), position: bytes.into() })
         };
         self.splits.iter().map(position).collect()
+    }
+
+    fn backlog_rows(&self) -> Option<u64> {
+        self.lag
     }
 
     /// Commits the offsets to the consumer group, for monitoring only. Recovery uses the checkpoint.

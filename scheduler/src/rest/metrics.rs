@@ -76,6 +76,7 @@ pub(super) fn subtask_metrics(subtask: &SubtaskDetails) -> MetricValues {
             ("iterationError", iteration.error),
         ]);
     }
+    samples.extend(metrics.backlog_rows.map(|rows| ("pendingRecords", rows as f64)));
     samples.extend(metrics.input_watermark_ms.map(|ms| ("currentInputWatermark", ms as f64)));
     samples.extend(metrics.watermark_ms.map(|ms| ("currentOutputWatermark", ms as f64)));
     samples

@@ -53,6 +53,7 @@ const TASKS: &[Series] = &[
     counter("thalweg_task_lookup_cache_hits_total", "Lookups served from the cache.", |task| task.metrics.lookup_cache.map(|cache| cache.hits as f64)),
     counter("thalweg_task_lookup_cache_misses_total", "Lookups that missed the cache.", |task| task.metrics.lookup_cache.map(|cache| cache.misses as f64)),
     gauge("thalweg_task_lookup_cache_rows", "Rows in the lookup cache.", |task| task.metrics.lookup_cache.map(|cache| cache.rows as f64)),
+    gauge("thalweg_task_backlog_rows", "Rows that wait for a source to read them.", |task| task.metrics.backlog_rows.map(|rows| rows as f64)),
     gauge("thalweg_task_input_watermark_seconds", "Input watermark, in seconds since the Unix epoch.", |task| watermark(task.metrics.input_watermark_ms)),
     gauge("thalweg_task_watermark_seconds", "Output watermark, in seconds since the Unix epoch.", |task| watermark(task.metrics.watermark_ms)),
 ];

@@ -31,6 +31,7 @@ pub fn sample(counters: &TaskCounters, plan: Option<&Arc<dyn ExecutionPlan>>) ->
         lookup_cache: counters.lookup_cache.get(),
         written: counters.written.get().copied(),
         iteration: *counters.iteration.lock(),
+        backlog_rows: *counters.backlog_rows.lock(),
     };
     let mut operators_ns = 0;
     if let Some(plan) = plan {

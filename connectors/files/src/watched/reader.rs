@@ -53,6 +53,10 @@ pub struct WatchedDirectoryReader {
     buckets: BTreeMap<u8, Bucket>,
     /// The files still to read, in order.
     queue: VecDeque<TableFile>,
+    /// The size of the files in `queue`, and of the one being read.
+    unfinished_bytes: u64,
+    /// The rows and bytes of the files read so far, from which the rows of the others are estimated.
+    finished: (u64, u64),
     step: Step,
     /// Whether `SourceEvent::Begin` was emitted for the split with the rows.
     started: bool,
@@ -96,6 +100,8 @@ pub async fn open_reader(
         pause: Duration::ZERO,
         buckets,
         queue: VecDeque::new(),
+        unfinished_bytes: 0,
+        finished: (0, 0),
         step: Step::Waiting(Box::pin(sleep(interval))),
         started: false,
         has_backlog: false,
@@ -145,6 +151,7 @@ impl WatchedDirectoryReader {
         new.sort_by_cached_key(|file| {
             (self.progress_of(file).is_none(), file.status.modified_ms, file.status.path.clone())
         });
+        self.unfinished_bytes = new.iter().map(|file| file.status.bytes).sum();
         self.queue = new.into();
         Ok(())
     }
@@ -200,7 +207,11 @@ impl WatchedDirectoryReader {
                 return Ok(Some(batch));
             }
             NextStep::Skip => return Ok(None),
-            NextStep::Finish => bucket.finish(id),
+            NextStep::Finish => {
+                bucket.finish(id);
+                self.unfinished_bytes -= file.status.bytes;
+                self.finished = (self.finished.0 + reading.rows(), self.finished.1 + file.status.bytes);
+            }
             NextStep::StartOver => {
                 bucket.forget(id);
                 self.queue.push_front(file.clone());
@@ -290,5 +301,17 @@ impl SourceReader for WatchedDirectoryReader {
 
     fn skipped(&self) -> Option<Count> {
         Some(self.files.skipped.clone())
+    }
+
+    /// Estimates the unread rows of the latest listing, which takes one finished file to go by.
+    fn backlog_rows(&self) -> Option<u64> {
+        if self.unfinished_bytes == 0 {
+            return Some(0);
+        }
+        let (rows, bytes) = self.finished;
+        let unfinished_rows =
+            (u128::from(self.unfinished_bytes) * u128::from(rows)).checked_div(bytes.into())?;
+        let read = if let Step::Reading(_, reading, _) = &self.step { reading.rows() } else { 0 };
+        Some((unfinished_rows as u64).saturating_sub(read))
     }
 }

@@ -40,6 +40,11 @@ impl Reading {
         Self { status, rows: 0, digest: digester.empty, earlier }
     }
 
+    /// Returns the number of rows read so far.
+    pub fn rows(&self) -> u64 {
+        self.rows
+    }
+
     /// Returns the progress for a checkpoint.
     pub fn progress(&self) -> PartlyReadFile {
         PartlyReadFile {

@@ -42,6 +42,12 @@ impl SplitCursor {
         self.heads.peek().map(|Reverse((next, _))| *next)
     }
 
+    /// Estimates how many of the remaining row numbers are below `bound`.
+    pub fn count_below(&self, bound: u64) -> u64 {
+        let of_all_splits = self.next().map_or(0, |next| bound.min(self.limit).saturating_sub(next));
+        of_all_splits * self.heads.len() as u64 / u64::from(SPLITS)
+    }
+
     /// Returns the block size in rows.
     pub fn block(&self) -> u64 {
         self.block
@@ -91,6 +97,14 @@ mod tests {
         assert_eq!(cursor.take(u64::MAX, u64::MAX), [40..5_003]);
         assert_eq!(cursor.next(), None);
         assert_eq!(cursor.positions().count(), SPLITS as usize);
+    }
+
+    #[test]
+    fn a_cursor_counts_its_share_of_the_numbers_that_are_due() {
+        let mut half = all(10, 6_000, 0..SPLITS / 2);
+        assert_eq!([0, 2_400, u64::MAX].map(|bound| half.count_below(bound)), [0, 1_200, 3_000]);
+        half.take(u64::MAX, 2_400);
+        assert_eq!([1_200, 2_400, 3_600].map(|bound| half.count_below(bound)), [0, 0, 600]);
     }
 
     #[test]

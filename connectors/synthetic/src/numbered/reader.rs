@@ -127,6 +127,12 @@ impl<M: MakeRows> SourceReader for NumberedReader<M> {
         };
         self.cursor.positions().map(position).collect()
     }
+
+    /// Returns the rows that are due under the table's rate. Without a rate, no row is ever due.
+    fn backlog_rows(&self) -> Option<u64> {
+        let numbers = self.cursor.count_below(self.rate_limiter?.due());
+        Some(numbers * 1_000 / self.rows.numbers_for(1_000).max(1))
+    }
 }
 
 /// Reads all rows of the given splits for a batch job, ignoring the rate limit.

@@ -29,8 +29,9 @@ use crate::{
 /// A subtask that has no split after this long is marked idle. That happens if there are fewer splits than
 /// subtasks.
 const NO_SPLIT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the count of skipped input is updated while the reader has no events, as after a damaged file.
-const SKIPPED_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the backlog and the count of skipped input are updated while the reader has no events, as after a
+/// damaged file.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads one subtask's splits of a source.
 pub struct SourceInput {
@@ -174,6 +175,8 @@ impl SourceInput {
             if let Some(arrival) = self.queued.pop_front() {
                 return Ok(Some(arrival));
             }
+            let backlog_rows = self.reader.backlog_rows();
+            *self.counters.backlog_rows.lock() = backlog_rows;
             if self.stopped {
                 return Ok(None);
             }
@@ -201,7 +204,7 @@ impl SourceInput {
                         return Err(explain(plan, error).await);
                     }
                 },
-                () = sleep(SKIPPED_INTERVAL), if self.skipped.is_some() => {}
+                () = sleep(COUNT_INTERVAL), if self.skipped.is_some() || backlog_rows > Some(0) => {}
             }
         }
     }
