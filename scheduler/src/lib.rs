@@ -31,6 +31,7 @@ pub mod history;
 pub mod graph_store;
 pub mod resource_manager;
 pub mod job_master;
+pub mod autoscaler;
 pub mod diagnosis;
 pub mod schedules;
 pub mod sensor;

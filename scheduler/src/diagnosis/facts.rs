@@ -7,6 +7,7 @@ use thalweg_graph::{
 };
 
 use crate::{
+    autoscaler::Report,
     clock::Timestamp,
     resource_manager::Shortfall,
     view::{JobDetails, TaskRates},
@@ -22,6 +23,7 @@ pub struct Facts {
     pub vertices: Vec<VertexFacts>,
     /// The job's workers whose heartbeats are overdue, each with the milliseconds since its last message.
     pub silent_workers: Vec<(WorkerId, u64)>,
+    pub autoscaler: Option<Report>,
 }
 
 /// What some or all of a job's tasks wait for.
@@ -71,7 +73,14 @@ pub struct TaskFacts {
 impl Facts {
     /// Returns the facts of a job that has ended. They do not change with time.
     pub fn of_ended(job: Arc<JobDetails>) -> Self {
-        Self { now: job.summary.changed, job, wait: None, vertices: Vec::new(), silent_workers: Vec::new() }
+        Self {
+            now: job.summary.changed,
+            job,
+            wait: None,
+            vertices: Vec::new(),
+            silent_workers: Vec::new(),
+            autoscaler: None,
+        }
     }
 
     pub(super) fn status(&self) -> JobStatus {

@@ -12,6 +12,7 @@ mod waiting;
 mod slow;
 mod late;
 mod state;
+mod scaling;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,7 @@ use crate::graph_schemas;
 pub use self::{
     facts::{Facts, Supply, TaskFacts, VertexFacts, Wait},
     finding::{Finding, Level},
+    scaling::describe_decision,
 };
 
 /// What the rules found about one job.
@@ -55,6 +57,7 @@ pub fn diagnose(facts: &Facts) -> Diagnosis {
     if findings.is_empty() {
         findings.push(state::healthy(facts));
     }
+    findings.extend(scaling::autoscaler(facts));
     let summary = &facts.job.summary;
     Diagnosis {
         job: summary.job,

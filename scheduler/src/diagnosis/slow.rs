@@ -98,6 +98,7 @@ fn against_skew(vertex: &VertexFacts) -> &'static str {
 
 fn against_load(facts: &Facts, vertex: &VertexFacts, task: &TaskFacts) -> String {
     let raise = match facts.is_stream() {
+        true if facts.autoscaler.is_some() => "let the autoscaler raise the parallelism".to_owned(),
         true => format!("raise the parallelism, as with `thalweg rescale -p N {}`", facts.job.summary.job),
         false => "raise `parallelism.default`".to_owned(),
     };

@@ -10,6 +10,7 @@
 mod timers;
 mod failed_checkpoints;
 mod late_manifests;
+mod autoscaling;
 mod leadership;
 mod rescaling;
 mod scheduling;
@@ -36,8 +37,8 @@ use thalweg_rpc::ToWorker;
 
 pub(super) use self::containers::ToSystem;
 use self::{
-    containers::Containers, departures::Departures, failed_checkpoints::FailedCheckpoints,
-    late_manifests::LateManifests, leadership::Role, timers::Timers,
+    autoscaling::Autoscalers, containers::Containers, departures::Departures,
+    failed_checkpoints::FailedCheckpoints, late_manifests::LateManifests, leadership::Role, timers::Timers,
 };
 use super::Error;
 use crate::{
@@ -104,6 +105,8 @@ pub enum Effect {
     /// This member became the leader. Holds the ended jobs, because the previous leader may have died before
     /// writing them to the history.
     Leads(Vec<Arc<EndedJob>>),
+    /// Rescale the job for its autoscaler, and call [`Cluster::rescale_failed`] if that fails.
+    Rescale(JobId, u32),
     /// Resume a script that a previous leader accepted.
     ResumeScript(Box<AcceptedScript>),
     /// Parse the script of a scheduled run and propose its jobs.
@@ -133,6 +136,7 @@ pub struct Cluster {
     pub(super) masters: BTreeMap<JobId, JobMaster>,
     /// The next deadline of each job master.
     timers: Timers,
+    autoscalers: Autoscalers,
     /// Details of the jobs that ended while this member was the leader.
     pub(super) archive: BTreeMap<JobId, Arc<EndedJob>>,
     /// Cache of job plans in Flink's JSON format.
@@ -171,6 +175,7 @@ impl Cluster {
             resources: ResourceManager::new(settings, Term::default()),
             masters: BTreeMap::new(),
             timers: Timers::default(),
+            autoscalers: Autoscalers::default(),
             archive: BTreeMap::new(),
             plans: BTreeMap::new(),
             sessions: BTreeMap::new(),
@@ -203,6 +208,7 @@ impl Cluster {
     pub fn deadline(&self) -> Option<Timestamp> {
         let deadlines = [
             self.timers.next(),
+            self.autoscalers.deadline(),
             self.resources.deadline(),
             self.reconcile_deadline(),
             self.departures.deadline(),
@@ -221,6 +227,7 @@ impl Cluster {
         self.end_reconciliation_if_due(now);
         self.grant_slots(now);
         self.review_departures(now);
+        self.autoscale(now);
     }
 
     /// Validates a planned job and returns the command that submits it.
@@ -236,6 +243,7 @@ impl Cluster {
         }
         job_master::Settings::read(&graph.options)?;
         self.check_queue(&graph.options)?;
+        self.autoscaler_settings(&graph)?;
         job_master::break_cycles(&mut graph);
         Ok(Arc::new(graph))
     }
@@ -460,6 +468,7 @@ impl Cluster {
         let Some(settings) = self.settings_of(&graph, now) else { return };
         tracing::info!(%job, name = graph.name, tasks = graph.task_count(), "job is planned");
         self.expect_rows(&graph);
+        self.start_autoscaler(&graph);
         self.resources.introduce(job, settings.class.clone());
         let master = JobMaster::new(graph, JobEpoch::default(), settings, now);
         self.masters.insert(job, master.with_stored(self.stored_graph(job)));
@@ -600,6 +609,7 @@ impl Cluster {
         self.bound_failed_checkpoints(job);
         self.plans.remove(&job);
         self.masters.remove(&job);
+        self.autoscalers.by_job.remove(&job);
         self.timers.set(job, None);
         let record = self.state.job(job).and_then(|record| record.end.clone());
         self.effects.extend(record.map(|(end, _)| Effect::Ended(job, end)));

@@ -284,6 +284,7 @@ impl Driver {
                 drop(reply.send(Err(Error::NotLeader { leader: self.leadership.leader.clone() })));
             }
             Input::Replanned { graph, reply } => rescale::propose_graph(self, *graph, reply, now),
+            Input::RescaleFailed(job, error) => self.cluster.rescale_failed(job, &error, now),
             // The next leader resumes the job's script.
             Input::EndUnplanned(..) if !self.cluster.leads() => {}
             Input::EndUnplanned(job, end) => self.cluster.end_unplanned(job, end, now),
@@ -579,6 +580,7 @@ impl Driver {
                         large_graphs::spawn_cleanup(graphs, jobs.collect(), self.cluster.state.term());
                     }
                 }
+                Effect::Rescale(job, parallelism) => rescale::start_for_autoscaler(self, job, parallelism),
                 Effect::ResumeScript(accepted) => script::resume(self, *accepted),
                 Effect::StartRun(start) => schedule_runs::open(self, start),
                 Effect::Look(look) => {

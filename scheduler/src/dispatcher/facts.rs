@@ -28,6 +28,7 @@ impl Cluster {
             job: details,
             vertices: execution.map(vertices).unwrap_or_default(),
             silent_workers: execution.map(|it| self.silent_workers(it, now)).unwrap_or_default(),
+            autoscaler: self.autoscaler_report(job),
         })
     }
 

@@ -15,6 +15,7 @@ use thalweg_rpc::{Registration, ToLeader, ToWorker};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
+    Error,
     cluster::SessionId,
     request::{Reply, Request, ScriptAccepted, ScriptRequest},
     schedule_runs::OpenedRun,
@@ -53,6 +54,8 @@ pub(crate) enum Input {
         graph: Box<JobGraph>,
         reply: Reply<()>,
     },
+    /// `Effect::Rescale` has failed.
+    RescaleFailed(JobId, Error),
     /// A script's job ends without ever having run.
     EndUnplanned(JobId, JobEnd),
     Registered {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use thalweg_graph::{JobGraph, JobId, SqlError, sql_error::SqlErrorCode};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::{
     DispatcherHandle, Error,
@@ -49,6 +49,20 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
             }
             (Ok(_), None) => drop(reply.send(Err(Error::Stopped))),
             (Err(error), _) => drop(reply.send(Err(error.into()))),
+        }
+    });
+}
+
+/// Like [`start`], but reports a failure to the job's autoscaler.
+pub(super) fn start_for_autoscaler(driver: &Driver, job: JobId, parallelism: u32) {
+    let (reply, outcome) = oneshot::channel();
+    start(driver, job, parallelism, reply);
+    let inbox = driver.inbox.clone();
+    tokio::spawn(async move {
+        if let Ok(Err(error)) = outcome.await
+            && let Some(inbox) = inbox.upgrade()
+        {
+            drop(inbox.send(Input::RescaleFailed(job, error)).await);
         }
     });
 }

@@ -47,9 +47,14 @@ impl JobMaster {
 
     /// Makes the next periodic checkpoint due now, if a task runs on a draining worker.
     pub(super) fn checkpoint_if_draining(&mut self, now: Timestamp) {
-        if !self.regions_to_move().is_empty()
-            && let Some(checkpoints) = &mut self.checkpoints
-        {
+        if !self.regions_to_move().is_empty() {
+            self.checkpoint_now(now);
+        }
+    }
+
+    /// Makes the next periodic checkpoint due now. This may bring [`deadline`](Self::deadline) forward.
+    pub fn checkpoint_now(&mut self, now: Timestamp) {
+        if let Some(checkpoints) = &mut self.checkpoints {
             checkpoints.next_at = checkpoints.next_at.map(|_| now);
         }
     }

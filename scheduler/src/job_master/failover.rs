@@ -343,6 +343,7 @@ impl JobMaster {
                 return;
             }
             self.delayed.pop_first();
+            self.awaits_strays = false;
             self.regions[id].phase = Phase::Waiting;
             self.request_if_ready(id);
         }

@@ -28,6 +28,7 @@ impl JobMaster {
         JobRequirements {
             locality_wait: if bytes < WAIT_BYTES_MIN { Duration::ZERO } else { needs.locality_wait },
             iterates: self.execution.graph.edges.iter().any(|edge| edge.is_feedback()),
+            fills_workers: self.is_autoscaled(),
             ..needs
         }
     }

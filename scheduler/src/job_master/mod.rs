@@ -95,6 +95,7 @@ impl Settings {
                 locality_wait: job.get(&options::LOCALITY_WAIT)?,
                 has_default_parallelism: job.get(&options::PARALLELISM_DEFAULT)? == 0,
                 iterates: false,
+                fills_workers: false,
             },
             checkpoints: CheckpointSettings::read(job)?,
         })
@@ -159,6 +160,8 @@ pub struct JobMaster {
     strays: BTreeMap<Attempt, AllocationId>,
     /// Regions waiting to restart, ordered by restart time.
     delayed: BTreeSet<(Timestamp, RegionId)>,
+    /// Whether the regions in `delayed` restart as soon as `strays` is empty.
+    awaits_strays: bool,
     /// Workers to notify when the job ends.
     workers: BTreeSet<WorkerId>,
     /// Every worker that ran a task, including lost ones.
@@ -211,6 +214,7 @@ impl JobMaster {
             slots: BTreeMap::new(),
             strays: BTreeMap::new(),
             delayed: BTreeSet::new(),
+            awaits_strays: false,
             workers: BTreeSet::new(),
             ran_on: BTreeSet::new(),
             draining: BTreeSet::new(),
@@ -440,6 +444,7 @@ impl JobMaster {
                 self.strays.remove(&attempt);
                 self.stray_ended(attempt, now);
                 self.task_left_slot(allocation);
+                self.restart_if_strays_ended(now);
             }
             if let TaskUpdate::Failed { failure, .. } = update {
                 self.stray_failed(failure.of(attempt, worker.clone()), now);

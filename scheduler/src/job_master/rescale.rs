@@ -4,15 +4,19 @@
 //! old tasks are cancelled, and the new ones restore from the latest checkpoint. Old tasks are tracked in
 //! `strays` until they stop, which needs only their attempts and slots, not the old graph.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use thalweg_graph::{JobGraph, JobStatus};
+use thalweg_graph::{JobGraph, JobStatus, options};
 
 use super::{
     Action, AlignmentGroups, ExecutionGraph, JobMaster, Regions, Stage, lazy_graph::UnloadedGraph,
     region::Phase,
 };
 use crate::{clock::Timestamp, graph_store::StoredGraph};
+
+/// How long an autoscaled job waits for its old tasks to stop before it requests slots. With all its old slots
+/// free, the new tasks fit on the fewest workers.
+const OLD_TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl JobMaster {
     /// Cancels all tasks and restarts the job with `graph`.
@@ -45,12 +49,28 @@ impl JobMaster {
         }
         self.count_restore(now);
         self.record_restart();
-        for region in self.regions.ids() {
-            self.regions[region].phase = Phase::Delayed(now);
-            self.delayed.insert((now, region));
-        }
+        self.awaits_strays = self.is_autoscaled() && !self.strays.is_empty();
         self.set_status(JobStatus::Restarting, now);
+        self.restart_all_at(if self.awaits_strays { now.after(OLD_TASKS_TIMEOUT) } else { now }, now);
+    }
+
+    /// Ends the wait for the old tasks once the last has stopped.
+    pub(super) fn restart_if_strays_ended(&mut self, now: Timestamp) {
+        if self.awaits_strays && self.strays.is_empty() && self.stage == Stage::Executing {
+            self.restart_all_at(now, now);
+        }
+    }
+
+    fn restart_all_at(&mut self, at: Timestamp, now: Timestamp) {
+        self.delayed = self.regions.ids().map(|region| (at, region)).collect();
+        for region in self.regions.ids() {
+            self.regions[region].phase = Phase::Delayed(at);
+        }
         self.restart_delayed(now);
+    }
+
+    pub(super) fn is_autoscaled(&self) -> bool {
+        self.is_stream() && self.options.get(&options::AUTOSCALER_ENABLED).unwrap_or_default()
     }
 
     /// Replaces the execution graph with a new one in which nothing is deployed.

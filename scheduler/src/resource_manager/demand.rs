@@ -10,7 +10,7 @@ use thalweg_deploy::{
 use thalweg_graph::{JobId, WorkerId};
 
 use super::{
-    ResourceManager, Worker,
+    Growth, ResourceManager, Worker,
     elastic::Elastic,
     hosts::{HostKey, match_hosts},
     pool::SlotPool,
@@ -121,6 +121,9 @@ impl ResourceManager {
                     short.add(size, hosts);
                 }
             }
+        }
+        for (_, Growth { slots, slot_memory_bytes: size }) in self.extra_slots() {
+            (0..slots).filter(|_| spare.take(size, None).is_none()).for_each(|_| short.add(size, Vec::new()));
         }
         busy.extend(spare.set_aside.into_iter().cloned());
         Usage { demand: short.demand, busy }

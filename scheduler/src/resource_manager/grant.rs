@@ -125,16 +125,18 @@ impl ResourceManager {
                 .flat_map(|(preference, _)| preference.hosts())
                 .for_each(|host| elastic.host_was_full(host, self.now));
         }
-        let or_any =
-            |slot: Option<_>| slot.unwrap_or_else(|| self.allocate(request.job, self.any_worker(sizes)));
+        let or_any = |slot: Option<_>| {
+            slot.unwrap_or_else(|| self.allocate(request.job, self.any_worker(request, sizes)))
+        };
         local.into_iter().map(or_any).collect()
     }
 
-    /// Returns the worker with the most free slots. An elastic cluster uses its smallest slots first, so that
-    /// large workers can be released.
-    fn any_worker(&self, sizes: &Sizes) -> WorkerId {
+    /// Returns the worker with the most free slots, or the fewest for a job that fills workers. An elastic
+    /// cluster uses its smallest slots first, so that large workers can be released.
+    fn any_worker(&self, request: &Request, sizes: &Sizes) -> WorkerId {
         let smallest = self.elastic.as_ref().and_then(|_| self.pool.free_by_size(sizes).next());
-        let worker = self.pool.with_free(smallest.map_or(sizes.clone(), |(size, _)| size..=size)).next();
+        let mut workers = self.pool.with_free(smallest.map_or(sizes.clone(), |(size, _)| size..=size));
+        let worker = if request.needs.fills_workers { workers.last() } else { workers.next() };
         worker.expect("a request is granted only if enough slots are free").location.worker.clone()
     }
 

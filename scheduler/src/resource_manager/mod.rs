@@ -19,6 +19,7 @@ mod shortfall;
 mod pending;
 mod elastic;
 mod grant;
+mod growth;
 mod demand;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -28,6 +29,7 @@ use thalweg_rpc::Registration;
 
 pub use self::{
     demand::Usage,
+    growth::{Availability, Growth},
     shortfall::{QueueFull, Shortfall},
     worker::{Location, Worker},
 };
@@ -115,6 +117,7 @@ pub struct ResourceManager {
     allocations: BTreeMap<AllocationId, Allocation>,
     allocations_made: u64,
     pending: PendingRequests,
+    growths: BTreeMap<JobId, Growth>,
     /// Set if the cluster starts its own workers.
     elastic: Option<Elastic>,
     /// The time of the latest request, grant or tick.
@@ -133,6 +136,7 @@ impl ResourceManager {
             allocations: BTreeMap::new(),
             allocations_made: term.0 << 32,
             pending,
+            growths: BTreeMap::new(),
             elastic: None,
             now: Timestamp::default(),
             next_heartbeat: None,
@@ -290,6 +294,7 @@ impl ResourceManager {
 
     /// Cancels all of a job's requests and frees all its slots.
     pub fn forget_job(&mut self, job: JobId) {
+        self.growths.remove(&job);
         if !self.pending.knows(job) {
             return;
         }

@@ -129,6 +129,16 @@ impl PendingRequests {
         self.limits_of(job).slots.map_or(slots_total, |slots| slots.min(slots_total))
     }
 
+    /// Returns the slots that the job holds, and the most that its queue's other jobs and requests leave it.
+    pub(super) fn held_and_allowed(&self, id: JobId) -> (u32, u32) {
+        let Some(job) = self.jobs.get(&id) else { return (0, 0) };
+        let Some(max) = self.limits_of(id).slots else { return (job.held, u32::MAX) };
+        let (held, _) = self.job_queues.get(&job.class.queue).map_or((0, 0), JobQueue::in_use);
+        let waiting = self.requests.values().filter(|it| self.jobs[&it.job].class.queue == job.class.queue);
+        let requested: usize = waiting.map(|request| request.preferences.len()).sum();
+        (job.held, max.saturating_sub(held - job.held + requested as u32))
+    }
+
     fn available(&self, request: &Request, pool: &SlotPool) -> u32 {
         self.slot_limit(request.job, pool.total(request.needs.slot_memory_bytes))
     }

@@ -24,6 +24,8 @@ pub(crate) struct JobRequirements {
     pub(crate) has_default_parallelism: bool,
     /// Whether the job has an iteration, which must not wait for the slots of streaming jobs.
     pub(crate) iterates: bool,
+    /// Whether the job fills one worker after another, so that scaling it down leaves whole workers idle.
+    pub(crate) fills_workers: bool,
 }
 
 /// A pending request for the slots of one region.

@@ -30,16 +30,25 @@ mod kubernetes;
 mod alerts;
 mod user_code;
 mod gateway;
+mod autoscaler;
 
 pub use alerts::*;
+pub use autoscaler::*;
 pub use engine::*;
 pub use gateway::*;
 pub use kubernetes::*;
 pub use mesos::*;
 pub use user_code::*;
 
-const LISTS: [&[KnownOption]; 6] =
-    [engine::LIST, user_code::LIST, mesos::LIST, kubernetes::LIST, alerts::LIST, gateway::LIST];
+const LISTS: [&[KnownOption]; 7] = [
+    engine::LIST,
+    user_code::LIST,
+    mesos::LIST,
+    kubernetes::LIST,
+    alerts::LIST,
+    gateway::LIST,
+    autoscaler::LIST,
+];
 
 /// All options that the engine knows.
 pub const KNOWN: &[KnownOption] = &{

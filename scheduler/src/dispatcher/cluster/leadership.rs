@@ -112,6 +112,7 @@ impl Cluster {
         self.effects.extend(rolling_back.map(|damaged| Effect::RollBackOutput(job, damaged)));
         let Some(settings) = self.settings_of(&graph, now) else { return };
         self.expect_rows(&graph);
+        self.start_autoscaler(&graph);
         self.resources.introduce(job, settings.class.clone());
         let master = JobMaster::take_over(graph, JobEpoch::default(), settings, recovered, now);
         self.masters.insert(job, master.with_stored(stored).with_fulfilled(fulfilled));
@@ -122,6 +123,7 @@ impl Cluster {
         self.role = Role::Follower;
         self.leave_fleet();
         self.masters.clear();
+        self.autoscalers.by_job.clear();
         self.due_queue = DueQueue::default();
         self.poller.clear();
         self.unfollowed.clear();

@@ -1,11 +1,13 @@
 //! Validation of rescale requests, before and after the job is replanned.
 
+use std::collections::BTreeSet;
+
 use thalweg_graph::{
     JobGraph, JobId, JobStatus, options,
-    source::{ReplacedFile, SourceSplits},
+    source::{ReplacedFile, SourceSplits, file_range},
 };
 
-use super::Cluster;
+use super::{Cluster, autoscaling};
 use crate::{
     dispatcher::Error,
     quorum::{AcceptedScript, Command},
@@ -19,25 +21,37 @@ impl Cluster {
         if !matches!(master.status().0, JobStatus::Running | JobStatus::Restarting) {
             return Err(Error::NotRunning(job));
         }
-        let cannot = |why: &str| Err(Error::CannotRescale { job, why: why.to_owned() });
         let graph = &master.execution().graph;
-        if graph.result_columns.is_some() {
-            return cannot("it is a query, and its rows have already been sent to the client");
-        }
-        let interval = graph.options.get(&options::CHECKPOINT_INTERVAL)?;
-        if interval.is_zero() {
-            return cannot("it takes no checkpoints to restore from: set `execution.checkpointing.interval`");
-        }
-        let configured = graph.options.get(&options::PARALLELISM_DEFAULT)?;
-        if configured == parallelism || (configured == 0 && graph.max_parallelism() == parallelism) {
+        let accepted = self.script_to_replan(graph)?;
+        if autoscaling::parallelism(graph) == parallelism {
             return Ok(None);
         }
-        let contains_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|entry| entry.job == job);
-        let Some(mut accepted) = self.state.scripts().find(contains_job).cloned() else {
-            return cannot("it was submitted as a graph, without its script");
-        };
+        let bounds = self.autoscaler_report(job).map(|report| report.bounds);
+        if let Some((min, max)) = bounds.filter(|it| !it.contains(&parallelism)).map(|it| it.into_inner()) {
+            let why =
+                format!("its autoscaler keeps the parallelism from {min} to {max}: choose one of those");
+            return Err(Error::CannotRescale { job, why });
+        }
+        let mut accepted = accepted.clone();
         graph.pass_on_state(&mut accepted.script.options);
         Ok(Some(accepted))
+    }
+
+    /// Returns the script of a streaming job, or an error if no job of its kind can be rescaled.
+    pub(super) fn script_to_replan(&self, graph: &JobGraph) -> Result<&AcceptedScript, Error> {
+        let job = graph.job;
+        let cannot = |why: &str| Error::CannotRescale { job, why: why.to_owned() };
+        if graph.result_columns.is_some() {
+            return Err(cannot("it is a query, and its rows are sent to the client"));
+        }
+        if graph.options.get(&options::CHECKPOINT_INTERVAL)?.is_zero() {
+            return Err(cannot(
+                "it takes no checkpoints to restore from: set `execution.checkpointing.interval`",
+            ));
+        }
+        let contains_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|entry| entry.job == job);
+        let accepted = self.state.scripts().find(contains_job);
+        accepted.ok_or_else(|| cannot("it runs embedded or was submitted as a graph, without its script"))
     }
 
     /// Validates the replanned graph and returns the command that switches the job to it.
@@ -60,9 +74,25 @@ impl Cluster {
                 let why = format!("{replaced}: wait until the job has read `{}`", scan.table);
                 return Err(Error::CannotRescale { job: planned.job, why });
             }
+            // That would fail the job if it has begun the file. Only a user may take the risk.
+            if self.autoscalers.by_job.contains_key(&planned.job)
+                && let Some(file) = divided_differently(scan, planned)
+            {
+                let why =
+                    format!("`{file}` would be divided differently: wait until it has read `{}`", scan.table);
+                return Err(Error::CannotRescale { job: planned.job, why });
+            }
         }
         Ok(())
     }
+}
+
+/// Returns a file of the scan that `planned` reads in other ranges.
+fn divided_differently<'a>(scan: &'a SourceSplits, planned: &'a JobGraph) -> Option<&'a str> {
+    let splits: BTreeSet<_> = splits_of(planned, &scan.table).collect();
+    let files: BTreeSet<_> = splits.iter().filter_map(|split| Some(file_range(split)?.0)).collect();
+    let gone = scan.names().filter(|split| !splits.contains(split));
+    gone.filter_map(file_range).map(|(file, _)| file).find(|file| files.contains(file))
 }
 
 fn splits_of<'a>(graph: &'a JobGraph, table: &'a str) -> impl Iterator<Item = &'a str> {

@@ -13,6 +13,7 @@ const PLAIN: JobRequirements = JobRequirements {
     locality_wait: Duration::ZERO,
     has_default_parallelism: false,
     iterates: false,
+    fills_workers: false,
 };
 const LARGE: JobRequirements = JobRequirements { slot_memory_bytes: 4 * GIB, ..PLAIN };
 const LOCAL: JobRequirements = JobRequirements { locality_wait: LOCALITY_WAIT, ..PLAIN };
