@@ -40,7 +40,8 @@ pub trait Committer: Send + Sync {
         committables: &[Committable],
     ) -> Result<(), Failure>;
 
-    /// Rolls back an earlier `commit_checkpoint`. Returns `false` if the external system cannot do that.
+    /// Rolls back an earlier `commit_checkpoint`. Returns `false` if the external system cannot do that, which
+    /// fails the job.
     async fn roll_back(&self, sink: &SinkDescriptor, committables: &[Committable]) -> Result<bool, Failure>;
 
     /// Discards all uncommitted output that the job staged for the sink.

@@ -94,6 +94,8 @@ async fn a_session_keeps_its_table_if_the_replacement_fails() {
     assert_eq!(client.sql("SELECT n FROM t").await.unwrap()[0].num_rows(), 1);
 }
 
+const LAKE: &str = "CREATE TABLE lake (n INT) WITH ('connector' = 'delta', 'path' = '$SITE/lake');";
+
 /// A stream that has committed the rows 1 and 2, each with a checkpoint of its own, and has lost its worker.
 struct Stream {
     _jobmanager: Process,
@@ -102,16 +104,18 @@ struct Stream {
 }
 
 impl Stream {
-    fn new(ends_with_savepoint: bool) -> Self {
+    /// `other_insert` is a second statement of the job, which may write the Delta table `lake`.
+    fn new(ends_with_savepoint: bool, other_insert: &str) -> Self {
         let site = Site::for_cluster();
         let jobmanager = site.start_server("jobmanager", &["jobmanager"]);
         let _worker = site.start_server("worker", &["worker"]);
-        let script = "SET 'execution.checkpointing.interval' = '1 h'; SET 'parallelism.default' = '1';
+        let script = format!("SET 'execution.checkpointing.interval' = '1 h'; SET 'parallelism.default' = '1';
             SET 'execution.checkpointing.num-retained' = '2';
             CREATE TABLE uploads (n INT) WITH ('connector' = 'filesystem', 'path' = '$SITE/in', 'format' = 'csv',
               'source.monitor-interval' = '50 ms');
-            INSERT INTO t SELECT n, CAST(n AS STRING) FROM uploads;";
-        site.write("stream.sql", &(table("t") + script));
+            {LAKE}
+            EXECUTE STATEMENT SET BEGIN INSERT INTO t SELECT n, CAST(n AS STRING) FROM uploads; {other_insert} END;");
+        site.write("stream.sql", &(table("t") + &script));
         let job =
             site.stdout(&["run", "-d", "stream.sql"]).split_whitespace().next_back().unwrap().to_owned();
         let stream = Self { _jobmanager: jobmanager, site, job };
@@ -123,14 +127,22 @@ impl Stream {
     }
 
     /// Cuts the manifest of the second checkpoint short.
-    fn with_damaged_manifest() -> Self {
-        let stream = Self::new(false);
+    fn with_damaged_manifest(other_insert: &str) -> Self {
+        let stream = Self::new(false, other_insert);
         let folder = stream.site.path("checkpoints").join(&stream.job);
         let number =
             |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix("chk-")?.parse::<u32>().ok();
         let newest = fs::read_dir(&folder).unwrap().flatten().filter_map(number).max().unwrap();
         fs::write(folder.join(format!("chk-{newest}/_metadata")), "{\"vers").unwrap();
         stream
+    }
+
+    /// Lets the job restart, and returns why it has failed.
+    fn failure(&self) -> String {
+        let _worker = self.site.start_server("second", &["worker"]);
+        let why = || self.site.run(&["why", &self.job]).stdout;
+        let why = wait_until("the failure", why, |why| why.contains("[failed]"));
+        why.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     /// Delivers a row, and takes checkpoints until one has committed it.
@@ -148,7 +160,7 @@ impl Stream {
 
 #[test]
 fn a_job_falls_back_from_a_damaged_manifest_and_doubles_no_row() {
-    let stream = Stream::with_damaged_manifest();
+    let stream = Stream::with_damaged_manifest("");
     let _worker = stream.site.start_server("second", &["worker"]);
     stream.commit("3");
     assert_eq!(rows(&stream.site.path("t")), ["1", "2", "3"]);
@@ -156,7 +168,7 @@ fn a_job_falls_back_from_a_damaged_manifest_and_doubles_no_row() {
 
 #[test]
 fn a_job_falls_back_from_a_deleted_savepoint_and_doubles_no_row() {
-    let stream = Stream::new(true);
+    let stream = Stream::new(true, "");
     fs::remove_dir_all(stream.site.path("savepoints")).unwrap();
     let _worker = stream.site.start_server("second", &["worker"]);
     stream.commit("3");
@@ -165,13 +177,20 @@ fn a_job_falls_back_from_a_deleted_savepoint_and_doubles_no_row() {
 
 #[test]
 fn a_failed_rollback_fails_the_job_and_names_the_files() {
-    let stream = Stream::with_damaged_manifest();
+    let stream = Stream::with_damaged_manifest("");
     let site = &stream.site;
     fs::rename(site.path("t/p=2"), site.path("away")).unwrap();
     symlink("p=2", site.path("t/p=2")).unwrap();
-    let _worker = site.start_server("second", &["worker"]);
-    let why =
-        wait_until("the failure", || site.run(&["why", &stream.job]).stdout, |why| why.contains("[failed]"));
-    let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
+    let why = stream.failure();
     assert!(why.contains("could not be rolled back") && why.contains("/t/p=2/part-"), "{why}");
+}
+
+#[test]
+fn a_job_does_not_fall_back_if_a_sink_cannot_roll_back() {
+    let stream = Stream::with_damaged_manifest("INSERT INTO lake SELECT n FROM uploads;");
+    let (site, why) = (&stream.site, stream.failure());
+    assert!(why.contains("`delta` cannot roll back") && why.contains("t` were rolled back"), "{why}");
+    assert_eq!(rows(&site.path("t")), ["1"]);
+    site.write("count.sql", &format!("{LAKE} SELECT CONCAT('rows: ', CAST(COUNT(*) AS STRING)) FROM lake;"));
+    assert!(site.stdout(&["sql", "-f", "count.sql"]).contains("rows: 2"));
 }

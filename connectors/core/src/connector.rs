@@ -294,7 +294,8 @@ pub trait Connector: Debug + Send + Sync {
         self.commit_checkpoint(env, sink, committables).await
     }
 
-    /// Rolls back a [`commit_checkpoint`](Self::commit_checkpoint). Returns `false` if the system cannot.
+    /// Rolls back a [`commit_checkpoint`](Self::commit_checkpoint). Returns `false` if the system cannot. The
+    /// job then fails instead of falling back to an older checkpoint.
     async fn roll_back(
         &self,
         _env: &Environment,

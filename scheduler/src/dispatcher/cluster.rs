@@ -31,7 +31,7 @@ use thalweg_graph::{
     TaskDescriptor, Term, WorkerId,
     checkpoint::{CompletedCheckpoint, Manifest},
     options,
-    table::{SinkOutput, TablePath},
+    table::SinkOutput,
 };
 use thalweg_rpc::ToWorker;
 
@@ -339,7 +339,7 @@ impl Cluster {
         &mut self,
         job: JobId,
         damaged: &CompletedCheckpoint,
-        outcome: Result<Vec<TablePath>, Failure>,
+        outcome: Result<(), Failure>,
         now: Timestamp,
     ) {
         let checkpoint = damaged.checkpoint;

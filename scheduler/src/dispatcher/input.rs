@@ -8,9 +8,7 @@ use thalweg_deploy::{
     scaler::Policy,
     system::{ContainerSystem, LeadershipLost, Report},
 };
-use thalweg_graph::{
-    CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint, table::TablePath,
-};
+use thalweg_graph::{CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint};
 use thalweg_rpc::{Registration, ToLeader, ToWorker};
 use tokio::sync::{mpsc, oneshot};
 
@@ -79,7 +77,7 @@ pub(crate) enum Input {
     /// The result of `Effect::CommitCheckpoint`.
     CheckpointCommitted(JobId, CheckpointId, Result<(), Failure>),
     /// The result of `Effect::RollBackOutput`: the tables whose sinks cannot roll back.
-    OutputRolledBack(JobId, CompletedCheckpoint, Result<Vec<TablePath>, Failure>),
+    OutputRolledBack(JobId, CompletedCheckpoint, Result<(), Failure>),
     /// The result of `Effect::RecoverOutput`.
     OutputRecovered(JobId, Result<(), Failure>),
     /// The result of `Effect::LoadGraph`.

@@ -1,13 +1,9 @@
 //! Rolls back the committed output of a corrupt checkpoint. The job restores from the previous checkpoint and
 //! produces those rows again, so they would otherwise appear twice.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use thalweg_graph::{
-    Failure, FailureKind, JobId,
-    checkpoint::CompletedCheckpoint,
-    table::{SinkOutput, TablePath},
-};
+use thalweg_graph::{Failure, FailureKind, JobId, checkpoint::CompletedCheckpoint, table::SinkOutput};
 use tokio::sync::mpsc;
 
 use super::{
@@ -40,27 +36,23 @@ pub(super) fn spawn(
     });
 }
 
-/// Returns the tables whose sinks cannot roll back. Tries all sinks even if one fails.
-async fn roll_back(
-    job: JobId,
-    output: &[SinkOutput],
-    committer: &dyn Committer,
-) -> Result<Vec<TablePath>, Failure> {
-    let (mut kept, mut failures) = (Vec::new(), Vec::new());
+/// Fails if any rows stay in a table. The other sinks are still rolled back, because a job can only go on from
+/// the previous checkpoint.
+async fn roll_back(job: JobId, output: &[SinkOutput], committer: &dyn Committer) -> Result<(), Failure> {
+    let (mut removed, mut failures) = (BTreeSet::new(), BTreeSet::new());
     for SinkOutput { sink, committables } in output.iter().filter(|output| !output.committables.is_empty()) {
+        let (table, connector) = (&sink.table.path, sink.table.connector());
         match retry(job, "rollback", || committer.roll_back(sink, committables)).await {
-            Ok(true) => {}
+            Ok(true) => removed.insert(format!("rows of `{table}` were rolled back")),
             Ok(false) => {
-                let (table, connector) = (&sink.table.path, sink.table.connector());
-                tracing::warn!(%job, %table, connector, "this sink cannot roll back committed rows; they will be duplicated");
-                kept.push(table.clone());
+                failures.insert(format!("connector `{connector}` cannot roll back the rows of `{table}`"))
             }
-            Err(failure) => failures.push(failure.message),
-        }
+            Err(failure) => failures.insert(failure.message),
+        };
     }
     if failures.is_empty() {
-        Ok(kept)
-    } else {
-        Err(Failure::new(FailureKind::CommitFailed, failures.join("; ")))
+        return Ok(());
     }
+    let message = Vec::from_iter(failures.into_iter().chain(removed)).join("; ");
+    Err(Failure::new(FailureKind::CommitFailed, message))
 }

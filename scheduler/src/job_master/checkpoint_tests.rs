@@ -1,7 +1,7 @@
 //! Tests of checkpointing on a job with two source subtasks and one sink: triggering, commits and restores.
 //! Watermark alignment is tested here too.
 
-use thalweg_graph::{CheckpointId, FailureKind, VertexOutput, checkpoint::AfterBarrier, table::TablePath};
+use thalweg_graph::{CheckpointId, FailureKind, VertexOutput, checkpoint::AfterBarrier};
 
 use super::{
     stream_testing::{INTERVAL_MS, StreamingJob},
@@ -161,7 +161,7 @@ fn a_committed_savepoint_becomes_the_restore_point() {
     let before = stream.attempt(0, 0);
     stream.fail(before, FailureKind::StateLost);
     assert_eq!(stream.attempt(0, 0), before, "the restart waits for the rollback of the savepoint's output");
-    stream.send(Event::OutputRolledBack(CheckpointId(2), Ok(Vec::new())));
+    stream.send(Event::OutputRolledBack(CheckpointId(2), Ok(())));
     assert!(stream.restored()[0].as_ref().unwrap().contains("chk-1/"));
 }
 
@@ -323,7 +323,7 @@ fn a_corrupt_checkpoint_falls_back_to_the_previous_one() {
     });
     assert_eq!(damaged, [(CheckpointId(3), true)]);
     assert_eq!(stream.attempt(0, 0), before, "the restart waits for the rollback");
-    stream.send(Event::OutputRolledBack(CheckpointId(3), Ok(Vec::new())));
+    stream.send(Event::OutputRolledBack(CheckpointId(3), Ok(())));
     assert_ne!(stream.attempt(0, 0), before);
     assert!(stream.restored().iter().all(|restored| restored.as_ref().unwrap().contains("chk-2/")));
     stream.fail(stream.attempt(0, 0), FailureKind::StateLost);
@@ -350,16 +350,6 @@ fn a_failed_rollback_fails_the_job() {
     for part in ["could not be rolled back", "cannot delete `part-1`", "/chk-1 SCRIPT"] {
         assert!(message.contains(part), "{message}");
     }
-}
-
-#[test]
-fn a_sink_that_cannot_roll_back_is_listed_among_the_failures() {
-    let mut stream = rolling_back();
-    let before = stream.attempt(0, 0);
-    stream.send(Event::OutputRolledBack(CheckpointId(2), Ok(vec![TablePath::of_files("topic")])));
-    assert_ne!(stream.attempt(0, 0), before);
-    let message = &stream.master.failures.back().unwrap().failure.message;
-    assert!(message.contains("`topic` cannot roll back"), "{message}");
 }
 
 #[test]

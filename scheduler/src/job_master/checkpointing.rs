@@ -15,7 +15,7 @@ use thalweg_graph::{
     WorkerId,
     checkpoint::{AfterBarrier, Barrier, CompletedCheckpoint, Manifest, SubtaskSnapshot},
     options,
-    table::{SinkOutput, TablePath},
+    table::SinkOutput,
     task::CheckpointFolder,
 };
 
@@ -515,37 +515,25 @@ impl JobMaster {
     pub(super) fn output_rolled_back(
         &mut self,
         checkpoint: CheckpointId,
-        outcome: Result<Vec<TablePath>, Failure>,
+        outcome: Result<(), Failure>,
         now: Timestamp,
     ) {
         let Some(checkpoints) = &mut self.checkpoints else { return };
         if checkpoints.rolling_back.take_if(|rolling_back| *rolling_back == checkpoint).is_none() {
             return;
         }
-        let failure = |rest: String| {
-            Failure::new(FailureKind::CommitFailed, format!("checkpoint {checkpoint} is damaged, and {rest}"))
-        };
-        match outcome {
-            Ok(tables) => {
-                for table in tables {
-                    let rest = format!(
-                        "`{table}` cannot roll back the rows committed with it, so it gets them twice"
-                    );
-                    self.record_failure(&failure(rest), now);
-                }
+        if let Err(Failure { message, .. }) = outcome {
+            let message = format!(
+                "checkpoint {checkpoint} is damaged, and the rows committed with it could not be rolled back. \
+                 Remove them before the job goes on from an older checkpoint, or they are written twice: {message}"
+            );
+            let failure = Failure::new(FailureKind::CommitFailed, message);
+            self.record_failure(&failure, now);
+            if let Some(take_over) = &mut self.take_over {
+                return take_over.fail(failure);
             }
-            Err(Failure { message, .. }) => {
-                let failure = failure(format!(
-                    "the rows committed with it could not be rolled back. Remove them before the job goes on \
-                     from an older checkpoint, or they are written twice: {message}"
-                ));
-                self.record_failure(&failure, now);
-                if let Some(take_over) = &mut self.take_over {
-                    return take_over.fail(failure);
-                }
-                self.fail(failure, now);
-                return self.end_if_stopped(now);
-            }
+            self.fail(failure, now);
+            return self.end_if_stopped(now);
         }
         if self.stage == Stage::Reconciling {
             return;

@@ -12,7 +12,7 @@ use thalweg_graph::{
     Attempt, CheckpointId, Failure, JobGraph, JobStatus, TaskDescriptor, TaskReport, WorkerId,
     checkpoint::{Barrier, CompletedCheckpoint, Manifest, SubtaskSnapshot},
     exchange::ResultPartitionId,
-    table::{SinkOutput, TablePath},
+    table::SinkOutput,
 };
 use thalweg_rpc::{RunningTask, TaskUpdate};
 
@@ -99,8 +99,8 @@ pub enum Event {
         checkpoint: CheckpointId,
         outcome: Result<(), Failure>,
     },
-    /// The result of the rollback for [`Action::FallBack`]: the tables whose sinks cannot roll back.
-    OutputRolledBack(CheckpointId, Result<Vec<TablePath>, Failure>),
+    /// The result of the rollback for [`Action::FallBack`].
+    OutputRolledBack(CheckpointId, Result<(), Failure>),
     /// The result of [`Action::RecoverOutput`].
     OutputRecovered(Result<(), Failure>),
     /// A source reports its watermark for watermark alignment.
