@@ -34,7 +34,7 @@ const BACKOFF_MS: u64 = 20;
 /// Adds the files to the table, which it creates if needed.
 pub async fn commit(table: &Location, sink: &SinkDescriptor, mut new: Vec<NewFiles>) -> Result<()> {
     for tries in 1..=TRIES_MAX {
-        let latest = log::latest(table).await?;
+        let latest = log::latest_for_commit(table).await?;
         if let Some(latest) = &latest {
             new = uncommitted(table, latest.clone(), new).await?;
         }
@@ -49,22 +49,17 @@ pub async fn commit(table: &Location, sink: &SinkDescriptor, mut new: Vec<NewFil
         let actions = build_actions(table, latest.as_ref(), sink, &new).await?;
         let lines: String = actions.iter().map(|action| format!("{action}\n")).collect();
         let version = latest.as_ref().map_or(0, |latest| latest.version() + 1);
-        let path = format!("{}/_delta_log/{version:020}.json", table.path);
-        match table.file_system.create_exclusively(&path, lines.into()).await {
-            Ok(()) => {
-                if let Some(previous) = latest
-                    && let Err(error) = checkpoint::write_if_due(table, previous).await
-                {
-                    tracing::warn!(
-                        table = table.url(),
-                        error = error.chain(),
-                        "cannot write a checkpoint of the log"
-                    );
-                }
-                return Ok(());
+        if log::create_version(table, version, lines.into()).await? {
+            if let Some(previous) = latest
+                && let Err(error) = checkpoint::write_if_due(table, previous).await
+            {
+                tracing::warn!(
+                    table = table.url(),
+                    error = error.chain(),
+                    "cannot write a checkpoint of the log"
+                );
             }
-            Err(Error::AlreadyExists { .. }) => {}
-            Err(error) => return Err(error),
+            return Ok(());
         }
         let pause = Duration::from_millis(rand::random_range(0..=tries * BACKOFF_MS));
         tokio::time::sleep(pause).await;

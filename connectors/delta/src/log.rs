@@ -1,5 +1,6 @@
-//! Loads snapshots of a table from its log.
+//! Loads snapshots of a table from its log, and adds versions to the log.
 
+use bytes::Bytes;
 use chrono::DateTime;
 use delta_kernel::{
     KernelError, KernelResult, Snapshot, SnapshotRef,
@@ -9,6 +10,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     storage::Location,
 };
+use thalweg_files::local_renames::{can_be_replaced, wait_for_renames};
 
 use crate::{
     engine::{self, KernelEngine, ROOT},
@@ -21,6 +23,45 @@ const LISTINGS_MAX: usize = 3;
 /// Returns the newest snapshot, or `None` if the directory has no log.
 pub async fn latest(table: &Location) -> Result<Option<SnapshotRef>> {
     engine::run(table, load_latest).await
+}
+
+/// Like [`latest`], for a version that no other writer can replace any more.
+pub async fn latest_for_commit(table: &Location) -> Result<Option<SnapshotRef>> {
+    match latest(table).await? {
+        Some(latest) if can_be_replaced(table) => {
+            let version = latest.version();
+            wait_until_final(table, version).await?;
+            engine::run(table, move |engine| Snapshot::builder_for(ROOT).at_version(version).build(engine))
+                .await
+                .map(Some)
+        }
+        latest => Ok(latest),
+    }
+}
+
+/// Writes the commit file of a version. Returns `false` if another writer's file has that name, or has replaced
+/// this one.
+pub async fn create_version(table: &Location, version: u64, content: Bytes) -> Result<bool> {
+    let path = format!("{}/_delta_log/{version:020}.json", table.path);
+    match table.file_system.create_exclusively(&path, content.clone()).await {
+        Err(Error::AlreadyExists { .. }) => Ok(false),
+        Ok(()) if can_be_replaced(table) => {
+            let stored = async {
+                wait_until_final(table, version).await?;
+                table.file_system.read(&path).await
+            };
+            let advice = "the commit may have been applied, so look at the table's history";
+            Ok(stored.await.map_err(|error| error.with_advice(advice))? == content)
+        }
+        created => created.map(|()| true),
+    }
+}
+
+/// Waits for Spark's temporary files of a version, `.<version>.json.<uuid>.tmp`.
+async fn wait_until_final(table: &Location, version: u64) -> Result<()> {
+    let prefix = format!(".{version:020}.json.");
+    let is_temporary = move |name: &str| name.starts_with(&prefix) && name.ends_with(".tmp");
+    wait_for_renames(&format!("{}/_delta_log", table.path), is_temporary).await
 }
 
 /// Returns a snapshot of a table that must exist.

@@ -1,7 +1,13 @@
 //! Tests commits through the interfaces that tasks and the JobManager use. `integration/lakes/test_delta.py`
 //! tests reading and writing against Spark.
 
-use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use arrow::{
     array::{AsArray as _, Int32Array, RecordBatch},
@@ -153,6 +159,40 @@ async fn concurrent_and_repeated_commits_survive_checkpoints_of_the_log() {
     (0..10).for_each(|version| fs::remove_file(t.log(version, "json")).unwrap());
     t.commit(&staged.iter().collect::<Vec<_>>()).await.unwrap();
     assert_eq!(t.read().await.unwrap(), Vec::from_iter(0..12));
+}
+
+/// Inserts the rows 1 and 2, and turns the second commit into a temporary file that Spark is about to rename.
+async fn with_commit_in_flight(t: &Table) -> PathBuf {
+    t.insert(1, 1).await.unwrap();
+    t.insert(2, 2).await.unwrap();
+    let temporary = t.folder.path().join(format!("_delta_log/.{:020}.json.{}.tmp", 1, uuid::Uuid::new_v4()));
+    fs::rename(t.log(1, "json"), &temporary).unwrap();
+    temporary
+}
+
+#[tokio::test]
+async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() {
+    let t = table();
+    let temporary = with_commit_in_flight(&t).await;
+    let rename = async {
+        while !t.log(1, "json").exists() {
+            tokio::task::yield_now().await;
+        }
+        fs::rename(&temporary, t.log(1, "json")).unwrap();
+    };
+    let both = tokio::time::timeout(Duration::from_secs(60), futures::future::join(t.insert(3, 3), rename));
+    both.await.unwrap().0.unwrap();
+    assert_eq!(t.read().await.unwrap(), [1, 2, 3]);
+}
+
+#[tokio::test]
+async fn a_paused_spark_cannot_rename_over_a_commit_later() {
+    let t = table();
+    let temporary = with_commit_in_flight(&t).await;
+    fs::File::open(&temporary).unwrap().set_modified(SystemTime::now() - Duration::from_secs(60)).unwrap();
+    t.insert(3, 3).await.unwrap();
+    assert!(fs::rename(&temporary, t.log(1, "json")).is_err());
+    assert_eq!(t.read().await.unwrap(), [1, 3]);
 }
 
 #[tokio::test]

@@ -36,6 +36,7 @@ pub mod file_list;
 mod watched;
 mod sink;
 pub mod data_files;
+pub mod local_renames;
 mod table_folder;
 mod mutation;
 pub mod awaited;

@@ -197,7 +197,7 @@ impl Connector for IcebergConnector {
         sink: &SinkDescriptor,
         committables: &[Committable],
     ) -> Result<CommitOutcome> {
-        commit::commit(Table::load(env, &sink.table).await?, sink, outputs(committables)?).await
+        commit::commit(Table::load_for_commit(env, &sink.table).await?, sink, outputs(committables)?).await
     }
 
     async fn commit(
@@ -208,13 +208,13 @@ impl Connector for IcebergConnector {
         committables: &[Committable],
     ) -> Result<CommitOutcome> {
         if let Operation::Expiry(expiry) = Operation::of(sink)? {
-            return expiry.run(Table::load(env, &sink.table).await?).await;
+            return expiry.run(Table::load_for_commit(env, &sink.table).await?).await;
         }
         let outputs = outputs(committables)?;
         let Some(vertex) = outputs.first().map(|output| output.sink_id.vertex) else {
             return Ok(CommitOutcome::default());
         };
-        let table = Table::load(env, &sink.table).await?;
+        let table = Table::load_for_commit(env, &sink.table).await?;
         let outcome = commit::commit(table.clone(), sink, outputs).await?;
         // What is left comes from attempts that have failed.
         if let Err(error) = commit::abort(&table, job, Some(vertex)).await {

@@ -37,6 +37,7 @@ pub struct Table {
     pub storage: Storage,
     catalog: Arc<dyn Catalog>,
     version: Arc<TableVersion>,
+    is_for_commit: bool,
 }
 
 impl Table {
@@ -45,17 +46,31 @@ impl Table {
         Self::find(env, descriptor).await?.ok_or_else(|| missing(descriptor))
     }
 
+    /// Like [`load`](Self::load), for a version that a commit can build on.
+    pub async fn load_for_commit(env: &Environment, descriptor: &TableDescriptor) -> Result<Self> {
+        Self::open(env, descriptor, true).await?.ok_or_else(|| missing(descriptor))
+    }
+
     /// Like [`load`](Self::load), but returns `None` if the table does not exist or has been replaced.
     pub async fn find(env: &Environment, descriptor: &TableDescriptor) -> Result<Option<Self>> {
+        Self::open(env, descriptor, false).await
+    }
+
+    async fn open(
+        env: &Environment,
+        descriptor: &TableDescriptor,
+        is_for_commit: bool,
+    ) -> Result<Option<Self>> {
         let (name, catalog) = (TableName::of(descriptor)?, catalog_of(env, descriptor)?);
         let uuid = descriptor.options.get(TABLE_UUID);
-        let version = catalog.load(&name).await?;
+        let version = load_version(&*catalog, &name, is_for_commit).await?;
         let version = version.filter(|version| uuid.is_none_or(|uuid| *uuid == version.metadata.table_uuid));
         Ok(version.map(|version| Self {
             name,
             storage: Storage::of(env),
             catalog,
             version: Arc::new(version),
+            is_for_commit,
         }))
     }
 
@@ -66,7 +81,7 @@ impl Table {
 
     /// Loads the newest version. Fails if the table was dropped or replaced.
     pub async fn refresh(&mut self) -> Result<()> {
-        let version = self.catalog.load(&self.name).await?;
+        let version = load_version(&*self.catalog, &self.name, self.is_for_commit).await?;
         let version = version.filter(|version| version.metadata.table_uuid == self.metadata().table_uuid);
         self.version = Arc::new(version.ok_or_else(|| self.replaced())?);
         Ok(())
@@ -160,6 +175,14 @@ impl Table {
 /// Opens the catalog of a SQL table.
 pub fn catalog_of(env: &Environment, descriptor: &TableDescriptor) -> Result<Arc<dyn Catalog>> {
     catalog::open(env, TableOptions(&env.keyring.revealed(descriptor)?.options))
+}
+
+async fn load_version(
+    catalog: &dyn Catalog,
+    name: &TableName,
+    is_for_commit: bool,
+) -> Result<Option<TableVersion>> {
+    if is_for_commit { catalog.load_for_commit(name).await } else { catalog.load(name).await }
 }
 
 fn missing(descriptor: &TableDescriptor) -> Error {

@@ -46,6 +46,11 @@ pub trait Catalog: Send + Sync {
     async fn create(&self, name: &TableName, table: &NewTable) -> Result<bool>;
     async fn drop_table(&self, name: &TableName) -> Result<bool>;
 
+    /// Loads a version that no other writer can replace any more.
+    async fn load_for_commit(&self, name: &TableName) -> Result<Option<TableVersion>> {
+        self.load(name).await
+    }
+
     /// Applies the updates, unless a branch or tag has moved since `base`. An error means that the table is
     /// certainly unchanged.
     async fn commit(

@@ -11,11 +11,10 @@ use thalweg_connector_core::{
     options::TableOptions,
     storage::{Location, concurrently, file_name, parent},
 };
+use thalweg_files::local_renames::{can_be_replaced, wait_for_renames};
+use uuid::Uuid;
 
-use super::{
-    api::{Catalog, CommitStatus, TableVersion},
-    local_renames::wait_for_renames,
-};
+use super::api::{Catalog, CommitStatus, TableVersion};
 use crate::{
     options::{CONNECTOR, TableName},
     spec::{
@@ -142,12 +141,18 @@ impl HadoopCatalog {
 
 /// Returns whether another engine has renamed its own version over the one that was just created.
 async fn is_replaced(file: &Location, content: &Bytes) -> Result<bool> {
-    if file.file_system.root() != "file://" {
-        return Ok(false);
+    Ok(wait_until_final(file).await? && file.file_system.read(&file.path).await? != *content)
+}
+
+/// Waits until no rename can replace a version. Returns `false` if none ever could.
+async fn wait_until_final(file: &Location) -> Result<bool> {
+    let is_temporary = |name: &str| {
+        SUFFIXES.iter().any(|suffix| name.strip_suffix(suffix).is_some_and(|id| Uuid::try_parse(id).is_ok()))
+    };
+    match can_be_replaced(file) {
+        true => wait_for_renames(parent(&file.path), is_temporary).await.map(|()| true),
+        false => Ok(false),
     }
-    let folder = parent(&file.path);
-    wait_for_renames(folder.into()).await.map_err(|error| Error::from_io("list", folder, error))?;
-    Ok(file.file_system.read(&file.path).await? != *content)
 }
 
 fn version_number(file: &str) -> Option<u64> {
@@ -196,6 +201,13 @@ impl Catalog for HadoopCatalog {
 
     async fn load(&self, name: &TableName) -> Result<Option<TableVersion>> {
         let Some(file) = self.newest(&self.table_folder(name)).await? else { return Ok(None) };
+        Ok(Some(TableVersion { metadata: self.storage.read_metadata(name, &file).await?, file }))
+    }
+
+    async fn load_for_commit(&self, name: &TableName) -> Result<Option<TableVersion>> {
+        let Some(file) = self.newest(&self.table_folder(name)).await? else { return Ok(None) };
+        // The next version would hide a commit that replaces this one.
+        wait_until_final(&self.storage.locate(&file)?).await?;
         Ok(Some(TableVersion { metadata: self.storage.read_metadata(name, &file).await?, file }))
     }
 

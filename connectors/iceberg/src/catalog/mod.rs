@@ -1,7 +1,6 @@
 //! Catalogs. A catalog finds a table's current metadata by its name, and replaces that metadata atomically.
 
 mod api;
-mod local_renames;
 mod hadoop;
 mod hive;
 mod rest;

@@ -1,4 +1,4 @@
-use std::{fs, sync::Arc, time::Duration};
+use std::{fs, pin::pin, sync::Arc, time::Duration};
 
 use arrow::array::Int64Array;
 use futures::future::{join, join_all};
@@ -142,6 +142,24 @@ async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() 
     let both = tokio::time::timeout(Duration::from_secs(60), join(lake.commit(&job), rename));
     both.await.unwrap().0.unwrap();
     assert_eq!((lake.rows().await, lake.files("v3.metadata.json").len()), (vec![(1, 1)], 1));
+}
+
+#[tokio::test]
+async fn a_commit_builds_on_the_version_that_spark_is_about_to_rename() {
+    let lake = Lake::new(&[]).await;
+    let job = lake.stage(lake.job(), &[batch(&[(1, 1)])]).await;
+    lake.insert(&[(2, 2)]).await;
+    // Spark's version 2 has that row, and another job's has taken the name since Spark's check.
+    let (first, second) =
+        (lake.files("v1.metadata.json").remove(0), lake.files("v2.metadata.json").remove(0));
+    let temporary = first.with_file_name(format!("{}.metadata.json", uuid::Uuid::new_v4()));
+    fs::rename(&second, &temporary).unwrap();
+    fs::copy(&first, &second).unwrap();
+    let mut commit = pin!(lake.commit(&job));
+    assert!(tokio::time::timeout(Duration::from_millis(300), &mut commit).await.is_err());
+    fs::rename(&temporary, &second).unwrap();
+    commit.await.unwrap();
+    assert_eq!(lake.rows().await, [(1, 1), (2, 2)]);
 }
 
 #[tokio::test]
