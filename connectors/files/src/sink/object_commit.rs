@@ -179,13 +179,11 @@ pub async fn abort(table: &Location, job: JobId) -> Result<()> {
     decision::delete(table, job).await
 }
 
-/// Ends the commit of a job whose lock has expired. An abort stays decided, in case that job is still alive.
+/// Ends the commit of a job whose lock has expired. The decisions stay: that job may still be alive, and another
+/// job that takes over at the same time would find none, and decide to abort a commit that stands.
 async fn take_over(table: &Location, job: JobId) -> Result<()> {
     tracing::warn!(%job, table = table.url(), "taking over the lock of a job whose commit has stopped");
-    match finish_or_undo(table, job, true, false).await? {
-        true => decision::delete(table, job).await,
-        false => Ok(()),
-    }
+    finish_or_undo(table, job, true, false).await.map(drop)
 }
 
 /// Decides an unfinished commit, carries the decision out and releases the lock. Returns whether the commit

@@ -252,6 +252,19 @@ async fn a_former_leader_deletes_no_files_after_an_abort() {
 }
 
 #[tokio::test]
+async fn a_commit_that_two_jobs_take_over_is_not_reported_as_undone() {
+    let t = table(&["a INT", "b STRING"], &[], "csv");
+    let outputs = staged_beside_old_file(&t, t.sink()).await;
+    drop(commit::commit_all(&t.connectors, job(1), &outputs).await.unwrap());
+    t.insert(&t.sink(), job(2), &[batch(&[(3, None)])]).await;
+    // A third job has seen the staged files before job 2 deleted them, and goes on only now.
+    decision::decide(&t.location(), job(1), Step::Confirm, Decision::Abort).await.unwrap();
+    commit::commit_all(&t.connectors, job(1), &outputs).await.unwrap().clean_up().await;
+    assert_eq!(t.query("SELECT a FROM t ORDER BY a").await.unwrap(), ["1", "2", "3"]);
+    assert!(!t.files().iter().any(|file| file.starts_with(".decided-")), "{:?}", t.files());
+}
+
+#[tokio::test]
 async fn a_scan_does_not_use_a_listing_during_which_an_undo_has_begun() {
     for overwrite in [false, true] {
         let t = table(&["a INT", "b STRING"], &[], "csv");
