@@ -17,6 +17,12 @@ use crate::catalogs::CatalogAccess;
 /// leader change.
 #[async_trait]
 pub trait Committer: Send + Sync {
+    /// Fails if staged output is gone. Called before the first try of `commit`, after which such output may
+    /// have been committed.
+    async fn check_staged(&self, _outputs: &[SinkOutput]) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Commits the output that the finished attempts of all sinks staged. Called at the end of the job. The
     /// commit of a `CREATE TABLE AS` also stores the table's definition, in `catalogs` if the quorum keeps it.
     async fn commit(

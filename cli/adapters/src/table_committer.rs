@@ -26,6 +26,14 @@ impl TableCommitter {
 
 #[async_trait]
 impl Committer for TableCommitter {
+    async fn check_staged(&self, outputs: &[SinkOutput]) -> Result<(), Failure> {
+        for SinkOutput { sink, committables } in outputs {
+            let checked = commit::check_staged(&self.connectors, sink, committables).await;
+            checked.map_err(|error| failure("cannot commit the output", sink, &error))?;
+        }
+        Ok(())
+    }
+
     async fn commit(
         &self,
         job: JobId,

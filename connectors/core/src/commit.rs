@@ -42,6 +42,16 @@ impl Committed<'_> {
     }
 }
 
+/// Fails if a sink's final output is gone. Call it only before the first [`commit_all`] of a job.
+pub async fn check_staged(
+    connectors: &ConnectorRegistry,
+    sink: &SinkDescriptor,
+    committables: &[Committable],
+) -> Result<()> {
+    let table = Mutation::of(sink).map_or_else(|| sink.table.clone(), |(_, table)| table);
+    connectors.of(&table)?.check_staged(&connectors.env, &table, committables).await
+}
+
 /// Commits the output of all sinks at the end of a job. After a failure, call it again or call [`undo`].
 ///
 /// Sinks that cannot undo a commit, such as Kafka's, commit after the output of all others is in place.

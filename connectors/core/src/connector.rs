@@ -264,6 +264,17 @@ pub trait Connector: Debug + Send + Sync {
         Ok(CommitOutcome::default())
     }
 
+    /// Fails if the final output of an insert or a mutation is gone. It is called before the first try of the
+    /// commit, for a connector whose commit takes missing output for committed.
+    async fn check_staged(
+        &self,
+        _env: &Environment,
+        _table: &TableDescriptor,
+        _committables: &[Committable],
+    ) -> Result<()> {
+        Ok(())
+    }
+
     /// Begins a final commit that can be undone, for an insert or a mutation. Checks all that can be checked,
     /// and makes nothing visible. With `None`, [`commit`](Self::commit) or
     /// [`commit_mutation`](Self::commit_mutation) is called instead.

@@ -133,6 +133,18 @@ impl Connector for JdbcConnector {
         commit::checkpoint(&JdbcOptions::revealed(env, &sink.table)?, sink, committables).await
     }
 
+    async fn check_staged(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        committables: &[Committable],
+    ) -> Result<()> {
+        if committables.is_empty() {
+            return Ok(());
+        }
+        commit::check_staged(&JdbcOptions::revealed(env, table)?, committables).await
+    }
+
     async fn commit(
         &self,
         env: &Environment,

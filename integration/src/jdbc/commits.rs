@@ -130,3 +130,20 @@ pub async fn a_staging_table_that_is_dropped_early_fails_the_commit(database: &d
     commit(&prepared[2..]).await.unwrap();
     assert_eq!(database.run("SELECT n FROM shared_dropped ORDER BY n").await, "1\n2");
 }
+
+/// Drops or empties the only staging table of a batch job before its commit.
+pub async fn a_batch_job_that_has_lost_all_its_staged_rows_fails(database: &dyn Database) {
+    database.run("CREATE TABLE shared_lost (n BIGINT)").await;
+    let connectors = &thalweg_connectors::registry(ConnectorsConfig::default()).unwrap();
+    for loss in ["DROP TABLE", "DELETE FROM"] {
+        let (sink, job) = (&descriptor(database, "shared_lost", true), JobId(rand::random()));
+        let outcome = writer(connectors, sink, (job, 0), 1).await.finish().await.unwrap();
+        let last = Vec::from_iter(outcome.committable);
+        commit::check_staged(connectors, sink, &last).await.unwrap();
+        let table = &database.staging_tables_of(job).await.unwrap()[0];
+        database.run(&format!("{loss} {table}")).await;
+        let error = commit::check_staged(connectors, sink, &last).await.unwrap_err().to_string();
+        assert_contains(&error, &[table, "run the statement again"]);
+        commit::abort(connectors, job, sink).await.unwrap();
+    }
+}

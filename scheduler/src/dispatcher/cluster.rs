@@ -65,7 +65,11 @@ pub enum Effect {
     /// Close the session after flushing its queued messages.
     Close(SessionId),
     /// Commit the job's final output, then call [`Cluster::committed`].
-    Commit(JobId, Vec<SinkOutput>),
+    Commit {
+        job: JobId,
+        sinks: Vec<SinkOutput>,
+        is_repeated: bool,
+    },
     /// Discard the job's staged output, then call [`Cluster::aborted`].
     Abort(JobId, Vec<SinkOutput>),
     /// Write a checkpoint's manifest (`_metadata`) to the URL, then call [`Cluster::checkpoint_stored`].
@@ -448,7 +452,9 @@ impl Cluster {
             quorum::Effect::TakeSavepoint(job, request) => {
                 self.dispatch_event(job, Event::Savepoint(request), now)
             }
-            quorum::Effect::Commit(job, sinks) => self.effects.push(Effect::Commit(job, sinks)),
+            quorum::Effect::Commit { job, sinks, is_repeated } => {
+                self.effects.push(Effect::Commit { job, sinks, is_repeated });
+            }
             quorum::Effect::CommitCheckpoint(job, checkpoint, sinks) => {
                 self.effects.push(Effect::CommitCheckpoint(job, checkpoint, sinks));
             }

@@ -30,15 +30,20 @@ const ABORT_WAIT: Duration = Duration::from_secs(10);
 pub(super) fn spawn_commit(
     job: JobId,
     sinks: Vec<SinkOutput>,
+    is_repeated: bool,
     committer: Arc<dyn Committer>,
     catalogs: Arc<CatalogLink>,
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
         let committing = catch_panic("the commit", async move {
-            if let Err(failure) =
+            let commit = async {
+                if !is_repeated {
+                    retry(job, "check of staged output", || committer.check_staged(&sinks)).await?;
+                }
                 retry(job, "commit", || committer.commit(job, &sinks, catalogs.clone())).await
-            {
+            };
+            if let Err(failure) = commit.await {
                 // A former leader leaves the commit to the next one, which may be able to finish it.
                 let leads = catalogs.leads().await;
                 return Err(if leads { undo(job, &sinks, &*committer, failure).await } else { failure });

@@ -504,9 +504,9 @@ impl Driver {
             match effect {
                 Effect::Send(session, message) => self.send(session, message),
                 Effect::Close(session) => drop(self.outboxes.remove(&session)),
-                Effect::Commit(job, sinks) => {
+                Effect::Commit { job, sinks, is_repeated } => {
                     let (committer, catalogs) = (self.committer.clone(), self.catalogs_of(job));
-                    commit::spawn_commit(job, sinks, committer, catalogs, self.inbox.clone());
+                    commit::spawn_commit(job, sinks, is_repeated, committer, catalogs, self.inbox.clone());
                 }
                 Effect::Abort(job, sinks) => {
                     commit::spawn_abort(job, sinks, self.committer.clone(), self.inbox.clone());

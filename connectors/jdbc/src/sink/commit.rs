@@ -59,6 +59,27 @@ pub async fn checkpoint(
     Ok(outcome(&all))
 }
 
+/// Fails if a marker is gone before the commit at the end of a job, which would take itself for a repetition.
+pub async fn check_staged(options: &JdbcOptions, committables: &[Committable]) -> Result<()> {
+    let all = decoded(committables)?;
+    let Some(first) = all.first() else { return Ok(()) };
+    let (connection, relation) = Relation::open(options, ACTION).await?;
+    let (prefix, failed) = (staging::sink_prefix(&first.table), options.failed(ACTION));
+    let tables = staging::find(&*connection, relation.dialect, &prefix).await.map_err(failed)?;
+    for staged in &all {
+        let marker = format!("SELECT part FROM {} WHERE part = {}", staged.table, staged.marker);
+        let has_marker =
+            tables.contains(&staged.table) && !connection.query(&marker).await.map_err(failed)?.is_empty();
+        // A checkpoint may have committed the last rows of a subtask.
+        if !has_marker
+            && !commit_log::contains(&*connection, relation.dialect, staged).await.map_err(failed)?
+        {
+            return Err(rows_lost(staged, &relation));
+        }
+    }
+    Ok(())
+}
+
 /// Commits the rows at the end of a job, and drops the sink's staging tables.
 pub async fn last(
     options: &JdbcOptions,

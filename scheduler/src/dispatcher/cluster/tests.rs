@@ -115,7 +115,7 @@ impl World {
         for effect in self.cluster.take_effects() {
             match effect {
                 Effect::Send(session, message) => self.deliver(session, message),
-                Effect::Commit(job, _) => self.commits.push(job),
+                Effect::Commit { job, .. } => self.commits.push(job),
                 Effect::Abort(job, _) => self.aborts.push(job),
                 Effect::Ended(job, end) => {
                     assert!(end.status.is_terminal());

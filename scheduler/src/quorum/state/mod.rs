@@ -95,8 +95,8 @@ impl State {
             Command::RescaleJob { graph } => self.rescale(graph, None),
             Command::RescaleLargeJob { topology, stored } => self.rescale(topology, Some(stored)),
             Command::DecideCommit { job, sinks } => {
-                self.open_job_mut(job)?.commit = Some(sinks.clone());
-                Ok(vec![Effect::Commit(job, sinks)])
+                let is_repeated = self.open_job_mut(job)?.commit.replace(sinks.clone()).is_some();
+                Ok(vec![Effect::Commit { job, sinks, is_repeated }])
             }
             Command::DecideEnd { job, status, failure } => {
                 self.open_job_mut(job)?.ending = Some(JobEnd { status, failure });

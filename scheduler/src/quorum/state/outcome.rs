@@ -30,8 +30,12 @@ pub enum Effect {
     /// Create a job master and start the job.
     Run(Arc<JobGraph>),
     Cancel(JobId),
-    /// Commit the job's final output.
-    Commit(JobId, Vec<SinkOutput>),
+    /// Commit the job's final output. `is_repeated` says that an earlier leader may have done so.
+    Commit {
+        job: JobId,
+        sinks: Vec<SinkOutput>,
+        is_repeated: bool,
+    },
     /// Commit a checkpoint's output.
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
     /// Roll back the output of a corrupt checkpoint.
