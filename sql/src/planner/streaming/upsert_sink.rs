@@ -1,11 +1,12 @@
 //! Puts the changes of an updating query in order for a sink that upserts by primary key.
 //!
 //! If an update moves a row to another subtask, as a new join key does, its retraction can arrive after its
-//! insertion. The sink would then delete the new row.
+//! insertion. The sink would then delete the new row. And if a retraction differs from its row, as it does with
+//! `RAND()`, the sink would take the two for an update, and keep the row.
 
 use datafusion::{
     common::{Column, DFSchema},
-    logical_expr::{Expr, Join, LogicalPlan, TableScan, utils::grouping_set_to_exprlist},
+    logical_expr::{Expr, Join, JoinType, LogicalPlan, TableScan, utils::grouping_set_to_exprlist},
 };
 use thalweg_graph::{
     Options,
@@ -45,18 +46,22 @@ impl Translator<'_> {
                 changelogs.push(table);
             }
         }
+        let columns = input.schema.columns();
+        let identity = (0..columns.len()).filter(|position| !is_volatile(plan, *position, &changelogs));
+        let identity: Vec<_> = identity.map(|position| position as u32).collect();
+        let retracts_exactly = identity.len() == columns.len() || !recomputes_retractions(plan, &changelogs);
         match self.state.config().get_extension::<Options>().unwrap_or_default().get(&UPSERT_MATERIALIZE)? {
             UpsertMaterialize::None => return Ok(input),
-            UpsertMaterialize::Auto if keeps_order(plan, &key, &changelogs) => return Ok(input),
+            UpsertMaterialize::Auto if retracts_exactly && keeps_order(plan, &key, &changelogs) => {
+                return Ok(input);
+            }
             UpsertMaterialize::Auto | UpsertMaterialize::Force => {}
         }
-        let columns = input.schema.columns();
         let keys: Vec<_> = key.iter().map(|position| Expr::Column(columns[*position].clone())).collect();
         let keys = self.physical_all(&keys, &input)?;
-        let identity = (0..columns.len()).filter(|position| !is_volatile(plan, *position, &changelogs));
         let kind = OperatorKind::SinkUpsertMaterializer {
             keys: keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?,
-            identity: identity.map(|position| position as u32).collect(),
+            identity,
         };
         let vertex = self.key_by(&input, &keys)?;
         self.graph.vertices[vertex].push(NAME, format!("{NAME}: keys=[{}]", names.join(", ")), kind);
@@ -93,14 +98,17 @@ fn keeps_order(plan: &LogicalPlan, key: &[usize], changelogs: &[TableDescriptor]
         LogicalPlan::Join(join) => join_keeps_order(join, key, changelogs),
         LogicalPlan::Union(_) => false,
         LogicalPlan::SubqueryAlias(alias) => keeps_order(&alias.input, key, changelogs),
-        LogicalPlan::Extension(extension) if extension.node.as_any().is::<ChangelogNormalizeNode>() => {
-            plan.expressions().iter().all(is_key)
-        }
+        _ if is_normalize(plan) => plan.expressions().iter().all(is_key),
         _ => inputs_keep_order(),
     }
 }
 
 fn join_keeps_order(join: &Join, key: &[usize], changelogs: &[TableDescriptor]) -> bool {
+    // When a row finds its first match, these joins emit the result first, and retract the unmatched row in a
+    // later batch.
+    if join.join_type.is_outer() || matches!(join.join_type, JoinType::LeftMark | JoinType::RightMark) {
+        return false;
+    }
     let (mut left, mut right) =
         (forwarded(&join.schema, key, &join.left), forwarded(&join.schema, key, &join.right));
     for (left_key, right_key) in &join.on {
@@ -141,6 +149,23 @@ fn is_volatile(plan: &LogicalPlan, column: usize, changelogs: &[TableDescriptor]
                 .any(|at| is_volatile(input, at, changelogs))
         }),
     }
+}
+
+/// Returns whether volatile values arise after the last operator that retracts the rows that it has stored.
+fn recomputes_retractions(plan: &LogicalPlan, changelogs: &[TableDescriptor]) -> bool {
+    match plan {
+        LogicalPlan::TableScan(_) => {
+            (0..plan.schema().fields().len()).any(|at| is_volatile(plan, at, changelogs))
+        }
+        LogicalPlan::Projection(projection) if projection.expr.iter().any(Expr::is_volatile) => true,
+        LogicalPlan::Aggregate(_) | LogicalPlan::Window(_) => false,
+        _ if is_normalize(plan) => false,
+        _ => plan.inputs().into_iter().any(|input| recomputes_retractions(input, changelogs)),
+    }
+}
+
+fn is_normalize(plan: &LogicalPlan) -> bool {
+    matches!(plan, LogicalPlan::Extension(extension) if extension.node.as_any().is::<ChangelogNormalizeNode>())
 }
 
 fn changelog_of<'a>(scan: &TableScan, changelogs: &'a [TableDescriptor]) -> Option<&'a TableDescriptor> {

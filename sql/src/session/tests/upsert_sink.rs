@@ -26,7 +26,8 @@ async fn only_changes_that_can_overtake_each_other_are_materialized() {
         ("SELECT MOD(id, 7), COUNT(*) FROM t GROUP BY MOD(id, 7)", false),
         ("SELECT 1, COUNT(*) FROM t", false),
         (&format!("SELECT id, c FROM {ranked}"), false),
-        ("SELECT id, n FROM latest LEFT JOIN counts ON latest.id = counts.c", false),
+        ("SELECT id, n FROM latest JOIN counts ON latest.id = counts.c", false),
+        ("SELECT id, n FROM latest LEFT JOIN counts ON latest.id = counts.c", true),
         ("SELECT n, c FROM counts", true),
         (&format!("SELECT c, id FROM {ranked}"), true),
         (BY_OTHER_KEY, true),
@@ -36,4 +37,15 @@ async fn only_changes_that_can_overtake_each_other_are_materialized() {
         assert_eq!(is_materialized("AUTO", query).await, expected, "{query}");
     }
     assert!(is_materialized("FORCE", BY_KEY).await && !is_materialized("NONE", BY_OTHER_KEY).await);
+}
+
+#[tokio::test]
+async fn retractions_that_differ_from_their_rows_are_materialized() {
+    let random = "CAST(RAND() * 100 AS INT)";
+    assert!(is_materialized("AUTO", &format!("SELECT id, {random} FROM latest")).await);
+    let stored = format!(
+        "SELECT id, r FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY id ORDER BY r) AS place
+         FROM (SELECT id, {random} AS r FROM t)) WHERE place = 1"
+    );
+    assert!(!is_materialized("AUTO", &stored).await);
 }
