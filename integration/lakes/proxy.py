@@ -15,6 +15,7 @@ REST_COMMIT = b'"requirements"'
 class Loss:
     marker: bytes
     reaches_server: bool
+    pauses: bool = False
     happened: threading.Event = field(default_factory=threading.Event)
 
 
@@ -32,6 +33,8 @@ class Proxy:
         # The time between requests and their answers, for a client that makes one request at a time.
         self.server_time_s = 0.0
         self._forwarded_at = 0.0
+        self._flowing = threading.Event()
+        self._flowing.set()
         threading.Thread(target=self._accept, daemon=True).start()
 
     def drop_answer(self, marker: bytes) -> threading.Event:
@@ -41,6 +44,13 @@ class Proxy:
     def drop_request(self, marker: bytes) -> threading.Event:
         """Closes the connection of the next request that contains `marker`, before the server gets the marker."""
         return self._lose(Loss(marker, reaches_server=False))
+
+    def pause_at(self, marker: bytes) -> threading.Event:
+        """Holds back the next request that contains `marker`, and all requests after it, until `resume`."""
+        return self._lose(Loss(marker, reaches_server=True, pauses=True))
+
+    def resume(self) -> None:
+        self._flowing.set()
 
     def count(self, marker: bytes) -> int:
         """Returns how often clients have sent these bytes, such as the name of a call."""
@@ -56,6 +66,7 @@ class Proxy:
         """Also refuses new connections."""
         _shut_down(self._listener)
         self._listener.close()
+        self.resume()
         self.cut()
 
     def _lose(self, loss: Loss) -> threading.Event:
@@ -95,7 +106,12 @@ class Proxy:
                 if not loss.reaches_server:
                     loss.happened.set()
                     return
-                unanswered.append(loss)
+                if loss.pauses:
+                    self._flowing.clear()
+                    loss.happened.set()
+                else:
+                    unanswered.append(loss)
+            self._flowing.wait()
             self._forwarded_at = time.perf_counter()
             server.sendall(data)
             before = (before + data)[-256:]

@@ -2,6 +2,7 @@
 
 import json
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import metastore_calls
 import pyarrow as pa
@@ -390,6 +391,33 @@ class Writes(IcebergTest):
             proxy.count(b"expected_parameter_key"), 1, "a late request must not replace a commit"
         )
 
+    def commit_late(self, metastore):
+        """Holds back the commit of row 1 until another job has released its lock and committed row 2."""
+        proxy = self.new_proxy(metastore.port)
+        options = "'type' = 'iceberg', 'catalog-type' = 'hive', 'uri' = 'thrift://127.0.0.1:{}'"
+        self.sql(f"""CREATE CATALOG c WITH ({options.format(metastore.port)});
+            CREATE DATABASE c.{self.db}; USE c.{self.db}; CREATE TABLE t (id INT)""")
+        slow = self.new_session()
+        slow.sql(f"CREATE CATALOG c WITH ({options.format(proxy.port)}); USE c.{self.db}")
+        paused = proxy.pause_at(METASTORE_COMMIT)
+        with ThreadPoolExecutor(1) as background:
+            late = background.submit(slow.sql, "INSERT INTO t VALUES (1)")
+            try:
+                wait_until("the commit", paused.is_set)
+                self.sql("INSERT INTO t VALUES (2)")
+            finally:
+                proxy.resume()
+            return late.exception()
+
+    def test_a_commit_that_outlasts_its_lock_is_repeated_in_hive_4(self):
+        self.assertIsNone(self.commit_late(services.metastore()))
+        self.assert_rows(self.sql("SELECT * FROM t"), [(1,), (2,)])
+
+    def test_a_commit_that_outlasts_its_lock_reports_the_commit_that_it_replaces_in_hive_3(self):
+        failure = self.commit_late(services.earlier_metastore("3.1.3"))
+        self.assertRegex(str(failure), r"may have replaced the commit `\S+/00001-\S+metadata.json`")
+        self.assertEqual(self.sql("SELECT * FROM t"), [(1,)])
+
     def test_properties_that_change_where_and_how_metadata_is_stored(self):
         for catalog, codec in (("iceberg_hive", "zstd"), ("iceberg_hadoop", "snappy")):
             with self.subTest(catalog):
@@ -514,6 +542,30 @@ class Streams(IcebergTest):
         self.sql("DELETE FROM events WHERE id = 1")
         with self.assertRaisesRegex(ThalwegError, "streaming-skip-delete-snapshots"):
             job.wait(60)
+
+    def test_upserts_of_outer_joins_and_of_random_columns_end_as_a_batch_job_does(self):
+        self.use("iceberg_hadoop")
+        (self.folder / "in").mkdir()
+        for file in range(8):
+            rows = "".join(f"{(row * row + file) % 300}\n" for row in range(150))
+            (self.folder / f"in/{file}.csv").write_text(rows)
+        self.sql(f"""CREATE TEMPORARY TABLE ids (id INT NOT NULL)
+              WITH ('connector' = 'filesystem', 'path' = '{self.folder}/in', 'format' = 'csv');
+            CREATE TEMPORARY VIEW counts AS SELECT id, COUNT(*) AS n FROM ids GROUP BY id;
+            CREATE TEMPORARY VIEW known AS SELECT DISTINCT id FROM (SELECT DISTINCT id, id + 1 FROM ids)""")
+        for table, query in [
+            (
+                "outer_join",
+                "SELECT counts.id, known.id AS n, 0e0 FROM counts LEFT JOIN known ON counts.id = known.id",
+            ),
+            ("random", "SELECT id, n, RAND() FROM known JOIN counts USING (id) WHERE MOD(n, 3) = 1"),
+        ]:
+            with self.subTest(table):
+                self.sql(f"CREATE TABLE {table} (id INT PRIMARY KEY NOT ENFORCED, n BIGINT, r DOUBLE)")
+                self.start_stream(f"INSERT INTO {table} {query}").wait(120)
+                self.assert_rows(
+                    self.sql(f"SELECT id, n FROM {table}"), self.sql(f"SELECT id, n FROM ({query})")
+                )
 
     def test_equality_deletes_apply_although_their_column_is_not_read_or_is_gone(self):
         t = f"{self.use('iceberg_rest')}.t"

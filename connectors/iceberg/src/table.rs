@@ -218,6 +218,7 @@ impl Backoff {
     /// Waits after a try that has not succeeded, and loads the table again. Fails once the time is up.
     pub async fn retry(&mut self, table: &mut Table, status: CommitStatus) -> Result<()> {
         let failure = match status {
+            CommitStatus::Unguarded(error) => return Err(error),
             CommitStatus::Unknown(error) => {
                 tracing::warn!(table = %table.name, error = error.chain(), "checking whether a commit was applied");
                 error

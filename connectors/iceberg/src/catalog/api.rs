@@ -29,6 +29,8 @@ pub enum CommitStatus {
     Conflict,
     /// The commit may have been applied, or may still be.
     Unknown(Error),
+    /// The commit was applied, and may have replaced another writer's commit.
+    Unguarded(Error),
 }
 
 /// A catalog of Iceberg tables. The methods that create or drop return `false` if the name is taken or

@@ -231,7 +231,7 @@ impl Catalog for HadoopCatalog {
         match self.publish(name, None, &Metadata::new(table, folder, now_ms())).await? {
             CommitStatus::Committed => Ok(true),
             CommitStatus::Conflict => Ok(false),
-            CommitStatus::Unknown(error) => Err(error),
+            CommitStatus::Unknown(error) | CommitStatus::Unguarded(error) => Err(error),
         }
     }
 

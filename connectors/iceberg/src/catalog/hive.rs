@@ -1,19 +1,20 @@
 //! The Hive catalog: a table's parameter `metadata_location` in the metastore names its metadata file. A
 //! commit locks the table, compares that parameter and replaces it, as Iceberg's Java library does.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use async_trait::async_trait;
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
     options::TableOptions,
-    storage::file_name,
+    storage::{file_name, parent},
 };
 use thalweg_graph::FailureKind;
 use thalweg_metastore::{
     Column, Database, Error as MetastoreError, Lock, Metastore, SerDe, Settings, StorageDescriptor, Table,
 };
+use tokio::time::{Instant, sleep};
 
 use super::api::{Catalog, CommitStatus, TableVersion};
 use crate::{
@@ -27,6 +28,9 @@ use crate::{
 };
 
 const LOCATION: &str = "metadata_location";
+/// How long a commit that has lost its lock waits for the metastore, to learn what it has done.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(120);
+const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// The Iceberg tables of one metastore.
 pub struct HiveCatalog {
@@ -60,8 +64,7 @@ impl HiveCatalog {
     }
 
     async fn write_metadata(&self, metadata: &Metadata, base: Option<&str>) -> Result<String> {
-        let number = base.and_then(|base| file_name(base).split_once('-')?.0.parse::<u32>().ok());
-        let number = number.map_or(0, |number| u64::from(number) + 1);
+        let number = base.and_then(version_number).map_or(0, |number| u64::from(number) + 1);
         let (suffix, content) = encode_metadata(metadata);
         let file = format!("{}/{number:05}-{}{suffix}", metadata.metadata_folder(), uuid::Uuid::new_v4());
         self.storage.write(&file, content).await.map(|()| file)
@@ -92,6 +95,76 @@ impl HiveCatalog {
             Err(error @ (MetastoreError::Denied(_) | MetastoreError::Refused(_))) => Err(failed(error)),
             // The server repeats the call by itself, so even `Modified` may follow its success.
             Err(error) => Ok(CommitStatus::Unknown(failed(error))),
+        }
+    }
+
+    /// Swaps under the table's lock, and checks that the lock has lasted until the answer.
+    async fn swap_locked(&self, name: &TableName, base: &str, next: &TableVersion) -> Result<CommitStatus> {
+        let lock = self.metastore.lock_table(&name.database, &name.table).await.map_err(failed)?;
+        let status = self.swap(name, base, next, Some(&lock)).await;
+        let was_sent = matches!(status, Ok(CommitStatus::Committed | CommitStatus::Unknown(_)));
+        let is_lost = was_sent && lock.check().await.is_err();
+        lock.release().await;
+        if !is_lost {
+            return status;
+        }
+        // Whoever has the lock now may be about to replace this commit.
+        let deadline = Instant::now() + RECHECK_TIMEOUT;
+        loop {
+            let recheck = async {
+                let lock = self.metastore.lock_table(&name.database, &name.table).await.map_err(failed)?;
+                let status = self.status_after_lost_lock(name, next).await;
+                lock.release().await;
+                status
+            };
+            match recheck.await {
+                Err(error) if error.kind() == FailureKind::Io && Instant::now() < deadline => {
+                    sleep(RECHECK_DELAY).await
+                }
+                status => return Ok(status.unwrap_or_else(CommitStatus::Unknown)),
+            }
+        }
+    }
+
+    /// Finds out what a request has done that may have arrived after its lock was lost. A commit that it has
+    /// replaced has left a metadata file with the same number. A writer that has lost a race deletes its file.
+    async fn status_after_lost_lock(&self, name: &TableName, next: &TableVersion) -> Result<CommitStatus> {
+        let has_next = |current: &TableVersion| {
+            current.file == next.file
+                || current.metadata.metadata_log.iter().any(|entry| entry.metadata_file == next.file)
+        };
+        if !self.load(name).await?.as_ref().is_some_and(has_next) {
+            let reason = format!("the commit to `{name}` took too long");
+            return Ok(CommitStatus::Unknown(failed(MetastoreError::LockLost(reason))));
+        }
+        let (folder, number) = (parent(&next.file), version_number(&next.file));
+        let files = self.storage.list(folder).await?;
+        let other = files.iter().map(|status| status.name()).find(|file| {
+            file.ends_with(".metadata.json")
+                && version_number(file) == number
+                && *file != file_name(&next.file)
+        });
+        Ok(match other {
+            Some(other) if !self.evaluates_conditions(name).await? => {
+                CommitStatus::Unguarded(Error::Invalid(format!(
+                    "the commit to the Iceberg table `{name}` was applied after its lock had expired, and may have \
+                 replaced the commit `{folder}/{other}` and later ones; do not repeat this job, but check the \
+                 rows of the table's other writers"
+                )))
+            }
+            _ => CommitStatus::Committed,
+        })
+    }
+
+    /// Returns whether the server checks the condition of a commit. Needs the table's lock, because a server
+    /// that does not stores the unchanged table.
+    async fn evaluates_conditions(&self, name: &TableName) -> Result<bool> {
+        let Some(table) = self.table(name).await?.filter(|table| !table.is_from_hive_2()) else {
+            return Ok(false);
+        };
+        match self.metastore.alter_table(&table, Some((LOCATION, "none"))).await {
+            Err(MetastoreError::Modified(_)) => Ok(true),
+            altered => altered.map(|()| false).map_err(failed),
         }
     }
 }
@@ -174,22 +247,19 @@ impl Catalog for HiveCatalog {
         let next = TableVersion { file: self.write_metadata(&metadata, Some(&base.file)).await?, metadata };
         let status = match base.metadata.property("engine.hive.lock-enabled").unwrap_or(true) {
             false => self.swap(name, &base.file, &next, None).await,
-            true => match self.metastore.lock_table(&name.database, &name.table).await {
-                Err(error) => Err(failed(error)),
-                Ok(lock) => {
-                    let status = self.swap(name, &base.file, &next, Some(&lock)).await;
-                    lock.release().await;
-                    status
-                }
-            },
+            true => self.swap_locked(name, &base.file, &next).await,
         };
         match status {
             Ok(CommitStatus::Committed) => self.storage.discard(&obsolete).await,
             Ok(CommitStatus::Conflict) | Err(_) => self.storage.discard(&[next.file]).await,
-            Ok(CommitStatus::Unknown(_)) => {}
+            Ok(CommitStatus::Unknown(_) | CommitStatus::Unguarded(_)) => {}
         }
         status
     }
+}
+
+fn version_number(file: &str) -> Option<u32> {
+    file_name(file).split_once('-')?.0.parse().ok()
 }
 
 fn is_iceberg(table: &Table) -> bool {
