@@ -9,8 +9,7 @@ use bytes::Bytes;
 use datafusion::{
     catalog::{Session, TableProvider},
     common::{Statistics, project_schema, stats::Precision},
-    datasource::TableType,
-    error::{DataFusionError, Result as DataFusionResult},
+    error::DataFusionError,
     execution::SendableRecordBatchStream,
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::{ExecutionPlan, stream::RecordBatchStreamAdapter},
@@ -18,9 +17,10 @@ use datafusion::{
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use thalweg_connector_core::{
     error::Result,
+    provider::{PlanScan, Provider},
     source::{OpenScan, SplitPosition, Subtask},
 };
-use thalweg_graph::{SqlError, source::Split, table::TableDescriptor};
+use thalweg_graph::{source::Split, table::TableDescriptor};
 use thalweg_plan::{
     exec::{ConnectorScan, ConnectorSourceExec},
     locality,
@@ -78,7 +78,7 @@ pub fn provider(
     schema: SchemaRef,
     planner: impl ScanPlanner,
 ) -> Arc<dyn TableProvider> {
-    Arc::new(Provider { table: table.clone(), schema, planner: Box::new(planner) })
+    Arc::new(Provider(DatabaseTable { table: table.clone(), schema, planner: Box::new(planner) }))
 }
 
 /// Reads a request's splits one after another. `read` is called when a split's turn comes.
@@ -101,43 +101,35 @@ pub fn positions_of(subtask: Subtask, restored: &[SplitPosition]) -> Vec<&SplitP
 }
 
 #[derive(Debug)]
-struct Provider {
+struct DatabaseTable {
     table: TableDescriptor,
     schema: SchemaRef,
     planner: Box<dyn ScanPlanner>,
 }
 
 #[async_trait]
-impl TableProvider for Provider {
+impl PlanScan for DatabaseTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
 
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> DataFusionResult<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match Predicate::of(filter) {
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        match Predicate::of(filter) {
             Some(filter) if self.planner.is_exact(&filter, &self.schema) => {
                 TableProviderFilterPushDown::Exact
             }
             Some(_) => TableProviderFilterPushDown::Inexact,
             None => TableProviderFilterPushDown::Unsupported,
-        };
-        Ok(filters.iter().map(support).collect())
+        }
     }
 
-    async fn scan(
+    async fn plan(
         &self,
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
         limit: Option<usize>,
-    ) -> DataFusionResult<Arc<dyn ExecutionPlan>> {
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         let columns = project_schema(&self.schema, projection)?;
         let filter = Predicate::And(filters.iter().filter_map(Predicate::of).collect());
         // The database may return rows that the filter drops, so a limit there could leave too few.
@@ -154,8 +146,7 @@ impl TableProvider for Provider {
             parallelism,
             is_streaming,
         };
-        let plan = self.planner.plan(request).await;
-        let plan = plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))?;
+        let plan = self.planner.plan(request).await?;
         let scan = ConnectorScan::new(table.clone(), projection.cloned(), limit);
         let scan = ConnectorScan { taken: plan.filter, ..scan };
         let num_rows = plan.rows.map_or(Precision::Absent, Precision::Inexact);
