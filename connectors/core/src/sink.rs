@@ -31,15 +31,21 @@ pub fn in_session(
     sink
 }
 
+/// The option that marks the sink of a `CALL`.
+pub const PROCEDURE: &str = "$procedure";
+
 /// Returns what a batch task has written, whose writers took `rows` and handed over `committables`. Returns
-/// `None` for a mutation or for row changes, whose rows are not the table's.
+/// `None` for a mutation, for row changes and for a procedure, whose rows are not new in the table.
 pub fn written(
     connectors: &ConnectorRegistry,
     sink: &SinkDescriptor,
     rows: u64,
     committables: &[Committable],
 ) -> Result<Option<Written>> {
-    if Mutation::of(sink).is_some() || row_changes::is_marked(sink) {
+    if Mutation::of(sink).is_some()
+        || row_changes::is_marked(sink)
+        || sink.table.options.contains_key(PROCEDURE)
+    {
         return Ok(None);
     }
     connectors.of(&sink.table)?.written(rows, committables).map(Some)

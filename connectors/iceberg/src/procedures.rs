@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, str::FromStr};
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    sink::PROCEDURE,
 };
 use thalweg_graph::table::{SinkDescriptor, TableDescriptor};
 use thalweg_plan::external_catalog::{ParameterType, Procedure, ProcedureJob};
@@ -72,6 +73,7 @@ pub async fn plan(
             name.trim_start_matches("options.")
         )));
     }
+    descriptor.options.insert(PROCEDURE.to_owned(), procedure.to_owned());
     Ok(ProcedureJob {
         source,
         sink: SinkDescriptor { table: descriptor, overwrite: false, static_partition: BTreeMap::new() },
