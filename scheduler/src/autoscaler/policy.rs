@@ -144,7 +144,8 @@ impl Policy {
         if lasted >= settings.scale_down_interval {
             return (highest, Reason::Low);
         }
-        self.low = Some((lasted, highest));
+        // The first window may hold the end of the higher load, which would make a second rescale necessary.
+        self.low = Some((lasted, if low.is_some() { highest } else { 0 }));
         (parallelism, Reason::LowForNow(settings.scale_down_interval - lasted))
     }
 }

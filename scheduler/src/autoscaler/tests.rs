@@ -79,7 +79,7 @@ fn the_catch_up_after_a_restart_causes_no_rescale() {
 fn an_old_backlog_is_read_in_time_and_then_the_job_shrinks() {
     let mut job = Job::new(2, &[]);
     job.backlog = 1_000.0 * (4 * HOUR) as f64;
-    job.run(40 * MINUTE, |_| 1_000.0);
+    job.run(45 * MINUTE, |_| 1_000.0);
     assert_eq!((&job.rescales[..], job.backlog), (&[8][..], 0.0));
     job.run(DAY, |_| 1_000.0);
     assert_eq!(job.rescales, [8, 2]);
