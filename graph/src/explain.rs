@@ -6,6 +6,11 @@ use serde_json::{Value, json};
 
 use crate::{JobGraph, JobVertex, VertexOutput, exchange::ExchangeKind};
 
+/// The columns that the text of `EXPLAIN` should fit in.
+pub const WIDTH: usize = 110;
+/// However deep in a tree a line is, its text gets this many columns.
+const TEXT_WIDTH_MIN: usize = 30;
+
 /// Renders each vertex with its inputs, operators and output.
 pub fn text(graph: &JobGraph) -> String {
     let mut out = String::new();
@@ -43,11 +48,36 @@ fn output_text(vertex: &JobVertex) -> Option<String> {
     }
 }
 
-fn exchange_word(kind: ExchangeKind) -> &'static str {
+/// Returns the word by which plans name the kind.
+pub fn exchange_word(kind: ExchangeKind) -> &'static str {
     match kind {
         ExchangeKind::Pipelined => "pipelined",
         ExchangeKind::Blocking => "blocking",
     }
+}
+
+/// Breaks a line of a tree at spaces, so that it fits in `width` columns. The further lines are indented and
+/// continue the tree's branches. A word is never broken.
+pub fn wrap(line: &str, width: usize) -> Vec<String> {
+    let mut rest = line.trim_start_matches([' ', '│', '├', '└', '─']);
+    let mut margin = line[..line.len() - rest.len()].to_owned();
+    let hanging = format!("{}    ", margin.replace('├', "│").replace(['└', '─'], " "));
+    let mut lines = Vec::new();
+    while let Some(space) = break_at(rest, width.saturating_sub(margin.chars().count()).max(TEXT_WIDTH_MIN)) {
+        lines.push(format!("{margin}{}", &rest[..space]));
+        rest = &rest[space + 1..];
+        margin.clone_from(&hanging);
+    }
+    lines.push(format!("{margin}{rest}"));
+    lines
+}
+
+/// Returns the space at which to break a text that is longer than `width`, if possible one after a comma.
+fn break_at(text: &str, width: usize) -> Option<usize> {
+    let (end, first_beyond) = text.char_indices().nth(width)?;
+    let fitting = &text[..end + first_beyond.len_utf8()];
+    let after_comma = fitting.rfind(", ").map(|comma| comma + 1).filter(|space| *space > end / 3);
+    after_comma.or_else(|| fitting.rfind(' ')).or_else(|| text.find(' '))
 }
 
 /// Renders the graph like Flink's `/jobs/:jobid/plan`: `{jid, name, type, nodes}`.
@@ -83,4 +113,25 @@ fn node(graph: &JobGraph, vertex: &JobVertex) -> Value {
         "inputs": inputs,
         "optimizer_properties": {},
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_line_is_broken_below_its_branch() {
+        let line = "│  ├─ Scan: größen, columns=[first, second], filter=[first > 10 AND second < 20]";
+        let expected =
+            ["│  ├─ Scan: größen, columns=[first, second],", "│  │      filter=[first > 10 AND second < 20]"];
+        assert_eq!(wrap(line, 60), expected);
+        assert_eq!(wrap(line, WIDTH), [line]);
+    }
+
+    #[test]
+    fn a_word_is_never_broken() {
+        let word = "ß".repeat(50);
+        assert_eq!(wrap(&format!("a {word} b"), 40), ["a", &format!("    {word}"), "    b"]);
+        assert_eq!(wrap("", 0), [""]);
+    }
 }

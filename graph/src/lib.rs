@@ -19,6 +19,7 @@ pub mod source;
 pub mod exchange;
 pub mod job_graph;
 pub mod explain;
+pub mod profile;
 pub mod sql_error;
 pub mod function;
 pub mod catalog;

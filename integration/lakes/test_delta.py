@@ -175,8 +175,8 @@ class Reads(DeltaTest):
 
     def test_the_optimizer_gets_statistics_and_files_pass_the_allowlist(self):
         self.sql(self.declare("(a INT)") + "INSERT INTO t VALUES (7), (8)")
-        self.assertIn("expr=[2 as n, 8 as m]", self.sql("EXPLAIN SELECT COUNT(*) n, MAX(a) m FROM t")[0][0])
-        self.assertIn("file_type=parquet", self.sql("EXPLAIN SELECT a FROM t")[0][0])
+        self.assertIn("Project: 2 AS n, 8 AS m", self.sql("EXPLAIN SELECT COUNT(*) n, MAX(a) m FROM t")[0][0])
+        self.assertIn("Scan: t, format=parquet", self.sql("EXPLAIN SELECT a FROM t")[0][0])
         (add,) = self.actions(0, "add")
         outside = (self.path / add["path"]).rename(self.folder / "outside.parquet")
         self.commit({"remove": add}, {"add": add | {"path": outside.as_uri()}})

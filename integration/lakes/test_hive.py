@@ -56,6 +56,11 @@ def analyze_as_hive(metastore, database, table, distinct_ids):
     call(metastore.port, "update_table_column_statistics", Struct({1: statistics}))
 
 
+def words(plan):
+    """Where `EXPLAIN` breaks its lines depends on the lengths of names."""
+    return plan.replace("│", " ").split()
+
+
 class HiveTest(LakeTest):
     def setUp(self):
         super().setUp()
@@ -193,7 +198,8 @@ class Reads(HiveTest):
         [(by_path,)] = self.sql(explain("plain"))
         proxy = self.use_proxy()
         for _ in range(3):
-            self.assertEqual(self.sql(explain("t")), [(by_path.replace("plain", "t"),)])
+            [(by_name,)] = self.sql(explain("t"))
+            self.assertEqual(words(by_name), words(by_path.replace("plain", "t")))
         # Each statement has one look-up, and two scans that are planned at the same time.
         self.assertEqual(proxy.count(b"get_table_req"), 9)
         self.assertLessEqual(proxy.count(b"set_ugi"), 2)
@@ -289,7 +295,7 @@ class Reads(HiveTest):
             ("large JOIN parts USING (id) WHERE p = 'small'", "parts"),
         ]:
             [(plan,)] = self.sql(f"EXPLAIN SELECT id FROM {join}")
-            self.assertEqual(re.findall(r"Exec: table=hive\.\w+\.(\w+)", plan)[0], build_side, plan)
+            self.assertEqual(re.findall(r"\bScan: (\w+)", plan)[0], build_side, plan)
 
     def test_what_is_refused(self):
         # Without Hive's own classes, a metastore creates only this kind of ACID table. `EarlierVersions` has the other.

@@ -1,6 +1,7 @@
 """Iceberg tables in REST, Hive and Hadoop catalogs, with Spark as the other writer and the other reader."""
 
 import json
+import re
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -200,12 +201,12 @@ class Reads(IcebergTest):
         self.spark(f"CREATE TABLE {t} USING iceberg AS SELECT id, id % 7 AS k FROM range(5000)")
         self.sql("CREATE TABLE small AS SELECT CAST(3 AS BIGINT) AS k")
         ((plan,),) = self.sql("EXPLAIN SELECT COUNT(*), MAX(id) FROM t")
-        self.assertRegex(plan, r"expr=\[5000 as .*, 4999 as ")
+        self.assertRegex(plan, r"Project: 5000\b.*, 4999\b")
         for tables in ("t JOIN small", "small JOIN t"):
             ((plan,),) = self.sql(f"EXPLAIN SELECT id FROM {tables} ON t.k = small.k")
-            build_side, probe_side = (line for line in plan.splitlines() if "DataSourceExec" in line)
-            self.assertIn("/small/data/", build_side)
-            self.assertIn("DynamicFilter", probe_side)
+            _, build_side, probe_side = re.split(r"\bScan: ", plan)
+            self.assertRegex(build_side, "^small,")
+            self.assertIn("runtime_filter(k)", probe_side)
 
     def test_time_travel(self):
         t = f"{self.use('iceberg_rest')}.t"

@@ -46,6 +46,11 @@ pub fn text(batches: &[RecordBatch]) -> String {
     rows.into_iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
+/// Joins the lines of a plan with single spaces, so that it does not matter where `EXPLAIN` breaks them.
+pub fn unwrapped(plan: &str) -> String {
+    Vec::from_iter(plan.split_whitespace().filter(|word| *word != "│")).join(" ")
+}
+
 /// Runs a script that must fail, and returns its error. Asserts that the error arrives in time, is reasonably
 /// short and shows no sign of a panic.
 pub async fn failure(client: &mut Client, sql: &str) -> String {

@@ -237,9 +237,8 @@ def sets(_: Connection, orders: Table, customers: Table) -> Cases:
 
 def job_graph(explained: str) -> str:
     """Returns the job graph, without the names that qualify columns."""
-    return re.sub(
-        r"\b(\w+\$+\d+|orders|customers|renamed|o|c|t)\.", "", explained.split("== Job Graph ==")[1]
-    )
+    graph = " ".join(explained.split("== Job Graph ==")[1].replace("│", " ").split())
+    return re.sub(r"\b(\w+\$+\d+|orders|customers|renamed|o|c|t)\.", "", graph)
 
 
 def sorted_rows(table: Table) -> list[str]:
@@ -258,6 +257,11 @@ def test_like_sql(
         assert str(written) == sql
         assert job_graph(table.explain()) == job_graph(written.explain()), table
         assert sorted_rows(table) == sorted_rows(written) != [], table
+
+
+def test_an_analysis_counts_rows(embedded: Connection) -> None:
+    analysis = embedded.sql_query("SELECT * FROM (VALUES (1), (2), (3))").explain(analyze=True)
+    assert re.search(r"Output: discarded +3 ", analysis), analysis
 
 
 def test_an_insert_is_like_sql(embedded: Connection) -> None:

@@ -274,8 +274,10 @@ class Connection:
                 self._functions.add(name)
         return query.text()
 
-    def _explain(self, statement: str) -> str:
-        return str(next(self.execute_sql(f"EXPLAIN\n{statement}").collect())["result"])
+    def _explain(self, statement: str, analyze: bool) -> str:
+        explain = "EXPLAIN ANALYZE" if analyze else "EXPLAIN"
+        (row,) = self.execute_sql(f"{explain}\n{statement}").collect()
+        return str(row["result"])
 
     def _split(self, script: str) -> list[str]:
         """Each statement keeps its position, so that an error has the script's line and column."""

@@ -234,9 +234,9 @@ class Table:
         """Runs the query, and returns all rows."""
         return self.execute().to_polars()
 
-    def explain(self) -> str:
-        """Returns the plans of `EXPLAIN`."""
-        return self._connection._explain(self._connection._prepared(self._query()))
+    def explain(self, *, analyze: bool = False) -> str:
+        """Returns the plans of `EXPLAIN`. With `analyze`, runs the query and measures its operators."""
+        return self._connection._explain(self._connection._prepared(self._query()), analyze)
 
     def __repr__(self) -> str:
         return str(self._query())
@@ -386,9 +386,9 @@ class Insert:
         """Starts the insert, and returns its job at once."""
         return self._table._connection.submit(self, from_savepoint=from_savepoint)
 
-    def explain(self) -> str:
-        """Returns the plans of `EXPLAIN`."""
-        return self._table._connection._explain(self._table._connection._text(self))
+    def explain(self, *, analyze: bool = False) -> str:
+        """Returns the plans of `EXPLAIN`. With `analyze`, writes the rows and measures the operators."""
+        return self._table._connection._explain(self._table._connection._text(self), analyze)
 
     def __repr__(self) -> str:
         return f"{self._start}{self._table}"

@@ -37,6 +37,7 @@ pub mod schedules;
 pub mod sensor;
 pub mod notifier;
 pub mod quorum;
+pub mod explain_analyze;
 pub mod result_store;
 pub mod dispatcher;
 pub mod worker_gateway;

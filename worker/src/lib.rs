@@ -16,6 +16,7 @@ mod spill_pool;
 pub mod memory;
 pub mod watermark;
 pub mod counters;
+mod cpu_time;
 pub mod leader;
 pub mod attempts;
 mod packed_keys;

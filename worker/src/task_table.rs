@@ -182,6 +182,10 @@ impl TaskTable {
     async fn run(self: Arc<Self>, task: Arc<TaskAttempt>, environment: TaskEnvironment) {
         let attempt = task.descriptor.attempt;
         let Outcome { result, given_up } = task.run(environment, self.begun(attempt)).await;
+        // A cancelled attempt may count too: a `LIMIT` ends a job before its producers have finished.
+        if let Some(profile) = task.profile() {
+            self.leader.send(ToLeader::ResultChunk { attempt, bytes: profile.encode() }).await;
+        }
         let update = match &result {
             Ok(committables) => {
                 let last = task.last_snapshot().map(Box::new);

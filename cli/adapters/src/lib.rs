@@ -8,6 +8,7 @@
 pub mod job_id;
 pub mod statistics;
 pub mod connectors;
+pub mod session;
 pub mod checkpoint_files;
 pub mod shared_files;
 pub mod program_script;

@@ -18,7 +18,7 @@ use thalweg_sql::{
 
 use crate::{
     catalog::{self, QuorumCatalogs},
-    job_id, statistics,
+    job_id, session, statistics,
 };
 
 /// Plans each submitted script in a new SQL session.
@@ -50,7 +50,7 @@ impl Planner for ScriptPlanner {
         let mut statements: Vec<_> = parsed.iter().map(describe).collect();
         account_for_lasting_ddl(&parsed, &self.connectors.default_catalogs(), &mut statements)?;
         let connectors = self.connectors.clone();
-        let session = Session::new(connectors.clone(), options.clone(), target);
+        let session = session::open(connectors.clone(), options.clone(), target);
         let tables = self.tables.clone();
         Ok(Box::new(SessionScript { connectors, session, parsed, statements, tables, catalogs: None }))
     }

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use futures::StreamExt as _;
 use thalweg_adapters::{
     catalog::Folders, checkpoint_files::CheckpointFiles, connectors, job_id, script_planner::ScriptPlanner,
-    table_committer::TableCommitter,
+    session, table_committer::TableCommitter,
 };
 use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{
@@ -49,7 +49,7 @@ pub struct Embedded {
     catalogs: Arc<Folders>,
     threads: u32,
     checkpoints: ScratchCheckpoints,
-    _page: Option<WebPage>,
+    page: Option<WebPage>,
 }
 
 impl Embedded {
@@ -83,7 +83,7 @@ impl Embedded {
         let worker = Worker::start(config, connectors.clone(), LeaderLink::InProcess(to_leader)).await?;
         let tmp_dir = options.tmp_dirs()?.into_iter().next().unwrap_or_else(std::env::temp_dir);
         Ok(Embedded {
-            _page: WebPage::serve(&job_manager, options).await?,
+            page: WebPage::serve(&job_manager, options).await?,
             job_manager,
             worker,
             connectors,
@@ -102,7 +102,10 @@ impl Embedded {
         }
         self.checkpoints.keep_restore_point(&options);
         let mut session =
-            Session::new(self.connectors.clone(), options, Target::Embedded { threads: self.threads });
+            session::open(self.connectors.clone(), options, Target::Embedded { threads: self.threads });
+        if self.page.is_some() {
+            session.describe_jobs();
+        }
         session.use_catalog_stores(self.catalogs.clone(), ParsedTables::default());
         session
     }

@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
-use thalweg_adapters::connectors;
+use thalweg_adapters::{connectors, session};
 use thalweg_graph::{
     Failure, FailureKind, JobId, Options, SqlError, checkpoint::AfterBarrier, options, sql_error::Position,
 };
@@ -68,7 +68,7 @@ impl Remote {
         let parallelism = options.get(&options::PARALLELISM_DEFAULT)?;
         let target = Target::Cluster { parallelism, max_slots: self.slots.max(1) };
         let connectors = connectors::open(&connectors::with_user_code(&options))?;
-        let mut session = Session::new(connectors, options, target);
+        let mut session = session::open(connectors, options, target);
         if let Some(catalogs) = &self.catalogs {
             session.use_catalog_stores(catalogs.clone(), ParsedTables::default());
         }

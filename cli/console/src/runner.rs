@@ -2,16 +2,15 @@
 //! stderr. Ctrl-C cancels the running job.
 
 use std::{
-    io::{self, BufWriter, IsTerminal as _, Write},
+    io::{self, BufWriter, IsTerminal as _, Write as _},
     sync::Arc,
     time::Instant,
 };
 
 use anyhow::Result;
 use arrow::{
-    array::{AsArray as _, RecordBatch},
-    compute::cast,
-    datatypes::{DataType, Schema, SchemaRef},
+    array::RecordBatch,
+    datatypes::{Schema, SchemaRef},
 };
 use futures::{StreamExt as _, stream};
 use thalweg_client::{
@@ -35,7 +34,8 @@ use crate::{
 mod print;
 mod training;
 
-use print::{print_live_rows, print_rows, screen, style};
+pub use print::rows_of_first_column;
+use print::{fence, print_live_rows, print_rows, print_text, screen, style};
 pub use thalweg_process::interrupt::Interrupted;
 
 /// Runs statements and prints their results.
@@ -155,12 +155,10 @@ impl Runner {
     }
 
     fn print_listing(&self, schema: SchemaRef, batches: &[RecordBatch], started: Instant) -> Result<()> {
-        let mut stdout = BufWriter::new(io::stdout().lock());
-        match self.notation {
-            Notation::Table if is_text(&schema) => return Ok(print_text(batches, "", &mut stdout)?),
-            Notation::Markdown if is_text(&schema) => return Ok(print_text(batches, "````\n", &mut stdout)?),
-            _ => {}
+        if let Some(fence) = fence(self.notation).filter(|_| is_text(&schema)) {
+            return Ok(print_text(batches, fence)?);
         }
+        let stdout = BufWriter::new(io::stdout().lock());
         // Listings are never truncated, and show NULL as an empty cell like Flink's.
         let style = Style { column_width_max: usize::MAX, null: "", ..self.style()? };
         let mut printer = RowPrinter::in_notation(self.notation, schema, style, stdout);
@@ -198,23 +196,6 @@ fn failed(error: anyhow::Error, script: &str) -> anyhow::Error {
 /// without a table frame.
 fn is_text(schema: &Schema) -> bool {
     matches!(schema.fields().as_ref(), [field] if field.name() == "result")
-}
-
-/// Prints the lines between two copies of `fence`.
-fn print_text(batches: &[RecordBatch], fence: &str, out: &mut impl Write) -> io::Result<()> {
-    write!(out, "{fence}")?;
-    for text in batches.iter().flat_map(rows_of_first_column) {
-        writeln!(out, "{}", escape::lines(text.trim_end()))?;
-    }
-    write!(out, "{fence}")?;
-    out.flush()
-}
-
-/// Returns the non-null values of the first column as strings.
-pub fn rows_of_first_column(batch: &RecordBatch) -> Vec<String> {
-    let column = batch.columns().first().and_then(|column| cast(column, &DataType::Utf8).ok());
-    column
-        .map_or(Vec::new(), |column| column.as_string::<i32>().iter().flatten().map(str::to_owned).collect())
 }
 
 /// Shows the progress and results of submitted jobs, and cancels them on a signal.

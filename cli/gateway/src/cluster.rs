@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use thalweg_adapters::catalog::QuorumCatalogs;
+use thalweg_adapters::{catalog::QuorumCatalogs, session};
 use thalweg_connectors::ConnectorRegistry;
 use thalweg_graph::{
     Options,
@@ -58,7 +58,7 @@ impl Cluster {
         // The slots are asked for before each statement.
         let target = Target::Cluster { parallelism, max_slots: 1 };
         let connectors = &self.connectors;
-        let mut session = thalweg_sql::Session::new(connectors.clone(), options, target);
+        let mut session = session::open(connectors.clone(), options, target);
         let catalogs = QuorumCatalogs::new(self.dispatcher.session_catalogs(), connectors.keyring().clone());
         session.use_catalog_stores(Arc::new(catalogs), self.tables.clone());
         Ok(session)

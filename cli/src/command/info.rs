@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Result;
-use thalweg_adapters::{catalog::Folders, connectors, job_id};
+use thalweg_adapters::{catalog::Folders, connectors, job_id, session};
 use thalweg_client::remote::RemoteCatalogs;
 use thalweg_console::output;
 use thalweg_graph::{Options, explain, options};
@@ -92,7 +92,7 @@ impl PlanningArgs {
         };
         let target = Target::Cluster { parallelism, max_slots: max_slots.max(1) };
         let connectors = connectors::open(&connectors::with_user_code(&options))?;
-        let mut session = Session::new(connectors, options, target);
+        let mut session = session::open(connectors, options, target);
         session.rehearse();
         if let Some(catalogs) = catalogs {
             session.use_catalog_stores(catalogs, ParsedTables::default());

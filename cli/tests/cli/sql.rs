@@ -127,7 +127,7 @@ fn the_sessions_zone_and_parallelism_hold_for_what_follows() {
          RESET 'parallelism.default';
          EXPLAIN SELECT id, COUNT(*) FROM d GROUP BY id;";
     let output = thalweg(&["sql", "-D", "parallelism.default=2", "-e", script]);
-    let counts = |n: u32| output.stdout.matches(&format!("Hash([id@0], {n})")).count();
+    let counts = |n: u32| output.stdout.matches(&format!("Repartition: by=[id], partitions={n}")).count();
     assert_eq!((counts(3), counts(2)), (1, 1), "{}", output.stdout);
 }
 
@@ -152,6 +152,18 @@ fn plans_name_tables_and_not_their_paths() {
     let output = thalweg(&["sql", "-e", &script]);
     assert!(output.stdout.contains("): Source: source_table -> "), "{}", output.stdout);
     assert!(output.stdout.contains(" -> Sink: target_table\n"), "{}", output.stdout);
+}
+
+#[test]
+fn an_analysis_is_printed_as_text_and_a_query_in_a_table() {
+    let output = thalweg(&["sql", "-e", "EXPLAIN ANALYZE VALUES 1, 2, 3"]);
+    assert!(
+        output.stdout.starts_with("The tasks ran for ") && !output.stdout.contains('|'),
+        "{}",
+        output.stdout
+    );
+    let output = thalweg(&["sql", "-e", "SELECT 'text' AS `result`"]);
+    assert!(output.stdout.contains("| result |"), "{}", output.stdout);
 }
 
 #[test]

@@ -30,6 +30,9 @@ use crate::many_files;
 
 /// The name of the metric that counts the rows which a scan has read and not returned.
 pub const DROPPED_ROWS: &str = "dropped_rows";
+/// The names of the metrics that count what statistics have ruled out. They are those of DataFusion's scan.
+pub const SKIPPED_SPLITS: &str = "files_ranges_pruned_statistics";
+pub const SKIPPED_GROUPS: &str = "row_groups_pruned_statistics";
 
 /// Describes a scan, to which conditions can be added.
 #[derive(Clone, Debug)]
@@ -109,6 +112,14 @@ impl FilteredScan {
     }
 }
 
+/// Returns the planned source of any Parquet scan, and the conditions that it applies while it decodes.
+pub fn parquet_and_conditions(source: &Arc<dyn FileSource>) -> Option<(&ParquetSource, &[Condition])> {
+    match source.downcast_ref::<Source>() {
+        Some(Source { scan, .. }) => Some((&scan.parquet, &scan.pushdown.conditions)),
+        None => Some((many_files::parquet_of(source)?, &[])),
+    }
+}
+
 #[derive(Clone)]
 struct Source {
     scan: FilteredScan,
@@ -138,6 +149,8 @@ impl FileSource for Source {
             adapters: original.expr_adapter_factory.clone().ok_or_else(unprepared)?,
             fallback: many_files::file_by_file(parquet, self.batch_rows, store, original, partition),
             dropped_rows: MetricBuilder::new(self.metrics()).counter(DROPPED_ROWS, partition),
+            skipped_splits: MetricBuilder::new(self.metrics()).counter(SKIPPED_SPLITS, partition),
+            skipped_groups: MetricBuilder::new(self.metrics()).counter(SKIPPED_GROUPS, partition),
         }))))
     }
 

@@ -55,7 +55,7 @@ impl ParquetScan<'_> {
             .build();
         let partitions = session.config().target_partitions();
         let (groups, statistics) = statistics::grouped(files, partitions, schema.table_schema())?;
-        let source = parquet::scan::source(session, schema, &columns);
+        let source = parquet::scan::source(session, table, schema, &columns);
         Ok(FileScanConfigBuilder::new(ObjectStoreUrl::parse(root)?, source)
             .with_file_groups(groups)
             .with_statistics(statistics)

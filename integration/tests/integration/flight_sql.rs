@@ -68,6 +68,21 @@ async fn a_large_result_arrives_in_messages_that_a_client_accepts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn preparing_an_analysis_does_not_run_it() {
+    let (mut client, folder) = (connect(&*shared_cluster().await).await, tempfile::tempdir().unwrap());
+    let table = format!(
+        "CREATE TEMPORARY TABLE once (n INT) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '{}')",
+        folder.path().display()
+    );
+    client.execute_update(table, None).await.unwrap();
+    let mut prepared =
+        client.prepare("EXPLAIN ANALYZE INSERT INTO once VALUES (1)".to_owned(), None).await.unwrap();
+    let analysis = fetch(&mut client, prepared.execute().await.unwrap()).await.unwrap();
+    assert!(column(&analysis, "result")[0].contains("(written: "));
+    assert_eq!(column(&query(&mut client, "SELECT n FROM once").await.unwrap(), "n"), ["1"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ingested_rows_are_found_by_parameters_that_stay_text() {
     let mut client = connect(&*shared_cluster().await).await;
     let (folder, odd) = (tempfile::tempdir().unwrap(), "' OR TRUE -- ?");

@@ -168,6 +168,18 @@ async fn values_and_types_have_flinks_json() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plans_and_analyses_show_the_workers_operators() {
+    let cluster = shared_cluster().await;
+    let session = Caller::of(&cluster).open().await.unwrap();
+    session.run(&numbers(100)).await.unwrap();
+    for explain in ["EXPLAIN", "EXPLAIN ANALYZE"] {
+        let plan =
+            session.values(&format!("{explain} SELECT MOD(n, 3) FROM numbers GROUP BY MOD(n, 3)")).await;
+        assert!(plan[0][0].as_str().unwrap().contains("HashAggregate: "), "{plan}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_come_in_order_and_the_latest_comes_again() {
     let cluster = shared_cluster().await;
     let session = Caller::of(&cluster).open().await.unwrap();

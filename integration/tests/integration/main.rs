@@ -13,6 +13,7 @@ mod bad_input;
 mod conformance;
 mod docs;
 mod encoding;
+mod explain;
 mod features;
 mod flight_sql;
 mod garbage;

@@ -11,7 +11,7 @@ use thalweg_graph::Options;
 use thalweg_integration::{
     checkout,
     deployment::{Deployment, Exchange},
-    expect::{assert_contains, text},
+    expect::{assert_contains, text, unwrapped},
     nexmark::{Events, queries},
 };
 use thalweg_plan::functions::zone::Zone;
@@ -138,8 +138,7 @@ async fn explain(mode: &str, sql: &str) -> String {
     let options: Options = [("execution.runtime-mode", mode)].into_iter().collect();
     let mut client = Deployment::Embedded(2).client_with(options).await;
     client.sql(&events(&folder).tables().unwrap()).await.unwrap();
-    let rows = client.sql(&format!("EXPLAIN {sql}")).await.unwrap();
-    arrow::util::display::array_value_to_string(rows[0].column(0), 0).unwrap()
+    unwrapped(&text(&client.sql(&format!("EXPLAIN {sql}")).await.unwrap()))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -176,5 +175,5 @@ async fn an_aggregation_reads_only_the_fields_that_it_names() {
         WITH ('connector' = 'nexmark', 'events.num' = '100');
         EXPLAIN SELECT SUM(e.bid.price) FROM events AS e GROUP BY e.bid.auction";
     let plan = text(&Deployment::Embedded(1).client().await.sql(script).await.unwrap());
-    assert_contains(&plan, &["bid(auction, price)"]);
+    assert_contains(&unwrapped(&plan), &["bid(auction, price)"]);
 }

@@ -129,6 +129,18 @@ async fn skipped_rows_are_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_jobs_plan_and_its_analysis_show_the_workers_operators() {
+    let cluster = shared_cluster().await;
+    let script = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen', 'number-of-rows' = '10');
+        EXPLAIN ANALYZE SELECT a FROM t ORDER BY a";
+    let job = run_job(&cluster, script).await.job;
+    for path in [format!("/v1/jobs/{job}/plan"), format!("/v1/sql/jobs/{job}/result")] {
+        let answer = cluster.get(&path).await.unwrap();
+        assert!(answer.to_string().contains("Sort: by=[a]"), "{answer:#}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_have_a_code_a_message_and_a_position() {
     let cluster = shared_cluster().await;
     let http = http::client();

@@ -12,7 +12,7 @@ use thalweg::{
     Client, SqlError,
     table::{Table, col, count_all, lit},
 };
-use thalweg_integration::{checkout, deployment::Deployment};
+use thalweg_integration::{checkout, deployment::Deployment, expect::unwrapped};
 
 async fn client(mode: &str) -> Client {
     let mut client =
@@ -45,7 +45,7 @@ async fn rows_of(client: &mut Client, query: impl ToString) -> Vec<Vec<String>> 
 /// Returns the job graph of `EXPLAIN`, without the names that qualify columns.
 async fn job_graph(client: &mut Client, statement: &str) -> String {
     let explained = rows_of(client, format!("EXPLAIN {statement}")).await;
-    let graph = explained[1][0].split_once("== Job Graph ==").unwrap().1;
+    let graph = unwrapped(explained[1][0].split_once("== Job Graph ==").unwrap().1);
     let words = graph.split_inclusive(|letter: char| !letter.is_alphanumeric() && !"_$".contains(letter));
     let is_qualifier = |word: &str| {
         word.ends_with('.') && word.contains('$')

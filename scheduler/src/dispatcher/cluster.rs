@@ -30,7 +30,7 @@ use thalweg_graph::{
     Attempt, BUILD_ID, CheckpointId, Failure, FailureKind, JobEpoch, JobGraph, JobId, JobStatus, Options,
     TaskDescriptor, Term, WorkerId,
     checkpoint::{CompletedCheckpoint, Manifest},
-    options,
+    options, profile,
     table::SinkOutput,
 };
 use thalweg_rpc::ToWorker;
@@ -92,6 +92,8 @@ pub enum Effect {
     ExpectLiveResult(JobId),
     /// Publish the rows that this attempt sent as the job's result.
     PublishResult(Attempt),
+    /// Make the result of an `EXPLAIN ANALYZE` from the profiles that the job's last attempts sent.
+    PublishProfiles(Arc<JobGraph>, Arc<EndedJob>),
     /// Discard the rows that this attempt sent.
     DropResult(Attempt),
     /// The job may have changed: update the clients that watch its progress.
@@ -609,6 +611,12 @@ impl Cluster {
             let subtasks = execution.map(ExecutionGraph::all_subtask_details).unwrap_or_default();
             let savepoints = self.masters.get(&job).map(JobMaster::savepoint_statuses).unwrap_or_default();
             let ended = Arc::new(EndedJob { details: Arc::new(details), subtasks, savepoints });
+            if let Some(graph) = execution.map(|execution| &execution.graph)
+                && ended.details.summary.status == JobStatus::Finished
+                && profile::is_enabled(&graph.options)
+            {
+                self.effects.push(Effect::PublishProfiles(graph.clone(), ended.clone()));
+            }
             self.archive.insert(job, ended.clone());
             self.effects.push(Effect::Archive(ended));
         }

@@ -4,6 +4,8 @@
 //! that finishes becomes the result, so a retry never duplicates rows. A result that stays unread for its
 //! time to live (TTL) is freed.
 //!
+//! The attempts of an `EXPLAIN ANALYZE` write their profiles instead, and its result is made when it ends.
+//!
 //! An unbounded query has a live result, which is read while the job runs. If it stays unread for the TTL,
 //! the store reports the job so that the dispatcher can end it.
 
@@ -23,7 +25,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use thalweg_graph::{Attempt, FailureKind, JobId, JobStatus, options};
+use thalweg_graph::{Attempt, FailureKind, JobGraph, JobId, JobStatus, options};
 use thalweg_rpc::ToWorker;
 use tokio::sync::{mpsc, watch};
 
@@ -35,7 +37,8 @@ use self::{
 };
 use crate::{
     clock::{Clock, Timestamp},
-    view::JobEnd,
+    explain_analyze,
+    view::{JobEnd, SubtaskDetails},
 };
 
 /// The state of one job's result.
@@ -174,11 +177,28 @@ impl ResultStore {
         }
         if let Some(entry) = self.jobs.lock().get_mut(&attempt.job) {
             let spool = entry.attempts.remove(&attempt).unwrap_or_default();
-            entry.attempts.clear();
-            let last_read = Mutex::new(self.clock.now());
-            let finished = Finished { spool, pages: Mutex::default(), last_read };
-            entry.state.send_replace(JobResult::Ready(Arc::new(finished)));
+            self.complete(entry, spool);
         }
+    }
+
+    /// Makes the result of an `EXPLAIN ANALYZE` from the profiles of the attempts in `subtasks`.
+    pub fn publish_profiles(&self, graph: &JobGraph, subtasks: &[Vec<SubtaskDetails>]) {
+        let mut jobs = self.jobs.lock();
+        let Some(entry) = jobs.get_mut(&graph.job) else { return };
+        let text = explain_analyze::text(graph, subtasks, |attempt| {
+            serde_json::from_reader(io::BufReader::new(entry.attempts.remove(&attempt)?.reader())).ok()
+        });
+        match explain_analyze::result(&text) {
+            Ok(bytes) => self.complete(entry, Spool::in_memory(bytes.into())),
+            Err(error) => tracing::warn!(job = %graph.job, %error, "cannot encode the result"),
+        }
+    }
+
+    fn complete(&self, entry: &mut Entry, spool: Spool) {
+        entry.attempts.clear();
+        let last_read = Mutex::new(self.clock.now());
+        let finished = Finished { spool, pages: Mutex::default(), last_read };
+        entry.state.send_replace(JobResult::Ready(Arc::new(finished)));
     }
 
     /// Discards an attempt's rows. A result that was already published becomes pending again.

@@ -27,6 +27,11 @@ pub struct Spool {
 }
 
 impl Spool {
+    /// Creates a spool that holds `bytes`, whatever their size.
+    pub fn in_memory(bytes: Bytes) -> Spool {
+        Spool { length: bytes.len() as u64, memory: vec![bytes], file: None }
+    }
+
     /// Appends `bytes`, spilling to a file in `folder` if the memory limit is exceeded.
     pub async fn append(mut self, bytes: Bytes, folder: &Arc<Path>) -> io::Result<Spool> {
         let length = self.length + bytes.len() as u64;

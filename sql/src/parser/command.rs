@@ -538,5 +538,7 @@ pub struct Explain {
     /// The checkpoint in `EXPLAIN UPGRADE 'checkpoint' FOR ...`. That form shows how the checkpoint's state
     /// would be restored, instead of the plan.
     pub upgrade: Option<String>,
+    /// `EXPLAIN ANALYZE`, which runs the statement.
+    pub is_analyze: bool,
     pub command: Box<Command>,
 }

@@ -164,6 +164,7 @@ fn check(
 fn kind_of(command: &Command) -> StatementKind {
     match command {
         Command::Query(_) | Command::Summarize(_) => StatementKind::Query,
+        Command::Explain(explain) if explain.is_analyze => StatementKind::Query,
         Command::Insert(_) | Command::Mutate(_) | Command::Call(_) => StatementKind::Insert,
         Command::StatementSet(_) => StatementKind::StatementSet,
         Command::CreateTable(create) if create.query.is_some() => StatementKind::CreateTableAs,

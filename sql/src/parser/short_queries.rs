@@ -8,6 +8,8 @@ use thalweg_plan::words::is_word;
 /// The words that can follow the last row.
 const AFTER_ROWS: &[&str] = &["UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT", "OFFSET", "FETCH"];
 
+const EXPLAIN_ANALYZE: &[&str] = &["EXPLAIN", "ANALYZE"];
+
 /// The keywords after which a parenthesis opens an operand rather than a list of arguments or columns.
 const BEFORE_OPERAND: &[&str] =
     &["SELECT", "WHERE", "HAVING", "ON", "AND", "OR", "NOT", "WHEN", "THEN", "ELSE", "ANY", "SOME"];
@@ -68,6 +70,7 @@ fn is_summarize(tokens: &[TokenWithSpan]) -> bool {
     match tokens {
         [first] => is_word(first, "SUMMARIZE"),
         [first, second] => is_word(first, "EXPLAIN") && is_word(second, "SUMMARIZE"),
+        [_, _, last] => ends_with(&tokens[..2], EXPLAIN_ANALYZE) && is_word(last, "SUMMARIZE"),
         _ => false,
     }
 }
@@ -97,6 +100,7 @@ fn starts_query(tokens: &[TokenWithSpan], at: usize, is_outermost: bool) -> bool
     let Some(last) = before.iter().rposition(|token| token.token != Token::LParen) else { return true };
     let (previous, is_in_parentheses) = (&before[last], last + 1 < before.len());
     if is_one_of(previous, &["UNION", "EXCEPT", "INTERSECT", "ALL", "EXPLAIN"])
+        || ends_with(&before[..=last], EXPLAIN_ANALYZE)
         || is_summarize(&before[..=last])
     {
         return true;

@@ -59,6 +59,8 @@ fn operator_name(plan: &Arc<dyn ExecutionPlan>) -> Option<String> {
         | "RuntimeFilteredScanExec"
         | "SharedExec" => return None,
         "ProjectionExec" => "Calc",
+        // A task may run it with an index.
+        "NestedLoopJoinExec" => "Join",
         "WindowAggExec" | "BoundedWindowAggExec" => "OverAggregate",
         "SortPreservingMergeExec" => "Merge",
         "GlobalLimitExec" | "LocalLimitExec" => "Limit",

@@ -1,23 +1,61 @@
 //! Executes `EXPLAIN`: shows the bound plan, the optimized plan, the job graph and any requested details.
+//!
+//! `EXPLAIN ANALYZE` is planned here too. It is a job, whose result is the text.
+
+use std::{fmt::Debug, sync::Arc};
 
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
-use thalweg_graph::{JobGraph, JobId, RuntimeMode, explain, sql_error::SqlErrorCode};
+use thalweg_graph::{
+    JobGraph, JobId, RuntimeMode, SqlError, explain,
+    options::{self, ExecutionMode},
+    profile,
+    sql_error::SqlErrorCode,
+};
 use thalweg_plan::mutation::Mutation;
 
-use super::{Outcome, Rows, Session};
+use super::{DONE, Outcome, Prepared, Rows, Session};
 use crate::{
     error::PlanError,
     parser::command::{Command, Explain, Insert, Query},
     planner::{Root, RootOutput, changelog_modes, growing, restore_outcomes},
 };
 
+/// What a task does to the planner's nodes before it runs them.
+pub trait Lowering: Debug + Send + Sync {
+    /// Replaces the text of each fragment of a batch job with the operators that its tasks run.
+    fn describe_operators(&self, graph: &mut JobGraph) -> Result<(), SqlError>;
+}
+
 impl Session {
+    /// Has plans show the operators that run, instead of the planner's nodes.
+    #[doc(hidden)]
+    pub fn use_lowering(&mut self, lowering: Arc<dyn Lowering>) {
+        self.lowering = Some(lowering);
+    }
+
+    /// Has the graph of every job show those operators. Without a cluster, only `EXPLAIN` takes the time.
+    #[doc(hidden)]
+    pub fn describe_jobs(&mut self) {
+        self.describes_jobs = true;
+    }
+
+    /// A streaming task runs the chain of operators that was planned, so its text stays.
+    pub(super) fn describe_operators(&self, graph: &mut JobGraph) -> Result<(), SqlError> {
+        match &self.lowering {
+            Some(lowering) if graph.mode == RuntimeMode::Batch => lowering.describe_operators(graph),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) async fn explain(
         &mut self,
         wanted: &Explain,
         text: &str,
         job: JobId,
     ) -> Result<Outcome, PlanError> {
+        if wanted.is_analyze && self.prepare_analysis(&wanted.command)? == Prepared::Nothing {
+            return Ok(DONE);
+        }
         let state = self.state();
         let (roots, mode) = match wanted.command.as_ref() {
             Command::Query(query) => self.explained_query(query, &state).await?,
@@ -36,10 +74,20 @@ impl Session {
         if let Some(checkpoint) = &wanted.upgrade {
             return self.explain_upgrade(checkpoint, roots, text, job, &state, mode).await;
         }
-        let mut sections = vec![section("Abstract Syntax Tree", &plans(&roots, |plan| Ok(plan.clone()))?)];
-        sections.push(section("Optimized Logical Plan", &plans(&roots, |plan| optimized(plan, &state))?));
-        let graph = self.plan(roots, text, job, &state, mode).await?;
-        sections.push(section("Job Graph", &explain::text(&graph)));
+        if wanted.is_analyze {
+            let mut graph = self.plan(roots, text, job, &state, mode).await?;
+            profile::enable(&mut graph);
+            return Ok(Outcome::Job(Box::new(graph)));
+        }
+        let mut sections =
+            vec![tree_section("Abstract Syntax Tree", &plans(&roots, |plan| Ok(plan.clone()))?)];
+        sections
+            .push(tree_section("Optimized Logical Plan", &plans(&roots, |plan| optimized(plan, &state))?));
+        let mut graph = self.plan(roots, text, job, &state, mode).await?;
+        if !self.describes_jobs {
+            self.describe_operators(&mut graph)?;
+        }
+        sections.push(tree_section("Job Graph", &explain::text(&graph)));
         if wanted.details.contains(&"CHANGELOG_MODE") {
             sections.push(section("Changelog Mode", &changelog_mode(&graph)?));
         }
@@ -55,6 +103,33 @@ impl Session {
             sections.push(section("Physical Execution Plan", &json));
         }
         Rows::of("result", [sections.join("\n\n")]).outcome().map_err(PlanError::from)
+    }
+
+    /// Refuses the `EXPLAIN ANALYZE` of a statement that would be a streaming job.
+    pub(super) fn prepare_analysis(&self, command: &Command) -> Result<Prepared, PlanError> {
+        let queries = match command {
+            Command::Query(query) => vec![query],
+            Command::Insert(insert) => vec![&insert.query],
+            Command::StatementSet(inserts) => inserts.iter().map(|insert| &insert.query).collect(),
+            Command::Mutate(mutate) => return self.prepare_mutation(mutate),
+            _ => return Ok(Prepared::Job),
+        };
+        let state = self.state();
+        for query in queries {
+            if let Some(table) = self.binder(&state, RuntimeMode::Batch).unbounded(query)? {
+                let message = format!(
+                    "table `{table}` is unbounded, so `EXPLAIN ANALYZE` would never end: use `EXPLAIN`, or run \
+                     the statement and ask `thalweg why` about its job"
+                );
+                return Err(PlanError::new(SqlErrorCode::Unsupported, message).about(table.to_string()));
+            }
+        }
+        if self.options.choice::<ExecutionMode>()? == ExecutionMode::Streaming {
+            let key = options::RUNTIME_MODE.name;
+            let message = format!("`EXPLAIN ANALYZE` measures only batch jobs: set `{key}` to `BATCH`");
+            return Err(PlanError::new(SqlErrorCode::Unsupported, message));
+        }
+        Ok(Prepared::Job)
     }
 
     /// Executes `EXPLAIN UPGRADE`: one row per operator that says whether its state would be restored.
@@ -98,6 +173,14 @@ impl Session {
 
 fn section(title: &str, text: &str) -> String {
     format!("== {title} ==\n{}", text.trim_end())
+}
+
+/// Like [`section`], and breaks the long lines of a tree.
+fn tree_section(title: &str, tree: &str) -> String {
+    section(
+        title,
+        &Vec::from_iter(tree.lines().flat_map(|line| explain::wrap(line, explain::WIDTH))).join("\n"),
+    )
 }
 
 /// Formats each root's plan below its sink, after applying `change`.

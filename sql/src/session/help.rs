@@ -17,6 +17,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("SUMMARIZE t | 'path' | SELECT ...", "Shows each column's range, NULLs, distinct values and quartiles."),
     ("ANALYZE TABLE t COMPUTE STATISTICS", "Counts a table's rows for the optimizer."),
     ("EXPLAIN [JSON_EXECUTION_PLAN] ...", "Shows how a statement would run."),
+    ("EXPLAIN ANALYZE ...", "Runs a statement, and shows each operator's rows, time and memory."),
     ("SHOW CATALOGS | DATABASES | TABLES | ...", "Lists catalog objects."),
     ("SHOW CREATE TABLE t", "Shows the statement that creates a table."),
     ("EXPLAIN WATERMARK 'id'", "Shows a job's watermark and what holds it back."),

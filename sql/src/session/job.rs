@@ -144,6 +144,11 @@ impl Session {
     ) -> Result<JobGraph, PlanError> {
         let mut graph = self.plan_anew(roots, text, job, state, mode).await?;
         Box::pin(self.restore(&mut graph, state)).await?;
+        if self.describes_jobs
+            && let Err(error) = self.describe_operators(&mut graph)
+        {
+            tracing::warn!(%job, %error, "the job's plan will not show the operators that run");
+        }
         Ok(graph)
     }
 

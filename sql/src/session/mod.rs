@@ -48,6 +48,7 @@ use crate::{
 };
 
 pub use analyze::Analysis;
+pub use explain::Lowering;
 pub use lasting::{LastingStatement, ParsedTables, check_edit, lasting_statements};
 pub use rows::Rows;
 pub use schedule::Preamble;
@@ -102,6 +103,9 @@ pub struct Session {
     /// The options that `SET` has given a value.
     set_keys: BTreeSet<String>,
     target: Target,
+    lowering: Option<Arc<dyn Lowering>>,
+    /// Whether the graph of each job shows the lowered operators, and not only that of an `EXPLAIN`.
+    describes_jobs: bool,
 }
 
 impl Session {
@@ -116,6 +120,9 @@ impl Session {
             options,
             set_keys: BTreeSet::new(),
             target,
+            lowering: None,
+            // Anyone may ask a cluster for the plan of a job.
+            describes_jobs: matches!(target, Target::Cluster { .. }),
         };
         session.attach_default_catalogs();
         session
@@ -183,6 +190,9 @@ impl Session {
             let (addressed, external) = (self.addressed_catalog(&command), self.addressed_external(&command));
             self.lasting.took_last = addressed.is_some() || external.is_some();
             let inserts = match command {
+                Command::Explain(explain) if explain.is_analyze => {
+                    return self.prepare_analysis(&explain.command);
+                }
                 command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job),
                 Command::Query(query) => {
                     let state = self.state();

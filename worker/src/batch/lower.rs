@@ -18,6 +18,7 @@ use super::{
     aggregate::{GroupingSets, HashAggregate},
     join::{HashJoin, ReceivedKeys},
     match_recognize::MatchRecognize,
+    measured::measure,
     node::{OperatorExec, Plan},
     project::{lower_arguments, lower_projection},
     recursion::lower_recursion,
@@ -28,24 +29,47 @@ use super::{
     window::{TopRows, Window},
 };
 
-/// Returns a plan with the same rows, partitions and order, whose operators spill when memory is short. It
-/// can be run once. `is_whole` says that all its partitions will be run.
-pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
-    let plan = plan.transform_down(Scan::lower).data()?.transform_down(TopRows::lower).data()?;
-    lower_operators(plan, is_whole)
+/// How a plan's nodes are swapped.
+#[derive(Clone, Copy, Default)]
+pub struct Lowering {
+    /// Whether rows may be dropped early: scans take conditions, and joins publish their keys.
+    pub pushes_down: bool,
+    /// Whether all of the plan's partitions will be run.
+    pub is_whole: bool,
+    /// Whether the operators are measured for `EXPLAIN ANALYZE`.
+    pub is_measured: bool,
 }
 
-/// Like [`lower`], but drops no row early: scans take no conditions, and joins publish no keys.
-pub fn lower_without_pushdowns(plan: Plan) -> Result<Plan> {
-    lower_operators(plan, false)
+impl Lowering {
+    /// Returns a plan with the same rows, partitions and order, whose operators spill when memory is short. It
+    /// can be run once.
+    pub fn apply(self, mut plan: Plan) -> Result<Plan> {
+        if self.pushes_down {
+            plan = plan.transform_down(Scan::lower).data()?.transform_down(TopRows::lower).data()?;
+        }
+        let plan = lower_operators(plan, self.pushes_down && self.is_whole)?;
+        // A shared operator keeps its input, so nothing below it can be changed afterwards.
+        lower_shared(if self.is_measured { measure(plan)? } else { plan })
+    }
+}
+
+#[cfg(test)]
+pub fn lower(plan: Plan, is_whole: bool) -> Result<Plan> {
+    Lowering { pushes_down: true, is_whole, is_measured: false }.apply(plan)
+}
+
+fn lower_without_pushdowns(plan: Plan) -> Result<Plan> {
+    Lowering::default().apply(plan)
 }
 
 fn lower_operators(plan: Plan, is_whole: bool) -> Result<Plan> {
     // From the top, because a join looks for the place of its key filter among DataFusion's nodes.
-    let plan = plan.transform_down(|node| {
-        Ok(replacement(&node, is_whole)?.map_or(Transformed::no(node), Transformed::yes))
-    });
-    lower_shared(plan.data()?)
+    plan.transform_down(|node| {
+        let Some(lowered) = replacement(&node, is_whole)? else { return Ok(Transformed::no(node)) };
+        OperatorExec::note_replaced(&lowered, node);
+        Ok(Transformed::yes(lowered))
+    })
+    .data()
 }
 
 fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {

@@ -1,11 +1,12 @@
 //! The batch operators that hold rows: join, aggregate and sort. Each works in memory while its rows fit, and
 //! spills the rest (docs/internals/decisions/0029).
 //!
-//! The planner uses DataFusion's nodes. A task calls [`lower`] to swap them for these just before it runs.
+//! The planner uses DataFusion's nodes. A task applies a [`Lowering`] to swap them for these just before it runs.
 //! That also moves conditions into Parquet scans, and swaps some expressions for faster ones.
 
 mod run;
 mod node;
+mod expression_text;
 mod held;
 mod keys;
 mod spill_file;
@@ -21,9 +22,16 @@ mod iteration;
 mod table_function;
 mod recursion;
 mod match_recognize;
+mod details;
+mod measured;
+mod operator_tree;
 mod lower;
 #[cfg(test)]
 mod tests;
 
 pub use iteration::{IterationTask, UnfinishedFeedback};
-pub use lower::{lower, lower_without_pushdowns};
+pub use lower::Lowering;
+#[cfg(test)]
+use lower::lower;
+pub use measured::figures;
+pub use operator_tree::operator_lines;

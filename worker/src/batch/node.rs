@@ -1,6 +1,10 @@
 //! Puts a batch operator into a DataFusion plan.
 
-use std::{any::Any, fmt, sync::Arc};
+use std::{
+    any::Any,
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
 use arrow::{compute::BatchCoalescer, datatypes::SchemaRef};
 use datafusion::{
@@ -26,7 +30,13 @@ pub trait BatchOperator: Any + Send + Sync {
     /// The name in plans and in out-of-memory errors.
     fn name(&self) -> &'static str;
 
-    /// Opens the inputs of one partition. They are not read before the result is polled.
+    /// What `EXPLAIN` shows besides the keys and expressions of the node that the operator replaces.
+    fn details(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Opens the inputs of one partition. They are not read before the result is polled. An input may be wrapped
+    /// for `EXPLAIN ANALYZE`, so its type says nothing.
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches>;
 }
 
@@ -36,13 +46,32 @@ pub struct OperatorExec {
     inputs: Vec<Plan>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
+    replaced: OnceLock<Plan>,
 }
 
 impl OperatorExec {
     /// Creates a node whose output has the columns, partitioning and order of `like`.
     pub fn plan(operator: impl BatchOperator, inputs: Vec<Plan>, like: &Plan) -> Plan {
         let properties = Arc::clone(like.properties());
-        Arc::new(Self { operator: Arc::new(operator), inputs, properties, metrics: Default::default() })
+        let (metrics, replaced) = Default::default();
+        Arc::new(Self { operator: Arc::new(operator), inputs, properties, metrics, replaced })
+    }
+
+    /// Records that `node` does the work of `replaced`, if it has an operator.
+    pub fn note_replaced(node: &Plan, replaced: Plan) {
+        if let Some(node) = node.downcast_ref::<Self>() {
+            node.replaced.get_or_init(|| replaced);
+        }
+    }
+
+    /// Returns the planner's node whose work the operator does. An operator that was added has none.
+    pub fn replaced(&self) -> Option<&Plan> {
+        self.replaced.get()
+    }
+
+    /// Returns the operator's [own details](BatchOperator::details).
+    pub fn details(&self) -> Vec<String> {
+        self.operator.details()
     }
 
     /// Returns the node's operator, if it has one of this type.
@@ -122,7 +151,8 @@ impl ExecutionPlan for OperatorExec {
 
     fn with_new_children(self: Arc<Self>, inputs: Vec<Plan>) -> Result<Plan> {
         let (operator, properties) = (Arc::clone(&self.operator), Arc::clone(&self.properties));
-        Ok(Arc::new(Self { operator, inputs, properties, metrics: Default::default() }))
+        let replaced = self.replaced.clone();
+        Ok(Arc::new(Self { operator, inputs, properties, metrics: Default::default(), replaced }))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -23,6 +23,7 @@ use thalweg_graph::{
     CheckpointId, EdgeId, FailureKind, RuntimeMode, TaskDescriptor, TaskMetrics, TaskReport, VertexOutput,
     checkpoint::{Barrier, SubtaskSnapshot},
     options,
+    profile::{self, TaskProfile},
     table::{Committable, SinkDescriptor},
     task::SPLITS_REPORTED_MAX,
 };
@@ -40,6 +41,7 @@ use super::{
     ended::TaskError,
     fragment::{self, RunPartition, Runnable},
     metrics,
+    profiler::Profiler,
     result_output::{Credit, ResultOutput},
     stream::{self, Work},
     stream_output::{LastOutput, StreamOutput},
@@ -48,6 +50,7 @@ use super::{
 use crate::{
     batch::{IterationTask, UnfinishedFeedback},
     counters::TaskCounters,
+    cpu_time,
     exchange::{Exchange, input_gate::InputGates, result_partition::ResultPartition},
     leader::Leader,
     panic,
@@ -60,6 +63,8 @@ pub struct TaskAttempt {
     pub cancel: CancellationToken,
     counters: Arc<TaskCounters>,
     plan: OnceLock<Arc<dyn ExecutionPlan>>,
+    /// Set once a task of an `EXPLAIN ANALYZE` has been built.
+    profiler: OnceLock<Profiler>,
     /// Set once a streaming task has been built.
     commands: OnceLock<CommandSenders>,
     /// The final snapshot, set when a streaming task finishes.
@@ -173,13 +178,14 @@ impl TaskAttempt {
     /// Creates the attempt without starting it.
     pub fn new(descriptor: Arc<TaskDescriptor>) -> Self {
         let cancel = CancellationToken::new();
-        let (counters, plan, commands, last, feedback) = Default::default();
+        let (counters, plan, profiler, commands, last, feedback) = Default::default();
         let credit = Arc::new(Semaphore::new(LIVE_CHUNKS_MAX));
         Self {
             descriptor,
             cancel,
             counters,
             plan,
+            profiler,
             commands,
             last,
             credit,
@@ -233,6 +239,11 @@ impl TaskAttempt {
     /// Samples the task's current metrics.
     pub fn metrics(&self) -> TaskMetrics {
         metrics::sample(&self.counters, self.plan.get())
+    }
+
+    /// Returns the figures of each operator, if the task is one of an `EXPLAIN ANALYZE`.
+    pub fn profile(&self) -> Option<TaskProfile> {
+        Some(self.profiler.get()?.profile(&self.counters))
     }
 
     /// Returns whether the task has seen a stop-with-savepoint barrier. That savepoint may refer to the
@@ -382,6 +393,9 @@ impl TaskAttempt {
         };
         if let Some(plan) = work.plan() {
             self.plan.get_or_init(|| Arc::clone(plan));
+            if profile::is_enabled(&self.descriptor.options) {
+                self.profiler.get_or_init(|| Profiler::new(plan));
+            }
         }
         Ok(work)
     }
@@ -414,9 +428,9 @@ impl TaskAttempt {
         let mut streams = JoinSet::new();
         for (work, output) in outputs {
             let counters = Arc::clone(&self.counters);
-            streams.spawn(
-                stream::drive(work, output, buffer_timeout, counters, cancel.clone()).in_current_span(),
-            );
+            let driving = stream::drive(work, output, buffer_timeout, counters, cancel.clone());
+            let cpu_ns = self.profiler.get().map(|profiler| Arc::clone(&profiler.output_cpu_ns));
+            streams.spawn(cpu_time::charge_polls(cpu_ns, driving).in_current_span());
         }
         let mut committables = Vec::new();
         let mut first_error = None;

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
 use thalweg_connector_core::ConnectorRegistry;
-use thalweg_graph::{BUILD_ID, EARLIER_BUILD_IDS, FailureKind, Options, TaskDescriptor, options};
+use thalweg_graph::{
+    BUILD_ID, EARLIER_BUILD_IDS, FailureKind, Fragment, Options, TaskDescriptor, options, profile,
+    task::TaskSplits,
+};
 use thalweg_plan::{
     exec::{ConnectorReader, ExchangeReader, codec, own_partition, put_splits},
     program::ProgramRunner,
@@ -14,7 +17,7 @@ use thalweg_plan::{
 
 use super::ended::TaskError;
 use crate::{
-    batch::{IterationTask, lower, lower_without_pushdowns},
+    batch::{IterationTask, Lowering},
     library::LibraryServices,
     program::BatchRunner,
 };
@@ -51,38 +54,45 @@ pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), TaskError> {
 
 /// Decodes a batch task's fragment, assigns the splits to its scans, and selects this subtask's partitions.
 pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<Runnable, TaskError> {
+    let TaskDescriptor { fragment, splits, attempt, parallelism, .. } = descriptor;
+    build_subtask(fragment, splits, attempt.subtask.index, *parallelism, context)
+}
+
+/// Like [`build`], for a subtask that need not be deployed.
+pub fn build_subtask(
+    fragment: &Fragment,
+    splits: &[TaskSplits],
+    subtask: u32,
+    parallelism: u32,
+    context: Arc<TaskContext>,
+) -> Result<Runnable, TaskError> {
     let rejected = |error: DataFusionError| TaskError::rejected(&error);
-    let plan = codec::decode(&descriptor.fragment.plan, &context).map_err(rejected)?;
-    let plan = put_splits(plan, &descriptor.splits).map_err(rejected)?;
-    let (count, expected) =
-        (plan.properties().partitioning.partition_count(), descriptor.fragment.partitions);
-    if count != expected as usize || descriptor.parallelism == 0 {
+    let plan = codec::decode(&fragment.plan, &context).map_err(rejected)?;
+    let plan = put_splits(plan, splits).map_err(rejected)?;
+    let (count, expected) = (plan.properties().partitioning.partition_count(), fragment.partitions);
+    if count != expected as usize || parallelism == 0 {
         let message = format!(
-            "the fragment has {count} partitions, but its descriptor expects {expected} for {} subtasks",
-            descriptor.parallelism
+            "the fragment has {count} partitions, but its descriptor expects {expected} for {parallelism} subtasks"
         );
         return Err(TaskError::failed(FailureKind::PlanRejected, message));
     }
-    let first = descriptor.attempt.subtask.index as usize;
-    let partitions: Vec<_> = (first..count)
-        .step_by(descriptor.parallelism as usize)
+    let partitions: Vec<_> = (subtask as usize..count)
+        .step_by(parallelism as usize)
         .map(|index| RunPartition { number: index as u32, index })
         .collect();
     let given = context.session_config().get_extension::<Options>().unwrap_or_default();
     let pushes_down = given.get(&options::OPTIMIZER_ENABLED).unwrap_or(true);
+    let lowering = Lowering { pushes_down, is_whole: true, is_measured: profile::is_enabled(&given) };
     if let [only] = partitions[..]
-        && let Some(plan) = own_partition(&plan, only.index).map_err(rejected)?
+        && let Some(mut plan) = own_partition(&plan, only.index).map_err(rejected)?
     {
-        let plan = match pushes_down {
-            true => add_runtime_filters(plan, context.session_config().options())
-                .and_then(|plan| lower(plan, true)),
-            false => lower_without_pushdowns(plan),
-        };
-        let plan = plan.map_err(rejected)?;
+        if pushes_down {
+            plan = add_runtime_filters(plan, context.session_config().options()).map_err(rejected)?;
+        }
+        let plan = lowering.apply(plan).map_err(rejected)?;
         return Ok(Runnable { plan, context, partitions: vec![RunPartition { index: 0, ..only }] });
     }
-    let plan =
-        if pushes_down { lower(plan, partitions.len() == count) } else { lower_without_pushdowns(plan) };
+    let plan = Lowering { is_whole: partitions.len() == count, ..lowering }.apply(plan);
     Ok(Runnable { plan: plan.map_err(rejected)?, context, partitions })
 }
 

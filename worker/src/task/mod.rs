@@ -7,6 +7,8 @@
 pub mod ended;
 pub mod metrics;
 pub mod fragment;
+pub mod describe;
+pub mod profiler;
 pub mod result_output;
 pub mod explained;
 pub mod stream_output;

@@ -6,12 +6,18 @@ use std::{
 };
 
 use anyhow::Result;
+use arrow::{
+    array::{AsArray as _, RecordBatch},
+    compute::cast,
+    datatypes::DataType,
+};
 use thalweg_client::rows::Rows;
 use thalweg_graph::{
-    Options,
+    Options, escape,
     options::{COLUMN_WIDTH_MAX, PREVIEW_ROWS, RESULT_MAX_ROWS, ResultMode},
 };
 use thalweg_plan::session_config::session_zone;
+use thalweg_scheduler::explain_analyze::PREFORMATTED;
 
 use crate::{
     output::{Notation, RowPrinter, ScreenSize, Style},
@@ -88,6 +94,10 @@ pub async fn print_rows(
     options: &Options,
     started: Option<Instant>,
 ) -> Result<()> {
+    let is_text = rows.schema().fields().iter().any(|field| field.metadata().contains_key(PREFORMATTED));
+    if let Some(fence) = fence(notation).filter(|_| is_text) {
+        return Ok(print_text(&rows.collect().await?, fence)?);
+    }
     let limit = Limit::of(notation, options, io::stdout().is_terminal())?;
     let style = style(options, started.is_some())?;
     let mut printer = RowPrinter::in_notation(notation, rows.schema(), style, stdout(notation));
@@ -117,6 +127,33 @@ pub async fn print_rows(
         _ => {}
     }
     Ok(())
+}
+
+/// Returns what stands before and after a text of many lines, or `None` if the notation has it in a row.
+pub fn fence(notation: Notation) -> Option<&'static str> {
+    match notation {
+        Notation::Table => Some(""),
+        Notation::Markdown => Some("````\n"),
+        _ => None,
+    }
+}
+
+/// Prints the lines between two copies of `fence`.
+pub fn print_text(batches: &[RecordBatch], fence: &str) -> io::Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    write!(out, "{fence}")?;
+    for text in batches.iter().flat_map(rows_of_first_column) {
+        writeln!(out, "{}", escape::lines(text.trim_end()))?;
+    }
+    write!(out, "{fence}")?;
+    out.flush()
+}
+
+/// Returns the non-null values of the first column as strings.
+pub fn rows_of_first_column(batch: &RecordBatch) -> Vec<String> {
+    let column = batch.columns().first().and_then(|column| cast(column, &DataType::Utf8).ok());
+    column
+        .map_or(Vec::new(), |column| column.as_string::<i32>().iter().flatten().map(str::to_owned).collect())
 }
 
 /// How many rows of a finished result are printed.

@@ -74,6 +74,9 @@ pub struct FilteredFiles {
     pub fallback: Box<dyn Morselizer>,
     /// Counts the rows that were read and failed a condition.
     pub dropped_rows: Count,
+    /// These count what statistics have ruled out.
+    pub skipped_splits: Count,
+    pub skipped_groups: Count,
 }
 
 /// Shares a [`FilteredFiles`] with the files that it opens.
@@ -92,6 +95,7 @@ impl FilteredFiles {
         let with_constants = |expression| replace_columns_with_literals(expression, &constants);
         let predicate = self.predicate.clone().map(with_constants).transpose()?;
         if self.is_pruned(predicate.clone(), &file)? {
+            self.skipped_splits.add(1);
             return Ok(stream::empty().boxed());
         }
         let metrics = ExecutionPlanMetricsSet::new();
@@ -123,7 +127,8 @@ impl FilteredFiles {
         let Some(decoder) = decoder else { return self.open_by_datafusion(file).await };
 
         let predicate = predicate.map(adapt).transpose()?;
-        let groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate);
+        let groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate)
+            .counting(self.skipped_groups.clone());
         match groups.is_lookup(&mut reader).await? {
             true => self.open_by_datafusion(file).await,
             false => Ok(self.decode(reader, groups, decoder)),

@@ -12,6 +12,7 @@ use datafusion::{
     physical_expr::{PhysicalExprRef, utils::collect_columns},
     physical_expr_common::physical_expr::snapshot_generation,
     physical_optimizer::pruning::{PruningPredicate, PruningPredicateBuilder},
+    physical_plan::metrics::Count,
 };
 use datafusion_datasource::FileRange;
 use parquet::{
@@ -30,8 +31,9 @@ pub struct RowGroups {
     stored: SchemaRef,
     waiting: VecDeque<usize>,
     pruning: Option<Pruning>,
-    /// DataFusion's pruning counts in these. Nothing reads them.
+    /// DataFusion's pruning counts in these.
     metrics: ParquetFileMetrics,
+    skipped: Count,
 }
 
 struct Pruning {
@@ -60,9 +62,16 @@ impl RowGroups {
             }
         });
         let metrics = ParquetFileMetrics::new(0, "", &Default::default());
-        let mut groups = Self { footer, stored, waiting: VecDeque::new(), pruning, metrics };
+        let mut groups =
+            Self { footer, stored, waiting: VecDeque::new(), pruning, metrics, skipped: Count::new() };
         groups.waiting = groups.matching(groups.footer.row_groups(), range).into();
         groups
+    }
+
+    /// Counts in `skipped` the groups that their statistics have ruled out, and will rule out.
+    pub fn counting(self, skipped: Count) -> Self {
+        skipped.add(self.metrics.row_groups_pruned_statistics.pruned());
+        Self { skipped, ..self }
     }
 
     /// Returns the indices of all groups, for a predicate that does not change.
@@ -79,6 +88,7 @@ impl RowGroups {
             {
                 return Some(self.footer.row_group(index));
             }
+            self.skipped.add(1);
         }
     }
 

@@ -46,13 +46,21 @@ use super::{
 const READ_TIME: &str = "read-time";
 /// The same for [`Columns::mapping`].
 const MAPPING: &str = "column-mapping";
+/// The same for the table's name.
+const TABLE: &str = "table";
 /// How much of a remote file's end is read for its footer, as in planning. It saves asking for the size
 /// first.
 const REMOTE_FOOTER_BYTES: usize = 512 << 10;
 
 /// Creates the source of a scan, which must go through [`prepare`] before it runs.
-pub fn source(session: &dyn Session, schema: TableSchema, columns: &Columns) -> Arc<dyn FileSource> {
+pub fn source(
+    session: &dyn Session,
+    table: &str,
+    schema: TableSchema,
+    columns: &Columns,
+) -> Arc<dyn FileSource> {
     let (mut options, Columns { time, mapping, .. }) = (read_options(session), columns);
+    options.key_value_metadata.insert(TABLE.to_owned(), Some(table.to_owned()));
     if *time != ReadTime::default() {
         options.key_value_metadata.insert(READ_TIME.to_owned(), serde_json::to_string(time).ok());
     }
@@ -60,6 +68,11 @@ pub fn source(session: &dyn Session, schema: TableSchema, columns: &Columns) -> 
         options.key_value_metadata.insert(MAPPING.to_owned(), serde_json::to_string(mapping).ok());
     }
     Arc::new(ParquetSource::new(schema).with_table_parquet_options(options))
+}
+
+/// Returns the name of the table that a scan reads. The plans of earlier releases have none.
+pub fn table_name(source: &ParquetSource) -> Option<&str> {
+    source.table_parquet_options().key_value_metadata.get(TABLE)?.as_deref()
 }
 
 /// Installs our readers and adapters in a Parquet scan. They are lost when a plan is encoded, so workers call

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use thalweg_integration::{
     deployment::{Deployment, Exchange},
-    expect::text,
+    expect::{text, unwrapped},
     postgres::Postgres,
 };
 
@@ -119,7 +119,7 @@ async fn explain_shows_the_lookup_settings() {
         numbers(2, ""),
         table("explained", "id INT, name STRING", "")
     );
-    let plan = text(&client.sql(&script).await.unwrap());
+    let plan = unwrapped(&text(&client.sql(&script).await.unwrap()));
     assert!(plan.contains("async=[ordered, capacity=1, timeout=180000 ms]"), "{plan}");
 }
 

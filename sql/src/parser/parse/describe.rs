@@ -76,10 +76,11 @@ impl StatementParser<'_> {
         }
         let mut details = Vec::new();
         let mut upgrade = None;
-        if self.take(&["UPGRADE"]) {
+        let is_analyze = self.take(&["ANALYZE"]);
+        if !is_analyze && self.take(&["UPGRADE"]) {
             upgrade = Some(self.parser.parse_literal_string()?);
             self.expect(&["FOR"])?;
-        } else if !self.take(&["PLAN", "FOR"]) {
+        } else if !is_analyze && !self.take(&["PLAN", "FOR"]) {
             while let Some(detail) = take_one_of(&mut self.parser, DETAILS) {
                 details.push(detail);
                 if !self.parser.consume_token(&Token::Comma) {
@@ -104,6 +105,10 @@ impl StatementParser<'_> {
         if !is_planned {
             return self.parser.expected("a query, `INSERT` or a statement set after `EXPLAIN`", token);
         }
-        Ok(Command::Explain(Explain { details, upgrade, command: Box::new(command) }))
+        if is_analyze && matches!(command, Command::Call(_) | Command::CreateTable(_) | Command::Model(_)) {
+            let expected = "a query, `INSERT`, `UPDATE`, `DELETE` or a statement set after `EXPLAIN ANALYZE`";
+            return self.parser.expected(expected, token);
+        }
+        Ok(Command::Explain(Explain { details, upgrade, is_analyze, command: Box::new(command) }))
     }
 }

@@ -118,6 +118,10 @@ const SUPPORTED: &[&str] = &[
     "DESCRIBE FUNCTION EXTENDED upper",
     "EXPLAIN WATERMARK '0123456789abcdef0123456789abcdef'",
     "EXPLAIN SELECT 1",
+    "EXPLAIN ANALYZE SELECT 1",
+    "EXPLAIN ANALYZE VALUES 1, 2",
+    "EXPLAIN ANALYZE SUMMARIZE t",
+    "EXPLAIN ANALYZE STATEMENT SET BEGIN INSERT INTO t SELECT 1; END",
     "EXPLAIN PLAN FOR INSERT INTO t SELECT 1",
     "EXPLAIN ESTIMATED_COST, CHANGELOG_MODE, PLAN_ADVICE, JSON_EXECUTION_PLAN SELECT 1",
     "EXPLAIN STATEMENT SET BEGIN INSERT INTO t SELECT 1; END",
@@ -202,6 +206,10 @@ fn syntax_errors_report_the_position_and_the_expected_token() {
         ("SELECT CAST(a AS DECIMAL(40, 2)) FROM t", "expected a decimal precision from 1 to 38"),
         ("EXECUTE STATEMENT SET BEGIN SELECT 1; END", "line 1, column 29: expected `INSERT` or `END`"),
         ("SHOW TABELS", "line 1, column 6: expected `CATALOGS`"),
+        (
+            "EXPLAIN ANALYZE CREATE TABLE t AS SELECT 1",
+            "line 1, column 17: expected a query, `INSERT`, `UPDATE`",
+        ),
         ("EXPLAIN USE x", "line 1, column 9: expected a query, `INSERT` or a statement set"),
     ] {
         let error = parse_error(text).to_string();

@@ -28,6 +28,7 @@ use crate::{
         node::{BatchOperator, Plan},
         run::{Batches, Run},
     },
+    cpu_time,
     library::{LibraryServices, engine_error},
     panic,
 };
@@ -108,7 +109,7 @@ impl Iterate {
     fn spawn(&self, runtime: SubtaskRuntime, inputs: Vec<Plan>, index: usize, parallelism: usize) {
         let (create, cause, span) =
             (Arc::clone(&self.create), Arc::clone(&self.cause), tracing::Span::current());
-        tokio::task::spawn_blocking(move || {
+        tokio::task::spawn_blocking(cpu_time::inherit(move || {
             let _entered = span.enter();
             let (handle, run, output) = (runtime.handle.clone(), runtime.run.clone(), runtime.output.clone());
             let (peers, wanted, _busy) = (Arc::clone(&runtime.peers), runtime.wanted.clone(), run.busy());
@@ -134,7 +135,7 @@ impl Iterate {
             };
             drop(peers);
             drop(output.blocking_send(Err(DataFusionError::Shared(error))));
-        });
+        }));
     }
 }
 

@@ -21,6 +21,7 @@ use super::{
     key_sets::{KeyPart, KeySets},
 };
 use crate::batch::{
+    expression_text::expression_text,
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},
     run::{Batches, Run},
     scan::Scan,
@@ -35,6 +36,10 @@ struct KeyFilter(Condition);
 impl BatchOperator for KeyFilter {
     fn name(&self) -> &'static str {
         "KeyFilter"
+    }
+
+    fn details(&self) -> Vec<String> {
+        vec![expression_text(&self.0.expression)]
     }
 
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {

@@ -136,6 +136,10 @@ impl BatchOperator for TopRows {
         "TopRows"
     }
 
+    fn details(&self) -> Vec<String> {
+        vec![format!("rank <= {}", self.limit.rank)]
+    }
+
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
         let (top, input) = (self.clone(), open(&inputs[0], &run)?);
         Ok(async_try_stream(|mut output| async move { top.select(input, run, &mut output).await }).boxed())
