@@ -33,7 +33,7 @@ impl Kind {
     /// Returns `None` for types without a code. Floats are among those, because `-0.0` equals `0.0`.
     pub fn of(data_type: &DataType) -> Option<Self> {
         match (data_type, data_type.primitive_width()) {
-            (DataType::Utf8View, _) => Some(Self::Strings(StringCodes::new())),
+            (DataType::Utf8View, _) => Some(Self::Strings(StringCodes::default())),
             (DataType::Decimal128(..), _) => Some(Self::Decimals),
             _ if data_type.is_floating() => None,
             (DataType::Boolean, _) | (_, Some(..=4)) => Some(Self::Half { is_high_half: false }),

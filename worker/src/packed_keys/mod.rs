@@ -4,6 +4,7 @@
 mod chains;
 mod slots;
 mod word_table;
+mod long_strings;
 mod string_codes;
 mod key_column;
 
@@ -48,9 +49,7 @@ impl PackedKeys {
             width = width.max(word + 1);
             columns.push(KeyColumn::new(field.data_type(), kind, word));
         }
-        // A string by itself needs only one table, as DataFusion has it.
-        let is_one_string = matches!(columns[..], [KeyColumn { kind: Kind::Strings(_), .. }]);
-        (!is_one_string && (1..=COLUMNS_MAX).contains(&columns.len())).then(|| Self {
+        (1..=COLUMNS_MAX).contains(&columns.len()).then(|| Self {
             columns,
             null_word: None,
             table: WordTable::new(width),

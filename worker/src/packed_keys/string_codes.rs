@@ -7,13 +7,16 @@ use std::sync::Arc;
 
 use arrow::{
     array::{ArrayRef, MAX_INLINE_VIEW_LEN, StringViewArray},
-    buffer::{Buffer, NullBuffer},
+    buffer::NullBuffer,
     datatypes::StringViewType,
 };
 use thalweg_plan::unchecked;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::word_table::WordTable;
+use super::{
+    chains::GOLDEN_RATIO,
+    long_strings::{LongStrings, Store},
+};
 
 /// Marks the number of a long string. No short one has this byte, because those of UTF-8 end at `0xF4`.
 const LONG: u128 = 0xFF << 56;
@@ -26,64 +29,41 @@ const ONES: [u128; MAX_INLINE_VIEW_LEN as usize + 1] = {
     }
     ones
 };
-/// Buffers grow to this size, so that a view's offset cannot overflow and growing copies little.
-const BUFFER_BYTES: usize = 2 << 20;
+/// A batch remembers where about 2^10 of its long strings lie.
+const RECENT_BITS: u32 = 10;
 
-/// The distinct long strings of one key column.
-pub struct StringCodes {
-    /// Numbers each string by its hash. After a collision, the next hash is tried.
-    hashes: WordTable,
-    views: Vec<u128>,
-    store: Store,
-}
-
-/// The bytes of long strings.
+/// The codes of one key column.
 #[derive(Default)]
-struct Store {
-    buffers: Vec<Vec<u8>>,
-    /// The capacity of all buffers but the last.
-    full_bytes: usize,
-}
+pub struct StringCodes(LongStrings);
 
 impl StringCodes {
-    pub fn new() -> Self {
-        Self { hashes: WordTable::new(1), views: Vec::new(), store: Store::default() }
-    }
-
     pub fn bytes(&self) -> usize {
-        self.hashes.bytes() + self.views.capacity() * size_of::<u128>() + self.store.bytes()
+        self.0.bytes()
     }
 
     /// Returns the code of each row, and adds the long strings that are new.
     pub fn intern(&mut self, strings: &StringViewArray) -> Vec<u128> {
-        self.intern_by(strings, xxh3_64)
+        self.intern_by(strings, |string| xxh3_64(string) as u32)
     }
 
     #[inline(always)]
-    fn intern_by(&mut self, strings: &StringViewArray, hash: impl Fn(&[u8]) -> u64) -> Vec<u128> {
+    fn intern_by(&mut self, strings: &StringViewArray, hash: impl Fn(&[u8]) -> u32) -> Vec<u128> {
         let views = strings.views();
         let mut codes: Vec<u128> = views.iter().map(short_code).collect();
-        let mut rows: Vec<usize> =
-            (0..views.len()).filter(|row| views[*row] as u32 > MAX_INLINE_VIEW_LEN).collect();
-        let (mut hashes, mut numbers) =
-            (rows.iter().map(|row| hash(strings.value(*row).as_bytes())).collect::<Vec<_>>(), Vec::new());
-        while !rows.is_empty() {
-            self.hashes.intern(&hashes, &mut numbers);
-            let mut collided = 0;
-            for (index, number) in numbers.iter().enumerate() {
-                let (row, string) = (rows[index], strings.value(rows[index]).as_bytes());
-                if *number == self.views.len() {
-                    self.views.push(self.store.push(views[row], string));
-                } else if self.store.string(self.views[*number]) != string {
-                    (rows[collided], hashes[collided]) = (row, hashes[index].wrapping_add(1));
-                    collided += 1;
-                    continue;
-                }
-                codes[row] = LONG | *number as u128;
+        // Rows from a dictionary or from a join have equal views, and only the first needs a lookup.
+        let (mut recent, mut rows, mut repeats) = ([usize::MAX; 1 << RECENT_BITS], Vec::new(), Vec::new());
+        for (row, view) in views.iter().enumerate().filter(|(_, view)| **view as u32 > MAX_INLINE_VIEW_LEN) {
+            let place = ((view >> 64) as u64).rotate_left(32).wrapping_mul(GOLDEN_RATIO);
+            let earlier = &mut recent[(place >> (u64::BITS - RECENT_BITS)) as usize];
+            if views.get(*earlier) == Some(view) {
+                repeats.push((row, *earlier));
+            } else {
+                *earlier = row;
+                rows.push(row);
             }
-            rows.truncate(collided);
-            hashes.truncate(collided);
         }
+        self.0.intern(strings, &rows, hash, |row, number| codes[row] = LONG | u128::from(number));
+        repeats.into_iter().for_each(|(row, earlier)| codes[row] = codes[earlier]);
         codes
     }
 
@@ -94,7 +74,7 @@ impl StringCodes {
     pub unsafe fn strings(&self, codes: impl Iterator<Item = u128>, nulls: Option<NullBuffer>) -> ArrayRef {
         let (mut views, mut copies) = (self.views_of(codes), Store::default());
         for view in views.iter_mut().filter(|view| **view as u32 > MAX_INLINE_VIEW_LEN) {
-            *view = copies.push(*view, self.store.string(*view));
+            *view = copies.push(*view, self.0.store().string(*view));
         }
         // SAFETY: each view is the inline view of a valid string, or `copies` has made it for a copy of one.
         Arc::new(unsafe { unchecked::views::<StringViewType>(views.into(), copies.into_buffers(), nulls) })
@@ -112,50 +92,19 @@ impl StringCodes {
         let views = self.views_of(codes);
         // SAFETY: each view is the inline view of a valid string, or the store has made it for a copy of one.
         Arc::new(unsafe {
-            unchecked::views::<StringViewType>(views.into(), self.store.into_buffers(), nulls)
+            unchecked::views::<StringViewType>(views.into(), self.0.into_store().into_buffers(), nulls)
         })
     }
 
     fn views_of(&self, codes: impl Iterator<Item = u128>) -> Vec<u128> {
         let view = |code: u128| {
             if code & LONG == LONG {
-                return self.views[code as u32 as usize];
+                return self.0.view(code as u32);
             }
             let length = (u128::BITS - code.leading_zeros()).div_ceil(8);
             (code - ONES[length as usize]) << 32 | u128::from(length)
         };
         codes.map(view).collect()
-    }
-}
-
-impl Store {
-    fn bytes(&self) -> usize {
-        self.full_bytes + self.buffers.last().map_or(0, Vec::capacity)
-    }
-
-    fn into_buffers(mut self) -> Vec<Buffer> {
-        self.buffers.last_mut().into_iter().for_each(Vec::shrink_to_fit);
-        self.buffers.into_iter().map(Buffer::from_vec).collect()
-    }
-
-    fn string(&self, view: u128) -> &[u8] {
-        &self.buffers[(view >> 64) as u32 as usize][(view >> 96) as usize..][..view as u32 as usize]
-    }
-
-    /// Copies a string, and returns the view of the copy. That keeps the length and the prefix, which are the lower half.
-    fn push(&mut self, view: u128, string: &[u8]) -> u128 {
-        if self.buffers.last().is_none_or(|last| last.len() + string.len() > BUFFER_BYTES) {
-            self.full_bytes += self.buffers.last_mut().map_or(0, |last| {
-                last.shrink_to_fit();
-                last.capacity()
-            });
-            self.buffers.push(Vec::new());
-        }
-        let index = self.buffers.len() - 1;
-        let buffer = &mut self.buffers[index];
-        let offset = buffer.len();
-        buffer.extend_from_slice(string);
-        u128::from(view as u64) | (index as u128) << 64 | (offset as u128) << 96
     }
 }
 
@@ -169,7 +118,10 @@ pub fn short_code(view: &u128) -> u128 {
 mod tests {
     use std::collections::HashSet;
 
-    use arrow::array::AsArray as _;
+    use arrow::{
+        array::{AsArray as _, UInt32Array},
+        compute::take,
+    };
 
     use super::*;
 
@@ -183,17 +135,28 @@ mod tests {
         let strings = StringViewArray::from_iter_values(
             (0..90).map(|row| format!("a long enough string {}", row * 7 % 30)),
         );
-        let mut table = StringCodes::new();
-        let mut codes = table.intern_by(&strings.slice(0, 20), |string| string.len() as u64);
-        codes.extend(table.intern_by(&strings.slice(20, 70), |string| string.len() as u64));
+        let mut table = StringCodes::default();
+        let mut codes = table.intern_by(&strings.slice(0, 20), |string| !(string.len() as u32));
+        codes.extend(table.intern_by(&strings.slice(20, 70), |string| !(string.len() as u32)));
         assert!(codes[..30] == codes[30..60] && codes[..30] == codes[60..]);
         assert_decoded(table, codes, &strings);
     }
 
     #[test]
+    fn rows_that_share_views_get_the_codes_of_their_strings_in_a_large_table() {
+        let entries =
+            StringViewArray::from_iter_values((0..30_000).map(|row| format!("{:0>20}", row % 9_000)));
+        let rows = UInt32Array::from_iter_values((0..90_000).map(|row| row / 3 * 7 % 30_000));
+        let (strings, mut table) = (take(&entries, &rows, None).unwrap(), StringCodes::default());
+        let codes = table.intern(strings.as_string_view());
+        assert_eq!(codes.iter().collect::<HashSet<_>>().len(), 9_000);
+        assert_decoded(table, codes, strings.as_string_view());
+    }
+
+    #[test]
     fn strings_of_the_lowest_and_highest_bytes_have_codes_of_their_own() {
         let texts = (0..16).flat_map(|zeros| ["", "\u{10FFFF}"].map(|end| "\0".repeat(zeros) + end));
-        let (strings, mut table) = (StringViewArray::from_iter_values(texts), StringCodes::new());
+        let (strings, mut table) = (StringViewArray::from_iter_values(texts), StringCodes::default());
         let codes = table.intern(&strings);
         assert_eq!(codes.iter().collect::<HashSet<_>>().len(), 32);
         for (code, length) in codes.iter().zip(strings.lengths()) {

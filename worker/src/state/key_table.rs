@@ -60,10 +60,12 @@ impl KeyTable {
             [only] => integer_keys(only.data_type()),
             _ => None,
         };
+        // Packed keys would take a second table for a long string by itself.
+        let is_one_string = matches!(schema.fields().as_ref(), [only] if only.data_type().is_string());
         let kind = match integers {
             _ if schema.fields().is_empty() => Kind::Keyless,
             Some(integers) => Kind::Integers(integers),
-            None if let Some(packed) = PackedKeys::new(&schema) => Kind::Packed(packed),
+            None if !is_one_string && let Some(packed) = PackedKeys::new(&schema) => Kind::Packed(packed),
             None => {
                 let keys = stores_keys.then(|| RowStore::new(Arc::clone(&schema)));
                 Kind::Any(new_group_values(Arc::clone(&schema), &GroupOrdering::None)?, keys)
