@@ -6,7 +6,7 @@ mod edit;
 mod inet;
 pub(super) mod java_regex;
 mod sql_pattern;
-mod one_pass;
+mod backtracker;
 mod patterns;
 mod pad;
 mod position;

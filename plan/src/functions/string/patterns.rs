@@ -13,15 +13,15 @@ use std::{
 use fancy_regex::Regex;
 
 use super::{
+    backtracker::Backtracker,
     java_regex::{self, LINE_ENDS, Lines},
-    one_pass::OnePass,
 };
 use crate::functions::{argument::Text, prepared::Prepared};
 
 /// Enough for the regexes of a query. An automaton can grow to a few megabytes.
 const KEPT_MAX: usize = 16;
 /// A regex that is used less often is not worth compiling a second time.
-const SEARCHES_BEFORE_ONE_PASS: u32 = 1000;
+const SEARCHES_BEFORE_BACKTRACKER: u32 = 1000;
 
 thread_local! {
     /// The most recently used come first.
@@ -32,12 +32,12 @@ thread_local! {
 pub struct Compiled {
     regex: Regex,
     searches: Cell<u32>,
-    one_pass: RefCell<Option<OnePass>>,
+    backtracker: RefCell<Option<Backtracker>>,
 }
 
 impl Compiled {
     fn new(regex: Regex) -> Self {
-        Self { regex, searches: Cell::new(0), one_pass: RefCell::new(None) }
+        Self { regex, searches: Cell::new(0), backtracker: RefCell::new(None) }
     }
 
     /// Returns a group of the first match in `text`.
@@ -45,11 +45,11 @@ impl Compiled {
         if group == 0 {
             return Ok(self.regex.find(text)?.map(|found| found.as_str()));
         }
-        let mut one_pass = self.one_pass.borrow_mut();
-        if self.searches.replace(self.searches.get().saturating_add(1)) == SEARCHES_BEFORE_ONE_PASS {
-            *one_pass = OnePass::new(self.regex.as_str());
+        let mut backtracker = self.backtracker.borrow_mut();
+        if self.searches.replace(self.searches.get().saturating_add(1)) == SEARCHES_BEFORE_BACKTRACKER {
+            *backtracker = Backtracker::new(self.regex.as_str());
         }
-        if let Some(Ok(found)) = one_pass.as_mut().map(|one_pass| one_pass.group(text, group)) {
+        if let Some(Ok(found)) = backtracker.as_mut().map(|backtracker| backtracker.group(text, group)) {
             return Ok(found);
         }
         Ok(self.regex.captures(text)?.and_then(|captures| captures.get(group)).map(|found| found.as_str()))
@@ -119,14 +119,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_stay_the_same_once_one_pass_finds_them() -> fancy_regex::Result<()> {
+    fn groups_stay_the_same_once_the_backtracker_finds_them() -> fancy_regex::Result<()> {
         let regex = compiled(r"(&|^)id=(\d+)", Lines::One)?;
-        for _ in 0..SEARCHES_BEFORE_ONE_PASS {
+        for _ in 0..SEARCHES_BEFORE_BACKTRACKER {
             for (text, expected) in [("a&id=12&b", Some("12")), ("id=x&id=3", Some("3")), ("id=", None)] {
                 assert_eq!(regex.group(text, 2)?, expected);
             }
         }
-        assert!(regex.one_pass.borrow().is_some());
+        assert!(regex.backtracker.borrow().is_some());
         Ok(())
     }
 
