@@ -2,6 +2,7 @@
 //! streams both use them.
 
 mod decimal;
+mod integer_to_decimal;
 mod like;
 mod short_ascii;
 mod time;
@@ -17,13 +18,20 @@ use datafusion::{
 
 pub use self::path::is_path;
 use self::{
-    decimal::DecimalArithmetic, like::PiecesInOrder, pick::Pick, short_ascii::ShortAscii,
-    time::TimeArithmetic,
+    decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, like::PiecesInOrder, pick::Pick,
+    short_ascii::ShortAscii, time::TimeArithmetic,
 };
 
 /// Returns an expression with the same value for rows of `input`.
 pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExprRef> {
-    let kernels = [DecimalArithmetic::of, PiecesInOrder::of, ShortAscii::of, TimeArithmetic::of, Pick::of];
+    let kernels = [
+        DecimalArithmetic::of,
+        IntegerToDecimal::of,
+        PiecesInOrder::of,
+        ShortAscii::of,
+        TimeArithmetic::of,
+        Pick::of,
+    ];
     expression
         .transform_up(|node| {
             let faster = kernels.iter().find_map(|of| of(&node, input));

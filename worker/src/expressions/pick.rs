@@ -4,8 +4,9 @@
 use std::{fmt, sync::Arc};
 
 use arrow::{
-    array::{Array as _, ArrayData, ArrayRef, AsArray as _, RecordBatch, make_array, new_null_array},
+    array::{Array, ArrayData, ArrayRef, AsArray as _, RecordBatch, make_array, new_null_array},
     buffer::{BooleanBuffer, Buffer, NullBuffer},
+    compute::interleave,
     datatypes::{ArrowNativeType, DataType, Schema},
 };
 use datafusion::{
@@ -29,7 +30,7 @@ pub struct Pick {
 }
 
 impl Pick {
-    /// Returns the replacement for `node`, if it is such a `CASE` of numbers or times.
+    /// Returns the replacement for `node`, if it is such a `CASE` of numbers, times or strings.
     pub fn of(node: &PhysicalExprRef, input: &Schema) -> Option<PhysicalExprRef> {
         let (case, data_type) = (node.downcast_ref::<CaseExpr>()?, node.data_type(input).ok()?);
         let has_type =
@@ -54,7 +55,7 @@ impl Pick {
             case.expr().is_some() && case.when_then_expr().iter().all(|(_, then)| then.is::<Literal>());
         let is_word =
             matches!(data_type.primitive_width(), Some(4 | 8)) && !matches!(data_type, DataType::Interval(_));
-        let applies = (is_word || matches!(data_type, DataType::Decimal128(..)))
+        let applies = (is_word || matches!(data_type, DataType::Decimal128(..) | DataType::Utf8View))
             && case.else_expr().is_none_or(is_value);
         let is_nullable = node.nullable(input).ok()?;
         (applies && !is_lookup).then(|| Arc::new(Self { parts, data_type, is_nullable }) as _)
@@ -66,17 +67,10 @@ impl Pick {
         let validity = |values: &ArrayData| {
             values.nulls().map_or_else(|| BooleanBuffer::new_set(rows), |nulls| nulls.inner().clone())
         };
-        let (branches, otherwise) = self.parts.as_chunks();
-        let otherwise =
-            otherwise.first().map_or_else(|| Ok(new_null_array(&self.data_type, rows)), evaluate)?;
-        let otherwise = otherwise.to_data();
+        let (branches, otherwise) = (self.parts.as_chunks().0, self.otherwise(batch)?.to_data());
         let (mut picked, mut valid) = (otherwise.buffer::<T>(0)[..rows].to_vec(), validity(&otherwise));
         for [condition, value] in branches.iter().rev() {
-            let (condition, value) = (evaluate(condition)?, evaluate(value)?.to_data());
-            let holds = match (condition.as_boolean().values(), condition.nulls()) {
-                (values, Some(nulls)) => values & nulls.inner(),
-                (values, None) => values.clone(),
-            };
+            let (holds, value) = (true_rows(&evaluate(condition)?), evaluate(value)?.to_data());
             let values = value.buffer::<T>(0);
             holds.set_indices().for_each(|row| picked[row] = values[row]);
             valid = &(&valid & &!&holds) | &(&validity(&value) & &holds);
@@ -84,6 +78,31 @@ impl Pick {
         let column =
             ArrayData::builder(self.data_type.clone()).len(rows).add_buffer(Buffer::from_vec(picked));
         Ok(make_array(column.nulls(Some(NullBuffer::new(valid))).build()?))
+    }
+
+    fn pick_strings(&self, batch: &RecordBatch) -> Result<ArrayRef> {
+        let evaluate = |expr: &PhysicalExprRef| expr.evaluate(batch)?.into_array(batch.num_rows());
+        let mut values = vec![self.otherwise(batch)?];
+        let mut picked: Vec<(usize, usize)> = (0..batch.num_rows()).map(|row| (0, row)).collect();
+        for [condition, value] in self.parts.as_chunks().0.iter().rev() {
+            true_rows(&evaluate(condition)?).set_indices().for_each(|row| picked[row].0 = values.len());
+            values.push(evaluate(value)?);
+        }
+        Ok(interleave(&values.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>(), &picked)?)
+    }
+
+    fn otherwise(&self, batch: &RecordBatch) -> Result<ArrayRef> {
+        match self.parts.as_chunks::<2>().1 {
+            [value] => value.evaluate(batch)?.into_array(batch.num_rows()),
+            _ => Ok(new_null_array(&self.data_type, batch.num_rows())),
+        }
+    }
+}
+
+fn true_rows(condition: &ArrayRef) -> BooleanBuffer {
+    match (condition.as_boolean().values(), condition.nulls()) {
+        (values, Some(nulls)) => values & nulls.inner(),
+        (values, None) => values.clone(),
     }
 }
 
@@ -115,6 +134,7 @@ impl PhysicalExpr for Pick {
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
         Ok(ColumnarValue::Array(match self.data_type {
+            DataType::Utf8View => self.pick_strings(batch)?,
             DataType::Decimal128(..) => self.pick::<i128>(batch)?,
             _ if self.data_type.primitive_width() == Some(4) => self.pick::<i32>(batch)?,
             _ => self.pick::<i64>(batch)?,
@@ -187,6 +207,19 @@ mod tests {
             let (theirs, ours) = both(sql, &batch);
             let [expected, found] = [theirs, ours.unwrap()].map(|expr| expr.evaluate(&batch)?.into_array(batch.num_rows()));
             prop_assert_eq!(&found?, &expected?);
+        }
+    }
+
+    #[test]
+    fn strings_are_picked_as_by_datafusion() {
+        let values = [None, Some(0), Some(1), Some(i64::MIN)];
+        let rows: Vec<_> = (0..64).map(|row| [row, row / 4, row / 16].map(|at| values[at % 4])).collect();
+        let batch = batch(&rows, &DataType::Utf8View).slice(3, 60);
+        for sql in ["CASE k WHEN 0 THEN a WHEN 1 THEN r['b'] END", "CASE WHEN k > 0 THEN r['b'] ELSE a END"] {
+            let (theirs, ours) = both(sql, &batch);
+            let [expected, found] =
+                [theirs, ours.unwrap()].map(|expr| expr.evaluate(&batch).unwrap().into_array(60).unwrap());
+            assert_eq!(&found, &expected);
         }
     }
 
