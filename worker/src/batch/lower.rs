@@ -24,7 +24,7 @@ use super::{
     recursion::lower_recursion,
     scan::Scan,
     shared::lower_shared,
-    sort::Sort,
+    sort::lower_sort,
     table_function::lower_table_function,
     window::{TopRows, Window},
 };
@@ -93,7 +93,7 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
         let operator = MatchRecognize { spec: Arc::clone(&matches.spec), schema: node.schema() };
         Some(OperatorExec::plan(operator, inputs(), node))
     } else if let Some(sort) = node.downcast_ref::<SortExec>() {
-        Sort::of(sort)?.map(|sort| OperatorExec::plan(sort, inputs(), node))
+        lower_sort(sort, node)?
     } else {
         Window::of(node).map(|window| OperatorExec::plan(window, inputs(), node))
     })

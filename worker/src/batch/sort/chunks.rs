@@ -23,6 +23,8 @@ use crate::{
 };
 
 const CHUNK_BYTES_MAX: usize = 8 << 20;
+/// A sorted batch of wide rows is cut to about this size.
+const BATCH_BYTES_MAX: usize = 4 << 20;
 /// The memory for a row's encoded key, its offset and its entry in the sort.
 const INDEX_BYTES_PER_ROW: usize = 48;
 
@@ -52,14 +54,19 @@ impl Chunks {
         if is_chunk { self.sort_pending() } else { Ok(()) }
     }
 
+    /// Returns the number of rows.
+    pub fn rows(&self) -> usize {
+        self.sorted.rows() + self.pending.rows()
+    }
+
     /// Returns whether the rows must now be spilled.
     pub fn is_full(&self) -> bool {
         self.sorted.is_full(&self.run)
     }
 
-    /// Returns all rows in order.
-    pub fn into_sorted(mut self) -> Batches {
-        async_try_stream(|mut output| async move {
+    /// Returns the first `limit` rows in order.
+    pub fn into_sorted(mut self, limit: usize) -> Batches {
+        async_try_stream(move |mut output| async move {
             self.sort_pending()?;
             let (run, chunks) = (&self.run, self.sorted.batches());
             let busy = run.busy();
@@ -72,7 +79,8 @@ impl Chunks {
                 (chunk, *row as usize - starts[chunk])
             };
             let chunks: Vec<&RecordBatch> = chunks.iter().collect();
-            for rows in rows.chunks(run.batch_rows()) {
+            for rows in rows[..limit.min(rows.len())].chunks(batch_rows(rows.len(), self.sorted.bytes(), run))
+            {
                 tokio::task::consume_budget().await;
                 let busy = run.busy();
                 let rows: Vec<(usize, usize)> = rows.iter().map(locate).collect();
@@ -92,4 +100,9 @@ impl Chunks {
         let rows = sorted_rows(std::slice::from_ref(&chunk), &self.ordering)?;
         self.sorted.push(&take_record_batch(&chunk, &UInt32Array::from(rows))?)
     }
+}
+
+/// Returns the number of rows in a batch of sorted rows, if `rows` of them take `bytes`.
+pub fn batch_rows(rows: usize, bytes: usize, run: &Run) -> usize {
+    (BATCH_BYTES_MAX / (bytes / rows.max(1)).max(1)).clamp(1, run.batch_rows())
 }

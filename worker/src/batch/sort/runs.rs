@@ -18,6 +18,7 @@ use datafusion::{
 };
 use futures::TryStreamExt as _;
 
+use super::chunks::batch_rows;
 use crate::{
     batch::{
         held::slices,
@@ -40,6 +41,9 @@ pub struct Runs {
     file: Arc<SpillFile>,
     runs: Vec<Spilled>,
     block_bytes: usize,
+    /// The number of all rows, and their size in memory.
+    rows: usize,
+    bytes: usize,
 }
 
 impl Runs {
@@ -48,7 +52,7 @@ impl Runs {
         let block_bytes =
             (run.room_bytes() / (FAN_IN * BLOCKS_PER_RUN)).clamp(BLOCK_BYTES_MIN, BLOCK_BYTES_MAX);
         let file = SpillFile::create(Arc::clone(schema), run)?;
-        Ok(Self { schema: Arc::clone(schema), file, runs: Vec::new(), block_bytes })
+        Ok(Self { schema: Arc::clone(schema), file, runs: Vec::new(), block_bytes, rows: 0, bytes: 0 })
     }
 
     /// Writes a run.
@@ -58,15 +62,23 @@ impl Runs {
     ) -> Result<()> {
         let mut spilled = Spilled::new(&self.file);
         while let Some(batch) = sorted.try_next().await? {
-            let rows = batch.num_rows().div_ceil(batch_bytes(&batch) / self.block_bytes + 1).max(1);
+            let bytes = batch_bytes(&batch);
+            (self.rows, self.bytes) = (self.rows + batch.num_rows(), self.bytes + bytes);
+            let rows = batch.num_rows().div_ceil(bytes / self.block_bytes + 1).max(1);
             slices(batch, rows).try_for_each(|block| spilled.append(&block))?;
         }
         self.runs.push(spilled);
         Ok(())
     }
 
-    /// Emits the rows of all runs in order.
-    pub async fn merge(mut self, ordering: &LexOrdering, run: &Run, output: &mut Output) -> Result<()> {
+    /// Emits the first `limit` rows of all runs in order.
+    pub async fn merge(
+        mut self,
+        ordering: &LexOrdering,
+        limit: usize,
+        run: &Run,
+        output: &mut Output,
+    ) -> Result<()> {
         let run_bytes = self.block_bytes * BLOCKS_PER_RUN;
         let fan_in = (run.room_bytes() / run_bytes).clamp(2, FAN_IN);
         let reservation = run.reserve();
@@ -74,11 +86,11 @@ impl Runs {
         while self.runs.len() > fan_in {
             let mut longer = Self { block_bytes: self.block_bytes, ..Self::new(&self.schema, run)? };
             for runs in self.runs.chunks(fan_in) {
-                longer.add(self.merged(runs, ordering, run)?).await?;
+                longer.add(self.merged(runs, ordering, limit, run)?).await?;
             }
             self = longer;
         }
-        let mut merged = self.merged(&self.runs, ordering, run)?;
+        let mut merged = self.merged(&self.runs, ordering, limit, run)?;
         while let Some(batch) = merged.try_next().await? {
             output.emit(compacted(&batch)?).await;
         }
@@ -89,6 +101,7 @@ impl Runs {
         &self,
         runs: &[Spilled],
         ordering: &LexOrdering,
+        limit: usize,
         run: &Run,
     ) -> Result<SendableRecordBatchStream> {
         let read = |spilled: &Spilled| -> SendableRecordBatchStream {
@@ -100,7 +113,8 @@ impl Runs {
             .with_streams(runs.iter().map(read).collect())
             .with_schema(Arc::clone(&self.schema))
             .with_expressions(ordering)
-            .with_batch_size(run.batch_rows())
+            .with_batch_size(batch_rows(self.rows, self.bytes, run))
+            .with_fetch((limit < self.rows).then_some(limit))
             .with_round_robin_tie_breaker(false)
             .with_metrics(BaselineMetrics::new(&ExecutionPlanMetricsSet::new(), run.partition))
             .with_reservation(MemoryConsumer::new("merge").register(&reserved))

@@ -65,6 +65,7 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
         "SELECT u.id FROM u JOIN (SELECT dense, max(few) AS most FROM t GROUP BY dense) AS g \
          ON u.few = most AND u.dense = g.dense",
         "SELECT id, dense FROM t WHERE few = 0 ORDER BY id LIMIT 70",
+        "SELECT id, viewed FROM t ORDER BY dense DESC NULLS LAST, viewed, id LIMIT 5",
     ];
     // The second way has encodings that are left to DataFusion.
     let delta = WriterProperties::builder()

@@ -19,6 +19,29 @@ async fn a_sort_is_right_and_stable_in_any_memory() {
 }
 
 #[tokio::test]
+async fn a_large_limit_gives_the_first_rows_of_the_stable_order_in_any_memory() {
+    let rows = table(8_000, 700, 3);
+    for keys in
+        ["few", "id DESC", "sparse DESC NULLS LAST, dense", "viewed NULLS FIRST", "float DESC", "nested"]
+    {
+        let planned = async |rest| {
+            plan(
+                &format!("SELECT * FROM t ORDER BY {keys}{rest}"),
+                config().with_target_partitions(1),
+                &[&rows],
+            )
+            .await
+        };
+        let stable = expected(planned(", id").await).await;
+        for pool_bytes in [PLENTY_BYTES, LITTLE_BYTES] {
+            let answer = actual(planned(" LIMIT 1500").await, pool_bytes).await;
+            assert!(answer.rows == stable.rows[..1_500], "{keys} in {pool_bytes} bytes");
+            assert_eq!(answer.spilled_bytes > 0, pool_bytes < PLENTY_BYTES);
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_sort_of_no_rows_is_empty() {
     let sort = plan("SELECT * FROM t WHERE id < 0 ORDER BY viewed", config(), &[&table(100, 10, 1)]).await;
     assert!(actual(sort, LITTLE_BYTES).await.rows.is_empty());
