@@ -70,7 +70,7 @@ impl BatchPlanner {
 
     fn optimized(&self, plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
         let plan = versions::lower(window::lower(moving_percentiles::lower(plan.clone())?, state)?, state)?;
-        let plan = lower_aggregates(optimize(&plan, state)?, state)?;
+        let plan = optimize_with_aggregates(plan, state)?;
         let plan = recursion::lower(read_fields::push_into_scans(plan)?)?;
         if self.inlined.is_empty() {
             return Ok(plan);
@@ -101,12 +101,13 @@ fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     state.optimize(plan)
 }
 
-fn lower_aggregates(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+fn optimize_with_aggregates(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     let given = state.config().get_extension::<Options>();
     if given.is_some_and(|given| given.get(&options::OPTIMIZER_ENABLED).is_ok_and(|is_enabled| !is_enabled)) {
-        return Ok(plan);
+        return optimize(&plan, state);
     }
-    distinct_aggregates::lower(percentiles::lower(plan)?, state)
+    let plan = optimize(&percentiles::lower(plan, state)?, state)?;
+    distinct_aggregates::lower(plan, state)
 }
 
 struct OperatorPlanner(BTreeMap<u32, InsertedRowsVertex>);

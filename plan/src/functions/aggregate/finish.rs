@@ -10,8 +10,10 @@ use arrow::{
 use datafusion::common::{Result, exec_err, plan_err};
 
 use super::{
+    array_of,
     multiset::{multiset, multiset_type},
     percentile,
+    percentiles::{self, PICKED_PERCENTILE},
     sum::MAX_PRECISION,
     tuple,
 };
@@ -45,6 +47,11 @@ pub fn functions() -> Vec<Builtin> {
             .takes(&[Kind::Double, Integer])
             .returns(percentile::weighted_type()),
         Builtin::internal("percentile_of", percentile::of).takes(&[Any, Any]).returns_by(percentile::result),
+        Builtin::internal(PICKED_PERCENTILE, percentiles::picked)
+            .takes_at_least(2, &[Any, Integer, Integer])
+            .returns_by(|types| {
+                Ok(if types.len() > 2 { array_of(DataType::Float64) } else { DataType::Float64 })
+            }),
         tuple::function(),
     ]
 }

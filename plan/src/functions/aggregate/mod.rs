@@ -16,6 +16,8 @@ mod sliding_distinct;
 mod float_frame;
 mod declared;
 mod percentile;
+mod percentiles;
+mod percentile_search;
 mod moving_percentile;
 mod quartiles;
 mod distinct;
@@ -43,6 +45,8 @@ pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
 pub use moving_percentile::moving_percentile;
+pub use percentile_search::PercentileSearch;
+pub use percentiles::{PERCENTILES, PICKED_PERCENTILE, percentiles};
 pub use quartiles::QUARTILES;
 pub use sum::SAFE_PRECISION;
 pub use tuple::PACKED_TUPLE;
@@ -97,7 +101,7 @@ pub fn functions() -> Vec<Declared> {
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
     let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
     let others = [distinct::distinct_values(), quartiles::quartiles(), min_max::min(), min_max::max()];
-    of_frames.into_iter().chain(others).chain([moving_percentile()]).collect()
+    of_frames.into_iter().chain(others).chain([percentiles(), moving_percentile()]).collect()
 }
 
 fn numbers() -> Vec<Declared> {

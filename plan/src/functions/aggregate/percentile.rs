@@ -12,7 +12,7 @@ use datafusion::common::{Result, exec_err, plan_err};
 
 use super::array_of;
 use crate::{
-    canonical_floats::Canonical,
+    canonical_floats::{Canonical, ordered_bits},
     functions::argument::{Call, numbers},
 };
 
@@ -104,41 +104,36 @@ pub fn of(call: &Call) -> Result<ArrayRef> {
 }
 
 /// The numbers of one group.
-enum Numbers {
+pub(super) enum Numbers {
     /// Numbers that count once each, as integers with the same order.
     Unsorted(Vec<i64>),
     Sorted(Sorted),
 }
 
 impl Numbers {
-    fn of(numbers: &[f64], counts: Option<&[i64]>, fraction_count: usize) -> Self {
+    pub(super) fn of(numbers: &[f64], counts: Option<&[i64]>, fraction_count: usize) -> Self {
         let numbers = numbers.iter().copied();
         match counts.filter(|counts| counts.iter().any(|count| *count != 1)) {
             Some(counts) => Self::Sorted(Sorted::of(numbers.zip(counts.iter().copied()))),
             None if fraction_count > SELECTIONS_MAX => Self::Sorted(Sorted::of(numbers.zip(repeat(1)))),
-            None => Self::Unsorted(numbers.map(|number| flipped(number.to_bits() as i64)).collect()),
+            None => Self::Unsorted(numbers.map(|number| ordered_bits(number.to_bits() as i64)).collect()),
         }
     }
 
-    fn at(&mut self, fraction: f64) -> Result<f64> {
+    pub(super) fn at(&mut self, fraction: f64) -> Result<f64> {
         let keys = match self {
             Self::Unsorted(keys) => keys,
             Self::Sorted(sorted) => return sorted.at(fraction),
         };
-        let number = |key: i64| f64::from_bits(flipped(key) as u64);
+        let number = |key: i64| f64::from_bits(ordered_bits(key) as u64);
         let rank = rank(fraction, keys.len() as i64)?;
         let (_, lower, above) = keys.select_nth_unstable(rank as usize);
         Ok(interpolated(rank, number(*lower), number(above.iter().copied().min().unwrap_or(*lower))))
     }
 }
 
-/// Maps the bits of floats to integers in the order of `total_cmp`, and back.
-fn flipped(bits: i64) -> i64 {
-    bits ^ ((bits >> 63) as u64 >> 1) as i64
-}
-
 /// Returns the zero-based rank of a percentile among `count` numbers.
-fn rank(fraction: f64, count: i64) -> Result<f64> {
+pub(super) fn rank(fraction: f64, count: i64) -> Result<f64> {
     if !(0.0..=1.0).contains(&fraction) {
         return exec_err!("PERCENTILE takes a fraction from 0 to 1, not {fraction}");
     }
@@ -146,7 +141,7 @@ fn rank(fraction: f64, count: i64) -> Result<f64> {
 }
 
 /// Returns the value at `rank`, given those at the whole ranks around it.
-fn interpolated(rank: f64, lower: f64, upper: f64) -> f64 {
+pub(super) fn interpolated(rank: f64, lower: f64, upper: f64) -> f64 {
     match rank.fract() {
         0.0 => lower,
         fract => (1.0 - fract) * lower + fract * upper,

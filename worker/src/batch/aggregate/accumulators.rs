@@ -4,7 +4,10 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::{
+    array::ArrayRef,
+    datatypes::{DataType, FieldRef},
+};
 use datafusion::{
     error::Result,
     functions_aggregate::bool_and_or::{bool_and_udaf, bool_or_udaf},
@@ -15,6 +18,7 @@ use datafusion::{
         expressions::{Literal, lit},
     },
 };
+use thalweg_plan::functions::aggregate::PERCENTILES;
 
 use super::{
     array_agg::ArrayAgg,
@@ -40,7 +44,13 @@ pub fn create(call: &Arc<AggregateFunctionExpr>) -> Result<Accumulator> {
 
 /// Returns whether the state of the call holds the values of its rows.
 pub fn collects(call: &AggregateFunctionExpr) -> bool {
-    call.is_distinct() || ["array_agg", "distinct_values", "string_agg"].contains(&call.fun().name())
+    call.is_distinct()
+        || ["array_agg", "distinct_values", "string_agg", PERCENTILES].contains(&call.fun().name())
+}
+
+/// Returns the result for a group without rows, which an accumulator of many groups cannot have.
+pub fn result_of_no_rows(call: &AggregateFunctionExpr) -> Result<ArrayRef> {
+    call.create_accumulator()?.evaluate()?.to_array()
 }
 
 fn ours(call: &AggregateFunctionExpr) -> Result<Option<Accumulator>> {
@@ -100,7 +110,7 @@ fn distinct(
 }
 
 /// Returns the item of each list in the call's state.
-fn state_items(call: &AggregateFunctionExpr) -> Result<Vec<FieldRef>> {
+pub fn state_items(call: &AggregateFunctionExpr) -> Result<Vec<FieldRef>> {
     let item = |field: &FieldRef| match field.data_type() {
         DataType::List(item) => Some(Arc::clone(item)),
         _ => None,

@@ -1,4 +1,4 @@
-//! `ARRAY_AGG`, which `COLLECT`, `PERCENTILE` and others are computed from too. It keeps the values as they
+//! `ARRAY_AGG`, which `COLLECT`, `LISTAGG` and others are computed from too. It keeps the values as they
 //! arrive, and orders them by group at the end. The state is DataFusion's: a list, or NULL for no values.
 
 use std::sync::Arc;
@@ -23,7 +23,8 @@ pub struct ArrayAgg {
     skips_nulls: bool,
     pieces: Vec<ArrayRef>,
     piece_bytes: usize,
-    /// The group of each value in `pieces`.
+    value_count: usize,
+    /// The group of each value in `pieces`. It is empty while there is only one group.
     groups: Vec<u32>,
     group_count: usize,
 }
@@ -31,10 +32,30 @@ pub struct ArrayAgg {
 impl ArrayAgg {
     /// Creates an accumulator for lists of `item`.
     pub fn new(item: FieldRef, skips_nulls: bool) -> Self {
-        Self { item, skips_nulls, pieces: Vec::new(), piece_bytes: 0, groups: Vec::new(), group_count: 0 }
+        Self {
+            item,
+            skips_nulls,
+            pieces: Vec::new(),
+            piece_bytes: 0,
+            value_count: 0,
+            groups: Vec::new(),
+            group_count: 0,
+        }
     }
 
+    fn set_group_count(&mut self, group_count: usize) {
+        self.group_count = group_count;
+        if group_count > 1 {
+            self.groups.resize(self.value_count, 0);
+        }
+    }
+
+    /// Adds values, whose groups have been added.
     fn push(&mut self, values: &ArrayRef) -> Result<()> {
+        self.value_count += values.len();
+        if self.group_count == 1 {
+            self.groups = Vec::new();
+        }
         if !values.is_empty() {
             let values = compacted_column(values)?;
             self.piece_bytes += column_bytes(&values);
@@ -52,7 +73,7 @@ impl GroupsAccumulator for ArrayAgg {
         condition: Option<&BooleanArray>,
         group_count: usize,
     ) -> Result<()> {
-        self.group_count = group_count;
+        self.set_group_count(group_count);
         let Some(counted) = counted_rows(&values[0], self.skips_nulls, condition) else {
             self.groups.extend(groups.iter().map(|group| *group as u32));
             return self.push(&values[0]);
@@ -62,7 +83,7 @@ impl GroupsAccumulator for ArrayAgg {
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], group_count: usize) -> Result<()> {
-        self.group_count = group_count;
+        self.set_group_count(group_count);
         let values = lists::flattened(&states[0], groups, &mut self.groups)?;
         self.push(&values)
     }
@@ -72,10 +93,15 @@ impl GroupsAccumulator for ArrayAgg {
         let empty = Self::new(Arc::clone(&self.item), self.skips_nulls);
         let Self { item, pieces, groups, group_count, .. } = std::mem::replace(self, empty);
         let data_type = item.data_type();
-        lists::grouped(&item, groups, group_count, move || {
+        let values = move || {
             let pieces: Vec<&dyn Array> = pieces.iter().map(AsRef::as_ref).collect();
             Ok(if pieces.is_empty() { new_empty_array(data_type) } else { concat(&pieces)? })
-        })
+        };
+        if group_count == 1 {
+            lists::single(&item, values()?)
+        } else {
+            lists::grouped(&item, groups, group_count, values)
+        }
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {

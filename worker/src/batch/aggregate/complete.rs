@@ -1,12 +1,17 @@
 //! The aggregate that emits each group once. If the groups do not fit in memory, it divides their states
-//! into parts by key, and then aggregates each part in the same way.
+//! into parts by key, and then aggregates each part in the same way. A part with only one group cannot be
+//! divided, and goes to [`large_group`].
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use datafusion::error::Result;
 use futures::TryStreamExt as _;
 
-use super::groups::{Aggregation, Groups};
+use super::{
+    groups::{Aggregation, Groups},
+    large_group,
+};
 use crate::batch::{
     held::{BufferedBatches, slices},
     partitioner::{PARTS, Partitioner, Parts},
@@ -43,6 +48,10 @@ pub async fn aggregate(
                     .chain(resident.into_iter().map(BufferedBatches::into_stream));
                 waiting.extend(parts.map(|part| (part, level + 1)));
             }
+            Grouped::OneGroup(states) => {
+                let (result, _reservation) = large_group::result(&merging, &states, run).await?;
+                output.emit(result).await;
+            }
         }
     }
     Ok(())
@@ -51,6 +60,7 @@ pub async fn aggregate(
 enum Grouped<'a> {
     Whole(Groups<'a>),
     Divided(Parts),
+    OneGroup(Spilled),
 }
 
 async fn group<'a>(
@@ -61,50 +71,78 @@ async fn group<'a>(
     run: &Run,
 ) -> Result<Grouped<'a>> {
     let mut groups = Groups::new(aggregation, run)?;
-    if !fill(&mut groups, &mut input, level, run).await? {
+    if !fill(&mut groups, aggregation, &mut input, level, run).await? {
         return Ok(Grouped::Whole(groups));
     }
-    let file = SpillFile::create(Arc::clone(&merging.state_schema), run)?;
-    let mut parts = Partitioner::new(&file, merging.keys.clone(), level, run).with_resident(PARTS, 0, run);
+    let (file, only_keys) =
+        (SpillFile::create(Arc::clone(&merging.state_schema), run)?, merging.without_calls());
+    let mut divider = Divider {
+        parts: Partitioner::new(&file, merging.keys.clone(), level, run).with_resident(PARTS, 0, run),
+        first_groups: Groups::new(&only_keys, run)?,
+    };
     let mut has_more = true;
     loop {
-        let reduces = groups.count() <= groups.rows / 2;
-        divide(groups, &mut parts, run)?;
+        let reduces = groups.count() <= groups.rows / 2 && !aggregation.collects();
+        let (states, reservation) = groups.into_states()?;
+        slices(states, run.batch_rows()).try_for_each(|states| divider.push(&states, run))?;
+        drop(reservation);
         if !has_more || (aggregation.merges && !reduces) {
             break;
         }
         groups = Groups::new(aggregation, run)?;
-        has_more = fill(&mut groups, &mut input, level, run).await?;
+        has_more = fill(&mut groups, aggregation, &mut input, level, run).await?;
     }
-    // Grouping these states before they are divided would hardly make them fewer.
+    // Grouping these states before they are divided would hardly make them smaller.
     while has_more && let Some(states) = input.try_next().await? {
-        let _busy = run.busy();
-        parts.push(&states)?;
-        parts.evict(run)?;
+        divider.push(&states, run)?;
     }
-    Ok(Grouped::Divided(parts.finish()?))
+    let parts = divider.parts.finish()?;
+    if divider.first_groups.count() > 1 {
+        return Ok(Grouped::Divided(parts));
+    }
+    let mut states = Spilled::new(&file);
+    parts.spilled.into_iter().for_each(|part| states.extend(part));
+    parts
+        .resident
+        .into_iter()
+        .flat_map(BufferedBatches::into_batches)
+        .try_for_each(|batch| states.append(&batch))?;
+    Ok(Grouped::OneGroup(states))
 }
 
 /// Adds input until the groups must be spilled, and returns `true` then. Returns `false` at the end of the input.
-async fn fill(groups: &mut Groups<'_>, input: &mut Batches, level: u64, run: &Run) -> Result<bool> {
+async fn fill(
+    groups: &mut Groups<'_>,
+    aggregation: &Aggregation,
+    input: &mut Batches,
+    level: u64,
+    run: &Run,
+) -> Result<bool> {
     while let Some(batch) = input.try_next().await? {
         let _busy = run.busy();
         groups.add(&batch)?;
-        if groups.count() <= 1 || level >= LEVEL_MAX {
+        if (groups.count() <= 1 && !aggregation.collects()) || level >= LEVEL_MAX {
             groups.reservation.try_resize(groups.bytes())?;
-        } else if !groups.fits(run) {
+        } else if groups.count() > 0 && !groups.fits(run) {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-fn divide(groups: Groups<'_>, parts: &mut Partitioner, run: &Run) -> Result<()> {
-    let _busy = run.busy();
-    let (states, _reservation) = groups.into_states()?;
-    for batch in slices(states, run.batch_rows()) {
-        parts.push(&batch)?;
-        parts.evict(run)?;
+/// Divides states into parts, and finds out whether they belong to more than one group.
+struct Divider<'a> {
+    parts: Partitioner,
+    first_groups: Groups<'a>,
+}
+
+impl Divider<'_> {
+    fn push(&mut self, states: &RecordBatch, run: &Run) -> Result<()> {
+        let _busy = run.busy();
+        if self.first_groups.count() <= 1 {
+            self.first_groups.add(states)?;
+        }
+        self.parts.push(states)?;
+        self.parts.evict(run)
     }
-    Ok(())
 }

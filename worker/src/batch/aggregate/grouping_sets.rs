@@ -13,6 +13,7 @@ use datafusion::{
     },
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_plan::functions::aggregate::PERCENTILES;
 
 use super::{groups::Aggregation, partial};
 use crate::batch::{
@@ -21,7 +22,8 @@ use crate::batch::{
 };
 
 /// The results of these do not depend on the order in which states are merged.
-const UNORDERED: [&str; 4] = ["count", "sum", "min", "max"];
+const UNORDERED: [&str; 9] =
+    ["count", "sum", "min", "max", "var_pop", "var_samp", "stddev_pop", "stddev_samp", PERCENTILES];
 
 /// Emits states for the groups of each set.
 pub struct GroupingSets {

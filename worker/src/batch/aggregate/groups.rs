@@ -18,25 +18,29 @@ use datafusion::{
 };
 
 use super::{accumulators, group_keys::GroupKeys};
-use crate::batch::{keys, run::Run};
+use crate::{
+    batch::{keys, run::Run},
+    expressions,
+};
 
 /// What to group by and what to compute.
 #[derive(Clone)]
 pub struct Aggregation {
     pub keys: Vec<PhysicalExprRef>,
     key_schema: SchemaRef,
-    calls: Vec<Call>,
+    pub calls: Vec<Call>,
     /// Whether the input rows are states of groups, and not plain rows.
     pub merges: bool,
     /// The keys, followed by the state of each call.
     pub state_schema: SchemaRef,
-    output_schema: SchemaRef,
+    pub output_schema: SchemaRef,
 }
 
+/// An aggregate function, and how its arguments or its state are read from the input.
 #[derive(Clone)]
-struct Call {
-    function: Arc<AggregateFunctionExpr>,
-    arguments: Vec<PhysicalExprRef>,
+pub struct Call {
+    pub function: Arc<AggregateFunctionExpr>,
+    pub arguments: Vec<PhysicalExprRef>,
     filter: Option<PhysicalExprRef>,
 }
 
@@ -44,7 +48,8 @@ impl Aggregation {
     /// Describes a node. For one with grouping sets, only the aggregations derived from this can run.
     pub fn of(node: &AggregateExec) -> Result<Self> {
         let (input, functions) = (node.input().schema(), node.aggr_expr());
-        let keys = node.group_expr().input_exprs();
+        let keys = node.group_expr().input_exprs().into_iter().map(|key| expressions::lower(key, &input));
+        let keys = keys.collect::<Result<Vec<_>>>()?;
         let key_schema = node.group_expr().group_schema(&input)?;
         let merges = node.mode().input_mode() == AggregateInputMode::Partial;
         let arguments = aggregate_expressions(functions, node.mode(), keys.len())?;
@@ -70,6 +75,11 @@ impl Aggregation {
     /// Returns whether a group's state grows with its rows.
     pub fn collects(&self) -> bool {
         self.calls.iter().any(|call| accumulators::collects(&call.function))
+    }
+
+    /// Returns the aggregation that only finds the groups.
+    pub fn without_calls(&self) -> Self {
+        Self { calls: Vec::new(), ..self.clone() }
     }
 
     /// Returns the aggregation by all keys of a node with grouping sets.
@@ -112,7 +122,8 @@ impl Call {
 /// The groups of the rows added so far.
 pub struct Groups<'a> {
     aggregation: &'a Aggregation,
-    keys: GroupKeys,
+    /// `None` without `GROUP BY`.
+    keys: Option<GroupKeys>,
     accumulators: Vec<Box<dyn GroupsAccumulator>>,
     /// The group of each row of the last batch. Groups are numbered in the order of their first rows.
     pub last_batch: Vec<usize>,
@@ -124,9 +135,11 @@ impl<'a> Groups<'a> {
     /// Creates an empty table.
     pub fn new(aggregation: &'a Aggregation, run: &Run) -> Result<Self> {
         let accumulators = aggregation.calls.iter().map(|call| accumulators::create(&call.function));
+        let keys =
+            (!aggregation.keys.is_empty()).then(|| GroupKeys::new(Arc::clone(&aggregation.key_schema)));
         Ok(Self {
             aggregation,
-            keys: GroupKeys::new(Arc::clone(&aggregation.key_schema))?,
+            keys: keys.transpose()?,
             accumulators: accumulators.collect::<Result<_>>()?,
             last_batch: Vec::new(),
             rows: 0,
@@ -136,19 +149,25 @@ impl<'a> Groups<'a> {
 
     /// Returns the number of groups.
     pub fn count(&self) -> usize {
-        self.keys.count()
+        self.keys.as_ref().map_or(self.rows.min(1), GroupKeys::count)
     }
 
     /// Returns the size of the table.
     pub fn bytes(&self) -> usize {
-        self.keys.bytes() + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
+        self.keys.as_ref().map_or(0, GroupKeys::bytes)
+            + self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>()
     }
 
     /// Adds rows to their groups.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.keys.intern(&keys::columns(&self.aggregation.keys, batch)?, &mut self.last_batch)?;
+        match &mut self.keys {
+            Some(keys) => {
+                keys.intern(&keys::columns(&self.aggregation.keys, batch)?, &mut self.last_batch)?
+            }
+            None => self.last_batch.resize(batch.num_rows(), 0),
+        }
         self.rows += batch.num_rows();
-        let (groups, count) = (&self.last_batch, self.keys.count());
+        let (groups, count) = (&self.last_batch, self.count());
         for (call, accumulator) in self.aggregation.calls.iter().zip(&mut self.accumulators) {
             let (arguments, filter) = call.inputs(batch)?;
             match self.aggregation.merges {
@@ -187,6 +206,14 @@ impl<'a> Groups<'a> {
     /// Returns the result of each group, with the reservation that covers it.
     pub fn into_results(self) -> Result<(RecordBatch, MemoryReservation)> {
         let schema = &self.aggregation.output_schema;
+        if self.keys.is_none() && self.rows == 0 {
+            let results =
+                self.aggregation.calls.iter().map(|call| accumulators::result_of_no_rows(&call.function));
+            return Ok((
+                RecordBatch::try_new(Arc::clone(schema), results.collect::<Result<_>>()?)?,
+                self.reservation,
+            ));
+        }
         self.emit(schema, |accumulator| Ok(vec![accumulator.evaluate(EmitTo::All)?]))
     }
 
@@ -195,10 +222,10 @@ impl<'a> Groups<'a> {
         schema: &SchemaRef,
         values: impl Fn(&mut dyn GroupsAccumulator) -> Result<Vec<ArrayRef>>,
     ) -> Result<(RecordBatch, MemoryReservation)> {
-        if self.keys.count() == 0 {
+        if self.count() == 0 {
             return Ok((RecordBatch::new_empty(Arc::clone(schema)), self.reservation));
         }
-        let mut columns = self.keys.into_columns()?;
+        let mut columns = self.keys.map_or(Ok(Vec::new()), GroupKeys::into_columns)?;
         for mut accumulator in self.accumulators {
             columns.extend(values(accumulator.as_mut())?);
         }

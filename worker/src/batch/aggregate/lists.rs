@@ -20,18 +20,28 @@ pub fn grouped(
     group_count: usize,
     values: impl FnOnce() -> Result<ArrayRef>,
 ) -> Result<ArrayRef> {
-    if i32::try_from(groups.len()).is_err() {
-        return resources_err!(
-            "an aggregate has collected more than {} values; raise the parallelism",
-            i32::MAX
-        );
-    }
+    check_count(groups.len())?;
     let (offsets, order) = by_group(&groups, group_count);
     drop(groups);
     let values = take(&values()?, &UInt32Array::from(order), None)?;
     let has_values = BooleanBuffer::collect_bool(group_count, |group| offsets[group] < offsets[group + 1]);
     let nulls = Some(NullBuffer::new(has_values)).filter(|nulls| nulls.null_count() > 0);
     Ok(Arc::new(ListArray::try_new(Arc::clone(item), offsets, values, nulls)?))
+}
+
+/// Like [`grouped`], for the values of the only group.
+pub fn single(item: &FieldRef, values: ArrayRef) -> Result<ArrayRef> {
+    check_count(values.len())?;
+    let (offsets, nulls) =
+        (OffsetBuffer::from_lengths([values.len()]), values.is_empty().then(|| NullBuffer::new_null(1)));
+    Ok(Arc::new(ListArray::try_new(Arc::clone(item), offsets, values, nulls)?))
+}
+
+fn check_count(values: usize) -> Result<()> {
+    match i32::try_from(values) {
+        Ok(_) => Ok(()),
+        Err(_) => resources_err!("an aggregate has collected more than {} values", i32::MAX),
+    }
 }
 
 /// Returns a list with the value of each counted row, and NULL for the other rows.
@@ -52,19 +62,27 @@ pub fn without_nulls(lists: &ArrayRef) -> Result<ArrayRef> {
     Ok(Arc::new(ListArray::try_new(item, offsets, values, None)?))
 }
 
-/// Returns the values of all lists, and appends the group of each value to `value_groups`.
-pub fn flattened(lists: &ArrayRef, groups: &[usize], value_groups: &mut Vec<u32>) -> Result<ArrayRef> {
-    let (mut lists, mut groups) = (Arc::clone(lists), groups.to_vec());
+/// Returns the values of all lists.
+pub fn items(lists: &ArrayRef) -> Result<ArrayRef> {
     // A NULL list may hide values.
-    if let Some(present) = lists.nulls().filter(|nulls| nulls.null_count() > 0).cloned() {
-        groups = present.valid_indices().map(|row| groups[row]).collect();
-        lists = filter(&lists, &present.into_inner().into())?;
+    let lists = match lists.nulls().filter(|nulls| nulls.null_count() > 0) {
+        Some(present) => filter(lists, &present.inner().clone().into())?,
+        None => Arc::clone(lists),
+    };
+    let lists = lists.as_list::<i32>();
+    let (start, end) = (lists.offsets()[0] as usize, lists.offsets()[lists.len()] as usize);
+    Ok(lists.values().slice(start, end - start))
+}
+
+/// Like [`items`], and appends the group of each value to `value_groups`.
+pub fn flattened(lists: &ArrayRef, groups: &[usize], value_groups: &mut Vec<u32>) -> Result<ArrayRef> {
+    let (lengths, nulls) = (lists.as_list::<i32>().offsets().lengths(), lists.nulls());
+    for (row, (length, group)) in lengths.zip(groups).enumerate() {
+        if nulls.is_none_or(|nulls| nulls.is_valid(row)) {
+            value_groups.extend(std::iter::repeat_n(*group as u32, length));
+        }
     }
-    let (lists, before) = (lists.as_list::<i32>(), value_groups.len());
-    for (length, group) in lists.offsets().lengths().zip(groups) {
-        value_groups.extend(std::iter::repeat_n(group as u32, length));
-    }
-    Ok(lists.values().slice(lists.offsets()[0] as usize, value_groups.len() - before))
+    items(lists)
 }
 
 /// Returns the order that sorts each list by `keys`, which have a row for each value. Ties keep their order.

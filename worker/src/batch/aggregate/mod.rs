@@ -12,6 +12,7 @@ mod end_value;
 mod accumulators;
 mod groups;
 mod partial;
+mod large_group;
 mod complete;
 mod grouping_sets;
 
@@ -20,9 +21,9 @@ use std::sync::Arc;
 use datafusion::{
     error::Result,
     execution::async_try_stream,
-    physical_expr::expressions::Column,
+    physical_expr::{LexOrdering, expressions::Column},
     physical_plan::{
-        InputOrderMode,
+        ExecutionPlan as _, InputOrderMode,
         aggregates::{AggregateExec, AggregateMode},
     },
 };
@@ -33,24 +34,31 @@ pub use self::{group_keys::GroupKeys, grouping_sets::GroupingSets, rows::by_grou
 use super::{
     node::{BatchOperator, Plan, open},
     run::{Batches, Run},
+    sort::sorted,
 };
 
 /// Aggregates each partition by key.
 pub struct HashAggregate {
     aggregation: Arc<Aggregation>,
     is_partial: bool,
+    /// The order that the plan expects of the output, because the input is sorted by some keys.
+    ordering: Option<LexOrdering>,
 }
 
 impl HashAggregate {
-    /// Returns `None` for an aggregate without keys, with a limit, with grouping sets or over sorted input.
-    /// The final aggregate of grouping sets is an ordinary one.
+    /// Returns `None` for an aggregate with a limit or with grouping sets, whose final aggregate is an ordinary
+    /// one. Without keys or over sorted input, an aggregate holds few groups, and stays DataFusion's unless it
+    /// collects their values.
     pub fn of(node: &AggregateExec) -> Result<Option<Self>> {
         let by = node.group_expr();
+        let ordering = node
+            .properties()
+            .output_ordering()
+            .filter(|_| *node.input_order_mode() != InputOrderMode::Linear);
+        let collects = node.aggr_expr().iter().any(|function| accumulators::collects(function));
         let applies = by.is_single()
-            && !by.expr().is_empty()
             && node.limit_options().is_none()
-            && *node.input_order_mode() == InputOrderMode::Linear
-            && *node.mode() != AggregateMode::PartialReduce;
+            && (collects || (!by.expr().is_empty() && ordering.is_none()));
         if !applies {
             return Ok(None);
         }
@@ -63,6 +71,7 @@ impl HashAggregate {
         Ok(Some(Self {
             aggregation: Arc::new(aggregation),
             is_partial: *node.mode() == AggregateMode::Partial,
+            ordering: ordering.cloned(),
         }))
     }
 }
@@ -74,12 +83,17 @@ impl BatchOperator for HashAggregate {
 
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
         let (aggregation, input) = (Arc::clone(&self.aggregation), open(&inputs[0], &run)?);
-        if self.is_partial {
-            return Ok(partial::states(aggregation, input, run));
-        }
-        Ok(async_try_stream(|mut output| async move {
-            complete::aggregate(&aggregation, input, &run, &mut output).await
+        let (schema, own_run) = (Arc::clone(&aggregation.output_schema), run.clone());
+        let groups = match self.is_partial {
+            true => partial::states(aggregation, input, own_run),
+            false => async_try_stream(|mut output| async move {
+                complete::aggregate(&aggregation, input, &own_run, &mut output).await
+            })
+            .boxed(),
+        };
+        Ok(match &self.ordering {
+            Some(ordering) => sorted(groups, schema, ordering.clone(), run),
+            None => groups,
         })
-        .boxed())
     }
 }

@@ -83,11 +83,51 @@ async fn many_clustered_or_unique_keys_pass_the_partial_aggregate() {
 }
 
 #[tokio::test]
-async fn a_group_that_is_larger_than_memory_is_an_error() {
+async fn a_result_that_is_larger_than_memory_is_an_error() {
     let sql = "SELECT id / 1000000, array_agg(string) FROM t GROUP BY id / 1000000";
     let planned = plan(sql, config().with_target_partitions(1), &[&table(20_000, 700, 4)]).await;
     let error = run(lower(planned, true).unwrap(), LITTLE_BYTES).await.err().unwrap();
     assert!(matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)), "{error}");
+    assert!(error.to_string().contains("`array_agg(t.string)` for one group"), "{error}");
+}
+
+#[tokio::test]
+async fn a_group_whose_values_do_not_fit_is_computed_from_disk() {
+    let rows = table(12_000, 1_000_000, 11);
+    let calls = "count(*), count(DISTINCT viewed), count(DISTINCT string), sum(DISTINCT id / 3), max(viewed), \
+                 count(DISTINCT dense) FILTER (WHERE id < 0), array_agg(few ORDER BY viewed DESC, id) FILTER (WHERE id % 4 = 0), \
+                 string_agg(left(string, 1), '' ORDER BY viewed DESC, id) FILTER (WHERE id % 20 = 0)";
+    for by in ["", "GROUP BY id / 1000000", "GROUP BY CASE WHEN id % 50 = 0 THEN id END"] {
+        for partitions in [1, 3] {
+            let sql = format!("SELECT {calls} FROM t {by}");
+            let planned = async || plan(&sql, config().with_target_partitions(partitions), &[&rows]).await;
+            let answer = actual(planned().await, 4 * LITTLE_BYTES).await;
+            assert!(answer.spilled_bytes > 0, "{by}, {partitions} partitions");
+            assert!(
+                answer.sorted() == expected(planned().await).await.sorted(),
+                "{by}, {partitions} partitions"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_aggregate_without_keys_has_a_row_for_no_rows() {
+    let rows = table(100, 10, 12);
+    for partitions in [1, 3] {
+        let sql = "SELECT count(*), sum(id), count(DISTINCT few), array_agg(viewed) FROM t WHERE id % 2 = 2";
+        let planned = plan(sql, config().with_target_partitions(partitions), &[&rows]).await;
+        assert_eq!(actual(planned, PLENTY_BYTES).await.rows, ["0|NULL|0|NULL"]);
+    }
+}
+
+#[tokio::test]
+async fn groups_of_sorted_input_keep_its_order() {
+    let rows = table(3_000, 700, 13);
+    let sql = "SELECT dense, array_agg(viewed) FROM (SELECT * FROM t ORDER BY dense DESC, id LIMIT 2500) \
+               GROUP BY dense ORDER BY dense DESC";
+    let planned = async || plan(sql, config().with_target_partitions(1), &[&rows]).await;
+    assert!(actual(planned().await, LITTLE_BYTES).await.rows == expected(planned().await).await.rows);
 }
 
 #[tokio::test]
