@@ -34,7 +34,7 @@ impl Cluster {
         Self::start_with(configuration, &["jobmanager"])
     }
 
-    fn start_with(configuration: &str, command: &[&str]) -> Self {
+    pub fn start_with(configuration: &str, command: &[&str]) -> Self {
         let site = Site::for_cluster();
         site.configure(&format!("{HEARTBEATS}\nparallelism.default: 1\n{configuration}"));
         let job_manager = site.start("jobmanager", command);
@@ -45,7 +45,7 @@ impl Cluster {
         Self { job_manager: Some(job_manager), rest, runtime: Runtime::new().unwrap(), site }
     }
 
-    fn get(&self, path: &str) -> Value {
+    pub fn get(&self, path: &str) -> Value {
         self.runtime.block_on(self.rest.ask(Method::GET, path, None)).unwrap_or_default()
     }
 

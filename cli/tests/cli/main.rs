@@ -3,6 +3,7 @@
 // Test helpers may unwrap: a panic fails the test.
 #![allow(clippy::unwrap_used)]
 
+mod autoscaling;
 mod bad_files;
 mod catalog;
 mod checks;
