@@ -1,7 +1,11 @@
 //! Describes the exchange on an edge: how rows are partitioned, whether it is pipelined or blocking, and
 //! where a consumer finds its producers.
 
-use std::{collections::BTreeMap, ops::Deref, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    ops::{Deref, Range},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -91,10 +95,41 @@ pub struct ResultPartitionLocation {
 pub struct InputGate {
     pub edge: EdgeId,
     pub kind: ExchangeKind,
-    /// The subpartition to read from each producer. It is 0 for `Single`, and for a `Broadcast` that keeps
-    /// one copy for all consumers.
-    pub subpartition: u32,
+    /// What to read from each producer. That is the subpartition with the subtask's index, unless the
+    /// scheduler has assigned a blocking input by its sizes.
+    pub subpartitions: Vec<SubpartitionRange>,
     pub producers: Producers,
+    /// The uncompressed size of what all subtasks read on this edge. Set if it is known, and if the vertex's
+    /// joins may choose their build side by it.
+    pub edge_bytes: Option<u64>,
+}
+
+/// The subpartitions `start..end` of a result partition, or a share of one subpartition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SubpartitionRange {
+    pub start: u32,
+    pub end: u32,
+    /// Which of the `shares` this is, counted from 0.
+    pub share: u32,
+    /// The number of subtasks to which the blocks are dealt in turn.
+    pub shares: u32,
+}
+
+impl SubpartitionRange {
+    /// Returns all rows of one subpartition.
+    pub fn single(index: u32) -> Self {
+        Self::whole(index..index + 1)
+    }
+
+    /// Returns all rows of these subpartitions.
+    pub fn whole(range: Range<u32>) -> Self {
+        Self { start: range.start, end: range.end, share: 0, shares: 1 }
+    }
+
+    /// Returns whether the share has the block with this number.
+    pub fn has_block(&self, block: usize) -> bool {
+        block % self.shares.max(1) as usize == self.share as usize
+    }
 }
 
 /// The producers of one edge, ordered by subtask index.
@@ -183,8 +218,27 @@ pub struct ResultPartitionDescriptor {
     pub id: ResultPartitionId,
     pub partitioning: Partitioning,
     pub kind: ExchangeKind,
-    /// Equal to the consumer's parallelism.
+    /// The consumer's parallelism. For a blocking edge, it is the planned one.
     pub subpartitions: u32,
+}
+
+/// What a finished task has read and written on its edges.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ExchangeReport {
+    /// The task's [`input_version`](crate::TaskDescriptor::input_version).
+    pub input_version: u64,
+    /// One for each blocking output.
+    pub outputs: Vec<PartitionSizes>,
+}
+
+/// The sizes of a blocking result partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionSizes {
+    pub edge: EdgeId,
+    /// Whether it was written with [`Partitioning::Forward`], which the scheduler may put in place of a hash.
+    pub is_forward: bool,
+    /// The uncompressed bytes of each subpartition. A broadcast has only one.
+    pub bytes: Vec<u64>,
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ pub mod checkpoint;
 pub mod source;
 pub mod exchange;
 pub mod job_graph;
+pub mod adaptivity;
 pub mod explain;
 pub mod profile;
 pub mod sql_error;

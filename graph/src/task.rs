@@ -22,11 +22,14 @@ pub struct TaskDescriptor {
     pub name: String,
     /// The build that encoded the fragment.
     pub build_id: String,
-    /// The vertex's parallelism. This subtask runs partitions `index, index + parallelism, ...`.
+    /// The vertex's planned parallelism. This subtask runs partitions `index, index + parallelism, ...`.
     pub parallelism: u32,
     pub fragment: Arc<Fragment>,
     pub splits: Vec<TaskSplits>,
     pub inputs: Vec<InputGate>,
+    /// A fingerprint of what decides the rows that the vertex reads. The worker reports it back, so that a new
+    /// leader adopts only attempts that fit together.
+    pub input_version: u64,
     pub outputs: Vec<ResultPartitionDescriptor>,
     pub output: Arc<VertexOutput>,
     pub options: Arc<Options>,

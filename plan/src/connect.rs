@@ -183,6 +183,12 @@ pub trait Connectors: Debug + Send + Sync {
         false
     }
 
+    /// Returns whether two attempts of a batch subtask may write to the sink at once, of which either is
+    /// committed.
+    fn supports_concurrent_attempts(&self, _sink: &SinkDescriptor) -> bool {
+        false
+    }
+
     /// Returns what `DELETE` and other mutations can change in the table, or `None` if it supports none.
     fn granularity(&self, _table: &TableDescriptor) -> Option<Granularity> {
         None

@@ -8,7 +8,7 @@ use thalweg_graph::{
     Attempt, CheckpointId, Failure, JobEpoch, JobId, TaskDescriptor, TaskMetrics, TaskReport, TaskState,
     Term, WorkerId,
     checkpoint::{Barrier, SubtaskSnapshot},
-    exchange::ResultPartitionId,
+    exchange::{ExchangeReport, ResultPartitionId},
     table::Committable,
 };
 
@@ -46,6 +46,8 @@ pub struct RunningTask {
     pub slot: u64,
     /// The newest checkpoint whose barrier has reached the task.
     pub barrier: Option<CheckpointId>,
+    /// The task's [`TaskDescriptor::input_version`].
+    pub input_version: u64,
 }
 
 /// A message from a worker to the leading JobManager.
@@ -112,6 +114,7 @@ pub enum TaskUpdate {
         /// A streaming task's final snapshot, with its last source positions. It stands in for the task in
         /// later checkpoints.
         last: Option<Box<SubtaskSnapshot>>,
+        exchanges: ExchangeReport,
     },
     /// The task failed. Its sink's staged output is already removed, or will be when the job is aborted.
     Failed {
@@ -242,6 +245,7 @@ mod tests {
             }),
             splits: Vec::new(),
             inputs: Vec::new(),
+            input_version: 0,
             outputs: vec![ResultPartitionDescriptor {
                 id,
                 partitioning,

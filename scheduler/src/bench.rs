@@ -163,7 +163,8 @@ async fn answer(
                 let attempt = task.attempt;
                 sender.send(ToLeader::Task { attempt, update: TaskUpdate::Running }).await?;
                 let (metrics, committables) = (TaskMetrics::default(), Vec::new());
-                let update = TaskUpdate::Finished { metrics, committables, last: None };
+                let update =
+                    TaskUpdate::Finished { metrics, committables, last: None, exchanges: Default::default() };
                 sender.send(ToLeader::Task { attempt, update }).await?;
             }
             Ok(())

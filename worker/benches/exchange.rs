@@ -30,7 +30,7 @@ use thalweg_graph::{
     Attempt, EdgeId, JobId, SubtaskId, VertexId, WorkerId,
     exchange::{
         ExchangeKind, InputGate, Partitioning, ResultPartitionDescriptor, ResultPartitionId,
-        ResultPartitionLocation,
+        ResultPartitionLocation, SubpartitionRange,
     },
 };
 use thalweg_plan::exec::{Channel, OpenExchange as _, codec};
@@ -166,8 +166,15 @@ impl Run {
                 data_address: self.address.clone(),
             };
             let producers = [location].into_iter().collect();
+            let subpartitions = vec![SubpartitionRange::single(subpartition)];
             let gates = InputGates {
-                gates: vec![InputGate { edge: EDGE, kind: self.kind, subpartition, producers }],
+                gates: vec![InputGate {
+                    edge: EDGE,
+                    kind: self.kind,
+                    subpartitions,
+                    producers,
+                    edge_bytes: None,
+                }],
                 exchange: Arc::clone(&self.consumer),
                 counters: Arc::default(),
                 opened: Arc::default(),

@@ -148,9 +148,9 @@ impl<T: Task> Attempts<T> {
         let record = self.jobs.values().flat_map(|job| &job.attempts);
         let running = record.filter_map(|(attempt, record)| {
             let AttemptState::Running { task, state } = record else { return None };
-            let TaskDescriptor { epoch, slot, .. } = *task.descriptor();
+            let TaskDescriptor { epoch, slot, input_version, .. } = *task.descriptor();
             let (attempt, state, barrier) = (*attempt, *state, task.newest_barrier());
-            Some(RunningTask { attempt, epoch, state, slot, barrier })
+            Some(RunningTask { attempt, epoch, state, slot, barrier, input_version })
         });
         running.collect()
     }

@@ -189,7 +189,8 @@ impl TaskTable {
         let update = match &result {
             Ok(committables) => {
                 let last = task.last_snapshot().map(Box::new);
-                TaskUpdate::Finished { metrics: task.metrics(), committables: committables.clone(), last }
+                let (metrics, exchanges) = (task.metrics(), task.exchanges());
+                TaskUpdate::Finished { metrics, committables: committables.clone(), last, exchanges }
             }
             Err(TaskError::Canceled) => TaskUpdate::Canceled,
             Err(TaskError::Failed { kind, message }) => {

@@ -239,6 +239,12 @@ pub trait Connector: Debug + Send + Sync {
         false
     }
 
+    /// Returns whether two attempts of a batch subtask may write at once, of which either is committed. The
+    /// output must be staged, and a new writer must leave that of an earlier attempt alone.
+    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
     /// Adds the session's settings that writers need to the table's options.
     fn adapt_to_session(&self, _table: &mut TableDescriptor, _session: &ConfigOptions) {}
 

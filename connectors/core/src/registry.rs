@@ -31,7 +31,7 @@ use thalweg_plan::{
     connect::{Connectors, FileRange, LookupKind, Partition, cannot_describe, cannot_look_up},
     exec::{ConnectorScan, OpenSource},
     external_catalog::ExternalCatalog,
-    mutation::Granularity,
+    mutation::{Granularity, Mutation},
     row_changes, sql_type, table_as,
 };
 use tokio::time::timeout;
@@ -313,6 +313,12 @@ impl Connectors for ConnectorRegistry {
 
     fn stages_output(&self, sink: &SinkDescriptor) -> bool {
         self.of(&sink.table).is_ok_and(|connector| connector.stages_output(&sink.table))
+    }
+
+    fn supports_concurrent_attempts(&self, sink: &SinkDescriptor) -> bool {
+        // The writer of a mutation does not know its attempt.
+        Mutation::of(sink).is_none()
+            && self.of(&sink.table).is_ok_and(|connector| connector.supports_concurrent_attempts(&sink.table))
     }
 
     fn granularity(&self, table: &TableDescriptor) -> Option<Granularity> {

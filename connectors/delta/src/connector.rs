@@ -129,6 +129,10 @@ impl Connector for DeltaConnector {
         true
     }
 
+    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
         *table = with_session_zone(table, session);
     }

@@ -159,6 +159,10 @@ impl Connector for FilesystemConnector {
         true
     }
 
+    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
         // Parquet files may store timestamps in the session's time zone.
         *table = with_session_zone(table, session);

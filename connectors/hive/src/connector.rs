@@ -136,6 +136,10 @@ impl Connector for HiveConnector {
         true
     }
 
+    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
         FilesystemConnector.adapt_to_session(table, session);
     }

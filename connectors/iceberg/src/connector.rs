@@ -180,6 +180,10 @@ impl Connector for IcebergConnector {
         true
     }
 
+    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         sink::open_writer(env, request).await
     }

@@ -50,6 +50,10 @@ impl Connector for BlackholeConnector {
         true
     }
 
+    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
+        true
+    }
+
     async fn open_writer(&self, _env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         Ok(Box::new(Blackhole::new(TableOptions(&request.sink.table.options))))
     }

@@ -41,6 +41,12 @@ choices! {
         Blocking = "ALL_EXCHANGES_BLOCKING",
     }
 
+    /// Whether a batch job may change a join by the real sizes of its inputs.
+    AdaptiveStrategy expects "`auto` or `none`" {
+        Auto = "auto",
+        None = "none",
+    }
+
     /// Where streaming operators keep their state.
     StateBackend expects "`auto`, `memory` or `lsm`" {
         /// Like `Memory` while an operator's state fits, and like `Lsm` from then on.

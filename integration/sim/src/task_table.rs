@@ -116,7 +116,7 @@ impl TaskTable {
         let metrics = TaskMetrics::default();
         let (how, update) = match task.run(environment, begun).await {
             End::Finished(committables, last) => {
-                ("finished", TaskUpdate::Finished { metrics, committables, last })
+                ("finished", TaskUpdate::Finished { metrics, committables, last, exchanges: Default::default() })
             }
             End::Failed(failure) => {
                 let failure = failure.of(attempt, self.worker.clone());

@@ -441,6 +441,7 @@ fn the_next_leader_checkpoints_right_after_the_inherited_commit() {
         slot: task.slot,
         state: TaskState::Running,
         barrier: None,
+        input_version: 0,
     });
     let location = Location { worker: WorkerId("w".to_owned()), data_address: "w:1".to_owned() };
     let returned = Event::WorkerReturned {

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use thalweg_graph::{
     JobEpoch, JobVertex, Options, SubtaskId, TaskDescriptor,
-    exchange::{InputGate, Producers, ResultPartitionDescriptor, ResultPartitionId, ResultPartitionLocation},
+    exchange::{
+        InputGate, Producers, ResultPartitionDescriptor, ResultPartitionId, ResultPartitionLocation,
+        SubpartitionRange,
+    },
     source::SourceSplits,
     task::{CheckpointFolder, TaskSplits},
 };
@@ -43,6 +46,7 @@ impl ExecutionGraph {
             fragment: execution.fragment.clone(),
             splits: vertex.sources.iter().map(|source| task_splits(vertex, source, id.index)).collect(),
             inputs,
+            input_version: 0,
             outputs,
             output: execution.output.clone(),
             options: options.clone(),
@@ -56,7 +60,8 @@ impl ExecutionGraph {
             .into_iter()
             .map(|edge| {
                 let kind = self.graph.edges[edge.index()].kind;
-                InputGate { edge, kind, subpartition: id.index, producers: self.producers(edge) }
+                let subpartitions = vec![SubpartitionRange::single(id.index)];
+                InputGate { edge, kind, subpartitions, producers: self.producers(edge), edge_bytes: None }
             })
             .collect()
     }

@@ -465,7 +465,7 @@ impl JobMaster {
                 self.execution.set_state(attempt.subtask, TaskState::Running);
                 self.schedule_checkpoints(now);
             }
-            TaskUpdate::Finished { metrics, committables, last } => {
+            TaskUpdate::Finished { metrics, committables, last, .. } => {
                 self.execution.subtask_mut(attempt.subtask).committables = committables.clone();
                 self.attempt_ended(attempt, TaskState::Finished, metrics, now);
                 let last = last.map(|last| *last).unwrap_or_default();

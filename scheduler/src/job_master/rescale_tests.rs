@@ -120,6 +120,7 @@ fn the_next_leader_adopts_no_task_of_the_old_graph() {
         slot: u64::from(vertex + 10 * number) + 1,
         state: TaskState::Running,
         barrier: None,
+        input_version: 0,
     };
     let event = Event::WorkerReturned {
         location: Arc::new(location),

@@ -192,7 +192,10 @@ impl StreamingJob {
         let committables = committable.iter().map(|text| Committable(text.to_string().into())).collect();
         let (metrics, last) = (TaskMetrics::default(), Some(Box::default()));
         let attempt = self.attempt(vertex, index);
-        self.update(attempt, TaskUpdate::Finished { metrics, committables, last });
+        self.update(
+            attempt,
+            TaskUpdate::Finished { metrics, committables, last, exchanges: Default::default() },
+        );
     }
 
     /// Returns the restore point in each task's latest deployment.

@@ -363,7 +363,7 @@ impl JobMaster {
                 self.execution.set_state(id, TaskState::Finished);
                 // A finished task holds no slot. Only the location matters, for finding its output.
                 self.execution.subtask_mut(id).slot = Some((AllocationId(0), found.location.clone()));
-                if let Some(TaskUpdate::Finished { metrics, committables, last }) = ended.end() {
+                if let Some(TaskUpdate::Finished { metrics, committables, last, .. }) = ended.end() {
                     let subtask = self.execution.subtask_mut(id);
                     subtask.metrics = *metrics;
                     subtask.committables = committables.clone();

@@ -133,7 +133,7 @@ impl InputGates {
         producers.iter().map(move |location| {
             let request = OpenRequest {
                 partition: location.id,
-                subpartition: gate.subpartition,
+                subpartition: gate.subpartitions[0].start,
                 kind: gate.kind,
                 window_bytes: window as u32,
             };

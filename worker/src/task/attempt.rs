@@ -22,6 +22,7 @@ use thalweg_connector_core::{
 use thalweg_graph::{
     CheckpointId, EdgeId, FailureKind, RuntimeMode, TaskDescriptor, TaskMetrics, TaskReport, VertexOutput,
     checkpoint::{Barrier, SubtaskSnapshot},
+    exchange::ExchangeReport,
     options,
     profile::{self, TaskProfile},
     table::{Committable, SinkDescriptor},
@@ -234,6 +235,11 @@ impl TaskAttempt {
     /// Returns the final snapshot, which stands in for the finished task in later checkpoints.
     pub fn last_snapshot(&self) -> Option<SubtaskSnapshot> {
         self.last.get().cloned()
+    }
+
+    /// Returns what a finished task has read and written on its edges.
+    pub fn exchanges(&self) -> ExchangeReport {
+        ExchangeReport { input_version: self.descriptor.input_version, outputs: Vec::new() }
     }
 
     /// Samples the task's current metrics.

@@ -16,7 +16,7 @@ use thalweg_graph::{
     TaskMetrics, Term, VertexId, VertexOutput, WorkerId,
     exchange::{
         ExchangeKind, InputGate, Partitioning, Producers, ResultPartitionDescriptor, ResultPartitionId,
-        ResultPartitionLocation,
+        ResultPartitionLocation, SubpartitionRange,
     },
 };
 use thalweg_rpc::{Registration, Security, Session, TaskUpdate, ToLeader, ToWorker, secret::ClusterSecret};
@@ -220,6 +220,7 @@ pub fn task(attempt: Attempt, fragment: &Fragment, parallelism: u32) -> TaskDesc
         fragment: Arc::new(fragment.clone()),
         splits: Vec::new(),
         inputs: Vec::new(),
+        input_version: 0,
         outputs: Vec::new(),
         output: Arc::new(VertexOutput::Result),
         options: Arc::new(Options::default()),
@@ -257,7 +258,8 @@ impl Wired for TaskDescriptor {
 
     fn reading(mut self, edge: EdgeId, kind: ExchangeKind, producers: &[ResultPartitionLocation]) -> Self {
         let producers: Producers = producers.iter().cloned().collect();
-        self.inputs.push(InputGate { edge, kind, subpartition: self.attempt.subtask.index, producers });
+        let subpartitions = vec![SubpartitionRange::single(self.attempt.subtask.index)];
+        self.inputs.push(InputGate { edge, kind, subpartitions, producers, edge_bytes: None });
         self
     }
 }

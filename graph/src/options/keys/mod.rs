@@ -25,6 +25,7 @@ macro_rules! keys {
 }
 
 mod engine;
+mod adaptive;
 mod mesos;
 mod kubernetes;
 mod alerts;
@@ -32,6 +33,7 @@ mod user_code;
 mod gateway;
 mod autoscaler;
 
+pub use adaptive::*;
 pub use alerts::*;
 pub use autoscaler::*;
 pub use engine::*;
@@ -40,8 +42,9 @@ pub use kubernetes::*;
 pub use mesos::*;
 pub use user_code::*;
 
-const LISTS: [&[KnownOption]; 7] = [
+const LISTS: [&[KnownOption]; 8] = [
     engine::LIST,
+    adaptive::LIST,
     user_code::LIST,
     mesos::LIST,
     kubernetes::LIST,

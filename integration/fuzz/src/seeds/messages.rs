@@ -30,6 +30,7 @@ fn to_leader() -> Vec<ToLeader> {
         state: TaskState::Running,
         slot: 3,
         barrier: Some(CheckpointId(5)),
+        input_version: 0,
     };
     let registration = Registration {
         worker: WorkerId("worker-1".to_owned()),
@@ -82,6 +83,7 @@ fn to_worker() -> Vec<ToWorker> {
         fragment: Arc::new(fragment),
         splits: Vec::new(),
         inputs: Vec::new(),
+        input_version: 0,
         outputs,
         output: Arc::new(VertexOutput::Edges),
         options: Arc::new([("a", "b")].into_iter().collect::<Options>()),

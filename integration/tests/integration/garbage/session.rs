@@ -42,6 +42,7 @@ fn to_leader() -> Vec<ToLeader> {
             state: TaskState::Running,
             slot: 3,
             barrier: None,
+            input_version: 0,
         }],
         ended: Vec::new(),
         partitions: vec![partition()],
@@ -75,6 +76,7 @@ fn to_worker() -> Vec<ToWorker> {
         }),
         splits: Vec::new(),
         inputs: Vec::new(),
+        input_version: 0,
         outputs: vec![ResultPartitionDescriptor {
             id: partition(),
             partitioning: Partitioning::Broadcast,

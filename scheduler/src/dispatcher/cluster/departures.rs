@@ -95,7 +95,12 @@ mod tests {
     fn finish(cluster: &mut Cluster, vertex: u32, index: u32) {
         let subtask = SubtaskId { vertex: VertexId(vertex), index };
         let location = cluster.masters[&JOB].execution().subtask(subtask).location().unwrap().clone();
-        let update = TaskUpdate::Finished { metrics: Default::default(), committables: vec![], last: None };
+        let update = TaskUpdate::Finished {
+            metrics: Default::default(),
+            committables: vec![],
+            last: None,
+            exchanges: Default::default(),
+        };
         let attempt = Attempt { job: JOB, subtask, number: 0 };
         say(cluster, &location.worker.0, ToLeader::Task { attempt, update });
     }

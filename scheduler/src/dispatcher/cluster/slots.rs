@@ -113,7 +113,12 @@ mod tests {
     fn finish(cluster: &mut Cluster, vertex: u32, worker: &str) {
         let attempt =
             Attempt { job: JOB, subtask: SubtaskId { vertex: VertexId(vertex), index: 0 }, number: 0 };
-        let update = TaskUpdate::Finished { metrics: Default::default(), committables: vec![], last: None };
+        let update = TaskUpdate::Finished {
+            metrics: Default::default(),
+            committables: vec![],
+            last: None,
+            exchanges: Default::default(),
+        };
         cluster.dispatch_event(JOB, Event::Task { worker: WorkerId(worker.into()), attempt, update }, NOW);
         cluster.grant_slots(NOW);
     }

@@ -176,6 +176,7 @@ impl World {
             state: TaskState::Running,
             slot: task.slot,
             barrier: None,
+            input_version: task.input_version,
         };
         registration.running = worker.running.values().map(task).collect();
         registration.ended = worker.ended.iter().map(|(attempt, end)| (*attempt, end.clone())).collect();
@@ -261,8 +262,12 @@ impl World {
     }
 
     fn finish(&mut self, name: &str, attempt: Attempt) {
-        let update =
-            TaskUpdate::Finished { metrics: TaskMetrics::default(), committables: Vec::new(), last: None };
+        let update = TaskUpdate::Finished {
+            metrics: TaskMetrics::default(),
+            committables: Vec::new(),
+            last: None,
+            exchanges: Default::default(),
+        };
         self.update(name, attempt, update);
     }
 

@@ -200,7 +200,12 @@ impl FakeWorker {
         let committables = vec![Committable(Bytes::from_static(b"file"))];
         self.update(
             attempt,
-            TaskUpdate::Finished { metrics: TaskMetrics::default(), committables, last: None },
+            TaskUpdate::Finished {
+                metrics: TaskMetrics::default(),
+                committables,
+                last: None,
+                exchanges: Default::default(),
+            },
         )
         .await;
     }

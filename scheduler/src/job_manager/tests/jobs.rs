@@ -70,6 +70,7 @@ async fn a_worker_that_registers_again_at_once_keeps_its_tasks() {
         state: thalweg_graph::TaskState::Running,
         slot: 0,
         barrier: None,
+        input_version: 0,
     }];
     after.send(ToLeader::Register(again)).await;
     after.finish(attempt).await;

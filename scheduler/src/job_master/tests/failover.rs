@@ -5,7 +5,14 @@ use thalweg_rpc::RunningTask;
 use super::*;
 
 fn running_task(attempt: Attempt) -> RunningTask {
-    RunningTask { attempt, epoch: JobEpoch(0), state: TaskState::Running, slot: 0, barrier: None }
+    RunningTask {
+        attempt,
+        epoch: JobEpoch(0),
+        state: TaskState::Running,
+        slot: 0,
+        barrier: None,
+        input_version: 0,
+    }
 }
 
 #[test]

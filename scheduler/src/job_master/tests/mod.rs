@@ -177,7 +177,12 @@ impl World {
         let committables = vec![Committable(attempt.to_string().into())];
         self.update(
             attempt,
-            TaskUpdate::Finished { metrics: TaskMetrics::default(), committables, last: None },
+            TaskUpdate::Finished {
+                metrics: TaskMetrics::default(),
+                committables,
+                last: None,
+                exchanges: Default::default(),
+            },
         );
     }
 

@@ -12,7 +12,7 @@ fn a_pipelined_region_runs_at_once_and_shares_slots() {
     let (_, consumer) = &world.running[&world.attempt(1, 1)];
     let producers: Vec<_> =
         consumer.inputs[0].producers.iter().map(|p| p.id.producer.subtask.index).collect();
-    assert_eq!((producers, consumer.inputs[0].subpartition), (vec![0, 1], 1));
+    assert_eq!((producers, consumer.inputs[0].subpartitions[0].start), (vec![0, 1], 1));
     assert_eq!(world.run_to_end(), JobStatus::Finished);
     assert_eq!(world.commits.len(), 1);
     assert_eq!(world.commits[0][0].committables.len(), 1);
