@@ -12,6 +12,7 @@ use parquet::errors::Result;
 use super::{
     pages::{OpenPage, Pages},
     selection::Selection,
+    validity::Validity,
     values::{Positions, Values},
 };
 
@@ -22,9 +23,7 @@ pub struct Column {
     /// The rows of the row group that `codes` belong to. The page continues after them.
     window: Range<usize>,
     codes: Vec<u32>,
-    /// For each row, 1 if it has a value. Valid only with `has_nulls`.
-    levels: Vec<u32>,
-    has_nulls: bool,
+    validity: Validity,
     parts: Vec<Part>,
 }
 
@@ -38,8 +37,8 @@ struct Part {
 impl Column {
     /// Creates a column that has read no page yet.
     pub fn new(pages: Pages) -> Self {
-        let (codes, levels, parts) = Default::default();
-        Self { pages, page: None, window: 0..0, codes, levels, has_nulls: false, parts }
+        let (codes, validity, parts) = Default::default();
+        Self { pages, page: None, window: 0..0, codes, validity, parts }
     }
 
     /// Reads the codes of `window`, unless it is the current one.
@@ -48,21 +47,15 @@ impl Column {
             return Ok(());
         }
         self.codes.resize(window.len(), 0);
-        self.levels.resize(window.len(), 0);
         self.skip(window.start - self.window.end)?;
-        (self.window, self.has_nulls) = (window.clone(), false);
+        self.window = window.clone();
+        self.validity.reset(window.len());
         self.parts.clear();
         let mut start = 0;
         while start < window.len() {
             let page = current(&mut self.page, &mut self.pages)?;
             let rows = start..window.len().min(start + page.rows_left);
-            if page.read(&mut self.codes[rows.clone()], &mut self.levels[rows.clone()])? {
-                if !std::mem::replace(&mut self.has_nulls, true) {
-                    self.levels[..start].fill(1);
-                }
-            } else if self.has_nulls {
-                self.levels[rows.clone()].fill(1);
-            }
+            page.read(start, &mut self.codes[rows.clone()], &mut self.validity)?;
             start = rows.end;
             match self.parts.last_mut().filter(|last| Arc::ptr_eq(&last.values, &page.values)) {
                 Some(last) => last.rows.end = rows.end,
@@ -84,7 +77,8 @@ impl Column {
         while rows > 0 {
             let page = current(&mut self.page, &mut self.pages)?;
             let count = rows.min(page.rows_left).min(self.codes.len());
-            page.read(&mut self.codes[..count], &mut self.levels[..count])?;
+            self.validity.reset(count);
+            page.read(0, &mut self.codes[..count], &mut self.validity)?;
             rows -= count;
         }
         Ok(())
@@ -105,12 +99,15 @@ impl Column {
 
     /// Keeps the rows whose entry in the [dictionary](Self::dictionary) passes.
     pub fn retain(&self, selection: &mut Selection, passes: &[bool], null_passes: bool) {
-        if !self.has_nulls {
-            return selection.retain(&self.codes, |_, code| passes[code as usize]);
+        // NULLs have code 0, so they need no test of their own if that code has their outcome.
+        let differs = self.has_nulls() && passes[0] != null_passes;
+        if differs && null_passes {
+            return selection.retain(&self.codes, |row, code| passes[code as usize] | !self.validity.is_valid(row));
         }
-        selection.retain(&self.codes, |row, code| {
-            [null_passes, passes[code as usize]][self.levels[row] as usize & 1]
-        });
+        selection.retain(&self.codes, |_, code| passes[code as usize]);
+        if differs {
+            selection.retain(&self.codes, |row, _| self.validity.is_valid(row));
+        }
     }
 
     /// Returns the values of the selected rows, of which there must be some.
@@ -133,22 +130,23 @@ impl Column {
         let (layout, start) = (&self.pages.layout, part.rows.start);
         let Some(rows) = rows else {
             let (codes, first) = (&self.codes[part.rows.clone()], self.codes[start] as usize);
-            let is_range = part.is_plain && !self.has_nulls;
+            let is_range = part.is_plain && !self.has_nulls();
             let picks =
                 if is_range { Positions::Range(first..first + codes.len()) } else { Positions::Codes(codes) };
-            return part.values.pick(layout, &picks, self.nulls(codes.len(), |index| start + index));
+            return part.values.pick(layout, &picks, self.nulls(|| self.validity.slice(part.rows.clone())));
         };
         let codes: Vec<u32> = rows.iter().map(|row| self.codes[*row as usize]).collect();
-        part.values.pick(
-            layout,
-            &Positions::Codes(&codes),
-            self.nulls(rows.len(), |index| rows[index] as usize),
-        )
+        let is_valid = |index: usize| self.validity.is_valid(rows[index] as usize);
+        let nulls = self.nulls(|| BooleanBuffer::collect_bool(rows.len(), is_valid));
+        part.values.pick(layout, &Positions::Codes(&codes), nulls)
     }
 
-    fn nulls(&self, count: usize, row: impl Fn(usize) -> usize) -> Option<NullBuffer> {
-        self.has_nulls
-            .then(|| BooleanBuffer::collect_bool(count, |index| self.levels[row(index)] == 1).into())
+    fn has_nulls(&self) -> bool {
+        self.validity.null_count > 0
+    }
+
+    fn nulls(&self, valid: impl FnOnce() -> BooleanBuffer) -> Option<NullBuffer> {
+        self.has_nulls().then(|| NullBuffer::new(valid())).filter(|nulls| nulls.null_count() > 0)
     }
 }
 

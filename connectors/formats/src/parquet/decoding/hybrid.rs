@@ -1,9 +1,12 @@
 //! Decodes Parquet's hybrid of run lengths and bit packing, which holds levels, codes and booleans.
 
+use std::{hint::select_unpredictable, ops::Range};
+
 use bytes::Bytes;
 use parquet::errors::Result;
+use thalweg_plan::lanes::first;
 
-use super::{corrupt, unpack::unpack};
+use super::{corrupt, unpack::{short_runs, unpack}, validity::Validity};
 use crate::varint;
 
 /// A position in a sequence of runs.
@@ -42,20 +45,54 @@ impl Hybrid {
         1 << self.width
     }
 
-    /// Skips `count` values if they are one run of `value`.
-    pub fn skip_repeated(&mut self, value: u32, count: usize) -> Result<bool> {
-        if self.left == 0 {
-            self.start_run()?;
+    /// Reads a level of one bit for each of `rows`, and marks the rows with level 0 as NULL.
+    pub fn read_levels(&mut self, mut rows: Range<usize>, validity: &mut Validity) -> Result<()> {
+        while !rows.is_empty() {
+            if self.left == 0 {
+                self.read_short_levels(&mut rows, validity);
+                if !rows.is_empty() {
+                    self.start_run()?;
+                }
+                continue;
+            }
+            let mut count = self.left.min(rows.len()).min(64);
+            match &mut self.run {
+                Run::Repeated(0) => validity.set_nulls(rows.start, lowest_bits(count)),
+                Run::Repeated(_) => count = self.left.min(rows.len()),
+                Run::Packed { start, position } => {
+                    let levels = u128::from_le_bytes(first(&self.bytes[*start + *position / 8..])) >> (*position % 8);
+                    validity.set_nulls(rows.start, !(levels as u64) & lowest_bits(count));
+                    *position += count;
+                }
+            }
+            (self.left, rows.start) = (self.left - count, rows.start + count);
         }
-        let is_run = self.left >= count && matches!(self.run, Run::Repeated(repeated) if repeated == value);
-        self.left -= if is_run { count } else { 0 };
-        Ok(is_run)
+        Ok(())
+    }
+
+    /// Reads whole runs of up to 64 levels, without a branch on their kind. Scattered NULLs leave few others.
+    fn read_short_levels(&mut self, rows: &mut Range<usize>, validity: &mut Validity) {
+        let (bytes, mut next, mut row) = (&self.bytes[..], self.next, rows.start);
+        while let Some(&[header @ 2..0x80, ref stored @ ..]) = bytes[next..].first_chunk::<9>() {
+            let (is_packed, length, stored) = (header & 1 == 1, usize::from(header >> 1), u64::from_le_bytes(*stored));
+            let count = select_unpredictable(is_packed, length * 8, length);
+            if count > (rows.end - row).min(64) || select_unpredictable(is_packed, 0, stored as u8) > 1 {
+                break;
+            }
+            let nulls = select_unpredictable(is_packed, !stored, (stored & 1).wrapping_sub(1));
+            validity.set_nulls(row, nulls & lowest_bits(count));
+            (next, row) = (next + 1 + select_unpredictable(is_packed, length, 1), row + count);
+        }
+        (self.next, rows.start) = (next, row);
     }
 
     /// Fills `values` with the next ones.
     pub fn read(&mut self, mut values: &mut [u32]) -> Result<()> {
         while !values.is_empty() {
             if self.left == 0 {
+                let (bytes, count) = short_runs(&self.bytes[self.next..], self.width, values);
+                self.next += bytes;
+                values = &mut values[count..];
                 self.start_run()?;
             }
             let (now, later) = values.split_at_mut(self.left.min(values.len()));
@@ -92,5 +129,77 @@ impl Hybrid {
         }
         (self.run, self.left) = (Run::Repeated(value), count);
         Ok(())
+    }
+}
+
+/// Returns a mask of 1 to 64 bits.
+#[inline(always)]
+fn lowest_bits(count: usize) -> u64 {
+    u64::MAX >> (64 - count)
+}
+
+#[cfg(test)]
+mod tests {
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+
+    /// Returns runs of both kinds with random lengths, some of them empty or long, and their values.
+    fn runs(width: usize) -> (Bytes, Vec<u32>) {
+        let mut numbers = (0u64..).map(|number| xxh3_64(&number.to_le_bytes()));
+        let mut below = |limit: u64| numbers.next().unwrap() % limit;
+        let (mut bytes, mut values) = (Vec::new(), Vec::new());
+        for _ in 0..300 {
+            let (is_packed, longest) = (below(2), if below(8) == 0 { 100 } else { 12 });
+            let length = below(longest) as usize;
+            match (length as u64) << 1 | is_packed {
+                header @ ..0x80 => bytes.push(header as u8),
+                header => bytes.extend([header as u8 | 0x80, (header >> 7) as u8]),
+            }
+            if is_packed == 0 {
+                let value = below(1 << width) as u32;
+                bytes.extend(&value.to_le_bytes()[..width.div_ceil(8)]);
+                values.extend(std::iter::repeat_n(value, length));
+                continue;
+            }
+            let packed: Vec<u32> = (0..length * 8).map(|_| below(1 << width) as u32).collect();
+            let bit = |at: usize| ((packed[at / width] >> (at % width) & 1) as u8) << (at % 8);
+            bytes.extend((0..length * width).map(|byte| (byte * 8..byte * 8 + 8).map(bit).sum::<u8>()));
+            values.extend(packed);
+        }
+        (bytes.into(), values)
+    }
+
+    #[test]
+    fn runs_give_their_values_in_windows_of_any_size() {
+        for (width, window) in (0..=32).flat_map(|width| [7, 100, 5_000].map(|window| (width, window))) {
+            let (bytes, expected) = runs(width);
+            let (mut hybrid, mut found) = (Hybrid::new(bytes, width as u8).unwrap(), vec![7; expected.len()]);
+            found.chunks_mut(window).for_each(|values| hybrid.read(values).unwrap());
+            assert!(found == expected, "{width} bits in windows of {window}");
+            assert!(hybrid.read(&mut [0]).is_err());
+        }
+    }
+
+    #[test]
+    fn levels_of_zero_become_nulls() {
+        let (bytes, expected) = runs(1);
+        for window in [1, 7, 100, 5_000] {
+            let (mut hybrid, mut validity) = (Hybrid::new(bytes.clone(), 1).unwrap(), Validity::default());
+            validity.reset(expected.len());
+            for start in (0..expected.len()).step_by(window) {
+                hybrid.read_levels(start..expected.len().min(start + window), &mut validity).unwrap();
+            }
+            assert!(validity.slice(0..expected.len()).iter().eq(expected.iter().map(|level| *level == 1)));
+            assert_eq!(validity.null_count, expected.iter().filter(|level| **level == 0).count());
+        }
+    }
+
+    #[test]
+    fn a_repeated_value_with_too_many_bits_is_refused() {
+        let hybrid = || Hybrid::new([[20, 1], [20, 2]].concat().repeat(100).into(), 1).unwrap();
+        let mut validity = Validity::default();
+        validity.reset(500);
+        assert!(hybrid().read(&mut [0; 500]).is_err() && hybrid().read_levels(0..500, &mut validity).is_err());
     }
 }

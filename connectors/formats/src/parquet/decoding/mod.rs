@@ -7,6 +7,7 @@
 
 mod snappy;
 mod unpack;
+mod validity;
 mod hybrid;
 mod values;
 mod pages;

@@ -14,6 +14,7 @@ use super::{
     corrupt,
     hybrid::Hybrid,
     snappy::{self, Content},
+    validity::Validity,
     values::{Kind, Layout, Values},
 };
 
@@ -170,25 +171,19 @@ impl OpenPage {
         matches!(self.codes, Codes::Counted { .. })
     }
 
-    /// Reads the next rows. If some are NULL, it gives them code 0, fills `levels` and returns `true`.
-    pub fn read(&mut self, codes: &mut [u32], levels: &mut [u32]) -> Result<bool> {
+    /// Reads the next rows, which are those of a window from `first` on. A NULL gets code 0.
+    pub fn read(&mut self, first: usize, codes: &mut [u32], validity: &mut Validity) -> Result<()> {
         self.rows_left -= codes.len();
-        let mut present = codes.len();
-        if let Some(stored) = &mut self.levels
-            && !stored.skip_repeated(1, codes.len())?
-        {
-            stored.read(levels)?;
-            present = levels.iter().sum::<u32>() as usize;
+        let earlier_nulls = validity.null_count;
+        if let Some(levels) = &mut self.levels {
+            levels.read_levels(first..first + codes.len(), validity)?;
         }
+        let present = codes.len() - (validity.null_count - earlier_nulls);
         self.read_present(&mut codes[..present])?;
-        if present == codes.len() {
-            return Ok(false);
+        if present < codes.len() {
+            validity.spread(first, codes, present);
         }
-        for (row, level) in levels.iter().enumerate().rev() {
-            present -= *level as usize;
-            codes[row] = codes[present] * level;
-        }
-        Ok(true)
+        Ok(())
     }
 
     fn read_present(&mut self, codes: &mut [u32]) -> Result<()> {
