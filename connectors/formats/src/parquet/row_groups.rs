@@ -9,7 +9,10 @@ use datafusion::{
         PagePruningAccessPlanFilter, ParquetAccessPlan, ParquetFileMetrics, RowGroupAccess,
         RowGroupAccessPlanFilter,
     },
-    physical_expr::{PhysicalExprRef, utils::collect_columns},
+    physical_expr::{
+        PhysicalExprRef,
+        utils::{Guarantee, collect_columns},
+    },
     physical_expr_common::physical_expr::snapshot_generation,
     physical_optimizer::pruning::{PruningPredicate, PruningPredicateBuilder},
     physical_plan::metrics::Count,
@@ -120,8 +123,10 @@ impl RowGroups {
         let Some(Pruning { predicate, by_bounds: Some(by_bounds), .. }) = &self.pruning else {
             return Ok(false);
         };
-        let mut literal_columns = by_bounds.literal_columns().into_iter();
-        if literal_columns.any(|name| self.chunks(&name).any(has_useful_bloom_filter)) {
+        // A bloom filter cannot show that all values are one that `<>` excludes.
+        let mut wanted =
+            by_bounds.literal_guarantees().iter().filter(|values| values.guarantee == Guarantee::In);
+        if wanted.any(|values| self.chunks(values.column.name()).any(has_useful_bloom_filter)) {
             return Ok(true);
         }
         let has_index = |name: &str| self.chunks(name).any(|chunk| chunk.column_index_offset().is_some());
