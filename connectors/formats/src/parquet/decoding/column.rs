@@ -102,7 +102,8 @@ impl Column {
         // NULLs have code 0, so they need no test of their own if that code has their outcome.
         let differs = self.has_nulls() && passes[0] != null_passes;
         if differs && null_passes {
-            return selection.retain(&self.codes, |row, code| passes[code as usize] | !self.validity.is_valid(row));
+            return selection
+                .retain(&self.codes, |row, code| passes[code as usize] | !self.validity.is_valid(row));
         }
         selection.retain(&self.codes, |_, code| passes[code as usize]);
         if differs {

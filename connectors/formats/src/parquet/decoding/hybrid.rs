@@ -6,7 +6,11 @@ use bytes::Bytes;
 use parquet::errors::Result;
 use thalweg_plan::lanes::first;
 
-use super::{corrupt, unpack::{short_runs, unpack}, validity::Validity};
+use super::{
+    corrupt,
+    unpack::{short_runs, unpack},
+    validity::Validity,
+};
 use crate::varint;
 
 /// A position in a sequence of runs.
@@ -60,7 +64,8 @@ impl Hybrid {
                 Run::Repeated(0) => validity.set_nulls(rows.start, lowest_bits(count)),
                 Run::Repeated(_) => count = self.left.min(rows.len()),
                 Run::Packed { start, position } => {
-                    let levels = u128::from_le_bytes(first(&self.bytes[*start + *position / 8..])) >> (*position % 8);
+                    let levels =
+                        u128::from_le_bytes(first(&self.bytes[*start + *position / 8..])) >> (*position % 8);
                     validity.set_nulls(rows.start, !(levels as u64) & lowest_bits(count));
                     *position += count;
                 }
@@ -74,7 +79,8 @@ impl Hybrid {
     fn read_short_levels(&mut self, rows: &mut Range<usize>, validity: &mut Validity) {
         let (bytes, mut next, mut row) = (&self.bytes[..], self.next, rows.start);
         while let Some(&[header @ 2..0x80, ref stored @ ..]) = bytes[next..].first_chunk::<9>() {
-            let (is_packed, length, stored) = (header & 1 == 1, usize::from(header >> 1), u64::from_le_bytes(*stored));
+            let (is_packed, length, stored) =
+                (header & 1 == 1, usize::from(header >> 1), u64::from_le_bytes(*stored));
             let count = select_unpredictable(is_packed, length * 8, length);
             if count > (rows.end - row).min(64) || select_unpredictable(is_packed, 0, stored as u8) > 1 {
                 break;
@@ -200,6 +206,8 @@ mod tests {
         let hybrid = || Hybrid::new([[20, 1], [20, 2]].concat().repeat(100).into(), 1).unwrap();
         let mut validity = Validity::default();
         validity.reset(500);
-        assert!(hybrid().read(&mut [0; 500]).is_err() && hybrid().read_levels(0..500, &mut validity).is_err());
+        assert!(
+            hybrid().read(&mut [0; 500]).is_err() && hybrid().read_levels(0..500, &mut validity).is_err()
+        );
     }
 }

@@ -9,6 +9,8 @@ use crate::varint;
 
 /// A short element is moved as this many bytes, whatever its length.
 const MOVE_BYTES: usize = 32;
+/// A copy, and a literal whose length is in its tag, have at most this many bytes.
+const LONG_BYTES: usize = 64;
 /// Element sizes are computed for this much input at once.
 const BLOCK_BYTES: usize = 512;
 /// Three bytes of input give at most 64 of output.
@@ -198,9 +200,40 @@ impl Stream<'_> {
         }
     }
 
+    /// Decodes the next element if its tag has its length, and it repeats no pattern shorter than a word. Long
+    /// strings, and numbers that repeat, leave many that are not short.
+    #[inline(always)]
+    fn move_by_words(&mut self) -> bool {
+        let Some(input) = self.input[self.read..].first_chunk::<{ 1 + LONG_BYTES }>() else { return false };
+        let tag = TAGS[usize::from(input[0])];
+        let offset = usize::from(tag.offset | u16::from_le_bytes([input[1], input[2]]) & tag.mask);
+        let (length, is_literal) = (usize::from(tag.length), tag.mask == 0);
+        let is_known = if is_literal { length <= 60 } else { (8..=self.written).contains(&offset) };
+        if !is_known || self.written + LONG_BYTES > self.length {
+            return false;
+        }
+        // SAFETY: `LONG_BYTES` follow the tag, and fit in the output. Each word of a copy's source starts within
+        // the output and ends before its target, so it has been written.
+        unsafe {
+            let to = self.start.add(self.written);
+            let from = if is_literal { input.as_ptr().add(1) } else { to.sub(offset).cast_const() };
+            if is_literal || offset >= length {
+                ptr::copy(from, to, LONG_BYTES);
+            } else {
+                (0..length).step_by(8).for_each(|at| ptr::copy_nonoverlapping(from.add(at), to.add(at), 8));
+            }
+        }
+        self.read += usize::from(short_size(input[0]));
+        self.written += length;
+        true
+    }
+
     /// Decodes the next element, whatever it is.
     #[inline(always)]
     fn element(&mut self) -> Option<()> {
+        if self.move_by_words() {
+            return Some(());
+        }
         self.commit();
         let rest = append_element(&self.input[self.read..], self.output, self.length)?;
         (self.read, self.written) = (self.input.len() - rest.len(), self.output.len());

@@ -81,7 +81,8 @@ mod vectors {
             let starts: [i32; 8] = array::from_fn(|lane| (lane * step - lane / 4 * (step / 2) * 8) as i32);
             // SAFETY: the array has 32 bytes.
             let starts = unsafe { _mm256_loadu_si256(starts.as_ptr().cast()) };
-            let first_bytes = _mm256_mullo_epi32(_mm256_srli_epi32::<3>(starts), _mm256_set1_epi32(0x0101_0101));
+            let first_bytes =
+                _mm256_mullo_epi32(_mm256_srli_epi32::<3>(starts), _mm256_set1_epi32(0x0101_0101));
             Self {
                 bytes: step,
                 shuffle: _mm256_add_epi32(first_bytes, _mm256_set1_epi32(0x0302_0100)),

@@ -113,7 +113,10 @@ mod vectors {
                     let dense = _mm256_loadu_si256(codes[present..present + 8].as_ptr().cast());
                     let moved = _mm256_permutevar8x32_epi32(dense, positions);
                     let target = codes[word * 64 + byte * 8..][..8].as_mut_ptr();
-                    _mm256_storeu_si256(target.cast(), _mm256_andnot_si256(_mm256_srai_epi32::<31>(positions), moved));
+                    _mm256_storeu_si256(
+                        target.cast(),
+                        _mm256_andnot_si256(_mm256_srai_epi32::<31>(positions), moved),
+                    );
                 }
             }
         }
@@ -130,13 +133,20 @@ mod tests {
         for is_null in patterns {
             let mut validity = Validity::default();
             validity.reset(300);
-            (0..300).filter(|row| is_null(*row)).for_each(|row| validity.set_nulls(row - row % 50, 1 << (row % 50)));
+            (0..300)
+                .filter(|row| is_null(*row))
+                .for_each(|row| validity.set_nulls(row - row % 50, 1 << (row % 50)));
             for first in [0, 1, 44, 63, 64, 250] {
-                let mut codes: Vec<u32> = (first..300).filter(|row| !is_null(*row)).map(|row| row as u32 + 1).collect();
+                let mut codes: Vec<u32> =
+                    (first..300).filter(|row| !is_null(*row)).map(|row| row as u32 + 1).collect();
                 let present = codes.len();
                 codes.resize(300 - first, 777);
                 validity.spread(first, &mut codes, present);
-                assert!(codes.into_iter().eq((first..300).map(|row| if is_null(row) { 0 } else { row as u32 + 1 })));
+                assert!(codes.into_iter().eq((first..300).map(|row| if is_null(row) {
+                    0
+                } else {
+                    row as u32 + 1
+                })));
                 assert!(validity.slice(first..300).iter().eq((first..300).map(|row| !is_null(row))));
             }
         }
