@@ -48,8 +48,8 @@ bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars 
 	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
 
 .PHONY: bench-tpcds
-bench-tpcds: bins peers ## Runs TPC-DS at scale factor 1 beside DuckDB, and compares the answers (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" $(ARGS)
+bench-tpcds: bins peers ## Runs TPC-DS at SCALES="1" beside DuckDB, and compares the answers (ARGS=--help).
+	for scale in $(or $(SCALES),1); do $(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" --scale $$scale $(ARGS) || exit; done
 
 .PHONY: bench-h2o
 bench-h2o: bins peers ## Runs groupings and joins of the H2O benchmark's shapes, beside DuckDB and Polars (ARGS=--help).
