@@ -24,18 +24,20 @@ pub fn estimated_bytes(plan: &Arc<dyn ExecutionPlan>) -> Option<u64> {
 
 /// Returns the number of values in `min..=max`, or `None` unless both are integers or dates.
 pub(crate) fn value_range(min: &ScalarValue, max: &ScalarValue) -> Option<f64> {
-    let whole = |value: &ScalarValue| -> Option<f64> {
-        Some(match value {
-            ScalarValue::Int8(value) => f64::from((*value)?),
-            ScalarValue::Int16(value) => f64::from((*value)?),
-            ScalarValue::Int32(value) | ScalarValue::Date32(value) => f64::from((*value)?),
-            ScalarValue::Int64(value) => (*value)? as f64,
-            ScalarValue::UInt32(value) => f64::from((*value)?),
-            ScalarValue::UInt64(value) => (*value)? as f64,
-            _ => return None,
-        })
-    };
-    Some(whole(max)? - whole(min)? + 1.0)
+    Some(integer(max)? - integer(min)? + 1.0)
+}
+
+/// Returns an integer, or the day of a date.
+pub(crate) fn integer(value: &ScalarValue) -> Option<f64> {
+    Some(match value {
+        ScalarValue::Int8(value) => f64::from((*value)?),
+        ScalarValue::Int16(value) => f64::from((*value)?),
+        ScalarValue::Int32(value) | ScalarValue::Date32(value) => f64::from((*value)?),
+        ScalarValue::Int64(value) => (*value)? as f64,
+        ScalarValue::UInt32(value) => f64::from((*value)?),
+        ScalarValue::UInt64(value) => (*value)? as f64,
+        _ => return None,
+    })
 }
 
 fn row_bytes(schema: &Schema) -> u64 {

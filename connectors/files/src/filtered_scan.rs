@@ -14,6 +14,7 @@ use datafusion::{
     physical_expr::{
         PhysicalExprRef, expressions::Column, projection::ProjectionExprs, utils::collect_columns,
     },
+    physical_expr_common::physical_expr::is_volatile,
     physical_plan::{
         ExecutionPlan,
         metrics::{ExecutionPlanMetricsSet, MetricBuilder},
@@ -66,10 +67,20 @@ impl FilteredScan {
         })
     }
 
-    /// Returns whether the scan may have conditions. It may not if it computes columns, because each condition
-    /// would compute them again.
-    pub fn takes_conditions(&self) -> bool {
-        self.projection.iter().all(|column| column.expr.is::<Column>())
+    /// Returns whether a condition may read this column of the output. It may not if the scan computes the
+    /// column, which the condition would do again, or if random values would then go to other rows.
+    pub fn takes_conditions_on(&self, column: usize) -> bool {
+        self.table_column(column).is_some() && !self.projection.iter().any(|column| is_volatile(&column.expr))
+    }
+
+    /// Returns whether a column of the output is one value for each file, such as its partition.
+    pub fn is_partition_column(&self, column: usize) -> bool {
+        self.table_column(column)
+            .is_some_and(|index| index >= self.parquet.table_schema().file_schema().fields().len())
+    }
+
+    fn table_column(&self, column: usize) -> Option<usize> {
+        self.projection.as_ref()[self.pushdown.kept[column]].expr.downcast_ref().map(Column::index)
     }
 
     /// Returns whether the scan has conditions.

@@ -12,13 +12,19 @@ use datafusion::{
         aggregates::AggregateExec,
         coalesce_partitions::CoalescePartitionsExec,
         filter::FilterExec,
-        joins::{HashJoinExec, utils::build_join_schema},
+        joins::{
+            HashJoinExec,
+            utils::{ColumnIndex, build_join_schema},
+        },
         projection::ProjectionExec,
         repartition::RepartitionExec,
+        union::{InterleaveExec, UnionExec},
     },
 };
 use serde::{Deserialize, Serialize};
 use thalweg_graph::EdgeId;
+
+use super::PartitionwiseUnionExec;
 
 /// Says which edges bring the keys of joins further on. A task swaps it for an operator that reads them. Run
 /// as it is, it keeps all rows, which the joins then drop.
@@ -61,7 +67,10 @@ pub fn trace(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Option<(usize,
     };
     if node.fetch().is_some() {
         None
-    } else if node.is::<RepartitionExec>() || node.is::<CoalescePartitionsExec>() {
+    } else if node.is::<RepartitionExec>()
+        || node.is::<CoalescePartitionsExec>()
+        || (is_union(node) && node.children().len() == 1)
+    {
         Some((0, columns.to_vec()))
     } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         Some((0, through(&|column| column_index(&projection.expr()[column].expr))?))
@@ -73,8 +82,8 @@ pub fn trace(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Option<(usize,
         Some((0, through(&|column| column_index(&by.expr().get(column)?.0))?))
     } else {
         let join = node.downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware)?;
-        let (_, all) = build_join_schema(&join.left().schema(), &join.right().schema(), join.join_type());
-        let source = |column: usize| &all[join.projection.as_ref().map_or(column, |kept| kept[column])];
+        let all = join_columns(join);
+        let source = |column: usize| &all[column];
         let side = source(*columns.first()?).side;
         let input = match (side, join.join_type()) {
             (_, JoinType::Full) | (JoinSide::Left, JoinType::Right) | (JoinSide::Right, JoinType::Left) => {
@@ -85,6 +94,53 @@ pub fn trace(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Option<(usize,
             (JoinSide::None, _) => None,
         }?;
         Some((input, through(&|column| (source(column).side == side).then_some(source(column).index))?))
+    }
+}
+
+/// Like [`trace`], but also through a union. Returns each input that `columns` are copied from.
+pub fn trace_all(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Vec<(usize, Vec<usize>)> {
+    match is_union(node) {
+        true => (0..node.children().len()).map(|input| (input, columns.to_vec())).collect(),
+        false => Vec::from_iter(trace(node, columns)),
+    }
+}
+
+/// Finds the inputs of an inner or semi join that have `columns` only by the equality of its keys. Dropping a
+/// row there too drops only output rows with the same values.
+pub fn trace_equal_keys(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Vec<(usize, Vec<usize>)> {
+    let join = node.downcast_ref::<HashJoinExec>().filter(|join| {
+        matches!(join.join_type(), JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi)
+            && join.fetch().is_none()
+    });
+    let Some(join) = join else { return Vec::new() };
+    let (all, schemas) = (join_columns(join), [join.left().schema(), join.right().schema()]);
+    let keys = join.on().iter().filter_map(|(left, right)| Some([column_index(left)?, column_index(right)?]));
+    let keys: Vec<_> = keys
+        .filter(|[left, right]| schemas[0].field(*left).data_type() == schemas[1].field(*right).data_type())
+        .collect();
+    let sides = [JoinSide::Left, JoinSide::Right].into_iter().enumerate();
+    let traced = sides
+        .filter(|(_, side)| columns.iter().any(|column| all[*column].side != *side))
+        .filter_map(|(input, side)| {
+            let in_input = |column: &ColumnIndex| match column.side == side {
+                true => Some(column.index),
+                false => keys.iter().find(|key| key[1 - input] == column.index).map(|key| key[input]),
+            };
+            Some((input, columns.iter().map(|column| in_input(&all[*column])).collect::<Option<_>>()?))
+        });
+    traced.collect()
+}
+
+fn is_union(node: &Arc<dyn ExecutionPlan>) -> bool {
+    node.is::<UnionExec>() || node.is::<InterleaveExec>() || node.is::<PartitionwiseUnionExec>()
+}
+
+/// Returns where each output column of a join comes from.
+pub fn join_columns(join: &HashJoinExec) -> Vec<ColumnIndex> {
+    let (_, all) = build_join_schema(&join.left().schema(), &join.right().schema(), join.join_type());
+    match &join.projection {
+        Some(kept) => kept.iter().map(|column| all[*column].clone()).collect(),
+        None => all,
     }
 }
 

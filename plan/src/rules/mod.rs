@@ -1,7 +1,10 @@
 //! The optimizer rules that this crate adds to DataFusion's, and the order in which they run.
 
+mod cardinality;
+mod early_aggregates;
 mod filter_constants;
 mod guards;
+mod inner_joins;
 mod join_hints;
 mod join_order;
 mod partitionwise_union;
@@ -23,8 +26,10 @@ use guards::{
 };
 
 use crate::functions::operators::ExactComparisons;
+use early_aggregates::EarlyAggregates;
 pub use filter_constants::FilterConstants;
 pub use guards::{canonical_operands, remove_false_keys, with_canonical_keys};
+use inner_joins::InnerJoins;
 pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
 pub use partitionwise_union::PartitionwiseUnions;
@@ -114,6 +119,8 @@ fn common_rules() -> Vec<Rule> {
         rules.iter().position(|rule| rule.name() == "join_selection").unwrap_or(rules.len() - 1);
     let ours: [Rule; 2] = [Arc::new(JoinOrder), Arc::new(JoinHints)];
     rules.splice(join_selection + 1..join_selection + 1, ours);
+    rules.insert(join_selection, Arc::new(InnerJoins));
+    rules.insert(before_requirements(&rules), Arc::new(EarlyAggregates));
     rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
     let cooperative = rules.iter().position(|rule| rule.name() == "EnsureCooperative");
@@ -142,28 +149,4 @@ fn before_requirements(rules: &[Rule]) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_required_rules_exist() {
-        let logical = logical_rules();
-        let physical = physical_rules_for_cutting();
-        let names: Vec<&str> =
-            logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name())).collect();
-        for name in REQUIRED {
-            assert!(names.contains(name), "there is no rule {name}");
-        }
-    }
-
-    #[test]
-    fn ours_run_before_distribution_is_decided() {
-        let rules = physical_rules_for_cutting();
-        let at = |name| rules.iter().position(|rule| rule.name() == name);
-        assert!(at("EnsureRequirements").is_some());
-        assert!(at("partitionwise_unions") < at("EnsureRequirements"));
-        assert!(at("join_selection") < at("join_order"));
-        assert!(at("join_order") < at("unmatched_build_rows"));
-        assert_eq!(at("runtime_filters"), Some(rules.len() - 1));
-    }
-}
+mod tests;

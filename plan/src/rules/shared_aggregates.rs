@@ -1,12 +1,12 @@
-//! Finds aggregates that a plan for one process has several times, as when it reads a view twice, so that they
-//! are computed once. On a cluster, such copies share a vertex instead.
+//! Finds the aggregates, and the subqueries of `IN` and `EXISTS`, that a plan for one process has several times,
+//! as when it reads a view twice. They are computed once. On a cluster, such copies share a vertex instead.
 
 use std::{cmp::Reverse, sync::Arc};
 
 use bytes::Bytes;
 use datafusion::{
     common::{
-        Result,
+        JoinType, Result,
         tree_node::{TreeNode as _, TreeNodeRecursion},
     },
     config::ConfigOptions,
@@ -21,8 +21,12 @@ use datafusion::{
     },
 };
 
+use super::cardinality::Estimator;
 use crate::{
-    exec::{ExchangeSourceExec, SharedExec},
+    exec::{
+        ExchangeSourceExec, SharedExec,
+        key_filter::{column_index, trace_all, trace_equal_keys},
+    },
     fingerprint::fingerprint,
 };
 
@@ -99,9 +103,51 @@ fn find_candidates(node: &Plan, path: &mut Vec<usize>, is_probed: bool, found: &
     for (index, input) in node.children().into_iter().enumerate() {
         let is_probe_side = node.is::<HashJoinExec>() && index == 1;
         path.push(index);
+        if let Some(keys) =
+            subquery_keys(node, index).filter(|_| has_join(input) && !is_final_aggregate(input))
+        {
+            let is_probed = (is_probed || is_probe_side) && reaches_largest_table(input, &keys);
+            found.push(Candidate { node: Arc::clone(input), path: path.clone(), is_probed });
+        }
         find_candidates(input, path, is_probe_side || (is_probed && !has_no_keys), found);
         path.pop();
     }
+}
+
+/// If the node is a semi join that emits no column of its input `index`, returns the key columns there.
+fn subquery_keys(node: &Plan, index: usize) -> Option<Vec<usize>> {
+    let join = node.downcast_ref::<HashJoinExec>()?;
+    let keys = join.on().iter().filter_map(|(left, right)| column_index([left, right][index]));
+    matches!((join.join_type(), index), (JoinType::RightSemi, 0) | (JoinType::LeftSemi, 1))
+        .then(|| keys.collect())
+}
+
+fn has_join(node: &Plan) -> bool {
+    node.is::<HashJoinExec>() || node.children().into_iter().any(has_join)
+}
+
+/// Returns whether a filter on one of the columns gets to the scan that has the most rows, or may do so.
+fn reaches_largest_table(node: &Plan, columns: &[usize]) -> bool {
+    fn largest(node: &Plan, column: Option<usize>, estimator: &mut Estimator) -> f64 {
+        let inputs = node.children();
+        if inputs.is_empty() {
+            return estimator.of(node).map_or(f64::INFINITY, |table| table.rows);
+        }
+        let followed: Vec<_> = match column {
+            None => (0..inputs.len()).map(|input| (input, None)).collect(),
+            Some(column) => {
+                let traced = trace_all(node, &[column]).into_iter().chain(trace_equal_keys(node, &[column]));
+                traced.map(|(input, columns)| (input, Some(columns[0]))).collect()
+            }
+        };
+        followed
+            .into_iter()
+            .map(|(input, column)| largest(inputs[input], column, estimator))
+            .fold(0.0, f64::max)
+    }
+    let mut estimator = Estimator::default();
+    let rows = largest(node, None, &mut estimator);
+    columns.iter().any(|column| largest(node, Some(*column), &mut estimator) >= rows)
 }
 
 fn is_final_aggregate(node: &Plan) -> bool {

@@ -41,7 +41,7 @@ fn operator_name(plan: &Arc<dyn ExecutionPlan>) -> Option<String> {
         return Some(format!("Source: {}", table_name(&scan)));
     }
     if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
-        let local = *aggregate.mode() == AggregateMode::Partial;
+        let local = matches!(aggregate.mode(), AggregateMode::Partial | AggregateMode::PartialReduce);
         return Some(if local { "LocalHashAggregate" } else { "HashAggregate" }.to_owned());
     }
     if let Some(sort) = plan.downcast_ref::<SortExec>() {

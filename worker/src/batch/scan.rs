@@ -30,15 +30,19 @@ impl Scan {
     /// Replaces a Parquet scan, or one with the filter above it.
     pub fn lower(node: Plan) -> Result<Transformed<Plan>> {
         let Some(filter) = node.downcast_ref::<FilterExec>() else {
-            let Some(mut scan) = parquet(&node) else { return Ok(Transformed::no(node)) };
-            scan.rewrite_columns(expressions::lower)?;
-            return Ok(Transformed::yes(plan(scan, &node)));
+            return Ok(parquet(&node)?
+                .map(|scan| plan(scan, &node))
+                .map_or(Transformed::no(node), Transformed::yes));
         };
         // With a limit, the filter must see rows as soon as they are read.
-        let scan = parquet(filter.input()).filter(|scan| scan.takes_conditions() && filter.fetch().is_none());
+        let scan = parquet(filter.input())?.filter(|_| filter.fetch().is_none());
         let Some(mut scan) = scan else { return Ok(Transformed::no(node)) };
+        let can_move = |condition: &PhysicalExprRef| {
+            cannot_fail(condition)
+                && collect_columns(condition).iter().all(|column| scan.takes_conditions_on(column.index()))
+        };
         let (safe, others): (Vec<_>, Vec<_>) =
-            split_conjunction(filter.predicate()).into_iter().cloned().partition(cannot_fail);
+            split_conjunction(filter.predicate()).into_iter().cloned().partition(can_move);
         for expression in by_columns(safe) {
             let expression = expressions::lower(expression, &filter.input().schema())?;
             scan.filter(Condition { expression, is_optional: false })?;
@@ -53,15 +57,21 @@ impl Scan {
         Ok(Transformed::yes(plan(scan, &node)))
     }
 
-    /// Returns the node as a scan that takes conditions, if it is one.
-    pub fn of(node: &Plan) -> Option<&Self> {
-        OperatorExec::operator::<Self>(node).filter(|scan| scan.0.takes_conditions())
+    /// Returns the node as a scan that takes conditions on `columns`, if it is one.
+    pub fn of<'a>(node: &'a Plan, columns: &[usize]) -> Option<&'a Self> {
+        OperatorExec::operator::<Self>(node)
+            .filter(|scan| columns.iter().all(|column| scan.0.takes_conditions_on(*column)))
     }
 
-    /// Returns `node`, which is this scan, with more conditions.
-    pub fn with(&self, conditions: Vec<Condition>, node: &Plan) -> Result<Plan> {
+    /// Returns whether a column is one value for each file.
+    pub fn is_partition_column(&self, column: usize) -> bool {
+        self.0.is_partition_column(column)
+    }
+
+    /// Returns `node`, which is this scan, with one more condition.
+    pub fn with(&self, condition: Condition, node: &Plan) -> Result<Plan> {
         let mut scan = self.0.clone();
-        conditions.into_iter().try_for_each(|condition| scan.filter(condition))?;
+        scan.filter(condition)?;
         Ok(plan(scan, node))
     }
 }
@@ -77,8 +87,11 @@ impl BatchOperator for Scan {
     }
 }
 
-fn parquet(node: &Plan) -> Option<FilteredScan> {
-    FilteredScan::of(if node.is::<RuntimeFilteredScanExec>() { node.children()[0] } else { node })
+fn parquet(node: &Plan) -> Result<Option<FilteredScan>> {
+    let mut scan =
+        FilteredScan::of(if node.is::<RuntimeFilteredScanExec>() { node.children()[0] } else { node });
+    scan.iter_mut().try_for_each(|scan| scan.rewrite_columns(expressions::lower))?;
+    Ok(scan)
 }
 
 fn plan(scan: FilteredScan, like: &Plan) -> Plan {

@@ -5,11 +5,16 @@ use std::sync::Arc;
 use datafusion::{
     common::{JoinSide, JoinType, NullEquality},
     physical_expr::{PhysicalExpr, expressions::Column},
-    physical_plan::{ExecutionPlan, joins::HashJoinExec, projection::ProjectionExec},
+    physical_expr_common::physical_expr::is_volatile,
+    physical_plan::{
+        ExecutionPlan,
+        joins::{HashJoinExec, utils::JoinFilter},
+        projection::ProjectionExec,
+    },
 };
 
-/// Fewer relations leave nothing to reorder, and more make the search too slow.
-const RELATIONS: std::ops::RangeInclusive<usize> = 3..=10;
+/// Fewer relations leave nothing to reorder, and a set of more has no bit mask.
+const RELATIONS: std::ops::RangeInclusive<usize> = 3..=64;
 
 /// A column of one of the joined relations, by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,7 +44,7 @@ pub struct JoinGraph {
 
 impl JoinGraph {
     /// Flattens a join tree, looking through projections that only select columns. Returns `None` if the plan
-    /// is not an inner hash join of [`RELATIONS`], or has a condition that cannot be moved.
+    /// is not an inner hash join of [`RELATIONS`]. A join whose keys or condition cannot move is one relation.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Option<Self> {
         if !is_join_tree(plan) {
             return None;
@@ -109,8 +114,16 @@ fn inner_join(plan: &Arc<dyn ExecutionPlan>) -> Option<&HashJoinExec> {
     let join = plan.downcast_ref::<HashJoinExec>()?;
     let plain = *join.join_type() == JoinType::Inner
         && join.null_equality() == NullEquality::NullEqualsNothing
-        && join.fetch().is_none();
+        && join.fetch().is_none()
+        && join.on().iter().all(|(left, right)| left.is::<Column>() && right.is::<Column>())
+        && join.filter().is_none_or(can_move);
     plain.then_some(join)
+}
+
+/// A condition goes to the join that brings its relations together, so it needs more than one.
+fn can_move(condition: &JoinFilter) -> bool {
+    let reads = |side| condition.column_indices().iter().any(|column| column.side == side);
+    reads(JoinSide::Left) && reads(JoinSide::Right) && !is_volatile(condition.expression())
 }
 
 fn is_join_tree(plan: &Arc<dyn ExecutionPlan>) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! DataFusion joins tables in query order and only swaps sides. This rule flattens a tree of inner hash joins
 //! into a [`JoinGraph`], finds the cheapest tree ([`order`]) and rebuilds the plan. Row counts come from
-//! statistics. A key without a distinct count is estimated by its value range.
+//! the [`Estimator`].
 
 mod build;
 mod join_graph;
@@ -19,7 +19,8 @@ use datafusion::{
     physical_plan::{ExecutionPlan, execution_plan::replace_children_if_necessary},
 };
 
-use self::{join_graph::JoinGraph, sides::Estimated};
+use self::join_graph::JoinGraph;
+use super::cardinality::Estimator;
 
 /// Reorders inner joins. It runs after DataFusion's join selection, so it chooses build sides and partition
 /// modes itself.
@@ -32,7 +33,7 @@ impl PhysicalOptimizerRule for JoinOrder {
         plan: Arc<dyn ExecutionPlan>,
         config: &ConfigOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(ordered(&plan, config)?.plan)
+        ordered(&plan, &mut Estimator::default(), config)
     }
 
     fn name(&self) -> &str {
@@ -44,23 +45,26 @@ impl PhysicalOptimizerRule for JoinOrder {
     }
 }
 
-fn ordered(plan: &Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Estimated> {
+fn ordered(
+    plan: &Arc<dyn ExecutionPlan>,
+    estimator: &mut Estimator,
+    config: &ConfigOptions,
+) -> Result<Arc<dyn ExecutionPlan>> {
     let plan = &read_columns::narrowed(plan)?;
-    if let Some(mut graph) = JoinGraph::of(plan) {
+    // Ordering changes no row count, so it is known beforehand whether the relations will have one.
+    if let Some(mut graph) = JoinGraph::of(plan)
+        && graph.relations.iter().all(|relation| estimator.of(relation).is_some())
+    {
         for relation in &mut graph.relations {
-            *relation = ordered(relation, config)?.plan;
+            *relation = ordered(relation, estimator, config)?;
         }
-        if let Some((tree, rows)) = order::cheapest(&graph) {
-            return Ok(Estimated {
-                plan: build::plan(&graph, &tree, &plan.schema(), config)?,
-                rows: Some(rows),
-            });
+        if let Some(tree) = order::cheapest(&graph, estimator) {
+            return build::plan(&graph, &tree, &plan.schema(), config);
         }
     }
     let inputs =
-        plan.children().into_iter().map(|child| ordered(child, config)).collect::<Result<Vec<_>>>()?;
-    let children = inputs.iter().map(|input| Arc::clone(&input.plan)).collect();
-    sides::on_smaller_side(replace_children_if_necessary(Arc::clone(plan), children)?, &inputs, config)
+        plan.children().into_iter().map(|input| ordered(input, estimator, config)).collect::<Result<_>>()?;
+    sides::on_smaller_side(replace_children_if_necessary(Arc::clone(plan), inputs)?, estimator, config)
 }
 
 #[cfg(test)]

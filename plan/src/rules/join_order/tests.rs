@@ -134,3 +134,19 @@ fn projections(plan: &Arc<dyn ExecutionPlan>) -> usize {
     .unwrap();
     count
 }
+
+#[tokio::test]
+async fn many_tables_are_ordered_too() {
+    let joins: String = (1..=11).map(|n| format!("JOIN dim d{n} ON f_ref = d{n}.d_key ")).collect();
+    let sql = format!("SELECT f_key, s_ref FROM fact {joins} JOIN sub ON d11.d_ref = s_key ORDER BY 1");
+    // The fact table comes last, when all others are joined.
+    let plan = plan(&sql).await;
+    let sides = build_sides(&plan);
+    assert!(sides.len() == 12 && sides[0].iter().any(|column| column.starts_with("d_")), "{sides:?}");
+    let rows = async |with_rule| {
+        pretty_format_batches(&context(with_rule).sql(&sql).await.unwrap().collect().await.unwrap())
+            .unwrap()
+            .to_string()
+    };
+    assert_eq!(rows(true).await, rows(false).await);
+}

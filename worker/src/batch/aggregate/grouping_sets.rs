@@ -39,7 +39,7 @@ impl GroupingSets {
         let by = node.group_expr();
         let applies = !by.is_single()
             && !by.expr().is_empty()
-            && *node.mode() == AggregateMode::Partial
+            && matches!(node.mode(), AggregateMode::Partial | AggregateMode::PartialReduce)
             && *node.input_order_mode() == InputOrderMode::Linear
             && node.limit_options().is_none()
             && node.aggr_expr().iter().all(|function| UNORDERED.contains(&function.fun().name()));

@@ -52,13 +52,13 @@ impl Aggregation {
         let keys = keys.collect::<Result<Vec<_>>>()?;
         let key_schema = node.group_expr().group_schema(&input)?;
         let merges = node.mode().input_mode() == AggregateInputMode::Partial;
-        let arguments = aggregate_expressions(functions, node.mode(), keys.len())?;
+        let arguments = aggregate_expressions(functions, node.mode(), node.group_expr().num_group_exprs())?;
         let calls = functions.iter().zip(arguments).enumerate().map(|(index, (function, arguments))| {
             let filter = node.filter_expr().get(index).cloned().flatten().filter(|_| !merges);
             Call { function: Arc::clone(function), arguments, filter }
         });
         let state_schema = match node.mode() {
-            AggregateMode::Partial => node.schema(),
+            AggregateMode::Partial | AggregateMode::PartialReduce => node.schema(),
             _ if merges => input,
             _ => {
                 let mut fields = key_schema.fields().to_vec();
@@ -186,13 +186,13 @@ impl<'a> Groups<'a> {
 
     /// Turns each row into the state of a group of its own. The table is not changed.
     pub fn states_of_rows(&self, batch: &RecordBatch) -> Result<RecordBatch> {
-        if self.aggregation.merges {
-            return Ok(batch.clone());
-        }
         let mut columns = keys::columns(&self.aggregation.keys, batch)?;
         for (call, accumulator) in self.aggregation.calls.iter().zip(&self.accumulators) {
             let (arguments, filter) = call.inputs(batch)?;
-            columns.extend(accumulator.convert_to_state(&arguments, filter.as_ref())?);
+            columns.extend(match self.aggregation.merges {
+                true => arguments,
+                false => accumulator.convert_to_state(&arguments, filter.as_ref())?,
+            });
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.aggregation.state_schema), columns)?)
     }

@@ -24,7 +24,7 @@ use datafusion::{
     physical_expr::{LexOrdering, expressions::Column},
     physical_plan::{
         ExecutionPlan as _, InputOrderMode,
-        aggregates::{AggregateExec, AggregateMode},
+        aggregates::{AggregateExec, AggregateOutputMode},
     },
 };
 use futures::StreamExt as _;
@@ -70,7 +70,7 @@ impl HashAggregate {
         }
         Ok(Some(Self {
             aggregation: Arc::new(aggregation),
-            is_partial: *node.mode() == AggregateMode::Partial,
+            is_partial: node.mode().output_mode() == AggregateOutputMode::Partial,
             ordering: ordering.cloned(),
         }))
     }

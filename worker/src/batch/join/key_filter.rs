@@ -1,20 +1,22 @@
 //! Drops probe rows that a join further up will not match, before they are decoded, exchanged, aggregated
 //! or joined with other tables.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::{array::BooleanArray, compute::filter_record_batch};
 use datafusion::{
     error::Result,
     physical_expr::{PhysicalExprRef, expressions::Column},
     physical_plan::{
-        aggregates::AggregateExec, execution_plan::replace_children_if_necessary, joins::HashJoinExec,
+        aggregates::{AggregateExec, AggregateOutputMode},
+        execution_plan::replace_children_if_necessary,
+        joins::HashJoinExec,
         repartition::RepartitionExec,
     },
 };
 use futures::StreamExt as _;
 use thalweg_files::filtered_scan::Condition;
-use thalweg_plan::exec::key_filter::{self, column_index};
+use thalweg_plan::exec::key_filter::{column_index, trace_all, trace_equal_keys};
 
 use super::{
     has_key::HasKey,
@@ -68,138 +70,166 @@ impl FilterTargets {
     /// Finds the lowest nodes in `probe` that save work. Returns `None` if there is none.
     pub fn find(probe: &Plan, keys: &[PhysicalExprRef]) -> Option<Self> {
         let columns: Vec<_> = keys.iter().map(column_index).collect();
-        let whole = columns.iter().copied().collect::<Option<_>>();
-        let whole = whole.and_then(|columns| Target::below(probe, columns, false));
-        Some(Self::with_single_columns(whole, probe, &columns, false)).filter(|targets| !targets.0.is_empty())
+        let whole = columns.iter().copied().collect::<Option<Vec<_>>>();
+        let whole = whole.map(|columns| Target::top(columns, KeyPart::Whole, false).below(probe));
+        Some(Self::with_single_columns(whole.unwrap_or_default(), probe, &columns, false))
+            .filter(|targets| !targets.0.is_empty())
     }
 
     /// Finds the lowest nodes in a fragment whose rows go to an exchange. Even its top saves work.
     pub fn before_exchange(fragment: &Plan, columns: &[usize], is_below_aggregate: bool) -> Self {
-        let top = || Target {
-            path: Vec::new(),
-            columns: columns.to_vec(),
-            only: None,
-            is_below_aggregate,
-            is_scan: false,
-        };
-        let whole = Target::below(fragment, columns.to_vec(), is_below_aggregate).unwrap_or_else(top);
+        let whole = Target::top(columns.to_vec(), KeyPart::Whole, is_below_aggregate).here_or_below(fragment);
         let columns: Vec<_> = columns.iter().copied().map(Some).collect();
-        Self::with_single_columns(Some(whole), fragment, &columns, is_below_aggregate)
+        Self::with_single_columns(whole, fragment, &columns, is_below_aggregate)
     }
 
-    /// If the whole key reaches no scan, each of its columns that does is checked there. In `(id, MIN(price))`,
-    /// for example, only `id` gets below the aggregate.
+    /// Scans also check each column of a key apart. That is cheaper than the whole key, and may get further:
+    /// of `(id, MIN(price))`, only `id` gets below the aggregate.
     fn with_single_columns(
-        whole: Option<Target>,
+        whole: Vec<Target>,
         node: &Plan,
         columns: &[Option<usize>],
         is_below_aggregate: bool,
     ) -> Self {
         let mut targets = Vec::new();
-        if !whole.as_ref().is_some_and(|whole| whole.is_scan) {
-            targets.extend(columns.iter().enumerate().filter_map(|(position, column)| {
-                let target = Target::below(node, vec![(*column)?], is_below_aggregate)?;
-                target.is_scan.then_some(Target { only: Some(position), ..target })
-            }));
+        for (position, column) in columns.iter().enumerate().filter(|_| columns.len() > 1) {
+            let top =
+                column.map(|column| Target::top(vec![column], KeyPart::Column(position), is_below_aggregate));
+            targets.extend(top.into_iter().flat_map(|top| top.scans(node)));
         }
-        // It goes last, because it may add a node to the others' paths.
+        // They go last, because they may add nodes to the others' paths.
         targets.extend(whole);
         Self(targets)
     }
 
     /// Returns the sets that are looked up.
     pub fn parts(&self) -> Vec<KeyPart> {
-        self.0.iter().flat_map(Target::parts).collect()
+        let mut parts: Vec<_> = self.0.iter().map(|target| target.part).collect();
+        parts.dedup();
+        parts
+    }
+
+    /// Returns whether scans look one column of the key up, and none of them could skip files by it.
+    pub fn is_checked_by_scans(&self, position: usize) -> bool {
+        let is_of_column = |target: &&Target| match target.part {
+            KeyPart::Whole => target.columns.len() == 1,
+            KeyPart::Column(column) => column == position,
+        };
+        let mut targets = self.0.iter().filter(is_of_column).peekable();
+        targets.peek().is_some() && targets.all(|target| target.place == Place::Scan)
     }
 
     /// Returns `probe` with the filter at these nodes.
     pub fn insert(&self, probe: &Plan, sets: &Arc<KeySets>) -> Result<Plan> {
-        self.0
-            .iter()
-            .try_fold(Arc::clone(probe), |probe, target| target.insert_at(&probe, &target.path, sets))
+        // The inputs of a union below an aggregate must all drop a key, or none.
+        let all_or_none = Arc::default();
+        self.0.iter().try_fold(Arc::clone(probe), |probe, target| {
+            target.insert_at(&probe, &target.path, sets, &all_or_none)
+        })
     }
 }
 
 /// The inputs to follow from the probe side, and the key columns there.
+#[derive(Clone)]
 struct Target {
     path: Vec<usize>,
     columns: Vec<usize>,
-    /// If `columns` is just one column of the key, its position in the key.
-    only: Option<usize>,
+    part: KeyPart,
     is_below_aggregate: bool,
-    /// Whether a scan checks them itself. Anywhere else, a [`KeyFilter`] does.
-    is_scan: bool,
+    place: Place,
+}
+
+/// What checks the keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    KeyFilter,
+    Scan,
+    /// A scan in which a column of the key is a partition column.
+    PartitionedScan,
 }
 
 impl Target {
-    fn below(mut node: &Plan, mut columns: Vec<usize>, mut is_below_aggregate: bool) -> Option<Self> {
-        let (mut path, mut best) = (Vec::new(), None);
-        while let Some((input, below)) = trace(node, &columns) {
-            let is_costly =
-                node.is::<RepartitionExec>() || node.is::<AggregateExec>() || node.is::<HashJoinExec>();
-            is_below_aggregate |= node.is::<AggregateExec>();
-            path.push(input);
-            (node, columns) = (node.children()[input], below);
-            if is_costly {
-                best = Some(Self {
-                    path: path.clone(),
-                    columns: columns.clone(),
-                    only: None,
-                    is_below_aggregate,
-                    is_scan: false,
-                });
-            }
-        }
-        if Scan::of(node).is_some() {
-            Some(Self { path, columns, only: None, is_below_aggregate, is_scan: true })
-        } else {
-            best
-        }
+    fn top(columns: Vec<usize>, part: KeyPart, is_below_aggregate: bool) -> Self {
+        Self { path: Vec::new(), columns, part, is_below_aggregate, place: Place::KeyFilter }
     }
 
-    /// A scan also checks each column apart, and drops the checks that do not pay.
-    fn parts(&self) -> Vec<KeyPart> {
-        if let Some(position) = self.only {
-            return vec![KeyPart::Column(position)];
+    /// Returns targets that together see all rows of `node`, which is where this one is. Returns none if
+    /// they would save no work.
+    fn below(&self, node: &Plan) -> Vec<Self> {
+        if let Some(scan) = Scan::of(node, &self.columns) {
+            let is_partitioned = self.columns.iter().any(|column| scan.is_partition_column(*column));
+            return vec![Self {
+                place: if is_partitioned { Place::PartitionedScan } else { Place::Scan },
+                ..self.clone()
+            }];
         }
-        let apart = if self.is_scan && self.columns.len() > 1 { self.columns.len() } else { 0 };
-        (0..apart).map(KeyPart::Column).chain([KeyPart::Whole]).collect()
-    }
-
-    fn insert_at(&self, node: &Plan, path: &[usize], sets: &Arc<KeySets>) -> Result<Plan> {
-        let Some((input, path)) = path.split_first() else {
-            let mut conditions: Vec<_> =
-                self.parts().into_iter().map(|part| self.condition(node, part, sets)).collect();
-            return match Scan::of(node) {
-                Some(scan) => scan.with(conditions, node),
-                None => Ok(OperatorExec::plan(KeyFilter(conditions.remove(0)), vec![Arc::clone(node)], node)),
-            };
+        let (inputs, aggregate) = (node.children(), node.downcast_ref::<AggregateExec>());
+        let step = |(input, columns): (usize, Vec<usize>)| {
+            let path = [&self.path[..], &[input]].concat();
+            let is_final = aggregate
+                .is_some_and(|aggregate| aggregate.mode().output_mode() == AggregateOutputMode::Final);
+            (
+                Self { path, columns, is_below_aggregate: self.is_below_aggregate || is_final, ..*self },
+                inputs[input],
+            )
         };
-        let mut inputs: Vec<Plan> = node.children().into_iter().cloned().collect();
-        inputs[*input] = self.insert_at(&inputs[*input], path, sets)?;
-        replace_children_if_necessary(Arc::clone(node), inputs)
+        let traced = match OperatorExec::operator::<KeyFilter>(node) {
+            Some(_) => vec![(0, self.columns.clone())],
+            None => trace_all(node, &self.columns),
+        };
+        let count = traced.len();
+        let mut targets: Vec<_> =
+            traced.into_iter().map(step).flat_map(|(target, input)| target.here_or_below(input)).collect();
+        let is_costly = node.is::<RepartitionExec>() || aggregate.is_some() || node.is::<HashJoinExec>();
+        let is_at_input =
+            |target: &Self| target.place == Place::KeyFilter && target.path.len() == self.path.len() + 1;
+        if !is_costly && targets.iter().filter(|target| is_at_input(target)).count() == count {
+            targets.clear();
+        }
+        targets.extend(
+            trace_equal_keys(node, &self.columns)
+                .into_iter()
+                .map(step)
+                .flat_map(|(target, input)| target.scans(input)),
+        );
+        targets
     }
 
-    fn condition(&self, node: &Plan, part: KeyPart, sets: &Arc<KeySets>) -> Condition {
-        let columns = match part {
-            KeyPart::Column(column) if self.only.is_none() => &self.columns[column..=column],
-            _ => &self.columns[..],
-        };
+    fn here_or_below(self, node: &Plan) -> Vec<Self> {
+        Some(self.below(node)).filter(|targets| !targets.is_empty()).unwrap_or_else(|| vec![self])
+    }
+
+    /// Like [`Self::below`], but returns none unless all are scans.
+    fn scans(&self, node: &Plan) -> Vec<Self> {
+        Some(self.below(node))
+            .filter(|targets| targets.iter().all(|target| target.place != Place::KeyFilter))
+            .unwrap_or_default()
+    }
+
+    fn insert_at(
+        &self,
+        node: &Plan,
+        path: &[usize],
+        sets: &Arc<KeySets>,
+        all_or_none: &Arc<OnceLock<bool>>,
+    ) -> Result<Plan> {
+        if let Some((input, path)) = path.split_first() {
+            let mut inputs: Vec<Plan> = node.children().into_iter().cloned().collect();
+            inputs[*input] = self.insert_at(&inputs[*input], path, sets, all_or_none)?;
+            return replace_children_if_necessary(Arc::clone(node), inputs);
+        }
         let schema = node.schema();
         let column = |index: &usize| Arc::new(Column::new(schema.field(*index).name(), *index)) as _;
         let has_key = HasKey {
-            keys: columns.iter().map(column).collect(),
-            part,
+            keys: self.columns.iter().map(column).collect(),
+            part: self.part,
             sets: Arc::clone(sets),
-            all_or_none: self.is_below_aggregate.then(Arc::default),
+            all_or_none: self.is_below_aggregate.then(|| Arc::clone(all_or_none)),
         };
-        Condition { expression: Arc::new(has_key), is_optional: !self.is_below_aggregate }
-    }
-}
-
-fn trace(node: &Plan, columns: &[usize]) -> Option<(usize, Vec<usize>)> {
-    match OperatorExec::operator::<KeyFilter>(node) {
-        Some(_) => Some((0, columns.to_vec())),
-        None => key_filter::trace(node, columns),
+        let condition = Condition { expression: Arc::new(has_key), is_optional: !self.is_below_aggregate };
+        match Scan::of(node, &self.columns) {
+            Some(scan) => scan.with(condition, node),
+            None => Ok(OperatorExec::plan(KeyFilter(condition), vec![Arc::clone(node)], node)),
+        }
     }
 }

@@ -14,9 +14,9 @@ mod condition_index;
 mod pairs;
 mod table;
 mod spilled;
-mod runtime_filter;
 mod has_key;
 mod key_filter;
+mod runtime_filter;
 mod received_keys;
 mod build;
 mod in_order;
@@ -96,7 +96,7 @@ impl HashJoin {
                     &join,
                     probe.schema(),
                     scan_filter,
-                    targets.as_ref().map(FilterTargets::parts).unwrap_or_default(),
+                    targets.as_ref(),
                     tables,
                 ));
                 probe =

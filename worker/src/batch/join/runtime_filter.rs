@@ -22,22 +22,24 @@ use datafusion::{
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    key_sets::{KeyPart, KeySets},
-    spec::Join,
-    table::Table,
-};
+use super::{key_filter::FilterTargets, key_sets::KeySets, spec::Join, table::Table};
 use crate::batch::run::Run;
 
 /// How long a partition waits for the keys of the others. They finish at about the same time, and probing
 /// without the filter is only slower.
 const WAIT: Duration = Duration::from_secs(1);
 
+/// A scan that looks keys up itself needs their list only for bounds and bloom filters, by which more keys than
+/// this skip nothing. DataFusion walks the list several times for each file.
+const LOOKED_UP_KEYS_LISTED_MAX: usize = 64;
+
 /// The filter of one join. It is published once all of the join's tables are built.
 pub struct RuntimeFilter {
     join: Arc<Join>,
     probe_schema: SchemaRef,
     scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
+    /// For each column of the key, whether the scans look it up in `sets`.
+    is_looked_up: Vec<bool>,
     /// What conditions look keys up in, from when the filter is published until the join has ended.
     pub sets: Arc<KeySets>,
     tables: usize,
@@ -58,12 +60,23 @@ impl RuntimeFilter {
         join: &Arc<Join>,
         probe_schema: SchemaRef,
         scan_filter: Option<Arc<DynamicFilterPhysicalExpr>>,
-        parts: Vec<KeyPart>,
+        targets: Option<&FilterTargets>,
         tables: usize,
     ) -> Arc<Self> {
         let (state, settled) = Default::default();
-        let sets = KeySets::new(parts, join.nulls_match);
-        Arc::new(Self { join: Arc::clone(join), probe_schema, scan_filter, sets, tables, state, settled })
+        let sets = KeySets::new(targets.map(FilterTargets::parts).unwrap_or_default(), join.nulls_match);
+        let is_looked_up = |column| targets.is_some_and(|targets| targets.is_checked_by_scans(column));
+        let is_looked_up = (0..join.probe_keys.len()).map(is_looked_up).collect();
+        Arc::new(Self {
+            join: Arc::clone(join),
+            probe_schema,
+            scan_filter,
+            is_looked_up,
+            sets,
+            tables,
+            state,
+            settled,
+        })
     }
 
     fn publish(&self, tables: &[Vec<ArrayRef>], last: &Table, run: &Run) -> Result<()> {
@@ -88,15 +101,22 @@ impl RuntimeFilter {
             if !has_bounds(data_type) || rows == nulls || (nulls > 0 && self.join.nulls_match) {
                 continue;
             }
-            let bounds: [(Operator, Box<dyn Accumulator>); 2] = [
-                (Operator::GtEq, Box::new(MinAccumulator::try_new(data_type)?)),
-                (Operator::LtEq, Box::new(MaxAccumulator::try_new(data_type)?)),
-            ];
-            for (operator, mut bound) in bounds {
+            let bound = |mut bound: Box<dyn Accumulator>| {
                 columns.iter().try_for_each(|column| bound.update_batch(std::slice::from_ref(column)))?;
-                conditions.push(Arc::new(BinaryExpr::new(Arc::clone(key), operator, lit(bound.evaluate()?))));
+                bound.evaluate()
+            };
+            let min = bound(Box::new(MinAccumulator::try_new(data_type)?))?;
+            let max = bound(Box::new(MaxAccumulator::try_new(data_type)?))?;
+            let fills_range = data_type.is_integer()
+                && max.distance_u64(&min).is_some_and(|distance| distance < rows as u64);
+            for (operator, bound) in [(Operator::GtEq, min), (Operator::LtEq, max)] {
+                conditions.push(Arc::new(BinaryExpr::new(Arc::clone(key), operator, lit(bound))));
             }
-            if rows <= listed_max {
+            let is_listed = match self.is_looked_up[index] {
+                true => rows <= LOOKED_UP_KEYS_LISTED_MAX && !fills_range,
+                false => rows <= listed_max,
+            };
+            if is_listed {
                 let list =
                     concat(&columns.iter().map(|column| column.as_ref()).collect::<Vec<&dyn Array>>())?;
                 conditions.push(Arc::new(InListExpr::try_new_from_array(

@@ -27,13 +27,13 @@ impl LimitedScan {
     /// Returns the new input of a sort, if it has a limit and reads its keys from a scan.
     pub fn below(sort: &SortExec) -> Result<Option<Plan>> {
         let keys = sort.expr().iter().map(|key| key.expr.downcast_ref::<Column>().map(Column::index));
-        let scan = keys.collect::<Option<Vec<_>>>().and_then(|_| Scan::of(sort.input()));
+        let scan = keys.collect::<Option<Vec<_>>>().and_then(|keys| Scan::of(sort.input(), &keys));
         let (Some(scan), Some(_), Some(cutoff)) =
             (scan, sort.fetch(), sort.dynamic_expressions_produced().pop())
         else {
             return Ok(None);
         };
-        let scan = scan.with(vec![Condition { expression: cutoff, is_optional: true }], sort.input())?;
+        let scan = scan.with(Condition { expression: cutoff, is_optional: true }, sort.input())?;
         Ok(Some(OperatorExec::plan(Self, vec![Arc::clone(scan.children()[0])], &scan)))
     }
 }

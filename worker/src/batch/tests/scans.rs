@@ -64,6 +64,9 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
         "SELECT u.id, n FROM u JOIN (SELECT sparse, count(*) AS n FROM t GROUP BY sparse) USING (sparse)",
         "SELECT u.id FROM u JOIN (SELECT dense, max(few) AS most FROM t GROUP BY dense) AS g \
          ON u.few = most AND u.dense = g.dense",
+        "SELECT u.id, v FROM u JOIN (SELECT dense, id + 1 AS v FROM t UNION ALL SELECT dense, few FROM t) USING (dense)",
+        "SELECT u.id, n FROM u JOIN (SELECT dense, count(*) AS n FROM (SELECT dense FROM t UNION ALL \
+         SELECT dense + dense FROM t) GROUP BY dense) USING (dense)",
         "SELECT id, dense FROM t WHERE few = 0 ORDER BY id LIMIT 70",
         "SELECT id, viewed FROM t ORDER BY dense DESC NULLS LAST, viewed, id LIMIT 5",
     ];
@@ -81,6 +84,26 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
             assert!(found == right && !right.is_empty(), "{sql}");
             assert!(counted(&lowered, DROPPED_ROWS) > 0, "{sql}");
         }
+    }
+}
+
+#[tokio::test]
+async fn keys_reach_both_sides_of_an_inner_join_but_not_the_padded_side_of_an_outer_one() {
+    fn filtered_scans(plan: &Plan) -> usize {
+        let own = usize::from(plan.children().is_empty() && counted(plan, DROPPED_ROWS) > 0);
+        own + plan.children().into_iter().map(filtered_scans).sum::<usize>()
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path(), WriterProperties::builder()).await;
+    session.sql("SET datafusion.optimizer.join_reordering = false").await.unwrap();
+    for (kind, scans) in [("INNER", 2), ("RIGHT", 1)] {
+        let sql = format!(
+            "SELECT u.id, j.few FROM u JOIN (SELECT b.id, a.few FROM t a {kind} JOIN t b ON a.id = b.id) j ON u.dense = j.id"
+        );
+        let lowered = lower(prepared(&session, &sql).await, true).unwrap();
+        let found = run(Arc::clone(&lowered), PLENTY_BYTES).await.unwrap().sorted();
+        assert_eq!(found, expected(prepared(&session, &sql).await).await.sorted());
+        assert_eq!(filtered_scans(&lowered), scans, "{kind}");
     }
 }
 

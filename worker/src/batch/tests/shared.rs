@@ -65,6 +65,21 @@ async fn copies_that_joins_filter_are_computed_apart() {
 }
 
 #[tokio::test]
+async fn the_subquery_of_several_ins_is_computed_once() {
+    let rows = table(300, 100, 4);
+    let filtered = |column| {
+        format!(
+            "SELECT id FROM t WHERE {column} IN (SELECT a.id + b.id FROM t a JOIN t b ON a.viewed = b.viewed)"
+        )
+    };
+    let query = format!("{} UNION ALL {}", filtered("id"), filtered("few"));
+    let right = expected(marked(&query, 2, &rows).await).await.sorted();
+    let plan = lower(marked(&query, 2, &rows).await, true).unwrap();
+    assert_eq!(scans(&plan), 4);
+    assert_eq!(run(plan, PLENTY_BYTES).await.unwrap().sorted(), right);
+}
+
+#[tokio::test]
 async fn an_error_reaches_the_readers() {
     let query =
         ", w AS (SELECT few, sum(1 / few) FROM t GROUP BY few) SELECT * FROM w UNION ALL SELECT * FROM w";
