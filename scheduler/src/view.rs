@@ -237,6 +237,9 @@ pub struct SubtaskDetails {
     pub ended: Option<Timestamp>,
     pub metrics: TaskMetrics,
     pub rates: TaskRates,
+    /// The second attempt that runs beside this one, if this one is slow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub speculative: Option<Box<SubtaskDetails>>,
 }
 
 /// A task's throughput and use of time. All values are per second.

@@ -62,6 +62,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("restart-strategy.exponential-delay.initial-backoff", "50 ms"),
     ("restart-strategy.exponential-delay.max-backoff", "500 ms"),
     ("restart-strategy.exponential-delay.attempts-before-reset-backoff", "1000000"),
+    ("slow-task-detector.execution-time.baseline-lower-bound", "100 ms"),
     ("resourcemanager.taskmanager-timeout", "700 ms"),
     ("resourcemanager.taskmanager-registration.timeout", "2 s"),
     ("resourcemanager.host-exclusion", "3 s"),

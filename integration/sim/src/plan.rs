@@ -7,6 +7,7 @@ use bytes::Bytes;
 use thalweg_graph::{
     BUILD_ID, EdgeId, Fragment, JobEdge, JobGraph, JobId, JobVertex, Options, RuntimeMode, SqlError,
     VertexId, VertexOutput,
+    adaptivity::Adaptivity,
     exchange::{ExchangeKind, Partitioning},
     options,
     sql_error::SqlErrorCode,
@@ -20,7 +21,7 @@ use crate::{event::Event, world::World};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
     /// `batch P C MS`: P producers feed C consumers through a blocking exchange. Each task takes about MS
-    /// milliseconds.
+    /// milliseconds. The consumers' input may be merged or split, and a slow task gets a second attempt.
     Batch { producers: u32, consumers: u32, work_ms: u64 },
     /// `stream P C ROWS`: P sources feed C sinks through a pipelined exchange. If C is 0, each source is also
     /// a sink. Each shard has ROWS rows.
@@ -85,7 +86,7 @@ impl Work {
             partitioning: Partitioning::Hash { expressions: Vec::new(), display: "key".to_owned() },
             kind,
         });
-        JobGraph {
+        let mut graph = JobGraph {
             job,
             name: statement.to_owned(),
             build_id: BUILD_ID.to_owned(),
@@ -95,7 +96,13 @@ impl Work {
             options: options.clone(),
             statement: statement.to_owned(),
             result_columns: None,
+        };
+        if mode == RuntimeMode::Batch {
+            let producer = Adaptivity { may_speculate: true, ..Adaptivity::default() };
+            let consumer = Adaptivity { may_merge: true, splittable: vec![EdgeId(0)], ..producer.clone() };
+            graph.set_adaptivity(&[producer, consumer]);
         }
+        graph
     }
 }
 

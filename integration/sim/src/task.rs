@@ -9,6 +9,7 @@ use rand::{Rng as _, rngs::StdRng};
 use thalweg_graph::{
     CheckpointId, Failure, FailureKind, RuntimeMode, TaskDescriptor, VertexOutput, WorkerId,
     checkpoint::{AfterBarrier, Barrier, SourceState, StoredPosition, SubtaskSnapshot},
+    exchange::{ExchangeKind, ExchangeReport, PartitionSizes},
     table::Committable,
 };
 use thalweg_rpc::ToLeader;
@@ -26,6 +27,10 @@ use crate::{
 const STEP: Duration = Duration::from_millis(20);
 /// How long a consumer waits for a producer that is being deployed.
 const PRODUCER_WAIT: Duration = Duration::from_secs(3);
+/// The rows in each subpartition of a batch job.
+const BATCH_ROWS: u64 = 1_000;
+/// How much longer a slow batch task takes. The job master looks for such tasks every second.
+const STRAGGLER_MS: u64 = 2_500;
 /// The uid of every simulated operator.
 const UID: &str = "all";
 
@@ -124,6 +129,18 @@ impl SimTask {
         words.filter_map(|word| word.parse().ok()).next().unwrap_or(1)
     }
 
+    /// Returns the report of a finished task. The sizes vary widely and between attempts, so that two leaders
+    /// can come to different assignments.
+    pub fn exchanges(&self, random: &mut StdRng) -> ExchangeReport {
+        let outputs = self.descriptor.outputs.iter().filter(|output| output.kind == ExchangeKind::Blocking);
+        let outputs = outputs.map(|output| PartitionSizes {
+            edge: output.id.edge,
+            is_forward: false,
+            bytes: (0..output.subpartitions).map(|_| 1_u64 << random.random_range(18..28_u32)).collect(),
+        });
+        ExchangeReport { input_version: self.descriptor.input_version, outputs: outputs.collect() }
+    }
+
     fn is_sink(&self) -> bool {
         matches!(*self.descriptor.output, VertexOutput::Sink(_))
     }
@@ -153,7 +170,9 @@ impl SimTask {
             }
         }
         let work_ms = self.work_amount();
-        tokio::time::sleep(Duration::from_millis(random.random_range(work_ms / 2..=work_ms * 2))).await;
+        let straggles_ms = if random.random_bool(0.1) { STRAGGLER_MS } else { 0 };
+        let took_ms = random.random_range(work_ms / 2..=work_ms * 2) + straggles_ms;
+        tokio::time::sleep(Duration::from_millis(took_ms)).await;
         if !world.is_healed() && random.random_bool(0.03) {
             return End::Failed(Failure::new(FailureKind::Io, "a simulated disk did not answer"));
         }
@@ -161,8 +180,15 @@ impl SimTask {
             all.extend(self.descriptor.outputs.iter().map(|output| (worker.clone(), output.id)));
         });
         let (attempt, shards) = (self.descriptor.attempt, self.descriptor.parallelism);
-        let rows = Rows { attempt, shard: attempt.subtask.index, shards, from: 0, to: 1, total: 1 };
-        End::Finished(self.is_sink().then(|| rows.committable()).into_iter().collect(), None)
+        // A sink writes what it was given to read: each subpartition is a shard.
+        let mut committables = Vec::new();
+        for range in self.descriptor.inputs.iter().flat_map(|gate| &gate.subpartitions) {
+            let [from, to] =
+                [range.share, range.share + 1].map(|it| BATCH_ROWS * u64::from(it) / u64::from(range.shares));
+            let rows = |shard| Rows { attempt, shard, shards, from, to, total: BATCH_ROWS }.committable();
+            committables.extend((range.start..range.end).map(rows));
+        }
+        End::Finished(committables, None)
     }
 
     async fn stream(&self, environment: &mut Environment) -> End {

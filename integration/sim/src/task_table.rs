@@ -116,7 +116,8 @@ impl TaskTable {
         let metrics = TaskMetrics::default();
         let (how, update) = match task.run(environment, begun).await {
             End::Finished(committables, last) => {
-                ("finished", TaskUpdate::Finished { metrics, committables, last, exchanges: Default::default() })
+                let exchanges = task.exchanges(&mut self.world.generator(&format!("sizes of {attempt}")));
+                ("finished", TaskUpdate::Finished { metrics, committables, last, exchanges })
             }
             End::Failed(failure) => {
                 let failure = failure.of(attempt, self.worker.clone());

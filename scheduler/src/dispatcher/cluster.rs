@@ -527,6 +527,7 @@ impl Cluster {
             Action::RequestSlots { region, preferences, may_shrink } => {
                 self.request_slots(job, region, preferences, may_shrink, now);
             }
+            Action::RequestSpareSlots { slow, avoided } => self.grant_spare_slots(slow, &avoided, now),
             Action::LoadGraph(stored) => self.effects.push(Effect::LoadGraph(job, stored)),
             Action::CancelRequest(region) => self.resources.cancel_request(job, region),
             Action::ReleaseSlot(allocation) => self.resources.release(allocation),
@@ -582,11 +583,12 @@ impl Cluster {
             }
             Action::RemoveCheckpoints { folder } => self.effects.push(Effect::RemoveCheckpoints(job, folder)),
             Action::Ended { status, failure, workers } => {
+                let abandoned = self.masters.get(&job).is_some_and(JobMaster::has_speculated);
                 for worker in &workers {
                     // A worker that is still stopping orphaned tasks of this job is notified once they have
                     // stopped.
                     if !self.resources.worker(worker).is_some_and(|worker| worker.runs_out(job)) {
-                        self.send(worker, ToWorker::ForgetJob { term, job, abandoned: false });
+                        self.send(worker, ToWorker::ForgetJob { term, job, abandoned });
                     }
                 }
                 self.end(job, JobEnd { status, failure }, now);

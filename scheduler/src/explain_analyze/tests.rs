@@ -19,6 +19,7 @@ fn subtask(index: u32, attempt: u32) -> SubtaskDetails {
         ended: Some(Timestamp(2500)),
         metrics: Default::default(),
         rates: Default::default(),
+        speculative: None,
     }
 }
 

@@ -95,6 +95,7 @@ pub(crate) fn ended_job(number: u128) -> EndedJob {
             ended: Some(at(800)),
             metrics: Default::default(),
             rates: TaskRates::default(),
+            speculative: None,
         }]],
         savepoints: [("t1".to_owned(), SavepointStatus::Failed("a task failed".to_owned()))].into(),
     }

@@ -4,70 +4,68 @@
 use std::sync::Arc;
 
 use thalweg_graph::{
-    JobEpoch, JobVertex, Options, SubtaskId, TaskDescriptor,
+    Attempt, EdgeId, JobVertex, SubtaskId, TaskDescriptor,
     exchange::{
-        InputGate, Producers, ResultPartitionDescriptor, ResultPartitionId, ResultPartitionLocation,
-        SubpartitionRange,
+        InputGate, Partitioning, Producers, ResultPartitionDescriptor, ResultPartitionId,
+        ResultPartitionLocation, SubpartitionRange,
     },
     source::SourceSplits,
-    task::{CheckpointFolder, TaskSplits},
+    task::TaskSplits,
 };
 
-use super::execution_graph::ExecutionGraph;
+use super::{JobMaster, execution_graph::ExecutionGraph};
+use crate::resource_manager::AllocationId;
 
-/// Settings shared by all subtasks that are deployed together.
-#[derive(Clone)]
-pub(super) struct Deployment {
-    pub epoch: JobEpoch,
-    /// Streaming only: the checkpoint directory and the restore point.
-    pub checkpoints: Option<CheckpointFolder>,
-}
-
-impl ExecutionGraph {
-    /// Builds a subtask's descriptor. The subtask and all its producers must have slots.
-    pub(super) fn descriptor(
-        &mut self,
-        id: SubtaskId,
-        deployment: Deployment,
-        options: &Arc<Options>,
-    ) -> Arc<TaskDescriptor> {
-        let inputs = self.input_gates(id);
-        let outputs = self.result_partitions(id);
-        let slot = self.subtask(id).slot.as_ref().map_or(0, |(allocation, _)| allocation.0);
-        let vertex = &self.graph.vertices[id.vertex.index()];
-        let execution = &self.vertices[id.vertex.index()];
+impl JobMaster {
+    /// Builds an attempt's descriptor. All its producers must have slots.
+    pub(super) fn descriptor(&mut self, attempt: Attempt, slot: AllocationId) -> Arc<TaskDescriptor> {
+        let id = attempt.subtask;
+        // No leader adopts an attempt whose version was not settled.
+        let input_version = self.input_version(id.vertex).unwrap_or(u64::MAX);
+        let inputs = self.execution.input_gates(id);
+        let outputs = self.execution.result_partitions(attempt, self.settings.assignment.broadcast_bytes);
+        let vertex = &self.execution.graph.vertices[id.vertex.index()];
+        let execution = &self.execution.vertices[id.vertex.index()];
         Arc::new(TaskDescriptor {
-            attempt: self.attempt(id),
-            epoch: deployment.epoch,
-            slot,
+            attempt,
+            epoch: self.epoch,
+            slot: slot.0,
             name: vertex.name.clone(),
-            build_id: self.graph.build_id.clone(),
+            build_id: self.execution.graph.build_id.clone(),
             parallelism: vertex.parallelism,
             fragment: execution.fragment.clone(),
             splits: vertex.sources.iter().map(|source| task_splits(vertex, source, id.index)).collect(),
             inputs,
-            input_version: 0,
+            input_version,
             outputs,
             output: execution.output.clone(),
-            options: options.clone(),
-            checkpoints: deployment.checkpoints,
+            options: self.options.clone(),
+            checkpoints: self.checkpoint_folder(),
         })
     }
+}
 
+impl ExecutionGraph {
     fn input_gates(&mut self, id: SubtaskId) -> Vec<InputGate> {
         let edges = self.vertices[id.vertex.index()].inputs.clone();
-        edges
-            .into_iter()
-            .map(|edge| {
-                let kind = self.graph.edges[edge.index()].kind;
-                let subpartitions = vec![SubpartitionRange::single(id.index)];
-                InputGate { edge, kind, subpartitions, producers: self.producers(edge), edge_bytes: None }
-            })
-            .collect()
+        edges.into_iter().map(|edge| self.input_gate(id, edge)).collect()
+    }
+
+    fn input_gate(&mut self, id: SubtaskId, edge: EdgeId) -> InputGate {
+        let (vertex, job_edge) = (&self.vertices[id.vertex.index()], &self.graph.edges[edge.index()]);
+        let (kind, is_broadcast) = (job_edge.kind, job_edge.partitioning.is_broadcast());
+        let subpartitions = match vertex.assignment.as_ref().expect("inputs are assigned before deployment") {
+            _ if is_broadcast => vec![SubpartitionRange::single(id.index)],
+            assignment => {
+                assignment.ranges(id.index, edge, self.graph.vertices[id.vertex.index()].parallelism)
+            }
+        };
+        let edge_bytes = if vertex.adaptivity.may_change_joins { self.edge_bytes(edge) } else { None };
+        InputGate { edge, kind, subpartitions, producers: self.producers(edge), edge_bytes }
     }
 
     /// Returns the locations of an edge's producers. The list is built once and shared by all consumers.
-    fn producers(&mut self, edge: thalweg_graph::EdgeId) -> Producers {
+    fn producers(&mut self, edge: EdgeId) -> Producers {
         if let Some(known) = &self.edges[edge.index()].producers {
             return known.clone();
         }
@@ -86,20 +84,26 @@ impl ExecutionGraph {
         producers
     }
 
-    fn result_partitions(&self, id: SubtaskId) -> Vec<ResultPartitionDescriptor> {
-        let producer = self.attempt(id);
-        let edges = self.vertices[id.vertex.index()].outputs.iter();
-        edges
-            .map(|edge| {
-                let job_edge = &self.graph.edges[edge.index()];
-                ResultPartitionDescriptor {
-                    id: ResultPartitionId { producer, edge: *edge },
-                    partitioning: job_edge.partitioning.clone(),
-                    kind: job_edge.kind,
-                    subpartitions: self.graph.vertices[job_edge.target.index()].parallelism,
-                }
-            })
-            .collect()
+    fn result_partitions(
+        &mut self,
+        producer: Attempt,
+        broadcast_bytes: u64,
+    ) -> Vec<ResultPartitionDescriptor> {
+        let edges = self.vertices[producer.subtask.vertex.index()].outputs.clone();
+        let describe = |edge: EdgeId| {
+            let is_forward = self.skips_partitioning(edge, broadcast_bytes);
+            let job_edge = &self.graph.edges[edge.index()];
+            ResultPartitionDescriptor {
+                id: ResultPartitionId { producer, edge },
+                partitioning: if is_forward { Partitioning::Forward } else { job_edge.partitioning.clone() },
+                kind: job_edge.kind,
+                subpartitions: match self.is_pipelined(edge) {
+                    true => self.vertices[job_edge.target.index()].subtasks.len() as u32,
+                    false => self.graph.vertices[job_edge.target.index()].parallelism,
+                },
+            }
+        };
+        edges.into_iter().map(describe).collect()
     }
 }
 

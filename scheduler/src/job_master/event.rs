@@ -32,6 +32,11 @@ pub enum Event {
         /// All requested slots, or fewer if the request had `may_shrink` set.
         slots: Vec<GrantedSlot>,
     },
+    /// A slot for a second attempt of a slow task. Answers [`Action::RequestSpareSlots`].
+    SpareSlotGranted {
+        slow: Attempt,
+        slot: GrantedSlot,
+    },
     /// A region's slot request timed out.
     SlotsRefused {
         region: RegionId,
@@ -131,6 +136,13 @@ pub enum Action {
         /// Whether to accept fewer slots if the cluster is too small. A slot then runs several subtasks of
         /// one vertex.
         may_shrink: bool,
+    },
+    /// Request one slot for each slow attempt, of those that are free now and that no job waits for. Answered
+    /// by `SpareSlotGranted` for each that is found.
+    RequestSpareSlots {
+        slow: Vec<Attempt>,
+        /// The workers that run slow tasks.
+        avoided: BTreeSet<WorkerId>,
     },
     /// Cancel the region's pending slot request.
     CancelRequest(RegionId),

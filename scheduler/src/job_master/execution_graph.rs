@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use thalweg_graph::{
     Attempt, EdgeId, Fragment, JobGraph, SubtaskId, TaskMetrics, TaskState, VertexId, VertexOutput,
-    exchange::{ExchangeKind, Producers},
+    adaptivity::Adaptivity,
+    exchange::{ExchangeKind, PartitionSizes, Producers},
     table::Committable,
     task::SplitProgress,
 };
 
-use super::rates::RateMeter;
+use super::{assignment::Assignment, rates::RateMeter};
 use crate::{
     clock::Timestamp,
     resource_manager::{AllocationId, Location},
@@ -35,9 +36,28 @@ pub struct ExecutionVertex {
     pub output: Arc<VertexOutput>,
     pub inputs: Vec<EdgeId>,
     pub outputs: Vec<EdgeId>,
+    /// Fewer than planned, if the assignment has merged subpartitions.
     pub subtasks: Vec<Subtask>,
     /// Number of subtasks in each state, maintained by `set_state`.
     pub counts: TaskCounts,
+    pub(super) adaptivity: Adaptivity,
+    /// `None` while it waits for the sizes of the inputs.
+    pub(super) assignment: Option<Assignment>,
+    /// The cached input version. Cleared when any task restarts.
+    pub(super) input_version: Option<u64>,
+}
+
+impl ExecutionVertex {
+    /// Returns whether a subtask is deploying, initializing or running.
+    pub fn has_live_task(&self) -> bool {
+        let live = [TaskState::Deploying, TaskState::Initializing, TaskState::Running];
+        live.iter().any(|state| self.counts[*state] > 0)
+    }
+
+    /// See [`Assignment::repeats_input`].
+    pub(super) fn repeats_input(&self) -> bool {
+        self.assignment.as_ref().is_some_and(Assignment::repeats_input)
+    }
 }
 
 /// The runtime state of a job edge.
@@ -45,6 +65,8 @@ pub struct ExecutionVertex {
 pub struct ExecutionEdge {
     /// Cached locations of the producers. Cleared when a producer restarts.
     pub producers: Option<Producers>,
+    /// The cached size of a finished blocking edge. Cleared likewise.
+    pub bytes: Option<u64>,
     /// Whether the result partitions were deleted because all consumers had finished.
     pub released: bool,
 }
@@ -68,6 +90,12 @@ pub struct Subtask {
     pub committables: Vec<Committable>,
     /// Whether the attempt finished but its blocking result partitions were lost.
     pub output_lost: bool,
+    /// The sizes of the blocking result partitions, from when the attempt finishes until they are released.
+    pub outputs: Vec<PartitionSizes>,
+    /// A second attempt that runs beside this one, because this one is slow.
+    pub speculative: Option<Box<Subtask>>,
+    /// Whether the attempt has had a second one. It gets no third.
+    pub was_speculated: bool,
 }
 
 impl Subtask {
@@ -85,6 +113,21 @@ impl Subtask {
     pub fn location(&self) -> Option<&Arc<Location>> {
         self.slot.as_ref().map(|(_, location)| location)
     }
+
+    fn details(&self, index: u32) -> SubtaskDetails {
+        SubtaskDetails {
+            index,
+            attempt: self.attempt,
+            state: self.state(),
+            worker: self.location().map(|location| location.worker.clone()),
+            endpoint: self.location().map(|location| location.data_address.clone()),
+            started: self.started,
+            ended: self.ended,
+            metrics: self.metrics,
+            rates: self.meter.rates(),
+            speculative: self.speculative.as_ref().map(|second| Box::new(second.details(index))),
+        }
+    }
 }
 
 impl ExecutionGraph {
@@ -93,7 +136,8 @@ impl ExecutionGraph {
         let mut vertices: Vec<_> = graph
             .vertices
             .iter()
-            .map(|vertex| {
+            .zip(graph.adaptivity())
+            .map(|(vertex, adaptivity)| {
                 let mut counts = TaskCounts::default();
                 (0..vertex.parallelism).for_each(|_| counts.add(TaskState::Created));
                 ExecutionVertex {
@@ -104,12 +148,24 @@ impl ExecutionGraph {
                     outputs: Vec::new(),
                     subtasks: vec![Subtask::default(); vertex.parallelism as usize],
                     counts,
+                    assignment: (!adaptivity.may_merge && adaptivity.splittable.is_empty())
+                        .then_some(Assignment::Planned),
+                    adaptivity,
+                    input_version: None,
                 }
             })
             .collect();
         for edge in &graph.edges {
             vertices[edge.source.index()].outputs.push(edge.id);
             vertices[edge.target.index()].inputs.push(edge.id);
+            if edge.kind == ExchangeKind::Pipelined {
+                // A task that runs together with others cannot be replaced alone.
+                vertices[edge.source.index()].adaptivity.may_speculate = false;
+                vertices[edge.target.index()].adaptivity.may_speculate = false;
+                if !edge.partitioning.is_broadcast() {
+                    vertices[edge.target.index()].assignment = Some(Assignment::Planned);
+                }
+            }
         }
         let edges = graph.edges.iter().map(|_| ExecutionEdge::default()).collect();
         Self { graph, vertices, edges }
@@ -149,6 +205,13 @@ impl ExecutionGraph {
         let subtask = vertex.subtasks.get(attempt.subtask.index as usize)?;
         (attempt.job == self.graph.job && subtask.attempt == attempt.number && subtask.state.is_some())
             .then_some(subtask)
+    }
+
+    /// Returns the second attempt of a slow subtask, if `attempt` is one.
+    pub fn speculative_mut(&mut self, attempt: Attempt) -> Option<&mut Subtask> {
+        let vertex = self.vertices.get_mut(attempt.subtask.vertex.index())?;
+        let second = vertex.subtasks.get_mut(attempt.subtask.index as usize)?.speculative.as_deref_mut();
+        second.filter(|second| second.attempt == attempt.number && second.is_live())
     }
 
     /// Returns the id of a subtask's current attempt.
@@ -228,19 +291,6 @@ impl ExecutionGraph {
 
     /// Returns the details of one vertex's subtasks.
     pub fn subtask_details(&self, vertex: VertexId) -> Vec<SubtaskDetails> {
-        let subtasks = self.vertices[vertex.index()].subtasks.iter().enumerate();
-        subtasks
-            .map(|(index, subtask)| SubtaskDetails {
-                index: index as u32,
-                attempt: subtask.attempt,
-                state: subtask.state(),
-                worker: subtask.location().map(|location| location.worker.clone()),
-                endpoint: subtask.location().map(|location| location.data_address.clone()),
-                started: subtask.started,
-                ended: subtask.ended,
-                metrics: subtask.metrics,
-                rates: subtask.meter.rates(),
-            })
-            .collect()
+        (0..).zip(&self.vertices[vertex.index()].subtasks).map(|(index, it)| it.details(index)).collect()
     }
 }

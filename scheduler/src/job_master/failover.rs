@@ -4,7 +4,8 @@
 //!
 //! - the region of the failed task;
 //! - finished regions whose blocking output is needed again, but was lost or released;
-//! - all regions downstream of a restarted nondeterministic region, whose new rows may differ from the old.
+//! - all regions downstream of a restarted nondeterministic region, whose new rows may differ from the old;
+//! - a vertex that splits a restarted input by blocks, and all regions downstream of that vertex.
 //!
 //! Failures during a pending restart join that restart. A lost worker therefore counts as one failure,
 //! however many tasks notice it.
@@ -12,12 +13,12 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use thalweg_graph::{
-    Attempt, EdgeId, Failure, FailureKind, JobStatus, SubtaskId, TaskState, WorkerId,
+    Attempt, EdgeId, Failure, FailureKind, JobEdge, JobStatus, SubtaskId, TaskState, WorkerId,
     exchange::{Partitioning, ResultPartitionId},
 };
 use thalweg_rpc::RunningTask;
 
-use super::{Action, JobMaster, RegionId, Stage, checkpoints::Checkpoints, region::Phase};
+use super::{Action, JobMaster, RegionId, Stage, Subtask, checkpoints::Checkpoints, region::Phase};
 use crate::{clock::Timestamp, view::FailureRecord};
 
 impl JobMaster {
@@ -43,6 +44,7 @@ impl JobMaster {
         }
         match self.permanent_failure(&failure) {
             Some(failure) => self.fail(failure, now),
+            None if self.promote_speculative(attempt.subtask) => {}
             None => self.recover([region].into(), failure, already_known, now),
         }
     }
@@ -191,15 +193,18 @@ impl JobMaster {
                 self.reset_region(id, until);
                 open.extend(self.missing_producers(id));
             }
-            if input_changed.contains(&id) || !self.is_deterministic(id) {
-                let consumers = self.consumers(id).into_iter().map(|(consumer, _)| consumer);
-                open.extend(consumers.filter(|consumer| input_changed.insert(*consumer)));
+            let varies = input_changed.contains(&id) || !self.is_deterministic(id);
+            for edge in self.blocking_outputs(id) {
+                if varies || self.execution.vertices[edge.target.index()].repeats_input() {
+                    open.extend(self.consumers(edge).filter(|consumer| input_changed.insert(*consumer)));
+                }
             }
             open.extend(self.consumers_to_reset(id));
         }
+        self.execution.vertices.iter_mut().for_each(|vertex| vertex.input_version = None);
     }
 
-    fn is_deterministic(&self, id: RegionId) -> bool {
+    pub(super) fn is_deterministic(&self, id: RegionId) -> bool {
         let vertices = &self.execution.graph.vertices;
         self.regions[id].vertices.iter().all(|vertex| vertices[vertex.index()].deterministic)
     }
@@ -232,25 +237,19 @@ impl JobMaster {
         self.execution.set_state(id, TaskState::Created);
         self.alignment.forget(id);
         let subtask = self.execution.subtask_mut(id);
-        subtask.attempt = self.generation;
-        subtask.slot = None;
-        subtask.started = None;
-        subtask.ended = None;
-        subtask.metrics = Default::default();
-        subtask.meter = Default::default();
-        subtask.splits.clear();
-        subtask.committables.clear();
-        subtask.output_lost = false;
+        *subtask = Subtask { attempt: self.generation, state: subtask.state, ..Subtask::default() };
         if let Some(checkpoints) = &mut self.checkpoints {
             checkpoints.final_snapshots.remove(&id);
         }
         for edge in outputs {
-            self.execution.edges[edge.index()].producers = None;
+            let edge = &mut self.execution.edges[edge.index()];
+            (edge.producers, edge.bytes) = (None, None);
         }
     }
 
     /// Cancels a live attempt and makes it a stray. Its slot stays occupied until it reports its end.
     pub(super) fn stop_attempt(&mut self, id: SubtaskId) {
+        self.stop_speculative(id);
         let subtask = self.execution.subtask(id);
         if !subtask.is_live() {
             return;
@@ -288,8 +287,13 @@ impl JobMaster {
     /// because a new attempt distributes rows differently. Also cancels the slot requests of consumers whose
     /// input has become incomplete.
     fn consumers_to_reset(&mut self, id: RegionId) -> Vec<RegionId> {
+        let mut consumers = Vec::new();
+        for edge in self.blocking_outputs(id) {
+            let round_robin = edge.partitioning == Partitioning::RoundRobin;
+            consumers.extend(self.consumers(edge).map(|consumer| (consumer, round_robin)));
+        }
         let mut reset = Vec::new();
-        for (consumer, round_robin) in self.consumers(id) {
+        for (consumer, round_robin) in consumers {
             match self.regions[consumer].phase {
                 Phase::Requested => self.cancel_request(consumer),
                 Phase::Running | Phase::Finished if round_robin => reset.push(consumer),
@@ -299,24 +303,17 @@ impl JobMaster {
         reset
     }
 
-    /// Returns the regions that read this one over a blocking edge, each with whether that edge is
-    /// round-robin.
-    fn consumers(&self, id: RegionId) -> Vec<(RegionId, bool)> {
-        let graph = &self.execution.graph;
-        let outputs = self.regions[id]
-            .vertices
-            .iter()
-            .flat_map(|vertex| &self.execution.vertices[vertex.index()].outputs);
-        let blocking = outputs
-            .filter(|edge| !self.execution.is_pipelined(**edge))
-            .map(|edge| &graph.edges[edge.index()]);
-        blocking
-            .flat_map(|edge| {
-                let round_robin = edge.partitioning == Partitioning::RoundRobin;
-                let parallelism = graph.vertices[edge.target.index()].parallelism;
-                self.regions.of_vertex(edge.target, parallelism).map(move |consumer| (consumer, round_robin))
-            })
-            .collect()
+    fn blocking_outputs(&self, id: RegionId) -> impl Iterator<Item = &JobEdge> {
+        let vertices = self.regions[id].vertices.iter();
+        let outputs = vertices.flat_map(|vertex| &self.execution.vertices[vertex.index()].outputs);
+        let blocking = outputs.filter(|edge| !self.execution.is_pipelined(**edge));
+        blocking.map(|edge| &self.execution.graph.edges[edge.index()])
+    }
+
+    /// Returns the regions that read an edge.
+    fn consumers(&self, edge: &JobEdge) -> impl Iterator<Item = RegionId> + use<> {
+        self.regions
+            .of_vertex(edge.target, self.execution.vertices[edge.target.index()].subtasks.len() as u32)
     }
 
     fn cancel_request(&mut self, id: RegionId) {
@@ -359,6 +356,7 @@ impl JobMaster {
             return;
         }
         self.slots.retain(|_, slot| slot.location.worker != *worker);
+        self.stop_speculative_on(worker);
         let slots = &self.slots;
         let gone: Vec<Attempt> =
             self.strays.iter().filter(|(_, slot)| !slots.contains_key(slot)).map(|(id, _)| *id).collect();
@@ -383,6 +381,7 @@ impl JobMaster {
         partitions: &BTreeSet<ResultPartitionId>,
         now: Timestamp,
     ) {
+        self.stop_speculative_on(worker);
         let mut kept = BTreeSet::new();
         for task in running {
             if let Some(allocation) = self.strays.get(&task.attempt) {
@@ -461,7 +460,9 @@ impl JobMaster {
             if subtask.is_live() {
                 let metrics = subtask.metrics;
                 self.attempt_ended(self.execution.attempt(*id), TaskState::Failed, metrics, now);
-                failed.insert(self.regions.of_subtask(*id));
+                if !self.promote_speculative(*id) {
+                    failed.insert(self.regions.of_subtask(*id));
+                }
             } else if subtask.state() == TaskState::Finished && !subtask.output_lost {
                 self.execution.subtask_mut(*id).output_lost = true;
                 if self.output_needed(*id) {
@@ -498,9 +499,10 @@ impl JobMaster {
         let task = failure.attempt.map(|Attempt { subtask, .. }| {
             // After rescaling, the vertex of an old attempt may not exist in the current graph.
             let vertex = self.execution.graph.vertices.get(subtask.vertex.index());
+            let parallelism = || self.execution.vertices[subtask.vertex.index()].subtasks.len();
             vertex.map_or_else(
                 || format!("subtask {} of a vertex that was replaced", subtask.index + 1),
-                |vertex| format!("{} ({}/{})", vertex.name, subtask.index + 1, vertex.parallelism),
+                |vertex| format!("{} ({}/{})", vertex.name, subtask.index + 1, parallelism()),
             )
         });
         self.failures.push_back(FailureRecord { at: now, failure: failure.clone(), task });

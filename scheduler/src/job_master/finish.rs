@@ -147,6 +147,7 @@ impl JobMaster {
         }
         let subtasks: Vec<_> = self.execution.subtask_ids().collect();
         for subtask in subtasks {
+            self.stop_speculative(subtask);
             match self.execution.subtask(subtask).state() {
                 TaskState::Created | TaskState::Scheduled => {
                     self.execution.set_state(subtask, TaskState::Canceled);
@@ -239,6 +240,10 @@ impl JobMaster {
                 continue;
             }
             self.execution.edges[edge.index()].released = true;
+            let source = self.execution.graph.edges[edge.index()].source;
+            for producer in &mut self.execution.vertices[source.index()].subtasks {
+                producer.outputs.retain(|sizes| sizes.edge != edge);
+            }
             let mut by_worker = std::collections::BTreeMap::<_, Vec<_>>::new();
             let producers = self.execution.edges[edge.index()].producers.take();
             for location in producers.iter().flat_map(|producers| producers.iter()) {

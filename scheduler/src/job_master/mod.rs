@@ -5,9 +5,12 @@
 //! have finished, the output is committed. A cancellation or a permanent failure stops all tasks and discards
 //! the staged output.
 //!
-//! See `failover.rs` for restarts, `checkpointing.rs` for checkpoints and `take_over.rs` for leader changes.
+//! See `failover.rs` for restarts, `checkpointing.rs` for checkpoints, `take_over.rs` for leader changes, and
+//! `adaptive.rs` and `speculation.rs` for what a batch job learns from its finished tasks.
 
+mod adaptive;
 mod alignment;
+mod assignment;
 mod checkpointing;
 mod checkpoints;
 mod deploy;
@@ -24,6 +27,7 @@ mod region;
 mod rescale;
 mod restart_strategy;
 mod resume;
+mod speculation;
 mod take_over;
 
 use std::{
@@ -34,7 +38,7 @@ use std::{
 
 use thalweg_graph::{
     Attempt, Failure, JobEpoch, JobGraph, JobStatus, Options, RuntimeMode, SubtaskId, TaskMetrics,
-    TaskReport, TaskState, VertexId, WorkerId, checkpoint::SubtaskSnapshot, options,
+    TaskReport, TaskState, VertexId, WorkerId, adaptivity, checkpoint::SubtaskSnapshot, options,
 };
 use thalweg_rpc::TaskUpdate;
 
@@ -48,12 +52,13 @@ pub use self::{
     take_over::RecoveredJob,
 };
 use self::{
+    assignment::AssignmentSettings,
     checkpoints::{CheckpointSettings, Checkpoints},
-    deploy::Deployment,
-    execution_graph::Subtask,
+    execution_graph::{ExecutionVertex, Subtask},
     lazy_graph::UnloadedGraph,
     region::{Phase, Regions},
     restart_strategy::RestartStrategy,
+    speculation::SlowTaskSettings,
     take_over::TakeOver,
 };
 pub use crate::resource_manager::RegionId;
@@ -77,6 +82,8 @@ pub struct Settings {
     pub class: JobClass,
     needs: JobRequirements,
     checkpoints: CheckpointSettings,
+    assignment: AssignmentSettings,
+    slow_tasks: SlowTaskSettings,
 }
 
 impl Settings {
@@ -98,6 +105,8 @@ impl Settings {
                 fills_workers: false,
             },
             checkpoints: CheckpointSettings::read(job)?,
+            assignment: AssignmentSettings::read(job)?,
+            slow_tasks: SlowTaskSettings::read(job)?,
         })
     }
 }
@@ -142,7 +151,7 @@ pub struct JobMaster {
     regions: Regions,
     options: Arc<Options>,
     epoch: JobEpoch,
-    /// Increases with every restart or rescale. Restarted subtasks take it as their attempt number, so no
+    /// Increases with every restart, rescale and second attempt. New attempts take it as their number, so no
     /// number is reused.
     generation: u32,
     /// The latest generation that the quorum has recorded. Deployment waits until it equals `generation`.
@@ -162,6 +171,9 @@ pub struct JobMaster {
     delayed: BTreeSet<(Timestamp, RegionId)>,
     /// Whether the regions in `delayed` restart as soon as `strays` is empty.
     awaits_strays: bool,
+    /// When to look for slow tasks next.
+    slow_task_check: Option<Timestamp>,
+    has_speculated: bool,
     /// Workers to notify when the job ends.
     workers: BTreeSet<WorkerId>,
     /// Every worker that ran a task, including lost ones.
@@ -190,6 +202,8 @@ impl JobMaster {
     pub fn new(graph: Arc<JobGraph>, epoch: JobEpoch, settings: Settings, now: Timestamp) -> Self {
         let is_stream = graph.mode == RuntimeMode::Streaming;
         let (mut checkpoints, mut task_options) = (settings.checkpoints.clone(), graph.options.clone());
+        // A worker sets up less for a job whose options equal those of the job before.
+        task_options.0.remove(adaptivity::OPTION);
         if graph.has_live_result() {
             // A query whose rows the client reads while it runs never restarts, so it needs no checkpoints.
             checkpoints.interval = None;
@@ -214,6 +228,8 @@ impl JobMaster {
             slots: BTreeMap::new(),
             strays: BTreeMap::new(),
             delayed: BTreeSet::new(),
+            slow_task_check: None,
+            has_speculated: false,
             awaits_strays: false,
             workers: BTreeSet::new(),
             ran_on: BTreeSet::new(),
@@ -240,6 +256,7 @@ impl JobMaster {
             Event::OutputRecovered(outcome) => self.output_recovered(outcome, now),
             Event::OutputRolledBack(checkpoint, outcome) => self.output_rolled_back(checkpoint, outcome, now),
             Event::SlotsGranted { region, slots } => self.slots_granted(region, slots, now),
+            Event::SpareSlotGranted { slow, slot } => self.spare_slot_granted(slow, slot),
             Event::SlotsRefused { region, reason } => self.slots_refused(region, reason, now),
             Event::Task { worker, attempt, update } => self.task_changed(&worker, attempt, update, now),
             Event::Reports(tasks) => self.record_reports(tasks, now),
@@ -260,6 +277,7 @@ impl JobMaster {
                 self.recorded_generation = self.recorded_generation.max(generation);
                 self.restart_delayed(now);
                 self.request_ready();
+                self.deploy_speculative(now);
             }
             Event::Rescaled { graph, stored, generation } => {
                 self.rescaled(graph, stored, generation, now);
@@ -308,7 +326,10 @@ impl JobMaster {
             Stage::Executing => {
                 let restart = self.delayed.first().map(|(until, _)| *until);
                 let restart = restart.filter(|_| !output_busy && self.recorded_generation == self.generation);
-                restart.into_iter().chain(checkpoints.and_then(Checkpoints::deadline)).min()
+                [restart, checkpoints.and_then(Checkpoints::deadline), self.slow_task_check]
+                    .into_iter()
+                    .flatten()
+                    .min()
             }
             Stage::Stopping { until } | Stage::Draining { until } => Some(until).filter(|_| !output_busy),
             Stage::Reconciling | Stage::Committing | Stage::Deciding | Stage::Aborting | Stage::Ended => None,
@@ -318,6 +339,7 @@ impl JobMaster {
     fn tick(&mut self, now: Timestamp) {
         self.restart_delayed(now);
         self.checkpoint_tick(now);
+        self.check_slow_tasks(now);
         self.end_if_stopped(now);
     }
 
@@ -347,8 +369,14 @@ impl JobMaster {
         if !inputs.all(|edge| execution.edge_ready(*edge)) || !self.has_graph() {
             return;
         }
+        self.assign_inputs(id);
+        let subtasks = self.subtasks_of(id);
+        if subtasks.is_empty() {
+            self.regions[id].phase = Phase::Finished;
+            return;
+        }
         self.regions[id].phase = Phase::Requested;
-        for subtask in self.subtasks_of(id) {
+        for subtask in subtasks {
             self.execution.set_state(subtask, TaskState::Scheduled);
         }
         self.request_slots(id);
@@ -420,15 +448,15 @@ impl JobMaster {
         }
         // Descriptors list the producers' locations, so they are built after every subtask has its slot.
         let mut by_worker = BTreeMap::<&WorkerId, Vec<_>>::new();
-        let deployment = Deployment { epoch: self.epoch, checkpoints: self.checkpoint_folder() };
         for subtask in subtasks {
-            let descriptor = self.execution.descriptor(subtask, deployment.clone(), &self.options);
-            let location = &slots[(subtask.index - first) as usize].location;
+            let GrantedSlot { allocation, location } = &slots[(subtask.index - first) as usize];
+            let descriptor = self.descriptor(self.execution.attempt(subtask), *allocation);
             by_worker.entry(&location.worker).or_default().push(descriptor);
         }
         for (worker, tasks) in by_worker {
             self.actions.push(Action::Deploy { worker: worker.clone(), tasks });
         }
+        self.watch_for_slow_tasks(now);
     }
 
     fn task_changed(&mut self, worker: &WorkerId, attempt: Attempt, update: TaskUpdate, now: Timestamp) {
@@ -451,6 +479,9 @@ impl JobMaster {
             }
             return self.end_if_stopped(now);
         }
+        if self.speculative_changed(worker, attempt, &update, now) {
+            return;
+        }
         let is_current = self.execution.current(attempt).is_some_and(|subtask| {
             subtask.is_live() && subtask.location().is_some_and(|location| location.worker == *worker)
         });
@@ -465,7 +496,9 @@ impl JobMaster {
                 self.execution.set_state(attempt.subtask, TaskState::Running);
                 self.schedule_checkpoints(now);
             }
-            TaskUpdate::Finished { metrics, committables, last, .. } => {
+            TaskUpdate::Finished { metrics, committables, last, exchanges } => {
+                self.stop_speculative(attempt.subtask);
+                self.execution.subtask_mut(attempt.subtask).outputs = exchanges.outputs;
                 self.execution.subtask_mut(attempt.subtask).committables = committables.clone();
                 self.attempt_ended(attempt, TaskState::Finished, metrics, now);
                 let last = last.map(|last| *last).unwrap_or_default();
@@ -543,6 +576,8 @@ impl JobMaster {
                 subtask.meter.note(&metrics, now);
                 subtask.metrics = metrics;
                 subtask.splits = splits;
+            } else if let Some(second) = self.execution.speculative_mut(attempt) {
+                second.metrics = metrics;
             }
         }
     }
@@ -565,8 +600,7 @@ impl JobMaster {
     }
 
     fn has_live_task(&self) -> bool {
-        let live = [TaskState::Deploying, TaskState::Initializing, TaskState::Running];
-        self.execution.vertices.iter().any(|vertex| live.iter().any(|state| vertex.counts[*state] > 0))
+        self.execution.vertices.iter().any(ExecutionVertex::has_live_task)
     }
 
     /// Returns when the restart strategy's delay ends, if the job is in one.

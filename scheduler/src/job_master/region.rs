@@ -87,6 +87,21 @@ impl Regions {
         (first..first + if split { parallelism } else { 1 }).map(RegionId)
     }
 
+    /// Returns all regions, each after those whose output it reads.
+    pub fn producers_first(&self, graph: &JobGraph) -> Vec<RegionId> {
+        let first = |vertex: VertexId| self.of_vertex[vertex.index()].0.0 as usize;
+        let mut depths = vec![0; self.list.len()];
+        // No path has more edges than the graph has vertices.
+        for _ in &graph.vertices {
+            for edge in graph.edges.iter().filter(|edge| edge.kind == ExchangeKind::Blocking) {
+                depths[first(edge.target)] = depths[first(edge.target)].max(depths[first(edge.source)] + 1);
+            }
+        }
+        let mut ids: Vec<_> = self.ids().collect();
+        ids.sort_by_key(|id| depths[first(self[*id].vertices[0])]);
+        ids
+    }
+
     /// Iterates over all region ids without borrowing `self`.
     pub fn ids(&self) -> impl Iterator<Item = RegionId> + use<> {
         (0..self.list.len() as u32).map(RegionId)

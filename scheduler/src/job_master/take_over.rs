@@ -1,10 +1,10 @@
 //! Takes over a running job after a leader change, without restarting its tasks if possible.
 //!
 //! During *reconciliation*, the workers register with the new leader and report their tasks. A pipelined
-//! region is then *adopted* (kept as it is) if all its subtasks are found with the same attempt number.
-//! Running tasks that are not adopted are cancelled. All other regions are deployed in a new *generation*,
-//! that is, with a higher attempt number, so they cannot collide with the tasks of a worker that registers
-//! late.
+//! region is then *adopted* (kept as it is) if all its subtasks are found with the same attempt number, and
+//! have read what they would read now (see `adaptive.rs`). Running tasks that are not adopted are cancelled.
+//! All other regions are deployed in a new *generation*, that is, with a higher attempt number, so they
+//! cannot collide with the tasks of a worker that registers late.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -297,10 +297,15 @@ impl JobMaster {
     /// at all.
     fn adopt_regions(&mut self, take_over: &TakeOver) -> (BTreeSet<RegionId>, BTreeSet<RegionId>) {
         let (mut broken, mut missing) = (BTreeSet::new(), BTreeSet::new());
-        for id in self.regions.ids() {
+        for id in self.regions.producers_first(&self.execution.graph) {
+            self.assign_inputs(id);
             let subtasks = self.subtasks_of(id);
+            if subtasks.is_empty() {
+                self.regions[id].phase = Phase::Finished;
+                continue;
+            }
             let newest = subtasks.iter().filter_map(|subtask| take_over.newest(*subtask)).max();
-            let Some(number) = newest else {
+            let Some(number) = self.furthest_attempt(subtasks[0], take_over).or(newest) else {
                 missing.insert(id);
                 continue;
             };
@@ -333,6 +338,17 @@ impl JobMaster {
         (broken, missing)
     }
 
+    /// Chooses among attempts that may have run at the same time. The newest may have lost, and been
+    /// cancelled.
+    fn furthest_attempt(&mut self, id: SubtaskId, take_over: &TakeOver) -> Option<u32> {
+        let may_speculate = self.execution.vertices[id.vertex.index()].adaptivity.may_speculate;
+        let found = take_over.found.get(&id).filter(|_| may_speculate)?.iter();
+        let adoptable = found.filter(|(_, found)| self.can_adopt(id, found));
+        adoptable
+            .max_by_key(|(number, found)| (found.state.end().is_some(), **number))
+            .map(|(number, _)| *number)
+    }
+
     fn has_stopped_source(&self) -> bool {
         let sources = self.execution.vertices.iter().filter(|vertex| vertex.inputs.is_empty());
         sources.flat_map(|vertex| &vertex.subtasks).any(|subtask| subtask.state() == TaskState::Finished)
@@ -340,13 +356,14 @@ impl JobMaster {
 
     /// Returns whether a task can be kept. One that sends a result cannot, because its rows went to the
     /// previous leader.
-    fn can_adopt(&self, id: SubtaskId, found: &ReportedTask) -> bool {
+    fn can_adopt(&mut self, id: SubtaskId, found: &ReportedTask) -> bool {
+        let input_version = match (&found.state, found.state.end()) {
+            (ReportedState::Running(task), _) if task.epoch == self.epoch => task.input_version,
+            (_, Some(TaskUpdate::Finished { exchanges, .. })) => exchanges.input_version,
+            _ => return false,
+        };
         let sends_result = self.execution.vertices[id.vertex.index()].output.is_result();
-        !sends_result
-            && match &found.state {
-                ReportedState::Running(task) => task.epoch == self.epoch,
-                ended => matches!(ended.end(), Some(TaskUpdate::Finished { .. })),
-            }
+        !sends_result && self.input_version(id.vertex) == Some(input_version)
     }
 
     /// Makes a reported task the current attempt of its subtask. Returns whether it is still running.
@@ -363,10 +380,11 @@ impl JobMaster {
                 self.execution.set_state(id, TaskState::Finished);
                 // A finished task holds no slot. Only the location matters, for finding its output.
                 self.execution.subtask_mut(id).slot = Some((AllocationId(0), found.location.clone()));
-                if let Some(TaskUpdate::Finished { metrics, committables, last, .. }) = ended.end() {
+                if let Some(TaskUpdate::Finished { metrics, committables, last, exchanges }) = ended.end() {
                     let subtask = self.execution.subtask_mut(id);
                     subtask.metrics = *metrics;
                     subtask.committables = committables.clone();
+                    subtask.outputs = exchanges.outputs.clone();
                     if let Some(checkpoints) = &mut self.checkpoints {
                         let mut last = last.as_deref().cloned().unwrap_or_default();
                         last.committables = committables.clone();

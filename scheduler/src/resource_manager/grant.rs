@@ -42,6 +42,25 @@ impl ResourceManager {
         }
     }
 
+    /// Grants a free slot on none of the `avoided` workers, and if possible on none of their hosts. Grants
+    /// none while a request waits that the cluster is large enough for, or if the job's queue is at its
+    /// limit.
+    pub fn grant_spare(&mut self, job: JobId, avoided: &BTreeSet<WorkerId>) -> Option<GrantedSlot> {
+        if self.pending.next(&self.pool, &BTreeSet::new()).is_some()
+            || self.pending.blocking_limit(job, 1).is_some()
+        {
+            return None;
+        }
+        let hosts: BTreeSet<_> =
+            avoided.iter().filter_map(|id| Some(HostKey::of(&self.worker(id)?.host))).collect();
+        let free = self.pool.with_free(self.pending.needs(job).slot_memory_bytes..=u64::MAX);
+        let others = free.filter(|worker| !avoided.contains(&worker.location.worker));
+        let worker =
+            others.min_by_key(|worker| hosts.contains(&HostKey::of(&worker.host)))?.location.worker.clone();
+        self.pending.adopted(job);
+        Some(self.allocate(job, worker))
+    }
+
     /// Returns a request that can be granted now, and the slot sizes that it may use.
     fn next_request(&mut self) -> Option<(RequestNumber, Sizes)> {
         let (mut skipped, mut size_max) = (BTreeSet::new(), u64::MAX);

@@ -195,7 +195,7 @@ impl PendingRequests {
         job_queue.add(job.turn(id), job.has_started, job.held);
     }
 
-    /// Counts a slot that a previous leader granted to the job.
+    /// Counts a slot that the job got without a request: a spare one, or one from a previous leader.
     pub(super) fn adopted(&mut self, job: JobId) {
         self.change(job, |job| {
             job.held += 1;

@@ -309,6 +309,26 @@ fn assign_queue(manager: &mut ResourceManager, JobId(job): JobId) {
     introduce(manager, job, queue, (job / 4) as i32);
 }
 
+#[test]
+fn a_spare_slot_is_on_another_worker_if_possible_another_host_and_taken_from_nobody() {
+    let mut manager = manager();
+    for (name, host, slots) in [("slow", "a", 4), ("neighbour", "a", 2), ("far", "b", 1)] {
+        let registration = Registration { host: host.to_owned(), ..registration(name, slots) };
+        manager.register(&registration, Timestamp(0), &mut Vec::new());
+    }
+    let avoided = [WorkerId("slow".to_owned())].into();
+    let spare = |manager: &mut ResourceManager| {
+        manager.grant_spare(JobId(1), &avoided).map(|slot| slot.location.worker.0.clone())
+    };
+    manager.request(JobId(2), RegionId(0), preferences(1), false, TIMEOUT, Timestamp(0));
+    assert_eq!(spare(&mut manager), None);
+    manager.cancel_request(JobId(2), RegionId(0));
+    let workers = [(); 4].map(|()| spare(&mut manager).unwrap_or_default());
+    assert_eq!(workers, ["far", "neighbour", "neighbour", ""]);
+    manager.forget_job(JobId(1));
+    assert_eq!(manager.slots(), (7, 7));
+}
+
 proptest! {
     #[test]
     fn slots_are_neither_lost_nor_made_whatever_the_order(steps in steps()) {

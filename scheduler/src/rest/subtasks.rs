@@ -31,6 +31,9 @@ pub struct Subtask {
     metrics: Metrics,
     #[serde(rename = "taskmanager-id")]
     taskmanager_id: String,
+    /// The second attempt that runs beside this one, if this one is slow.
+    #[serde(rename = "other-concurrent-attempts", skip_serializing_if = "Option::is_none")]
+    other_concurrent_attempts: Option<Vec<Subtask>>,
 }
 
 impl Subtask {
@@ -44,6 +47,7 @@ impl Subtask {
             start_time: epoch_ms(subtask.started),
             metrics: Metrics::new(&subtask.metrics, subtask.ended.is_some()),
             taskmanager_id: subtask.worker.as_ref().map_or(UNASSIGNED, |worker| &worker.0).to_owned(),
+            other_concurrent_attempts: subtask.speculative.as_ref().map(|second| vec![Self::of(second, now)]),
         }
     }
 }
@@ -67,7 +71,10 @@ pub async fn find_attempt(
     index: u32,
     number: u32,
 ) -> Result<SubtaskDetails, ApiError> {
-    let subtask = find(api, job, vertex, index).await?;
+    let mut subtask = find(api, job, vertex, index).await?;
+    if let Some(second) = subtask.speculative.take_if(|second| second.attempt == number) {
+        return Ok(*second);
+    }
     if subtask.attempt != number {
         let text = format!(
             "attempt {number} of the subtask is not kept: the current one is {}; earlier failures are listed at \

@@ -1,8 +1,10 @@
 //! Connects the job masters to the resource manager: slot requests and grants, and on an elastic cluster the
 //! workers that jobs need, draining workers and refused shapes.
 
+use std::collections::BTreeSet;
+
 use thalweg_deploy::system::{ContainerId, Shape};
-use thalweg_graph::{JobId, WorkerId};
+use thalweg_graph::{Attempt, JobId, WorkerId};
 
 use super::{Cluster, Effect};
 use crate::{
@@ -43,6 +45,19 @@ impl Cluster {
             master.note_host(&worker.location.worker, &worker.host);
         }
         self.dispatch_event(job, Event::SlotsGranted { region, slots }, now);
+    }
+
+    pub(super) fn grant_spare_slots(
+        &mut self,
+        slow: Vec<Attempt>,
+        avoided: &BTreeSet<WorkerId>,
+        now: Timestamp,
+    ) {
+        for slow in slow {
+            let Some(slot) = self.resources.grant_spare(slow.job, avoided) else { return };
+            self.containers_used(std::slice::from_ref(&slot), now);
+            self.dispatch_event(slow.job, Event::SpareSlotGranted { slow, slot }, now);
+        }
     }
 
     /// Returns the slots that are short, and the workers whose slots or result partitions are needed.

@@ -1,7 +1,5 @@
 //! Tests what runs again after a task fails or a worker is lost.
 
-use thalweg_rpc::RunningTask;
-
 use super::*;
 
 fn running_task(attempt: Attempt) -> RunningTask {
@@ -174,7 +172,7 @@ fn a_worker_that_returns_keeps_its_tasks() {
     let edge = thalweg_graph::EdgeId(0);
     let running = vec![running_task(kept), running_task(Attempt { number: 7, ..kept })];
     let partitions = [ResultPartitionId { producer: finished, edge }].into();
-    let location = Arc::new(Location { worker: WorkerId("w0".to_owned()), data_address: "w0:1".to_owned() });
+    let location = location("w0");
     let ended = Vec::new();
     world.send(Event::WorkerReturned { location: location.clone(), running, ended, partitions });
     assert_eq!(world.canceling, [Attempt { number: 7, ..kept }].into());

@@ -1,8 +1,10 @@
 //! Tests of the job master on batch jobs. This file has their harness of fake workers.
 
+mod rows;
 mod scheduling;
 mod failover;
 mod ending;
+mod adaptive;
 mod random_events;
 
 use std::collections::BTreeMap;
@@ -12,6 +14,7 @@ use thalweg_graph::{
     exchange::{ExchangeKind::*, ResultPartitionId},
     table::{Committable, SinkOutput},
 };
+use thalweg_rpc::RunningTask;
 
 use super::*;
 use crate::testing::graph;
@@ -27,6 +30,16 @@ struct World {
     running: BTreeMap<Attempt, (WorkerId, Arc<TaskDescriptor>)>,
     /// Running attempts that the master has cancelled.
     canceling: BTreeSet<Attempt>,
+    /// The attempts that have reported their end, which their workers tell each new leader.
+    ended: BTreeMap<Attempt, (WorkerId, TaskUpdate)>,
+    /// The rows of each subpartition that was ever written.
+    partitions: BTreeMap<ResultPartitionId, Vec<Vec<rows::Row>>>,
+    /// The rows of each finished attempt, by its name.
+    written: BTreeMap<String, Vec<rows::Row>>,
+    /// The latest generation that the master has asked the quorum to record.
+    generation: u32,
+    /// Whether the quorum's answers to that are held back.
+    is_quorum_slow: bool,
     /// Every attempt ever deployed.
     deployed: Vec<Attempt>,
     /// The producer attempts that each attempt was deployed to read.
@@ -54,6 +67,11 @@ impl World {
             slots: BTreeMap::new(),
             running: BTreeMap::new(),
             canceling: BTreeSet::new(),
+            ended: BTreeMap::new(),
+            partitions: BTreeMap::new(),
+            written: BTreeMap::new(),
+            generation: 0,
+            is_quorum_slow: false,
             deployed: Vec::new(),
             read: BTreeMap::new(),
             requests: BTreeMap::new(),
@@ -74,7 +92,17 @@ impl World {
         for action in self.master.handle(event, self.now) {
             assert!(self.end.is_none(), "an action after the end: {action:?}");
             match action {
-                Action::NoteRestart { generation, .. } => decided.push(Event::RestartNoted(generation)),
+                Action::NoteRestart { generation, .. } => {
+                    self.generation = generation;
+                    decided.extend((!self.is_quorum_slow).then_some(Event::RestartNoted(generation)));
+                }
+                Action::RequestSpareSlots { slow, avoided } => {
+                    let mut others = (0..self.workers).map(|number| WorkerId(format!("w{number}")));
+                    let Some(worker) = others.find(|worker| !avoided.contains(worker)) else { continue };
+                    for slow in slow {
+                        decided.push(Event::SpareSlotGranted { slow, slot: self.slot_on(&worker.0) });
+                    }
+                }
                 Action::DecideEnd { .. } => decided.push(Event::EndDecided),
                 action => self.act(action),
             }
@@ -101,8 +129,11 @@ impl World {
             Action::CancelTask { attempt, .. } => drop(self.canceling.insert(attempt)),
             Action::ReleasePartitions { partitions, .. } => self.released.extend(partitions),
             Action::PublishResult(_) | Action::DropResult(_) => {}
-            Action::NoteRestart { .. } | Action::DecideEnd { .. } => unreachable!("decided at once"),
-            Action::AdoptSlot { .. } | Action::LoadGraph(_) => panic!("there is no other leader"),
+            Action::NoteRestart { .. } | Action::DecideEnd { .. } | Action::RequestSpareSlots { .. } => {
+                unreachable!("decided at once")
+            }
+            Action::AdoptSlot { worker, allocation } => drop(self.slots.insert(allocation, worker)),
+            Action::LoadGraph(_) => panic!("the graph is complete"),
             Action::AlignSource { .. } => panic!("a batch has no event time: {action:?}"),
             Action::TriggerCheckpoint { .. }
             | Action::NotifyCheckpoint { .. }
@@ -128,20 +159,64 @@ impl World {
 
     /// Grants all pending slot requests.
     fn grant(&mut self) {
-        while let Some((region, width)) = self.requests.pop_first() {
-            let slots: Vec<_> = (0..width)
-                .map(|_| {
-                    self.slots_made += 1;
-                    let name = format!("w{}", self.slots_made % self.workers);
-                    let location =
-                        Location { worker: WorkerId(name.clone()), data_address: format!("{name}:1") };
-                    let allocation = AllocationId(self.slots_made);
-                    self.slots.insert(allocation, location.worker.clone());
-                    GrantedSlot { allocation, location: Arc::new(location) }
-                })
-                .collect();
+        while !self.requests.is_empty() {
+            self.grant_first();
+        }
+    }
+
+    fn grant_first(&mut self) {
+        if let Some((region, width)) = self.requests.pop_first() {
+            let on_next_worker = |_| self.slot_on(&format!("w{}", (self.slots_made + 1) % self.workers));
+            let slots = (0..width).map(on_next_worker).collect();
             self.send(Event::SlotsGranted { region, slots });
         }
+    }
+
+    fn slot_on(&mut self, worker: &str) -> GrantedSlot {
+        self.slots_made += 1;
+        let (allocation, location) = (AllocationId(self.slots_made), location(worker));
+        self.slots.insert(allocation, location.worker.clone());
+        GrantedSlot { allocation, location }
+    }
+
+    fn set_quorum_slow(&mut self, is_slow: bool) {
+        if std::mem::replace(&mut self.is_quorum_slow, is_slow) && !is_slow && self.end.is_none() {
+            self.send(Event::RestartNoted(self.generation));
+        }
+    }
+
+    /// Replaces the master with that of a new leader, with which these workers register. The tasks that run
+    /// on the others are lost, but a later leader may hear of those that had ended.
+    fn change_leader(&mut self, workers: &[&str]) {
+        let (graph, settings) = (self.master.execution.graph.clone(), self.master.settings.clone());
+        let recovered = RecoveredJob {
+            generation: self.generation,
+            restarts: self.master.restarts,
+            ..Default::default()
+        };
+        self.master = JobMaster::take_over(graph, JobEpoch(0), settings, recovered, self.now);
+        self.running.retain(|_, (worker, _)| workers.contains(&worker.0.as_str()));
+        (self.slots, self.requests, self.canceling) = Default::default();
+        for location in workers.iter().map(|worker| location(worker)) {
+            let running = self.running.values().filter(|(worker, _)| *worker == location.worker);
+            let running = running.map(|(_, task)| RunningTask {
+                attempt: task.attempt,
+                epoch: task.epoch,
+                state: TaskState::Running,
+                slot: task.slot,
+                barrier: None,
+                input_version: task.input_version,
+            });
+            let ended = self.ended.iter().filter(|(_, (worker, _))| *worker == location.worker);
+            let ended: Vec<_> = ended.map(|(attempt, (_, update))| (*attempt, update.clone())).collect();
+            let is_held = |id: &ResultPartitionId| {
+                !self.released.contains(id) && ended.iter().any(|(attempt, _)| *attempt == id.producer)
+            };
+            let (running, partitions) =
+                (running.collect(), self.partitions.keys().copied().filter(is_held).collect());
+            self.send(Event::WorkerReturned { location, running, ended, partitions });
+        }
+        self.send(Event::Reconciled);
     }
 
     fn attempt(&self, vertex: u32, index: u32) -> Attempt {
@@ -169,20 +244,17 @@ impl World {
         if !matches!(update, TaskUpdate::Running) {
             self.running.remove(&attempt);
             self.canceling.remove(&attempt);
+            self.ended.insert(attempt, (worker.clone(), update.clone()));
         }
         self.send(Event::Task { worker, attempt, update });
     }
 
     fn finish(&mut self, attempt: Attempt) {
         let committables = vec![Committable(attempt.to_string().into())];
+        let exchanges = self.run_task(&self.running[&attempt].1.clone());
         self.update(
             attempt,
-            TaskUpdate::Finished {
-                metrics: TaskMetrics::default(),
-                committables,
-                last: None,
-                exchanges: Default::default(),
-            },
+            TaskUpdate::Finished { metrics: TaskMetrics::default(), committables, last: None, exchanges },
         );
     }
 
@@ -205,11 +277,18 @@ impl World {
         self.send(Event::WorkerLost { worker, reason: "killed".to_owned() });
     }
 
-    /// Advances the clock until the master has no deadline.
-    fn wait(&mut self) {
-        while let Some(at) = self.master.deadline() {
+    /// Advances the clock to the master's deadline, if it has one.
+    fn tick(&mut self) {
+        if let Some(at) = self.master.deadline() {
             self.now = self.now.max(at);
             self.send(Event::Tick);
+        }
+    }
+
+    /// Advances the clock until the master has no deadline.
+    fn wait(&mut self) {
+        while self.master.deadline().is_some() {
+            self.tick();
         }
     }
 
@@ -232,6 +311,7 @@ impl World {
 
     /// Runs the job to its end without further faults.
     fn run_to_end(&mut self) -> JobStatus {
+        self.set_quorum_slow(false);
         for _ in 0..1_000 {
             if let Some((status, _)) = &self.end {
                 return *status;
@@ -262,6 +342,10 @@ impl World {
         vertices.dedup();
         vertices
     }
+}
+
+fn location(worker: &str) -> Arc<Location> {
+    Arc::new(Location { worker: WorkerId(worker.to_owned()), data_address: format!("{worker}:1") })
 }
 
 /// Marks these vertices as nondeterministic.

@@ -1,12 +1,19 @@
 //! Tests that every job ends in a consistent state, whatever happens to its tasks.
 
 use proptest::prelude::*;
+use thalweg_graph::adaptivity::Adaptivity;
 
-use super::*;
+use super::{
+    adaptive::{BROADCAST, VOLUME, join},
+    rows::FACTS,
+    *,
+};
 
 #[derive(Debug, Clone)]
 enum Step {
     Grant,
+    /// Grants only the first request, so that later tasks start after others have finished.
+    GrantFirst,
     Finish(usize),
     Fail(usize, u8),
     Fetch(usize, usize),
@@ -14,27 +21,33 @@ enum Step {
     AnswerCancels,
     Wait,
     Cancel,
+    SlowQuorum(bool),
+    /// With the workers whose bits are set.
+    NewLeader(u8),
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         6 => Just(Step::Grant),
-        12 => any::<usize>().prop_map(Step::Finish),
+        10 => Just(Step::GrantFirst),
+        30 => any::<usize>().prop_map(Step::Finish),
         2 => (any::<usize>(), 0..5_u8).prop_map(|(n, kind)| Step::Fail(n, kind)),
         3 => (any::<usize>(), any::<usize>()).prop_map(|(n, m)| Step::Fetch(n, m)),
         2 => (0..3_u64).prop_map(Step::Lose),
         3 => Just(Step::AnswerCancels),
-        3 => Just(Step::Wait),
+        5 => Just(Step::Wait),
+        1 => any::<bool>().prop_map(Step::SlowQuorum),
+        2 => prop_oneof![Just(7), 0..7_u8].prop_map(Step::NewLeader),
         1 => Just(Step::Cancel),
     ];
-    proptest::collection::vec(step, 0..60)
+    proptest::collection::vec(step, 0..100)
 }
 
 fn job() -> impl Strategy<Value = JobGraph> {
     let parallelisms = proptest::collection::vec(1..4_u32, 1..5);
     let edges = proptest::collection::vec((0..10_u32, 0..10_u32, any::<bool>()), 0..6);
-    (parallelisms, edges, proptest::collection::vec(0..5_usize, 0..3)).prop_map(
-        |(parallelisms, pairs, mut vary)| {
+    (parallelisms, edges, proptest::collection::vec(0..5_usize, 0..3), any::<bool>()).prop_map(
+        |(parallelisms, pairs, mut vary, adapts)| {
             vary.retain(|vertex| *vertex < parallelisms.len());
             let count = parallelisms.len() as u32;
             let edges: Vec<_> = pairs
@@ -42,7 +55,16 @@ fn job() -> impl Strategy<Value = JobGraph> {
                 .map(|(a, b, pipelined)| (a % count, b % count, if pipelined { Pipelined } else { Blocking }))
                 .filter(|(a, b, _)| a < b)
                 .collect();
-            nondeterministic(graph(1, &parallelisms, &edges, &[]), &vary)
+            let mut graph = graph(1, &parallelisms, &edges, &[]);
+            if adapts {
+                graph.options = join(1, &[(VOLUME, "100")]).options;
+                let allow = |vertex: &thalweg_graph::JobVertex| {
+                    let splittable: Vec<_> = graph.inputs(vertex.id).map(|edge| edge.id).collect();
+                    Adaptivity { may_merge: true, splittable, may_change_joins: true, may_speculate: true }
+                };
+                graph.set_adaptivity(&graph.vertices.iter().map(allow).collect::<Vec<_>>());
+            }
+            nondeterministic(graph, &vary)
         },
     )
 }
@@ -68,55 +90,82 @@ fn check(world: &World) {
     );
 }
 
+fn take(world: &mut World, step: Step) {
+    let running: Vec<_> = world.running.keys().copied().collect();
+    let nth = |n: usize| running.get(n % running.len().max(1)).copied();
+    match step {
+        Step::Grant => world.grant(),
+        Step::GrantFirst => world.grant_first(),
+        Step::Finish(n) => nth(n).into_iter().for_each(|attempt| world.finish(attempt)),
+        Step::Fail(n, kind) => {
+            let Some(attempt) = nth(n) else { return };
+            let kinds = [FailureKind::ResourceExhausted, FailureKind::Panic];
+            let kind = kinds.get(kind as usize).cloned().unwrap_or(FailureKind::Io);
+            world.fail(attempt, kind, &format!("failure {n}"));
+        }
+        Step::Fetch(n, m) => {
+            let Some(attempt) = nth(n) else { return };
+            let inputs = &world.running[&attempt].1.inputs;
+            let Some(gate) = inputs.get(m % inputs.len().max(1)) else { return };
+            let (edge, producer) = (gate.edge, gate.producers[m % gate.producers.len()].id.producer);
+            world.fail(attempt, FailureKind::FetchFailed { edge, producer }, "unreadable");
+        }
+        Step::Lose(worker) => world.lose(&format!("w{worker}")),
+        Step::AnswerCancels => world.answer_cancels(),
+        Step::Wait => world.tick(),
+        Step::Cancel => world.send(Event::Cancel),
+        Step::SlowQuorum(is_slow) => world.set_quorum_slow(is_slow),
+        Step::NewLeader(bits) if world.master.stage == Stage::Executing => {
+            let workers = (0..).zip(["w0", "w1", "w2"]).filter(|(bit, _)| (bits >> bit) & 1 == 1);
+            world.change_leader(&workers.map(|(_, worker)| worker).collect::<Vec<_>>());
+        }
+        Step::NewLeader(_) => {}
+    }
+}
+
+fn run(graph: JobGraph, steps: impl IntoIterator<Item = Step>) -> (World, JobStatus) {
+    let mut world = World::start(graph, 3);
+    for step in steps {
+        take(&mut world, step);
+        if world.end.is_some() {
+            break;
+        }
+        check(&world);
+    }
+    let status = world.run_to_end();
+    (world, status)
+}
+
 proptest! {
     #[test]
     fn every_job_ends_with_consistent_counters_and_slots(graph in job(), steps in steps()) {
-        let mut world = World::start(graph, 3);
-        for step in steps {
-            if world.end.is_some() {
-                break;
-            }
-            let running: Vec<_> = world.running.keys().copied().collect();
-            let nth = |n: usize| running.get(n % running.len().max(1)).copied();
-            match step {
-                Step::Grant => world.grant(),
-                Step::Finish(n) => if let Some(attempt) = nth(n) { world.finish(attempt) },
-                Step::Fail(n, kind) => if let Some(attempt) = nth(n) {
-                    let kinds = [FailureKind::Io, FailureKind::ResourceExhausted, FailureKind::Io, FailureKind::Panic, FailureKind::Io];
-                    world.fail(attempt, kinds[kind as usize].clone(), &format!("failure {n}"));
-                },
-                Step::Fetch(n, m) => if let Some(attempt) = nth(n) {
-                    let inputs = &world.running[&attempt].1.inputs;
-                    let producer = inputs.get(m % inputs.len().max(1)).map(|gate| (gate.edge, gate.producers[m % gate.producers.len()].id.producer));
-                    if let Some((edge, producer)) = producer {
-                        world.fail(attempt, FailureKind::FetchFailed { edge, producer }, "unreadable");
-                    }
-                },
-                Step::Lose(worker) => world.lose(&format!("w{worker}")),
-                Step::AnswerCancels => world.answer_cancels(),
-                Step::Wait => if let Some(at) = world.master.deadline() {
-                    world.now = world.now.max(at);
-                    world.send(Event::Tick);
-                },
-                Step::Cancel => world.send(Event::Cancel),
-            }
-            if world.end.is_none() {
-                check(&world);
-            }
-        }
-        let status = world.run_to_end();
+        let (world, status) = run(graph, steps);
         prop_assert!(status.is_terminal());
         if status == JobStatus::Finished {
-            let last = world.master.execution.vertices.last().unwrap();
+            let execution = &world.master.execution;
+            let last = execution.vertices.last().unwrap();
             let expected: Vec<_> = last.subtasks.iter().flat_map(|subtask| subtask.committables.clone()).collect();
             prop_assert_eq!(expected.len(), last.subtasks.len());
             prop_assert_eq!(&world.commits.last().unwrap()[0].committables, &expected);
-            for subtask in last.subtasks.iter().enumerate().map(|(index, _)| world.attempt_of(last.id.0, index as u32)) {
-                for producer in &world.read[&subtask] {
-                    let newest = world.attempt_of(producer.subtask.vertex.0, producer.subtask.index);
-                    prop_assert_eq!(world.version(*producer), world.version(newest), "{} read older rows", subtask);
-                }
-            }
+            let read: Vec<_> = execution.subtask_ids().filter(|id| id.vertex == last.id).map(|id| {
+                let producers = world.read[&execution.attempt(id)].iter();
+                producers.map(|producer| world.version(*producer)).collect::<Vec<_>>()
+            }).collect();
+            prop_assert!(read.iter().all(|versions| *versions == read[0]), "mixed attempts: {:?}", read);
         }
+    }
+
+    #[test]
+    fn a_join_that_adapts_commits_each_row_once(
+        width in 2..6_u32,
+        volume in prop_oneof![Just("10"), Just("400")],
+        broadcast in prop_oneof![Just("0"), Just("1kb")],
+        vary in proptest::collection::vec(1..3_usize, 0..2),
+        steps in steps(),
+    ) {
+        let graph = nondeterministic(join(width, &[(VOLUME, volume), (BROADCAST, broadcast)]), &vary);
+        let (world, status) = run(graph, steps.into_iter().filter(|step| !matches!(step, Step::Cancel)));
+        prop_assert_eq!(status, JobStatus::Finished);
+        prop_assert_eq!(world.committed_ids(), Vec::from_iter(0..width * FACTS));
     }
 }
