@@ -17,7 +17,7 @@ pub fn describe_operators(graph: &mut JobGraph, connectors: Arc<ConnectorRegistr
     let context = state.task_ctx();
     for vertex in &mut graph.vertices {
         let first =
-            fragment::build_subtask(&vertex.fragment, &[], 0, vertex.parallelism, Arc::clone(&context))?;
+            fragment::build_subtask(&vertex.fragment, &[], &[], 0, vertex.parallelism, Arc::clone(&context))?;
         vertex.fragment.display =
             operator_lines(&first.plan).into_iter().map(|(line, _)| line + "\n").collect();
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
 use thalweg_connector_core::ConnectorRegistry;
 use thalweg_graph::{
-    BUILD_ID, EARLIER_BUILD_IDS, FailureKind, Fragment, Options, TaskDescriptor, options, profile,
-    task::TaskSplits,
+    BUILD_ID, EARLIER_BUILD_IDS, FailureKind, Fragment, Options, TaskDescriptor, exchange::InputGate,
+    options, profile, task::TaskSplits,
 };
 use thalweg_plan::{
     exec::{ConnectorReader, ExchangeReader, codec, own_partition, put_splits},
@@ -15,7 +15,7 @@ use thalweg_plan::{
     rules::add_runtime_filters,
 };
 
-use super::ended::TaskError;
+use super::{build_side::choose_build_sides, ended::TaskError};
 use crate::{
     batch::{IterationTask, Lowering},
     library::LibraryServices,
@@ -54,21 +54,22 @@ pub fn check_build(descriptor: &TaskDescriptor) -> Result<(), TaskError> {
 
 /// Decodes a batch task's fragment, assigns the splits to its scans, and selects this subtask's partitions.
 pub fn build(descriptor: &TaskDescriptor, context: Arc<TaskContext>) -> Result<Runnable, TaskError> {
-    let TaskDescriptor { fragment, splits, attempt, parallelism, .. } = descriptor;
-    build_subtask(fragment, splits, attempt.subtask.index, *parallelism, context)
+    let TaskDescriptor { fragment, splits, inputs, attempt, parallelism, .. } = descriptor;
+    build_subtask(fragment, splits, inputs, attempt.subtask.index, *parallelism, context)
 }
 
 /// Like [`build`], for a subtask that need not be deployed.
 pub fn build_subtask(
     fragment: &Fragment,
     splits: &[TaskSplits],
+    gates: &[InputGate],
     subtask: u32,
     parallelism: u32,
     context: Arc<TaskContext>,
 ) -> Result<Runnable, TaskError> {
     let rejected = |error: DataFusionError| TaskError::rejected(&error);
     let plan = codec::decode(&fragment.plan, &context).map_err(rejected)?;
-    let plan = put_splits(plan, splits).map_err(rejected)?;
+    let plan = put_splits(plan, splits).and_then(|plan| choose_build_sides(plan, gates)).map_err(rejected)?;
     let (count, expected) = (plan.properties().partitioning.partition_count(), fragment.partitions);
     if count != expected as usize || parallelism == 0 {
         let message = format!(

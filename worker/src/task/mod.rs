@@ -6,6 +6,7 @@
 
 pub mod ended;
 pub mod metrics;
+mod build_side;
 pub mod fragment;
 pub mod describe;
 pub mod profiler;
