@@ -17,6 +17,18 @@ use datafusion::common::Result;
 
 const DAY_NANOS: i128 = 86_400_000_000_000;
 
+/// Maps the bits of floats to integers in the order of `total_cmp`, and back.
+#[inline]
+pub fn ordered_bits(bits: i64) -> i64 {
+    bits ^ ((bits >> 63) as u64 >> 1) as i64
+}
+
+/// Returns an integer that orders floats as DataFusion's comparisons do: by their bits, but with equal zeros.
+#[inline]
+pub fn float_ordinal(value: f64) -> i64 {
+    ordered_bits((value + 0.0).to_bits() as i64)
+}
+
 /// The form that a use of floats needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Canonical {

@@ -35,3 +35,4 @@ pub use lower::Lowering;
 use lower::lower;
 pub use measured::figures;
 pub use operator_tree::operator_lines;
+pub use window::lower_frame_offsets;

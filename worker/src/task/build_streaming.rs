@@ -48,6 +48,7 @@ use super::{
     streaming::StreamingTask,
 };
 use crate::{
+    batch::lower_frame_offsets,
     counters::TaskCounters,
     exchange::{
         event::{Event, Signal},
@@ -226,6 +227,7 @@ impl StreamingParts<'_> {
             keeps_late: fragment.late.is_some(),
             lookups,
             registered,
+            lower: lower_frame_offsets,
         };
         let schema = |columns: &[u8]| Ok(codec::decode(columns, &self.context)?.schema());
         let chain = match &fragment.input {

@@ -15,6 +15,7 @@ use datafusion::{
 };
 
 use super::percentile::Sorted;
+use crate::canonical_floats::ordered_bits;
 
 /// Returns the aggregate of a `percentile_entry` and a constant fraction, or an array of fractions.
 pub fn moving_percentile() -> Arc<AggregateUDF> {
@@ -45,7 +46,7 @@ impl AggregateUDFImpl for MovingPercentile {
 
 #[derive(Debug)]
 struct Frame {
-    /// The keys are [`flipped`] numbers.
+    /// The keys are the [`ordered_bits`] of numbers.
     frequencies: BTreeMap<i64, i128>,
     count: i128,
     /// One for each fraction. `None` before the first row, and if the argument is NULL.
@@ -69,7 +70,8 @@ impl Frame {
         let frequencies = entries.column(1).as_primitive::<Int64Type>();
         for row in (0..entries.len()).filter(|row| entries.is_valid(*row)) {
             let number = if numbers.value(row).is_nan() { f64::NAN } else { numbers.value(row) };
-            let (key, change) = (flipped(number.to_bits() as i64), sign * i128::from(frequencies.value(row)));
+            let (key, change) =
+                (ordered_bits(number.to_bits() as i64), sign * i128::from(frequencies.value(row)));
             let frequency = self.frequencies.entry(key).or_default();
             *frequency += change;
             if *frequency == 0 {
@@ -110,7 +112,7 @@ impl Cursor {
                 self.below += frequency;
             }
         }
-        f64::from_bits(flipped(self.key) as u64)
+        f64::from_bits(ordered_bits(self.key) as u64)
     }
 }
 
@@ -160,9 +162,4 @@ impl Accumulator for Frame {
     fn size(&self) -> usize {
         size_of::<Self>() + self.frequencies.len() * size_of::<(i64, i128)>()
     }
-}
-
-/// Maps the bits of floats to integers in the order of `total_cmp`, and back.
-fn flipped(bits: i64) -> i64 {
-    bits ^ ((bits >> 63) as u64 >> 1) as i64
 }

@@ -28,7 +28,7 @@ use datafusion::{
 
 pub use range_frames::{RangeFrames, has_offset};
 pub use session::{SESSION_END, SESSION_START};
-pub use shift::{LAG_BY_ROW, shift_by_row};
+pub use shift::{LAG_BY_ROW, LEAD_BY_ROW, shift_by_row};
 
 /// A window function, such as `RANK` or `LAG`, with its documentation.
 #[derive(Debug, Clone)]

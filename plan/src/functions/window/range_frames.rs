@@ -1,16 +1,17 @@
 //! Lets `OVER` order by any type. The default frame is a `RANGE`, which DataFusion rejects for times, bytes,
-//! intervals and rows even if it has no offset. It finds no peers among arrays.
+//! intervals and rows even if it has no offset. It finds no peers among arrays, and takes an offset
+//! that is too large for the type of an integer key as `UNBOUNDED`.
 
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
-        Result,
+        Result, ScalarValue,
         config::ConfigOptions,
         plan_err,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
     logical_expr::{
-        Expr, ExprSchemable as _, LogicalPlan, WindowFrame, WindowFrameBound, WindowFrameUnits,
+        Expr, ExprSchemable as _, LogicalPlan, WindowFrame, WindowFrameBound, WindowFrameUnits, cast,
         expr::WindowFunctionParams, expr_rewriter::NamePreserver,
     },
     optimizer::AnalyzerRule,
@@ -43,7 +44,8 @@ fn rewrite(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut keys = ranges.clone().filter_map(|call| call.order_by.first());
     let unsupported = keys.find_map(|key| {
         let data_type = key.expr.get_type(window.input.schema()).ok()?;
-        lacks_ranges(&data_type).then(|| (key.expr.clone(), data_type))
+        let is_too_narrow = ranges.clone().any(|call| exceeds(&call.window_frame, &data_type));
+        (lacks_ranges(&data_type) || is_too_narrow).then(|| (key.expr.clone(), data_type))
     });
     let Some((key, data_type)) = unsupported else { return Ok(Transformed::no(plan)) };
     let has_offsets = ranges.any(|call| has_offset(&call.window_frame));
@@ -53,6 +55,10 @@ fn rewrite(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         (true, DataType::Time32(_) | DataType::Time64(_)) => change_calls(plan, |call| {
             let keys = call.order_by.iter_mut().filter(|sort| sort.expr == key);
             keys.for_each(|sort| sort.expr = on_first_day(key.clone()));
+        }),
+        (true, DataType::Int8 | DataType::Int16 | DataType::Int32) => change_calls(plan, |call| {
+            let keys = call.order_by.iter_mut().filter(|sort| sort.expr == key);
+            keys.for_each(|sort| sort.expr = cast(key.clone(), DataType::Int64));
         }),
         (true, _) => plan_err!(
             "a `RANGE` frame with an offset must be ordered by a number or a time, which `{key}` is not: \
@@ -66,6 +72,23 @@ pub fn has_offset(frame: &WindowFrame) -> bool {
     [&frame.start_bound, &frame.end_bound]
         .into_iter()
         .any(|bound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow)
+}
+
+/// Returns whether an offset, which is still text, is an integer that a key of this type cannot hold.
+fn exceeds(frame: &WindowFrame, key: &DataType) -> bool {
+    let max = match key {
+        DataType::Int8 => i8::MAX.into(),
+        DataType::Int16 => i16::MAX.into(),
+        DataType::Int32 => i32::MAX.into(),
+        _ => return false,
+    };
+    [&frame.start_bound, &frame.end_bound].into_iter().any(|bound| match bound {
+        WindowFrameBound::Preceding(ScalarValue::Utf8(Some(offset)))
+        | WindowFrameBound::Following(ScalarValue::Utf8(Some(offset))) => {
+            offset.parse().is_ok_and(|offset: i64| offset > max)
+        }
+        _ => false,
+    })
 }
 
 fn lacks_ranges(data_type: &DataType) -> bool {

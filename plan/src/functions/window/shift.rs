@@ -17,6 +17,8 @@ use datafusion::{
 
 /// The name of the `LAG` that [`shift_by_row`] returns.
 pub const LAG_BY_ROW: &str = "lag_by_row";
+/// The name of the `LEAD` that [`shift_by_row`] returns.
+pub const LEAD_BY_ROW: &str = "lead_by_row";
 
 /// Returns `LAG` if `looks_back`, otherwise `LEAD`. It takes a value, a `BIGINT` offset, and a default of the
 /// value's type.
@@ -33,7 +35,7 @@ struct Shift {
 
 impl WindowUDFImpl for Shift {
     fn name(&self) -> &str {
-        if self.looks_back { LAG_BY_ROW } else { "lead_by_row" }
+        if self.looks_back { LAG_BY_ROW } else { LEAD_BY_ROW }
     }
 
     fn signature(&self) -> &Signature {

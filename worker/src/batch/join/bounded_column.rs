@@ -10,6 +10,7 @@ use arrow::{
     row::{RowConverter, Rows, SortField},
 };
 use datafusion::error::Result;
+use thalweg_plan::canonical_floats::{float_ordinal, ordered_bits};
 
 use super::condition::{Bound, BoundKind};
 
@@ -144,16 +145,6 @@ impl Ordinals {
             }
         })
     }
-}
-
-/// Orders floats as DataFusion's comparisons do: by their bits, but with equal zeros.
-fn float_ordinal(value: f64) -> i64 {
-    ordered_bits(if value == 0.0 { 0 } else { value.to_bits() as i64 })
-}
-
-/// Reverses the order of the negative numbers. It is its own inverse.
-fn ordered_bits(bits: i64) -> i64 {
-    if bits < 0 { bits ^ i64::MAX } else { bits }
 }
 
 fn null_rows(column: &ArrayRef) -> Vec<usize> {

@@ -94,6 +94,8 @@ async fn aggregates_are_right_over_all_kinds_of_frames() {
         "PARTITION BY few ORDER BY dense RANGE 3 PRECEDING",
         "ORDER BY dense DESC NULLS LAST RANGE BETWEEN 2 FOLLOWING AND 20 FOLLOWING",
         "ORDER BY id RANGE BETWEEN UNBOUNDED PRECEDING AND 70 PRECEDING",
+        "PARTITION BY few ORDER BY dense GROUPS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING",
+        "ORDER BY few, dense DESC GROUPS BETWEEN 2 PRECEDING AND 30 FOLLOWING",
     ];
     assert_right(&AGGREGATES, &windows, &table(600, 40, 5)).await;
 }
@@ -104,10 +106,12 @@ async fn range_offsets_are_right_for_all_types_of_keys() {
     let windows = [
         "ORDER BY float + 0.0 RANGE BETWEEN 1.5 PRECEDING AND 0.5 FOLLOWING".to_owned(),
         "ORDER BY CAST(dense AS DECIMAL(9, 2)) DESC RANGE 2.5 PRECEDING".to_owned(),
-        // Both bounds overflow for some keys.
-        "ORDER BY CAST(dense * 6 - 100 AS TINYINT) RANGE BETWEEN 30 PRECEDING AND 30 FOLLOWING".to_owned(),
+        // Both bounds overflow for some keys. DataFusion would then include NULL keys.
+        "ORDER BY CAST(coalesce(dense, 0) * 6 - 100 AS TINYINT) RANGE BETWEEN 30 PRECEDING AND 30 FOLLOWING".to_owned(),
         format!("PARTITION BY few ORDER BY {time} NULLS FIRST RANGE INTERVAL '7' DAY PRECEDING"),
-        format!("ORDER BY {time} RANGE BETWEEN CURRENT ROW AND INTERVAL '1' MONTH FOLLOWING"),
+        // At midnight, the bound never moves back, which DataFusion's cannot.
+        "ORDER BY to_timestamp_seconds(dense * 86400) RANGE BETWEEN CURRENT ROW AND INTERVAL '1' MONTH FOLLOWING"
+            .to_owned(),
         format!("ORDER BY CAST({time} AS DATE) DESC RANGE INTERVAL '3' DAY PRECEDING"),
     ];
     assert_right(&["count(*)", "sum(id)"], &windows.each_ref().map(String::as_str), &table(600, 40, 4)).await;
@@ -121,6 +125,8 @@ async fn values_of_other_rows_are_right() {
         "lag(dense, 250, -1)",
         "lag(id, -2)",
         "lead(string, 0)",
+        "lag_by_row(viewed, CAST(dense * 9 - 100 AS BIGINT), viewed)",
+        "lead_by_row(id, CAST(few AS BIGINT), -id)",
         "lead(nested, 65)",
         "lag_skipping_nulls(CASE WHEN dense = 5 THEN id END, 2)",
         "lead_skipping_nulls(CASE WHEN dense = 5 THEN id END, 2, 0)",

@@ -13,12 +13,12 @@ use datafusion::{
 use super::{
     backlog::SharedReservation,
     boundaries::CurrentBatch,
-    range::{RangeOffset, RangeSearch},
+    range::{Offset, RangeOffset, RangeSearch},
 };
 
-/// One bound of a frame. `R` first describes a `RANGE` offset, and then searches for it.
+/// One bound of a frame. `R` first describes a `RANGE` or `GROUPS` offset, and then searches for it.
 #[derive(Clone, PartialEq)]
-pub enum Bound<R = RangeOffset> {
+pub enum Bound<R = Offset> {
     PartitionStart,
     PartitionEnd,
     PeersStart,
@@ -55,7 +55,11 @@ impl Bound {
                 Some(Self::Rows(if is_following { rows } else { -rows }.saturating_add(is_end.into())))
             }
             (WindowFrameUnits::Range, _, [key]) => {
-                RangeOffset::of(key, offset, is_following, is_end, input).map(Self::Range)
+                RangeOffset::of(key, offset, is_following, is_end, input).map(Offset::Range).map(Self::Range)
+            }
+            (WindowFrameUnits::Groups, ScalarValue::UInt64(Some(groups)), _) => {
+                let distance = if is_following { i128::from(*groups) } else { -i128::from(*groups) };
+                Some(Self::Range(Offset::Groups(distance + i128::from(is_end))))
             }
             _ => None,
         }
@@ -75,9 +79,14 @@ impl Bound {
 }
 
 impl Bound<RangeSearch> {
-    /// Adds a batch with some rows, given those that start a partition.
-    pub fn push(&mut self, batch: &RecordBatch, partition_starts: &BooleanBuffer) -> Result<()> {
-        if let Self::Range(search) = self { search.push(batch, partition_starts) } else { Ok(()) }
+    /// Adds a batch with some rows, given those that start a partition and those that start a group of peers.
+    pub fn push(&mut self, batch: &RecordBatch, starts: &[BooleanBuffer; 2]) -> Result<()> {
+        if let Self::Range(search) = self { search.push(batch, starts) } else { Ok(()) }
+    }
+
+    /// Returns whether a row's bound can lie before that of an earlier row.
+    pub fn moves_back(&self) -> bool {
+        matches!(self, Self::Range(search) if search.moves_back())
     }
 
     /// Returns whether the bounds of the oldest waiting batch have arrived, if its last partition goes on for
@@ -94,7 +103,7 @@ impl Bound<RangeSearch> {
 
     /// Returns the bound of each row, which is within the row's partition or at its end.
     pub fn pop<'a>(&mut self, current: &'a CurrentBatch) -> Result<Cow<'a, [usize]>> {
-        let CurrentBatch { rows, partitions, peers } = current;
+        let CurrentBatch { rows, partitions, peers, .. } = current;
         Ok(match self {
             Self::PartitionStart => Cow::from(&partitions.starts),
             Self::PartitionEnd => Cow::from(&partitions.ends),

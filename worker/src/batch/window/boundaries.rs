@@ -32,6 +32,8 @@ pub struct CurrentBatch {
     pub rows: Range<usize>,
     pub partitions: Groups,
     pub peers: Groups,
+    /// The first row to which a later bound may move back, or `usize::MAX` if no bound does so.
+    pub kept_from: usize,
 }
 
 impl Boundaries {

@@ -14,10 +14,11 @@ use datafusion::{
     },
     physical_plan::windows::WindowUDFExpr,
 };
+use thalweg_plan::functions::window::{LAG_BY_ROW, LEAD_BY_ROW};
 
 use super::{
     aggregate, backlog::SharedReservation, bound::Bound, kernel::Kernel, nth_value::NthValue,
-    ranking::Ranking,
+    ranking::Ranking, shift::Shift,
 };
 use crate::expressions;
 
@@ -43,6 +44,9 @@ pub struct Call {
 pub enum Function {
     Ranking(Ranking),
     NthValue(NthValue),
+    Shift {
+        looks_back: bool,
+    },
     /// With the types of the arguments.
     Aggregate(AggregateFunctionExpr, Vec<DataType>),
 }
@@ -66,6 +70,7 @@ impl Call {
         match &self.function {
             Function::Ranking(ranking) => Ok(Box::new(*ranking)),
             Function::NthValue(wanted) => Ok(wanted.kernel(self.frame[0] != Bound::PartitionStart, memory)),
+            Function::Shift { looks_back } => Ok(Box::new(Shift::new(*looks_back, memory))),
             Function::Aggregate(aggregate, arguments) => {
                 aggregate::kernel(aggregate, arguments, self.frame.each_ref(), memory)
             }
@@ -84,6 +89,14 @@ impl Call {
                 let end = if ranking.counts_all_rows() { Bound::PartitionEnd } else { Bound::PartitionStart };
                 let (function, frame) = (Function::Ranking(ranking), [Bound::PartitionStart, end]);
                 return Some(Self { function, arguments: Vec::new(), frame });
+            }
+            if let name @ (LAG_BY_ROW | LEAD_BY_ROW) = function.fun().name() {
+                let function = Function::Shift { looks_back: name == LAG_BY_ROW };
+                return Some(Self {
+                    function,
+                    arguments,
+                    frame: [Bound::PartitionStart, Bound::PartitionEnd],
+                });
             }
             let (wanted, frame) = nth_value(call, function, &result, input).filter(|_| types == [result])?;
             return Some(Self { function: Function::NthValue(wanted), arguments, frame });

@@ -75,14 +75,14 @@ impl Evaluator {
         let _busy = self.run.busy();
         let partition_starts = self.partitions.push(batch, None)?;
         let peer_starts = self.peers.push(batch, Some(&partition_starts))?;
+        let starts = [partition_starts, peer_starts];
         for bound in &mut self.bounds {
-            bound.push(batch, &partition_starts)?;
+            bound.push(batch, &starts)?;
         }
         for call in &mut self.calls {
             call.kernel.push(keys::columns(&call.arguments, batch)?)?;
         }
-        let starts =
-            [partition_starts, peer_starts].map(|it| Arc::new(BooleanArray::new(it, None)) as ArrayRef);
+        let starts = starts.map(|it| Arc::new(BooleanArray::new(it, None)) as ArrayRef);
         self.waiting.push(&[batch.columns(), &starts].concat())
     }
 
@@ -102,7 +102,9 @@ impl Evaluator {
         let starts = columns.split_off(columns.len() - 2);
         let partitions = self.partitions.pop(&rows, starts[0].as_boolean().values());
         let peers = self.peers.pop(&rows, starts[1].as_boolean().values());
-        let current = CurrentBatch { rows, partitions, peers };
+        let moves_back = self.bounds.iter().any(Bound::moves_back);
+        let kept_from = if moves_back { partitions.starts[rows.len() - 1] } else { usize::MAX };
+        let current = CurrentBatch { rows, partitions, peers, kept_from };
         let bounds = self.bounds.iter_mut().map(|bound| bound.pop(&current)).collect::<Result<Vec<_>>>()?;
         for RunningCall { frame: [start, end], kernel, .. } in &mut self.calls {
             columns.push(kernel.compute(&current, &bounds[*start], &bounds[*end])?);

@@ -11,7 +11,7 @@ pub trait Kernel: Send {
     /// Adds the arguments of the next batch.
     fn push(&mut self, arguments: Vec<ArrayRef>) -> Result<()>;
 
-    /// Returns the result of each row, given its frame. Neither starts nor ends ever decrease. A frame is empty
-    /// unless it starts before its end.
+    /// Returns the result of each row, given its frame. Starts and ends decrease only as far as
+    /// [`CurrentBatch::kept_from`] allows. A frame is empty unless it starts before its end.
     fn compute(&mut self, current: &CurrentBatch, starts: &[usize], ends: &[usize]) -> Result<ArrayRef>;
 }

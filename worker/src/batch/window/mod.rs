@@ -11,6 +11,7 @@ mod bound;
 mod kernel;
 mod ranking;
 mod nth_value;
+mod shift;
 mod moving;
 mod states;
 mod aggregate;
@@ -19,8 +20,11 @@ mod evaluator;
 mod contenders;
 mod top_rows;
 
+use std::sync::Arc;
+
 use arrow::datatypes::SchemaRef;
 use datafusion::{
+    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     error::Result,
     execution::async_try_stream,
     physical_plan::{
@@ -31,9 +35,9 @@ use datafusion::{
 use futures::{StreamExt as _, TryStreamExt as _};
 
 pub use self::top_rows::TopRows;
-use self::{calls::Calls, evaluator::Evaluator};
+use self::{bound::Bound, calls::Calls, evaluator::Evaluator};
 use super::{
-    node::{BatchOperator, Plan, open},
+    node::{BatchOperator, OperatorExec, Plan, open},
     run::{Batches, Output, Run},
 };
 
@@ -52,6 +56,19 @@ impl Window {
         };
         Some(Self { calls: Calls::of(calls, &node.children()[0].schema())?, schema: node.schema() })
     }
+}
+
+/// Replaces the windows with a `RANGE` or `GROUPS` offset in the plan of a streaming operator. DataFusion misplaces
+/// a bound that overflows, and one in months at the end of a month.
+pub fn lower_frame_offsets(plan: Plan) -> Result<Plan> {
+    let has_offset = |window: &Window| {
+        window.calls.calls.iter().flat_map(|call| &call.frame).any(|bound| matches!(bound, Bound::Range(_)))
+    };
+    let lowered = plan.transform_up(|node| {
+        let Some(window) = Window::of(&node).filter(has_offset) else { return Ok(Transformed::no(node)) };
+        Ok(Transformed::yes(OperatorExec::plan(window, vec![Arc::clone(node.children()[0])], &node)))
+    });
+    lowered.data()
 }
 
 impl BatchOperator for Window {

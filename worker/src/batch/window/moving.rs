@@ -1,5 +1,5 @@
 //! An aggregate over moving frames. Each row is added to the state once, when the frame's end passes it, and
-//! removed once, when the start does.
+//! removed once, when the start does. If a bound moves back, the state is computed again.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub trait FrameState: Send + 'static {
         Ok(arguments)
     }
 
-    /// Starts a partition.
+    /// Removes all rows.
     fn clear(&mut self) -> Result<()>;
 
     /// Adds the next rows.
@@ -68,9 +68,9 @@ impl<S: FrameState> Kernel for Moving<S> {
         let mut values = Vec::with_capacity(starts.len());
         let rows = current.rows.clone().zip(&current.partitions.starts);
         for ((row, &partition_start), (&start, &end)) in rows.zip(starts.iter().zip(ends)) {
-            if row == partition_start {
+            if row == partition_start || start < frame.start || end.max(start) < frame.end {
                 state.clear()?;
-                *frame = row..row;
+                *frame = start..start;
             }
             let is_empty = start >= end;
             let (entering, leaving) =
@@ -80,7 +80,7 @@ impl<S: FrameState> Kernel for Moving<S> {
             *frame = start..end.max(start);
             values.push(state.value(is_empty)?);
         }
-        arguments.release_before(if self.slides { frame.start } else { frame.end });
+        arguments.release_before(current.kept_from.min(if self.slides { frame.start } else { frame.end }));
         S::finish(values, &self.result)
     }
 }

@@ -34,7 +34,8 @@ struct Lookup {
     cursor: Cursor<Vec<ArrayRef>>,
     /// If NULLs are skipped, the number of values up to and including each row.
     counts: Backlog,
-    count_cursors: [Cursor<UInt64Array>; 2],
+    /// For starts, ends and the first kept row.
+    count_cursors: [Cursor<UInt64Array>; 3],
 }
 
 impl NthValue {
@@ -46,7 +47,7 @@ impl NthValue {
             values: Backlog::new(memory),
             cursor: Cursor::new(),
             counts: Backlog::new(memory),
-            count_cursors: [Cursor::new(), Cursor::new()],
+            count_cursors: [Cursor::new(), Cursor::new(), Cursor::new()],
         })
     }
 }
@@ -65,13 +66,17 @@ impl Kernel for Lookup {
         self.values.push(&[filter(&arguments[0], &are_valid)?])
     }
 
-    fn compute(&mut self, _: &CurrentBatch, starts: &[usize], ends: &[usize]) -> Result<ArrayRef> {
+    fn compute(&mut self, current: &CurrentBatch, starts: &[usize], ends: &[usize]) -> Result<ArrayRef> {
         if !self.wanted.skips_nulls {
-            return self.look_up(starts, ends);
+            return self.look_up(starts, ends, current.kept_from);
         }
         let (value_starts, value_ends) = (self.values_before(0, starts)?, self.values_before(1, ends)?);
-        self.counts.release_before(self.next_start(starts, ends).saturating_sub(1));
-        self.look_up(&value_starts, &value_ends)
+        let values_kept_from = match current.kept_from {
+            usize::MAX => usize::MAX,
+            row => self.values_before(2, &[row])?[0],
+        };
+        self.counts.release_before(self.next_start(starts, ends).min(current.kept_from).saturating_sub(1));
+        self.look_up(&value_starts, &value_ends, values_kept_from)
     }
 }
 
@@ -87,7 +92,7 @@ impl Lookup {
         Ok(counts)
     }
 
-    fn look_up(&mut self, starts: &[usize], ends: &[usize]) -> Result<ArrayRef> {
+    fn look_up(&mut self, starts: &[usize], ends: &[usize], kept_from: usize) -> Result<ArrayRef> {
         let NthValue { from_end, distance, .. } = self.wanted;
         let (mut sources, mut source_start) = (vec![Arc::clone(&self.wanted.default)], None);
         let mut indices = Vec::with_capacity(starts.len());
@@ -103,10 +108,10 @@ impl Lookup {
             }
             indices.push((sources.len() - 1, row - rows.start));
         }
-        self.values.release_before(match from_end {
+        self.values.release_before(kept_from.min(match from_end {
             true => ends[ends.len() - 1].saturating_sub(distance + 1),
             false => self.next_start(starts, ends),
-        });
+        }));
         let sources: Vec<&dyn Array> = sources.iter().map(AsRef::as_ref).collect();
         Ok(interleave(&sources, &indices)?)
     }

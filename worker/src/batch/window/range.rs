@@ -1,8 +1,8 @@
-//! A bound of a `RANGE` frame with an offset, such as `INTERVAL '7' DAY PRECEDING`.
+//! A bound of a `RANGE` or `GROUPS` frame with an offset, such as `INTERVAL '7' DAY PRECEDING`.
 //!
-//! Each row has a sort key and a target, which is the key plus or minus the offset. Both become integer codes
-//! that ascend within a partition. The bound then is the first row whose key reaches the target, and one
-//! pointer that never moves back finds it for all rows.
+//! Each row has a key and a target, which is the key plus or minus the offset. For `GROUPS`, the key is the
+//! number of the row's group of peers. Both become integer codes that ascend within a partition. The bound then
+//! is the first row whose key reaches the target, and one pointer finds it for all rows.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -21,6 +21,7 @@ use datafusion::{
         expressions::{BinaryExpr, Column, lit},
     },
 };
+use thalweg_plan::canonical_floats::float_ordinal;
 
 use super::{
     backlog::{Backlog, Cursor, SharedReservation},
@@ -32,6 +33,14 @@ use crate::expressions;
 const NULL_CODE: i128 = i128::MAX - 2;
 
 /// How the codes of one bound are computed.
+#[derive(Clone, PartialEq)]
+pub enum Offset {
+    Range(RangeOffset),
+    /// The distance from the current group to the first one that starts at the bound.
+    Groups(i128),
+}
+
+/// An offset that is added to the sort key.
 #[derive(Clone)]
 pub struct RangeOffset {
     key: PhysicalSortExpr,
@@ -40,11 +49,14 @@ pub struct RangeOffset {
     target: PhysicalExprRef,
     is_following: bool,
     is_end: bool,
+    /// Whether targets can descend. A month before March 30 at 23:00 is later than a month before March 31
+    /// at 01:00.
+    moves_back: bool,
 }
 
 /// The pointer of one bound, and the codes that it has not passed.
 pub struct RangeSearch {
-    offset: RangeOffset,
+    offset: Offset,
     /// Keys and targets.
     codes: Backlog,
     cursor: Cursor<Decimal128Array>,
@@ -78,21 +90,23 @@ impl RangeOffset {
         if key_type.is_numeric() && key_type != offset.data_type() {
             return None;
         }
+        let moves_back = matches!(key_type, DataType::Timestamp(..))
+            && matches!(offset, ScalarValue::IntervalMonthDayNano(Some(interval)) if interval.months != 0);
         let key_schema = Arc::new(Schema::new(vec![Field::new("key", key_type, true)]));
         let operator = if is_following == key.options.descending { Operator::Minus } else { Operator::Plus };
         let target = BinaryExpr::new(Arc::new(Column::new("key", 0)), operator, lit(offset.clone()));
         let target: PhysicalExprRef = Arc::new(target.with_fail_on_overflow(true));
         let target = expressions::lower(target, &key_schema).ok()?;
-        Some(Self { key: key.clone(), key_schema, target, is_following, is_end })
+        Some(Self { key: key.clone(), key_schema, target, is_following, is_end, moves_back })
     }
 
     fn targets(&self, keys: ArrayRef) -> Result<Vec<i128>> {
         let keys = RecordBatch::try_new(Arc::clone(&self.key_schema), vec![keys])?;
         let codes =
             |keys: &RecordBatch| self.codes(&self.target.evaluate(keys)?.into_array(keys.num_rows())?);
-        // As in DataFusion, which runs these frames in streams, a target that overflows is unbounded.
-        let unbounded = if self.is_following { NULL_CODE + 1 } else { -NULL_CODE - 1 };
-        let one_by_one = |row| codes(&keys.slice(row, 1)).map_or(unbounded, |codes| codes[0]);
+        // A target that overflows lies beyond all values, but not beyond the NULLs.
+        let overflow = if self.is_following { NULL_CODE - 1 } else { 1 - NULL_CODE };
+        let one_by_one = |row| codes(&keys.slice(row, 1)).map_or(overflow, |codes| codes[0]);
         let mut targets = codes(&keys).unwrap_or_else(|_| (0..keys.num_rows()).map(one_by_one).collect());
         if self.is_end {
             targets.iter_mut().for_each(|target| *target = target.saturating_add(1));
@@ -104,10 +118,8 @@ impl RangeOffset {
         let mut codes: Vec<i128> = if let Some(decimals) = values.as_primitive_opt::<Decimal128Type>() {
             decimals.values().to_vec()
         } else if values.data_type().is_floating() {
-            // The order of `total_cmp`.
-            let code = |bits: i64| i128::from(bits ^ ((bits >> 63) as u64 >> 1) as i64);
             let floats = cast(values, &DataType::Float64)?;
-            floats.as_primitive::<Float64Type>().values().iter().map(|it| code(it.to_bits() as i64)).collect()
+            floats.as_primitive::<Float64Type>().values().iter().map(|it| float_ordinal(*it).into()).collect()
         } else {
             let integers = cast(values, &DataType::Int64)?;
             integers.as_primitive::<Int64Type>().values().iter().map(|it| i128::from(*it)).collect()
@@ -131,7 +143,7 @@ impl PartialEq for RangeOffset {
 
 impl RangeSearch {
     /// Starts before the first row.
-    pub fn new(offset: &RangeOffset, memory: &SharedReservation) -> Self {
+    pub fn new(offset: &Offset, memory: &SharedReservation) -> Self {
         Self {
             offset: offset.clone(),
             codes: Backlog::new(memory),
@@ -142,11 +154,27 @@ impl RangeSearch {
         }
     }
 
-    /// Adds a batch with some rows, given those that start a partition.
-    pub fn push(&mut self, batch: &RecordBatch, partition_starts: &BooleanBuffer) -> Result<()> {
-        let keys = self.offset.key.expr.evaluate(batch)?.into_array(batch.num_rows())?;
-        let (keys, targets) = (self.offset.codes(&keys)?, self.offset.targets(keys)?);
-        // Adding months does not keep the order of the times on the last days of a month.
+    /// Returns whether a row's bound can lie before that of an earlier row.
+    pub fn moves_back(&self) -> bool {
+        matches!(&self.offset, Offset::Range(offset) if offset.moves_back)
+    }
+
+    /// Adds a batch with some rows, given those that start a partition and those that start a group of peers.
+    pub fn push(&mut self, batch: &RecordBatch, starts: &[BooleanBuffer; 2]) -> Result<()> {
+        let [partition_starts, peer_starts] = starts;
+        let (keys, targets) = match &self.offset {
+            Offset::Range(offset) => {
+                let keys = offset.key.expr.evaluate(batch)?.into_array(batch.num_rows())?;
+                (offset.codes(&keys)?, offset.targets(keys)?)
+            }
+            Offset::Groups(distance) => {
+                let number = |is_start| {
+                    self.newest_key += i128::from(is_start);
+                    (self.newest_key, self.newest_key + distance)
+                };
+                peer_starts.iter().map(number).unzip()
+            }
+        };
         let last_partition = &targets[partition_starts.set_indices().last().unwrap_or(0)..];
         self.highest_targets.extend(last_partition.iter().max());
         self.newest_key = keys[keys.len() - 1];
@@ -163,9 +191,13 @@ impl RangeSearch {
         let (_, codes) = self.codes.block(current.rows.start)?;
         let targets = codes[1].as_primitive::<Decimal128Type>().values();
         let (partitions, mut position) = (&current.partitions, self.position);
-        let mut bounds = Vec::with_capacity(targets.len());
+        let (mut bounds, moves_back) = (Vec::with_capacity(targets.len()), self.moves_back());
         for ((target, start), end) in targets.iter().zip(&partitions.starts).zip(&partitions.ends) {
             position = position.max(*start);
+            while moves_back && position > *start && self.cursor.value(&self.codes, position - 1)? >= *target
+            {
+                position -= 1;
+            }
             while position < *end && self.cursor.value(&self.codes, position)? < *target {
                 position += 1;
             }
@@ -173,7 +205,7 @@ impl RangeSearch {
         }
         self.position = position;
         self.highest_targets.pop_front();
-        self.codes.release_before(position.min(current.rows.end));
+        self.codes.release_before(position.min(current.rows.end).min(current.kept_from));
         Ok(bounds)
     }
 }

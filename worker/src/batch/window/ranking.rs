@@ -33,7 +33,7 @@ impl Kernel for Ranking {
     }
 
     fn compute(&mut self, current: &CurrentBatch, _: &[usize], _: &[usize]) -> Result<ArrayRef> {
-        let CurrentBatch { rows, partitions, peers } = current;
+        let CurrentBatch { rows, partitions, peers, .. } = current;
         let count = rows.len();
         let position = |row: usize| rows.start + row - partitions.starts[row];
         let before_peers = |row: usize| peers.starts[row] - partitions.starts[row];

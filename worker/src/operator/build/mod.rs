@@ -22,6 +22,7 @@ use datafusion::{
         memory_pool::{MemoryConsumer, MemoryReservation},
     },
     physical_expr::PhysicalExpr,
+    physical_plan::ExecutionPlan,
 };
 use thalweg_connector_core::lookup::PartialCache;
 use thalweg_graph::options::StateBackend;
@@ -69,6 +70,8 @@ use crate::{
     wall_clock::now_ms,
 };
 
+type Plan = Arc<dyn ExecutionPlan>;
+
 /// The task's settings and resources from which operator chains are built.
 pub struct BuildContext<'a> {
     /// Provides the function registry and the memory pool.
@@ -88,6 +91,8 @@ pub struct BuildContext<'a> {
     pub keeps_late: bool,
     pub lookups: &'a Lookups,
     pub registered: &'a dyn RegisteredOperators,
+    /// Swaps nodes of a sub-plan for batch operators.
+    pub lower: fn(Plan) -> Result<Plan>,
 }
 
 /// Creates the operators that are not built in.
@@ -178,8 +183,8 @@ impl BuildContext<'_> {
     /// Decodes a DataFusion plan and its output schema.
     fn sub_plan(&self, plan: &[u8], columns: &[u8]) -> Result<(SubPlan, SchemaRef)> {
         let schema = codec::decode(columns, self.context)?.schema();
-        let plan = SubPlan::new(codec::decode(plan, self.context)?, self.context, Arc::clone(&schema))?;
-        Ok((plan, schema))
+        let plan = (self.lower)(codec::decode(plan, self.context)?)?;
+        Ok((SubPlan::new(plan, self.context, Arc::clone(&schema))?, schema))
     }
 
     fn event_time_buffer(&self, rows: &TimedRows, input: &SchemaRef, table: u16) -> Result<EventTimeBuffer> {

@@ -144,7 +144,7 @@ impl BuildContext<'_> {
         input: &SchemaRef,
     ) -> Result<(Box<dyn Operator>, SchemaRef)> {
         let output = codec::decode(&spec.columns, self.context)?.schema();
-        let plan = codec::decode(&spec.plan, self.context)?;
+        let plan = (self.lower)(codec::decode(&spec.plan, self.context)?)?;
         let functions = SubPlan::new(plan, self.context, without_weight(&output))?;
         let (keys, input) = (self.expressions(&spec.keys, input)?, Arc::clone(input));
         let (groups, memory) = (self.key_groups, self.memory(name));
