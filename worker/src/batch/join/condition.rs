@@ -14,7 +14,7 @@ use datafusion::{
     logical_expr::Operator,
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
-        expressions::{BinaryExpr, Column, InListExpr, IsNullExpr, Literal},
+        expressions::{Column, IsNotNullExpr},
         split_conjunction,
         utils::collect_columns,
     },
@@ -22,11 +22,16 @@ use datafusion::{
     physical_plan::joins::utils::JoinFilter,
 };
 
-use super::spec::Join;
+use super::{
+    disjuncts::{binary, disjuncts, literal, without_truth_test},
+    spec::Join,
+};
 use crate::expressions;
 
 /// Each alternative needs an index of its own.
 const ALTERNATIVES_MAX: usize = 16;
+/// Up to this many rows of a key, checking each pair by `<>` is cheaper than an index for `<` and one for `>`.
+const NOT_EQUAL_ROWS_PER_KEY_MAX: usize = 256;
 /// Covers the rounding of a `FLOAT` subtraction, and of a distance as `f64`.
 const DISTANCE_TOLERANCE: f64 = 1e-6;
 /// A greater distance could overflow when it is added to a value.
@@ -73,31 +78,50 @@ impl Alternative {
     }
 
     /// Returns `None` if an index gains nothing from the join's filter.
-    pub fn of_filter(join: &Join) -> Option<Vec<Self>> {
+    pub fn of_filter(join: &Join, rows_per_key: usize) -> Option<Vec<Self>> {
         let filter = Filter(join.filter.as_ref()?);
-        let conjuncts = split_conjunction(filter.0.expression());
         let mut common = Self::of_keys(join);
         filter.add_all(filter.0.expression(), &mut common);
         let is_indexed = !common.bounds.is_empty() || common.build_keys.len() > join.build_keys.len();
-        let split = conjuncts.into_iter().find_map(|conjunct| {
-            let disjuncts = filter.disjuncts(conjunct);
-            let alternative = |disjunct| {
-                let mut alternative = common.clone();
-                filter.add_all(disjunct, &mut alternative).then_some(alternative)
+        let splits_not_equal =
+            !join.emits_pairs() && !common.has_two_bounds() && rows_per_key > NOT_EQUAL_ROWS_PER_KEY_MAX;
+        let mut all = vec![common];
+        for conjunct in split_conjunction(filter.0.expression()) {
+            let disjuncts = disjuncts(conjunct, splits_not_equal, &|part| filter.operand(part).is_some());
+            let split = |alternative: &Self| {
+                let is_split = disjuncts.len() > 1 && (all.len() == 1 || !alternative.has_two_bounds());
+                let with = |disjunct| {
+                    let mut alternative = alternative.clone();
+                    filter.add_all(disjunct, &mut alternative).then_some(alternative)
+                };
+                let parts = is_split.then(|| disjuncts.iter().map(with).collect::<Option<Vec<_>>>());
+                parts.flatten().unwrap_or_else(|| vec![alternative.clone()])
             };
-            let is_split = (2..=ALTERNATIVES_MAX).contains(&disjuncts.len());
-            is_split.then(|| disjuncts.iter().map(alternative).collect())?
-        });
-        split.or_else(|| is_indexed.then(|| vec![common]))
+            let refined: Vec<Self> = all.iter().flat_map(split).collect();
+            if refined.len() <= ALTERNATIVES_MAX {
+                all = refined;
+            }
+        }
+        (is_indexed || all.len() > 1).then_some(all)
     }
-}
 
-fn binary(expression: &PhysicalExprRef) -> Option<(&PhysicalExprRef, Operator, &PhysicalExprRef)> {
-    expression.downcast_ref::<BinaryExpr>().map(|binary| (binary.left(), *binary.op(), binary.right()))
-}
+    fn has_two_bounds(&self) -> bool {
+        self.bounds.len() >= 2
+    }
 
-fn literal(expression: &PhysicalExprRef) -> Option<&ScalarValue> {
-    expression.downcast_ref::<Literal>().map(Literal::value)
+    fn add_key(&mut self, build: PhysicalExprRef, probe: PhysicalExprRef, nulls_match: bool) {
+        // An index matches the NULLs of all keys or of none, so rows with a NULL that cannot match are left out.
+        let strict_keys = match (self.nulls_match, nulls_match) {
+            (false, true) => self.build_keys.clone(),
+            (true, false) => vec![Arc::clone(&build)],
+            _ => Vec::new(),
+        };
+        self.build_conditions
+            .extend(strict_keys.into_iter().map(|key| Arc::new(IsNotNullExpr::new(key)) as _));
+        self.nulls_match |= nulls_match;
+        self.build_keys.push(build);
+        self.probe_keys.push(probe);
+    }
 }
 
 fn arguments<'a>(expression: &'a PhysicalExprRef, function: &str) -> Option<&'a [PhysicalExprRef]> {
@@ -125,32 +149,6 @@ struct Difference {
 struct Filter<'a>(&'a JoinFilter);
 
 impl Filter<'_> {
-    /// Returns conditions of which one holds wherever `condition` does.
-    fn disjuncts(&self, condition: &PhysicalExprRef) -> Vec<PhysicalExprRef> {
-        if self.operand(condition).is_some() {
-            return vec![Arc::clone(condition)];
-        }
-        if let Some((left, Operator::Or, right)) = binary(condition) {
-            return [self.disjuncts(left), self.disjuncts(right)].concat();
-        }
-        // `NOT IN` with several columns asks whether a comparison is true or unknown.
-        if let Some((comparison, Operator::IsDistinctFrom, other)) = binary(condition)
-            && literal(other) == Some(&ScalarValue::Boolean(Some(false)))
-            && let Some((left, Operator::Eq, right)) = binary(comparison)
-            && self.operands(left, right).is_some()
-        {
-            let is_null = |value| Arc::new(IsNullExpr::new(Arc::clone(value))) as PhysicalExprRef;
-            return vec![Arc::clone(comparison), is_null(left), is_null(right)];
-        }
-        match condition.downcast_ref::<InListExpr>().filter(|list| !list.negated()) {
-            Some(list) => {
-                let equal = |item| BinaryExpr::new(Arc::clone(list.expr()), Operator::Eq, Arc::clone(item));
-                list.list().iter().map(|item| Arc::new(equal(item)) as _).collect()
-            }
-            None => vec![Arc::clone(condition)],
-        }
-    }
-
     /// Adds the conjuncts of `condition`, and returns whether any was of use.
     fn add_all(&self, condition: &PhysicalExprRef, to: &mut Alternative) -> bool {
         split_conjunction(condition).into_iter().filter_map(|conjunct| self.add(conjunct, to)).count() > 0
@@ -162,18 +160,19 @@ impl Filter<'_> {
             if is_build { &mut to.build_conditions } else { &mut to.probe_conditions }.push(expression);
             return Some(());
         }
-        let (left, operator, right) = binary(condition)?;
+        let condition = without_truth_test(condition);
+        let (left, operator, right) = binary(&condition)?;
         let (low, high) = match operator {
             Operator::Lt | Operator::LtEq => (left, right),
             Operator::Gt | Operator::GtEq => (right, left),
-            // The join's own keys must not find NULLs unless they match.
-            Operator::IsNotDistinctFrom if !to.nulls_match && !to.build_keys.is_empty() => return None,
+            Operator::Eq if let Some((difference, distance)) = self.difference(left).zip(number(right)) => {
+                to.bounds.extend([difference.at_most(distance)?, difference.negated().at_most(-distance)?]);
+                return Some(());
+            }
             Operator::Eq | Operator::IsNotDistinctFrom => {
                 let (one, other) = self.operands(left, right)?;
                 let (build, probe) = if one.side == JoinSide::Left { (one, other) } else { (other, one) };
-                to.build_keys.push(build.expression);
-                to.probe_keys.push(probe.expression);
-                to.nulls_match |= operator == Operator::IsNotDistinctFrom;
+                to.add_key(build.expression, probe.expression, operator == Operator::IsNotDistinctFrom);
                 return Some(());
             }
             _ => return None,

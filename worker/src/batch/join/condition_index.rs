@@ -1,8 +1,8 @@
 //! Indexes a join's build rows by one alternative of its filter.
 //!
 //! The rows are grouped by their keys, and sorted within each group by one bounded column, so that a probe row's
-//! candidates are adjacent. A tree skips those that fail the bound on a second column, such as the end of an
-//! interval, and those that need no further match.
+//! candidates are adjacent. The running maximum of a second column, such as the end of an interval, cuts off the
+//! first candidates that fail its bound. A tree skips the others that do, and those that need no further match.
 
 use std::{
     ops::Range,
@@ -36,9 +36,16 @@ pub struct ConditionIndex {
     rows: Vec<u32>,
     /// The column by which each group is sorted, and its ordinal for each of `rows`.
     sorted: Option<(BoundedColumn, Vec<i64>)>,
-    /// The column in the tree, and whether its one bound is an upper one. The tree then has its complements.
-    second: Option<(BoundedColumn, bool)>,
+    second: Option<SecondColumn>,
     tree: Option<MaxTree>,
+}
+
+/// A column with one bound. If that is an upper one, the index has the complements of the ordinals.
+struct SecondColumn {
+    column: BoundedColumn,
+    is_upper: bool,
+    /// For each of `rows`, the largest value in its group so far.
+    running_max: Vec<i64>,
 }
 
 /// The remaining candidates of one probe row.
@@ -49,8 +56,14 @@ pub struct Cursor {
 }
 
 impl ConditionIndex {
-    /// `skips_matched` says that each build row needs only one match.
-    pub fn new(alternative: Alternative, build: &RecordBatch, skips_matched: bool) -> Result<Self> {
+    /// `by_keys` is an index by the alternative's keys, if one exists. `skips_matched` says that each build row
+    /// needs only one match.
+    pub fn new(
+        alternative: Alternative,
+        build: &RecordBatch,
+        by_keys: Option<&Index>,
+        skips_matched: bool,
+    ) -> Result<Self> {
         let mut may_match = passing(&alternative.build_conditions, build);
         let (first, second) = choose(&alternative.bounds);
         let mut column = |bounds| BoundedColumn::new(bounds, build, &mut may_match);
@@ -71,22 +84,31 @@ impl ConditionIndex {
             add_group(&Vec::from_iter(0..build.num_rows() as u32));
             None
         } else {
-            let index =
-                Index::new(&keys::evaluate(&alternative.build_keys, build)?, alternative.nulls_match, 0)?;
+            let index = match by_keys {
+                Some(index) => index,
+                None => {
+                    &Index::new(&keys::evaluate(&alternative.build_keys, build)?, alternative.nulls_match, 0)?
+                }
+            };
             (0..index.keys.slots() as u32).for_each(|slot| add_group(index.rows_of(slot)));
-            Some(index.keys)
+            Some(Arc::clone(&index.keys))
         };
 
         let in_order = |ordinals: &[i64]| rows.iter().map(|row| ordinals[*row as usize]).collect::<Vec<_>>();
         let sorted = first.map(|(column, ordinals)| (column, in_order(&ordinals)));
-        let tree = match &second {
-            Some((_, ordinals)) => {
-                let values = in_order(ordinals).into_iter();
-                Some(MaxTree::new(values.map(|value| VALUE_MIN.max(if is_upper { !value } else { value }))))
+        let (second, tree) = match second {
+            Some((column, ordinals)) => {
+                let mut values = in_order(&ordinals);
+                values
+                    .iter_mut()
+                    .for_each(|value| *value = VALUE_MIN.max(if is_upper { !*value } else { *value }));
+                let running_max = running_max(&values, &starts);
+                // The ends of bands, and of ranges that do not overlap, ascend with their starts.
+                let tree = (skips_matched || running_max != values).then(|| MaxTree::new(values.into_iter()));
+                (Some(SecondColumn { column, is_upper, running_max }), tree)
             }
-            None => skips_matched.then(|| MaxTree::new(rows.iter().map(|_| VALUE_MIN))),
+            None => (None, skips_matched.then(|| MaxTree::new(rows.iter().map(|_| VALUE_MIN)))),
         };
-        let second = second.map(|(column, _)| (column, is_upper));
         Ok(Self { alternative, keys, starts, rows, sorted, second, tree })
     }
 
@@ -95,7 +117,10 @@ impl ConditionIndex {
         (self.starts.len() + self.rows.len()) * size_of::<u32>()
             + self.keys.as_ref().map_or(0, |keys| keys.bytes())
             + self.sorted.as_ref().map_or(0, |(column, ordinals)| column.bytes() + size_of_val(&ordinals[..]))
-            + self.second.as_ref().map_or(0, |(column, _)| column.bytes())
+            + self
+                .second
+                .as_ref()
+                .map_or(0, |second| second.column.bytes() + size_of_val(&second.running_max[..]))
             + self.tree.as_ref().map_or(0, MaxTree::bytes)
     }
 
@@ -163,13 +188,34 @@ impl ConditionIndex {
                 }
             }
         }
-        if let Some((column, is_upper)) = &self.second {
-            for (cursor, allowed) in cursors.iter_mut().zip(column.ranges(probe)) {
-                cursor.tree_min = VALUE_MIN.max(if *is_upper { !allowed.end() } else { *allowed.start() });
+        if let Some(SecondColumn { column, is_upper, running_max }) = &self.second {
+            for (Cursor { positions, tree_min, .. }, allowed) in cursors.iter_mut().zip(column.ranges(probe))
+            {
+                *tree_min = VALUE_MIN.max(if *is_upper { !allowed.end() } else { *allowed.start() });
+                positions.start = positions.end - count_at_least(&running_max[positions.clone()], *tree_min);
             }
         }
         cursors
     }
+}
+
+fn running_max(values: &[i64], group_starts: &[u32]) -> Vec<i64> {
+    let mut maxima = values.to_vec();
+    for group in group_starts.windows(2) {
+        (group[0] as usize + 1..group[1] as usize).for_each(|at| maxima[at] = maxima[at].max(maxima[at - 1]));
+    }
+    maxima
+}
+
+/// Searches from the end, because few values usually reach the minimum.
+#[inline]
+fn count_at_least(ascending: &[i64], min: i64) -> usize {
+    let mut width = 1;
+    while width <= ascending.len() && ascending[ascending.len() - width] >= min {
+        width *= 2;
+    }
+    let last = &ascending[ascending.len().saturating_sub(width - 1)..];
+    last.len() - last.partition_point(|value| *value < min)
 }
 
 fn cursors(groups: impl Iterator<Item = Range<usize>>) -> Vec<Cursor> {

@@ -7,6 +7,7 @@ mod key_set;
 mod key_sets;
 mod index;
 mod spec;
+mod disjuncts;
 mod condition;
 mod max_tree;
 mod bounded_column;
@@ -124,7 +125,7 @@ impl HashJoin {
             }
             None => Join::without_keys(node.downcast_ref::<CrossJoinExec>()?, JoinType::Inner, None, None),
         };
-        (join.filter.is_none() || Alternative::of_filter(&join).is_some()).then(|| Self {
+        (join.filter.is_none() || Alternative::of_filter(&join, usize::MAX).is_some()).then(|| Self {
             join: Arc::new(join),
             shares_build: true,
             keeps_build: false,
@@ -138,8 +139,14 @@ impl HashJoin {
     /// Returns an operator for a plan that is run many times, and its build and probe side. It reads the
     /// input on the `kept` side only once. Returns `None` if a run would leave its marks on that input's
     /// rows, or if the output must have an order.
-    pub fn with_kept_build(node: &HashJoinExec, kept: JoinSide) -> Result<Option<(Self, Vec<Plan>)>> {
-        let Some((mut operator, mut inputs)) = Self::of(node, false)? else { return Ok(None) };
+    pub fn with_kept_build(node: &Plan, kept: JoinSide) -> Result<Option<(Self, Vec<Plan>)>> {
+        let lowered = match node.downcast_ref::<HashJoinExec>() {
+            Some(join) => Self::of(join, false)?,
+            None => {
+                Self::without_keys(node).map(|join| (join, node.children().into_iter().cloned().collect()))
+            }
+        };
+        let Some((mut operator, mut inputs)) = lowered else { return Ok(None) };
         if kept == JoinSide::Right {
             operator.join = Arc::new(operator.join.swapped());
             inputs.reverse();

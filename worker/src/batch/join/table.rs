@@ -236,9 +236,13 @@ fn condition_indexes(join: &Join, rows: &RecordBatch, index: Option<&Index>) -> 
         return Ok(Vec::new());
     }
     let skips_matched = !join.emits_pairs() && join.build_alone().is_some();
-    let new = |alternative| ConditionIndex::new(alternative, rows, skips_matched);
+    let new = |alternative: Alternative| {
+        let by_keys = index.filter(|_| alternative.build_keys.len() == join.build_keys.len());
+        ConditionIndex::new(alternative, rows, by_keys, skips_matched)
+    };
+    let alternatives = Alternative::of_filter(join, index.map_or(usize::MAX, Index::rows_per_key));
     // An expression may fail for a row that the filter never gets to.
-    match Alternative::of_filter(join).and_then(|all| all.into_iter().map(|each| new(each).ok()).collect()) {
+    match alternatives.and_then(|all| all.into_iter().map(|each| new(each).ok()).collect()) {
         Some(indexes) => Ok(indexes),
         None if index.is_some() && join.emits_pairs() => Ok(Vec::new()),
         None => Ok(vec![new(Alternative::of_keys(join))?]),

@@ -1,6 +1,6 @@
 //! The recursive term, as a plan that is run once in each round.
 //!
-//! Each static input is read once. A hash join keeps it as its build side, so that a round costs only as much
+//! Each static input is read once. A join keeps it as its build side, so that a round costs only as much
 //! as its own rows. For other operators it is cached. Both spill if the memory is short.
 
 use std::sync::Arc;
@@ -12,7 +12,10 @@ use datafusion::{
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
     error::Result,
-    physical_plan::{execution_plan::replace_children_if_necessary, joins::HashJoinExec},
+    physical_plan::{
+        execution_plan::replace_children_if_necessary,
+        joins::{HashJoinExec, NestedLoopJoinExec},
+    },
 };
 use futures::{StreamExt as _, stream};
 use thalweg_plan::{
@@ -61,9 +64,9 @@ fn connect(node: &Plan, inputs: &[Plan], is_kept: bool) -> Result<Plan> {
         let input = leaf(Source::Static(Arc::clone(&inputs[index])), node);
         return Ok(if is_kept { input } else { Arc::new(SharedExec { id: index as u32, input }) });
     }
-    if let Some(join) = node.downcast_ref::<HashJoinExec>()
-        && let Some(side) = static_side(join)?
-        && let Some((join, sides)) = HashJoin::with_kept_build(join, side)?
+    if (node.is::<HashJoinExec>() || node.is::<NestedLoopJoinExec>())
+        && let Some(side) = static_side(node)?
+        && let Some((join, sides)) = HashJoin::with_kept_build(node, side)?
     {
         let sides = vec![connect(&sides[0], inputs, true)?, connect(&sides[1], inputs, false)?];
         return Ok(OperatorExec::plan(join, sides, node));
@@ -72,8 +75,8 @@ fn connect(node: &Plan, inputs: &[Plan], is_kept: bool) -> Result<Plan> {
     replace_children_if_necessary(Arc::clone(node), children.collect::<Result<_>>()?)
 }
 
-fn static_side(join: &HashJoinExec) -> Result<Option<JoinSide>> {
-    for (side, input) in [(JoinSide::Left, join.left()), (JoinSide::Right, join.right())] {
+fn static_side(join: &Plan) -> Result<Option<JoinSide>> {
+    for (side, input) in [JoinSide::Left, JoinSide::Right].into_iter().zip(join.children()) {
         if !input.exists(|node| Ok(term_input_index(node) == Some(WORK_TABLE)))? {
             return Ok(Some(side));
         }

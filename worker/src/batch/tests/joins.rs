@@ -229,6 +229,13 @@ async fn an_index_on_the_filter_changes_no_answer() {
         "t.dense = u.dense OR t.dense IS NULL OR u.dense IS NULL",
         "t.few = u.few AND t.id BETWEEN u.id - 3 AND u.id",
         "t.few = u.few AND ((t.dense IS NOT DISTINCT FROM u.dense) OR t.id = u.id)",
+        "t.few = u.few AND (t.dense IS NOT DISTINCT FROM u.dense)",
+        "t.id - u.dense = 2",
+        "t.id BETWEEN u.id AND coalesce(u.dense, t.id)",
+        "(t.id >= u.dense OR u.dense IS NULL) AND (t.id < u.id OR u.few IS NULL)",
+        "(t.float <= u.float) IS FALSE AND t.id < u.dense",
+        "(t.dense < u.dense) IS NULL",
+        "t.dense <> u.dense AND t.id < u.few",
         // Rows with a zero have no partner, so nothing is divided by it.
         "t.few = nullif(u.few, 0) AND t.id / t.few < u.id AND t.id > u.id - 5",
     ] {
