@@ -14,7 +14,7 @@ mod growth;
 mod joins;
 mod key_edges;
 mod match_recognize;
-mod moving_percentiles;
+mod moving_aggregates;
 mod name;
 mod percentiles;
 mod read_fields;

@@ -29,7 +29,7 @@ use thalweg_plan::{
 use super::{
     distinct_aggregates,
     fragmenter::Fragmenter,
-    match_recognize, moving_percentiles, percentiles, read_fields,
+    match_recognize, moving_aggregates, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
 };
 use crate::{bind::BoundOperator, window};
@@ -69,7 +69,7 @@ impl BatchPlanner {
     }
 
     fn optimized(&self, plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-        let plan = versions::lower(window::lower(moving_percentiles::lower(plan.clone())?, state)?, state)?;
+        let plan = versions::lower(window::lower(moving_aggregates::lower(plan.clone())?, state)?, state)?;
         let plan = optimize_with_aggregates(plan, state)?;
         let plan = recursion::lower(read_fields::push_into_scans(plan)?)?;
         if self.inlined.is_empty() {

@@ -24,6 +24,7 @@ mod distinct;
 mod frame_value;
 mod tuple;
 mod multiset;
+mod moving_multiset;
 mod finish;
 mod forms;
 mod over_filter;
@@ -44,6 +45,7 @@ pub use float_frame::FloatFrame;
 pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
+pub use moving_multiset::moving_multiset;
 pub use moving_percentile::moving_percentile;
 pub use percentile_search::PercentileSearch;
 pub use percentiles::{PERCENTILES, PICKED_PERCENTILE, percentiles};
@@ -101,7 +103,7 @@ pub fn functions() -> Vec<Declared> {
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
     let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
     let others = [distinct::distinct_values(), quartiles::quartiles(), min_max::min(), min_max::max()];
-    of_frames.into_iter().chain(others).chain([percentiles(), moving_percentile()]).collect()
+    of_frames.into_iter().chain(others).chain([percentiles(), moving_multiset(), moving_percentile()]).collect()
 }
 
 fn numbers() -> Vec<Declared> {

@@ -1,5 +1,5 @@
-//! Gives a batch `PERCENTILE` with `OVER` an aggregate of its own. The analyzer has made it a function of an
-//! array with the frame's numbers, which a stream stores, but whose size for all rows is quadratic.
+//! Gives a batch `PERCENTILE` or `COLLECT` with `OVER` an aggregate of its own. The analyzer has made it a function
+//! of an array with the frame's values, which a stream stores, but whose size for all rows is quadratic.
 
 use std::sync::Arc;
 
@@ -14,7 +14,10 @@ use datafusion::{
         ident,
     },
 };
-use thalweg_plan::{bare_expr::unaliased, functions::aggregate::moving_percentile};
+use thalweg_plan::{
+    bare_expr::unaliased,
+    functions::aggregate::{moving_multiset, moving_percentile},
+};
 
 /// Rewrites an analyzed plan, in which a projection that finishes its calls still follows each window. The
 /// optimizer then drops the unused arrays.
@@ -41,23 +44,28 @@ pub(super) fn lower(plan: LogicalPlan) -> Result<LogicalPlan> {
     lowered.data()
 }
 
-/// Returns the call that replaces `expr`, if that is a percentile of one of the window's arrays.
+/// Returns the call that replaces `expr`, if that is a percentile or a multiset of one of the window's arrays.
 fn moving_call(expr: &Expr, window: &Window) -> Option<Expr> {
     let Expr::ScalarFunction(finish) = expr else { return None };
-    let ("percentile_of", [Expr::Column(entries), fraction]) = (finish.name(), &finish.args[..]) else {
-        return None;
+    let [Expr::Column(values), constants @ ..] = &finish.args[..] else { return None };
+    let function = match finish.name() {
+        "percentile_of" => moving_percentile(),
+        "multiset" => moving_multiset(),
+        _ => return None,
     };
     let index =
-        window.schema.maybe_index_of_column(entries)?.checked_sub(window.input.schema().fields().len())?;
+        window.schema.maybe_index_of_column(values)?.checked_sub(window.input.schema().fields().len())?;
     let Expr::WindowFunction(collect) = unaliased(&window.window_expr[index]) else { return None };
-    let is_constant = !fraction.is_volatile()
-        && !fraction.contains_outer()
-        && !fraction.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_)))).ok()?;
-    (collect.fun.name() == "array_agg" && is_constant).then(|| {
-        let args = vec![collect.params.args[0].clone(), fraction.clone()];
+    (collect.fun.name() == "array_agg" && constants.iter().all(is_constant)).then(|| {
+        let args = [&collect.params.args[..1], constants].concat();
         Expr::from(WindowFunction {
-            fun: WindowFunctionDefinition::AggregateUDF(moving_percentile()),
+            fun: WindowFunctionDefinition::AggregateUDF(function),
             params: WindowFunctionParams { args, null_treatment: None, ..collect.params.clone() },
         })
     })
+}
+
+fn is_constant(expr: &Expr) -> bool {
+    let has_subquery = expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_)))).unwrap_or(true);
+    !expr.is_volatile() && !expr.contains_outer() && !has_subquery
 }
