@@ -59,7 +59,11 @@ impl Binder<'_> {
             let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state, self.mode)?)?;
             self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode)?)?
         };
-        let job = if self.has_legacy_state() { JobKind::LegacyStream } else { JobKind::Current };
+        let job = match self.mode {
+            RuntimeMode::Batch => JobKind::Batch,
+            RuntimeMode::Streaming if self.has_legacy_state() => JobKind::LegacyStream,
+            RuntimeMode::Streaming => JobKind::Stream,
+        };
         let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, job)?;
         plan.check_invariants(InvariantLevel::Executable)?;
         Ok(plan)

@@ -11,16 +11,17 @@ use datafusion::{
         alias::AliasGenerator,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
+    execution::SessionState,
     functions_aggregate::expr_fn::count,
     logical_expr::{
-        Aggregate, Distinct, Expr, ExprSchemable as _, Join, Limit, LogicalPlan, LogicalPlanBuilder,
-        Operator, SortExpr, Union, binary_expr, lit, when,
+        Aggregate, Distinct, Expr, ExprSchemable as _, FetchType, Join, Limit, LogicalPlan,
+        LogicalPlanBuilder, Operator, SkipType, SortExpr, Union, binary_expr, lit, when,
     },
 };
-use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 use thalweg_plan::{bare_expr::unaliased, functions::user::ExternalFunction, words::NOT_YET};
 
-use super::{outer_references, pull_up::empty_result};
+use super::{correlation::below, outer_references, pull_up::empty_result, running::Running};
 use crate::{
     bind::{column, columns_of, lateral},
     error::PlanError,
@@ -36,15 +37,18 @@ pub fn evaluate(
     subquery: &LogicalPlan,
     rows: LogicalPlan,
     outer: &[Column],
-    names: &AliasGenerator,
+    state: &SessionState,
+    mode: RuntimeMode,
 ) -> Result<(LogicalPlan, Vec<Expr>)> {
+    let names = &state.execution_props().alias_generator;
     let keys: Vec<Column> = outer.iter().map(|_| Column::new_unqualified(names.next(KEY_PREFIX))).collect();
     let values = outer.iter().zip(&keys).map(|(column, key)| Expr::Column(column.clone()).alias(&key.name));
     let values = LogicalPlanBuilder::from(rows).project(values)?.distinct()?.build()?;
     let subquery = outer_references::rename(subquery.clone(), &mut |column| {
         outer.iter().position(|known| known == column).map(|at| keys[at].clone())
     })?;
-    let domain = Domain { values, keys, names };
+    let running = (mode == RuntimeMode::Batch).then_some(Running { values: &values, state });
+    let domain = Domain { values: values.clone(), keys, names, running };
     Ok((domain.push(&subquery)?.build()?, domain.keys().collect()))
 }
 
@@ -64,6 +68,8 @@ struct Domain<'a> {
     /// The columns of `values`. The subquery's outer references have these names.
     keys: Vec<Column>,
     names: &'a AliasGenerator,
+    /// `None` in a stream, where a window function would cost more than a join.
+    running: Option<Running<'a>>,
 }
 
 impl Domain<'_> {
@@ -107,6 +113,13 @@ impl Domain<'_> {
     fn aggregate(&self, aggregate: &Aggregate) -> Result<LogicalPlanBuilder> {
         if matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) {
             return unsupported("with grouping sets");
+        }
+        if let Some(running) = self.running.as_ref().filter(|_| aggregate.group_expr.is_empty())
+            && let Some((rows, results)) = running.aggregate(aggregate)?
+        {
+            let fields = aggregate.schema.fields();
+            return self
+                .project(rows, results.into_iter().zip(fields).map(|(it, field)| it.alias(field.name())));
         }
         let keys = aggregate.group_expr.iter().cloned().chain(self.keys());
         let (rows, mut calls) = (self.push(&aggregate.input)?, aggregate.aggr_expr.clone());
@@ -165,9 +178,35 @@ impl Domain<'_> {
             _ => Vec::new(),
         };
         let rows = if let LogicalPlan::Sort(sort) = rows { &sort.input } else { rows };
-        match lateral::limit_per_key(self.push(rows)?.build()?, self.keys().collect(), &order, limit)? {
+        let is_one_row = matches!(
+            (limit.get_skip_type()?, limit.get_fetch_type()?),
+            (SkipType::Literal(0), FetchType::Literal(Some(1)))
+        );
+        let rows = match order.first().filter(|_| is_one_row) {
+            Some(key) => self.push_first(rows, key.clone())?,
+            None => self.push(rows)?,
+        };
+        match lateral::limit_per_key(rows.build()?, self.keys().collect(), &order, limit)? {
             Some(limited) => Ok(limited.into()),
             None => unsupported("whose `LIMIT` or `OFFSET` is not a number"),
+        }
+    }
+
+    /// Like [`Self::push`], but may leave out the rows that another one precedes in `order`.
+    fn push_first(&self, plan: &LogicalPlan, order: SortExpr) -> Result<LogicalPlanBuilder> {
+        let Some(running) = &self.running else { return self.push(plan) };
+        match self.localize(plan)? {
+            LogicalPlan::Projection(node) => {
+                let order = order.with_expr(below(&node, order.expr.clone())?);
+                self.project(self.push_first(&node.input, order)?, node.expr)
+            }
+            LogicalPlan::Filter(node)
+                if let Some((values, is_first)) = running.first_rows(plan, &order)? =>
+            {
+                let pairs = LogicalPlanBuilder::new_from_arc(node.input).cross_join(values)?;
+                self.project(pairs.filter(node.predicate.and(is_first))?, columns_of(plan.schema()))
+            }
+            _ => self.push(plan),
         }
     }
 

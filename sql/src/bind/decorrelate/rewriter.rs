@@ -21,6 +21,7 @@ use thalweg_graph::RuntimeMode;
 use thalweg_plan::functions::{aggregate::min_max, relational::single_value};
 
 use super::{
+    as_window,
     domain::{self, same, unsupported},
     outer_references,
     prepare::may_have_many_rows,
@@ -37,6 +38,7 @@ pub fn rewrite(
 ) -> Result<Transformed<LogicalPlan>> {
     let rewriter = Rewriter {
         names: &state.execution_props().alias_generator,
+        state,
         mode,
         is_one_process: state.config_options().optimizer.enable_physical_uncorrelated_scalar_subquery,
     };
@@ -55,6 +57,7 @@ pub fn rewrite(
 
 struct Rewriter<'a> {
     names: &'a AliasGenerator,
+    state: &'a SessionState,
     mode: RuntimeMode,
     is_one_process: bool,
 }
@@ -143,7 +146,7 @@ impl Rewriter<'_> {
             let field = Arc::clone(rows.schema().field_from_column(column)?);
             references.push(Expr::OuterReferenceColumn(field, column.clone()));
         }
-        let (keyed, keys) = domain::evaluate(plan, rows, &outer, self.names)?;
+        let (keyed, keys) = domain::evaluate(plan, rows, &outer, self.state, self.mode)?;
         let simple = LogicalPlanBuilder::from(keyed)
             .filter(all(keys.into_iter().zip(references.clone()).map(same)))?
             .project(columns_of(plan.schema()))?
@@ -179,9 +182,18 @@ impl Rewriter<'_> {
         inputs: &mut [LogicalPlan],
     ) -> Result<Expr> {
         let outer = outer_references::of(subquery)?;
+        let side = input_with(node, &outer)?;
+        // A window would sort even the rows that the filter drops.
+        let is_filtered = matches!(node, LogicalPlan::Filter(filter) if !split_conjunction(&filter.predicate).into_iter().all(has_subquery));
+        if self.mode == RuntimeMode::Batch
+            && !is_filtered
+            && let Some(value) = as_window::add(subquery, node.inputs()[side], &mut inputs[side], self.names)?
+        {
+            return Ok(value);
+        }
         let (rows, keys) = match outer.is_empty() {
             true => (subquery.clone(), Vec::new()),
-            false => domain::evaluate(subquery, outer_rows(node, &outer)?, &outer, self.names)?,
+            false => domain::evaluate(subquery, outer_rows(node, &outer)?, &outer, self.state, self.mode)?,
         };
         let (name, size) = (self.names.next("__scalar"), self.names.next("__scalar_rows"));
         let (value, rows) =
@@ -192,7 +204,7 @@ impl Rewriter<'_> {
         } else {
             (rows.project(keys.iter().cloned().chain([value.alias(&name)]))?, column(&name))
         };
-        let input = &mut inputs[input_with(node, &outer)?];
+        let input = &mut inputs[side];
         let condition = all(outer.into_iter().map(Expr::Column).zip(keys).map(same));
         *input = LogicalPlanBuilder::from(input.clone())
             .join_on(rows.build()?, JoinType::Left, [condition])?

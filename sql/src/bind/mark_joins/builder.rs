@@ -8,6 +8,7 @@ use datafusion::{
         alias::AliasGenerator,
         tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     },
+    functions_aggregate::expr_fn::count,
     logical_expr::{
         BinaryExpr, Case, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, binary_expr,
         expr::{Exists, InSubquery},
@@ -21,7 +22,10 @@ use datafusion::{
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::words::NOT_YET;
 
-use crate::error::PlanError;
+use crate::{
+    bind::{column, decorrelate::outer_columns},
+    error::PlanError,
+};
 
 /// Alias prefix for the right side of a mark join.
 const MARKED_BY: &str = "__marked_by";
@@ -30,10 +34,20 @@ const MARK: &str = "mark";
 /// Alias of the subquery column that `IN` searches.
 const MEMBER: &str = "__member";
 
+/// The kind of job, which decides how `IN` finds NULLs, and what is left to DataFusion's semi and anti joins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum JobKind {
+    Batch,
+    Stream,
+    /// A stream with `table.exec.legacy-state`, whose checkpoints have no state for further joins.
+    LegacyStream,
+}
+
 /// Adds one mark join to `rows` for each subquery that it rewrites.
 pub struct MarkJoinBuilder<'a> {
     pub rows: LogicalPlan,
     pub names: &'a AliasGenerator,
+    pub job: JobKind,
 }
 
 impl MarkJoinBuilder<'_> {
@@ -87,23 +101,37 @@ impl MarkJoinBuilder<'_> {
         if null_is_false {
             return Ok(found);
         }
+        let (member_may_be_null, value_may_be_null) =
+            (members.schema().field(0).is_nullable(), value.nullable(self.rows.schema())?);
+        if !member_may_be_null && !value_may_be_null {
+            return Ok(found);
+        }
         let member = Expr::Column(members.schema().qualified_field(0).into());
         let mut unknown = Vec::new();
-        if members.schema().field(0).is_nullable() {
-            let nulls = LogicalPlanBuilder::from(members.clone()).filter(member.clone().is_null())?;
-            unknown.push(self.mark(&nulls.aggregate([member], Vec::<Expr>::new())?.build()?, None)?);
-        }
-        if value.nullable(self.rows.schema())? {
-            let any = LogicalPlanBuilder::from(members.clone()).project([lit(true).alias(MEMBER)])?;
-            let any = any.aggregate([Column::new_unqualified(MEMBER)], Vec::<Expr>::new())?.build()?;
-            unknown.push(value.clone().is_null().and(self.mark(&any, None)?));
-        }
-        match disjunction(unknown) {
-            None => Ok(found),
-            Some(unknown) => {
-                when(found, lit(true)).when(unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(false))
+        if self.job == JobKind::Batch
+            && outer_columns(members)?.is_empty()
+            && outer_columns(&self.rows)?.is_empty()
+        {
+            // The left input of a join is its build side unless statistics say otherwise.
+            let (all, known) = (self.names.next("__members"), self.names.next("__known_members"));
+            let counts = [count(lit(1_i64)).alias(&all), count(member).alias(&known)];
+            let counts = LogicalPlanBuilder::from(members.clone()).aggregate(Vec::<Expr>::new(), counts)?;
+            self.rows = counts.cross_join(std::mem::take(&mut self.rows))?.build()?;
+            unknown.push(column(&all).gt(column(&known)));
+            unknown.push(value.clone().is_null().and(column(&all).gt(lit(0_i64))));
+        } else {
+            if member_may_be_null {
+                let nulls = LogicalPlanBuilder::from(members.clone()).filter(member.clone().is_null())?;
+                unknown.push(self.mark(&nulls.aggregate([member], Vec::<Expr>::new())?.build()?, None)?);
+            }
+            if value_may_be_null {
+                let any = LogicalPlanBuilder::from(members.clone()).project([lit(true).alias(MEMBER)])?;
+                let any = any.aggregate([Column::new_unqualified(MEMBER)], Vec::<Expr>::new())?.build()?;
+                unknown.push(value.clone().is_null().and(self.mark(&any, None)?));
             }
         }
+        let unknown = disjunction(unknown).unwrap_or(lit(false));
+        when(found, lit(true)).when(unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(false))
     }
 
     /// Adds a mark join with `subquery` and returns the mark column. If `value` is given, only rows equal to

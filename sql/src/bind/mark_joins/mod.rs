@@ -23,17 +23,10 @@ use datafusion::{
     },
 };
 
+pub use self::builder::JobKind;
 use self::builder::{MarkJoinBuilder, unsupported};
 use super::columns_of;
 use crate::error::PlanError;
-
-/// The kind of job, which decides what is left to DataFusion's semi and anti joins.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum JobKind {
-    Current,
-    /// A stream with `table.exec.legacy-state`, whose checkpoints have no state for further joins.
-    LegacyStream,
-}
 
 /// Replaces `IN` and `EXISTS` with mark joins, except where DataFusion can use a semi or anti join.
 pub fn rewrite(plan: LogicalPlan, state: &SessionState, job: JobKind) -> Result<LogicalPlan, PlanError> {
@@ -80,7 +73,7 @@ fn with_marks(node: LogicalPlan, names: &AliasGenerator, job: JobKind) -> Result
             if others.is_empty() {
                 return Ok(Transformed::no(LogicalPlan::Filter(filter)));
             }
-            let mut marks = MarkJoinBuilder { rows: filter.input.as_ref().clone(), names };
+            let mut marks = MarkJoinBuilder { rows: filter.input.as_ref().clone(), names, job };
             let others = others.into_iter().map(|condition| marks.value(condition, true));
             let conditions = others.chain(own.into_iter().map(Ok)).collect::<Result<Vec<_>>>()?;
             let filtered =
@@ -101,7 +94,7 @@ fn with_marks(node: LogicalPlan, names: &AliasGenerator, job: JobKind) -> Result
         {
             let inputs = node.inputs();
             let [input] = &inputs[..] else { return Ok(Transformed::no(node)) };
-            let mut marks = MarkJoinBuilder { rows: (*input).clone(), names };
+            let mut marks = MarkJoinBuilder { rows: (*input).clone(), names, job };
             let preserver = NamePreserver::new(&node);
             let value = |expr: Expr| {
                 let name = preserver.save(&expr);
@@ -122,7 +115,7 @@ fn with_marks(node: LogicalPlan, names: &AliasGenerator, job: JobKind) -> Result
 /// Evaluates each subquery in the condition of an outer join on the side that it reads.
 fn mark_outer_join(join: Join, names: &AliasGenerator, job: JobKind) -> Result<LogicalPlan> {
     let mut sides =
-        [join.left, join.right].map(|rows| MarkJoinBuilder { rows: Arc::unwrap_or_clone(rows), names });
+        [join.left, join.right].map(|rows| MarkJoinBuilder { rows: Arc::unwrap_or_clone(rows), names, job });
     let padded = [JoinType::Right, JoinType::Left].iter().position(|kind| *kind == join.join_type);
     let mut conditions = Vec::new();
     for condition in join.filter.into_iter().flat_map(split_conjunction_owned) {
