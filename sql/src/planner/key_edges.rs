@@ -3,19 +3,23 @@
 //! For each hash join whose probe rows come from another vertex, the producer of the build side gets one more
 //! edge. It broadcasts the keys to the earliest vertex that can drop probe rows by them.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, iter::successors, sync::Arc};
 
 use datafusion::{
     arrow::datatypes::DataType,
     common::{
         JoinType, NullEquality, Result,
         stats::Precision,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
     physical_plan::{
-        ExecutionPlan,
+        ExecutionPlan, ExecutionPlanProperties as _, Partitioning as Distribution,
         aggregates::AggregateExec,
-        joins::HashJoinExec,
+        coalesce_partitions::CoalescePartitionsExec,
+        execution_plan::replace_children_if_necessary,
+        filter::FilterExec,
+        joins::{HashJoinExec, PartitionMode},
+        repartition::RepartitionExec,
         statistics::{StatisticsArgs, StatisticsContext},
     },
 };
@@ -54,6 +58,41 @@ struct Origin {
     /// From the join down to the vertex.
     edges: Vec<EdgeId>,
     is_below_aggregate: bool,
+}
+
+/// Puts an exchange above each build side that is filtered after its last one, as by a `HAVING`. Its keys are
+/// then those that pass the filter. The rows are already partitioned, so each stays in its partition.
+pub(super) fn separate_filtered_build_sides(plan: Plan) -> Result<Plan> {
+    plan.transform_up(|node| {
+        let Some(join) = dropping_probe_rows(&node).filter(|join| gains_from_own_vertex(join)) else {
+            return Ok(Transformed::no(node));
+        };
+        let build =
+            RepartitionExec::try_new(Arc::clone(join.left()), join.left().output_partitioning().clone())?;
+        let children = vec![Arc::new(build) as Plan, Arc::clone(join.right())];
+        replace_children_if_necessary(node, children).map(Transformed::yes)
+    })
+    .data()
+}
+
+fn gains_from_own_vertex(join: &HashJoinExec) -> bool {
+    let Distribution::Hash(hashed, 2..) = join.left().output_partitioning() else { return false };
+    let is_exchange = |node: &&Plan| node.is::<RepartitionExec>() || node.is::<CoalescePartitionsExec>();
+    let gains = |(build, probe): (usize, usize)| {
+        lineage(join.left(), build).take_while(|node| !is_exchange(node)).any(|node| node.is::<FilterExec>())
+            && lineage(join.right(), probe).any(|node| is_exchange(&node))
+    };
+    *join.partition_mode() == PartitionMode::Partitioned
+        && hashed.iter().eq(join.on().iter().map(|(build, _)| build))
+        && sendable_keys(join).into_iter().any(gains)
+}
+
+/// Returns `node` and the nodes below it that a column is copied from.
+fn lineage(node: &Plan, column: usize) -> impl Iterator<Item = &Plan> {
+    let steps = successors(Some((node, vec![column])), |(node, columns): &(&Plan, Vec<usize>)| {
+        trace(node, columns).map(|(input, below)| (node.children()[input], below))
+    });
+    steps.map(|(node, _)| node)
 }
 
 /// Adds the edges, and a [`KeyFilterExec`] to each vertex that they lead to. Workers have `pool_bytes` each.
@@ -108,32 +147,37 @@ pub(super) fn settle_kinds(keys: &[KeyEdge], edges: &mut [JobEdge]) {
 /// Returns the joins that drop probe rows without a match. Each comes before those below it, whose build
 /// sides it may filter.
 fn joins(job: &Fragmenter) -> Result<Vec<Plan>> {
-    use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, RightSemi};
     let mut joins = Vec::new();
     for vertex in job.vertices.iter().rev() {
         vertex.plan.apply(|node| {
-            if let Some(join) = node.downcast_ref::<HashJoinExec>()
-                && !join.null_aware
-                && matches!(join.join_type(), Inner | Left | LeftSemi | LeftAnti | LeftMark | RightSemi)
-            {
-                joins.push(Arc::clone(node));
-            }
+            joins.extend(dropping_probe_rows(node).map(|_| Arc::clone(node)));
             Ok(TreeNodeRecursion::Continue)
         })?;
     }
     Ok(joins)
 }
 
-/// Returns the origins of the whole key, or of one column if that gets further down the probe side. Keys that
-/// are computed or nested are left out: the others alone only let more rows pass.
-fn best_origins(job: &Fragmenter, join: &HashJoinExec) -> Option<(Origin, Origin)> {
+fn dropping_probe_rows(node: &Plan) -> Option<&HashJoinExec> {
+    use JoinType::{Inner, Left, LeftAnti, LeftMark, LeftSemi, RightSemi};
+    let join = node.downcast_ref::<HashJoinExec>().filter(|join| !join.null_aware)?;
+    matches!(join.join_type(), Inner | Left | LeftSemi | LeftAnti | LeftMark | RightSemi).then_some(join)
+}
+
+/// Returns the build and probe column of each key. Keys that are computed or nested are left out: the others
+/// alone only let more rows pass.
+fn sendable_keys(join: &HashJoinExec) -> Vec<(usize, usize)> {
     let (left, right) = (join.left().schema(), join.right().schema());
     let pairs = join.on().iter().filter_map(|(build, probe)| column_index(build).zip(column_index(probe)));
     let pairs = pairs.filter(|(build, probe)| {
         let data_type = left.field(*build).data_type();
         data_type == right.field(*probe).data_type() && can_be_sent(data_type)
     });
-    let whole: Vec<_> = pairs.collect();
+    pairs.collect()
+}
+
+/// Returns the origins of the whole key, or of one column if that gets further down the probe side.
+fn best_origins(job: &Fragmenter, join: &HashJoinExec) -> Option<(Origin, Origin)> {
+    let whole = sendable_keys(join);
     // The last of equals wins.
     let keys = whole.rchunks(1).chain([&whole[..]]).filter(|key| !key.is_empty());
     keys.filter_map(|key| origins(job, join, key)).max_by_key(|(_, probe)| probe.edges.len())

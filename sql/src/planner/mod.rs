@@ -207,7 +207,12 @@ async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge
         planner.add_operator(operator, &state, &mut fragmenter).await?;
     }
     for root in &request.roots {
-        let plan = planner.plan(&root.plan, &state).await;
+        let mut plan = planner.plan(&root.plan, &state).await;
+        if matches!(request.target, Target::Cluster { .. })
+            && request.options.get(&options::OPTIMIZER_ENABLED)?
+        {
+            plan = plan.and_then(key_edges::separate_filtered_build_sides);
+        }
         match &root.output {
             RootOutput::Sink(sink) => {
                 let sink = fragmenter.add_root(&plan?, VertexOutput::Sink(sink.clone()))?;

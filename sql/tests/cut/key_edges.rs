@@ -66,6 +66,16 @@ async fn one_column_of_a_key_goes_on_alone() {
 }
 
 #[tokio::test]
+async fn only_the_keys_that_pass_a_having_are_sent() {
+    let sql = "SELECT o_totalprice, o_comment FROM orders WHERE o_orderkey IN
+        (SELECT l_partkey FROM lineitem GROUP BY l_partkey HAVING sum(l_quantity) > 1000)";
+    let graph = plan(&Tables::generate(), sql, (thalweg_graph::options::BROADCAST_THRESHOLD.name, "1")).await;
+    assert_eq!(filtered(&graph), [("o_orderkey", true)]);
+    let build = &graph.vertices[key_edges(&graph).next().unwrap().source.index()];
+    assert!(build.fragment.display.contains("FilterExec: sum("), "{}", build.fragment.display);
+}
+
+#[tokio::test]
 async fn a_vertex_with_several_readers_keeps_all_its_rows() {
     let sql = format!(
         "WITH sums AS (SELECT l_partkey, sum(l_quantity) AS total FROM lineitem GROUP BY l_partkey)
