@@ -63,6 +63,7 @@ pub mod with_schema;
 pub mod exchange {
     //! Only the wire formats of the exchange.
     pub mod event;
+    pub mod fetch_failed;
     pub mod frame;
     pub mod block;
     pub mod block_check;

@@ -1,8 +1,8 @@
-//! Encodes and decodes batches for exchanges. Each channel carries one Arrow IPC stream, divided into blocks
-//! at batch boundaries.
+//! Encodes and decodes batches for pipelined exchanges. Each channel carries one Arrow IPC stream, divided
+//! into blocks at batch boundaries.
 //!
-//! Uncompressed encoding is zero-copy: a block is a list of buffers for a vectored write, most of them the
-//! arrays' own. Decoding is zero-copy too if the block is uncompressed and in one aligned buffer.
+//! Encoding is zero-copy: a block is a list of buffers for a vectored write, most of them the arrays' own.
+//! Decoding is zero-copy too if the block is in one aligned buffer.
 
 use std::{
     panic::{self, AssertUnwindSafe},
@@ -14,11 +14,7 @@ use arrow::{
     buffer::Buffer,
     datatypes::{DataType, Field, Schema, SchemaRef, UInt64Type},
     error::ArrowError,
-    ipc::{
-        CompressionType,
-        reader::StreamDecoder,
-        writer::{IpcWriteOptions, StreamEncoder},
-    },
+    ipc::{reader::StreamDecoder, writer::StreamEncoder},
 };
 
 use super::block_check;
@@ -44,15 +40,9 @@ pub struct EncodedBlock {
 }
 
 impl BlockEncoder {
-    /// Creates an encoder without compression, for the network.
+    /// Creates an encoder without compression.
     pub fn plain(schema: &Schema) -> Result<Self, ArrowError> {
         Ok(Self { encoder: StreamEncoder::try_new(encoded_schema(schema))? })
-    }
-
-    /// Creates an encoder with LZ4 compression, for shuffle files.
-    pub fn compressed(schema: &Schema) -> Result<Self, ArrowError> {
-        let options = IpcWriteOptions::default().try_with_compression(Some(CompressionType::LZ4_FRAME))?;
-        Ok(Self { encoder: StreamEncoder::try_new_with_options(encoded_schema(schema), options)? })
     }
 
     /// Encodes an empty batch, so that the reader gets the schema before any rows exist.
@@ -173,16 +163,14 @@ mod tests {
     }
 
     #[test]
-    fn batches_with_dictionaries_and_views_come_back_plain_and_compressed() {
+    fn batches_with_dictionaries_and_views_come_back() {
         let whole = batch(0..1000);
         let schema = whole.schema();
-        for mut encoder in [BlockEncoder::plain(&schema).unwrap(), BlockEncoder::compressed(&schema).unwrap()]
-        {
-            let mut decoder = BlockDecoder::new(Arc::clone(&schema));
-            for sent in [whole.slice(0, 10), batch(5..9), whole.slice(990, 10)] {
-                for block in encoder.encode(&sent).unwrap() {
-                    assert_eq!(decoder.decode(joined(block)).unwrap(), std::slice::from_ref(&sent));
-                }
+        let mut encoder = BlockEncoder::plain(&schema).unwrap();
+        let mut decoder = BlockDecoder::new(schema);
+        for sent in [whole.slice(0, 10), batch(5..9), whole.slice(990, 10)] {
+            for block in encoder.encode(&sent).unwrap() {
+                assert_eq!(decoder.decode(joined(block)).unwrap(), std::slice::from_ref(&sent));
             }
         }
     }
@@ -194,7 +182,7 @@ mod tests {
             let options = RecordBatchOptions::new().with_row_count(Some(count));
             RecordBatch::try_new_with_options(Arc::clone(&schema), Vec::new(), &options).unwrap()
         };
-        let mut encoder = BlockEncoder::compressed(&schema).unwrap();
+        let mut encoder = BlockEncoder::plain(&schema).unwrap();
         let mut decoder = BlockDecoder::new(Arc::clone(&schema));
         for sent in [rows(3), rows(0), rows(50_000)] {
             let blocks = encoder.encode(&sent).unwrap();
@@ -233,18 +221,14 @@ mod tests {
     #[test]
     fn a_block_with_a_damaged_byte_is_read_or_refused() {
         let sent = batch(0..3);
-        let encoders = [BlockEncoder::plain(&sent.schema()), BlockEncoder::compressed(&sent.schema())];
-        for mut encoder in encoders.map(Result::unwrap) {
-            let block = joined(encoder.encode(&sent).unwrap().remove(0));
-            let mut refused = 0;
-            for at in 0..block.len() {
-                let mut damaged = block.to_vec();
-                damaged[at] ^= 0x7f;
-                refused +=
-                    usize::from(BlockDecoder::new(sent.schema()).decode(Buffer::from(damaged)).is_err());
-            }
-            assert!(refused > 100, "{refused} of {}", block.len());
+        let block = joined(BlockEncoder::plain(&sent.schema()).unwrap().encode(&sent).unwrap().remove(0));
+        let mut refused = 0;
+        for at in 0..block.len() {
+            let mut damaged = block.to_vec();
+            damaged[at] ^= 0x7f;
+            refused += usize::from(BlockDecoder::new(sent.schema()).decode(Buffer::from(damaged)).is_err());
         }
+        assert!(refused > 100, "{refused} of {}", block.len());
     }
 
     #[test]

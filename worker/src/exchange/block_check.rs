@@ -1,7 +1,7 @@
 //! Validates buffer offsets and lengths in an untrusted block (a piece of an Arrow IPC stream from another
 //! task) before Arrow decodes it.
 //!
-//! Arrow's reader would allocate whatever uncompressed length a buffer claims.
+//! Compressed buffers are refused, because Arrow's reader would allocate whatever length they claim.
 
 use arrow::{
     error::ArrowError,
@@ -10,10 +10,6 @@ use arrow::{
 
 /// The IPC marker that precedes a message's length.
 const CONTINUATION: u32 = u32::MAX;
-/// An upper bound on LZ4's compression ratio.
-const EXPANSION_MAX: i64 = 256;
-/// A compressed buffer starts with its uncompressed length as an `i64`, or -1 if it is stored uncompressed.
-const LENGTH_BYTES: usize = 8;
 
 /// Checks every message in a block. A truncated message passes, because the decoder rejects it anyway.
 pub fn check(block: &[u8]) -> Result<(), ArrowError> {
@@ -46,21 +42,16 @@ fn rows<'a>(message: &Message<'a>) -> Option<RecordBatch<'a>> {
 }
 
 fn check_buffers(batch: &RecordBatch<'_>, body: &[u8]) -> Result<(), ArrowError> {
+    if batch.compression().is_some() {
+        return Err(corrupt("it claims to be compressed"));
+    }
     for buffer in batch.buffers().into_iter().flatten() {
         let place = (usize::try_from(buffer.offset()), usize::try_from(buffer.length()));
         let bytes = match place {
             (Ok(offset), Ok(length)) => body.get(offset..).and_then(|bytes| bytes.get(..length)),
             _ => None,
         };
-        let bytes = bytes.ok_or_else(|| corrupt("a buffer outside of its message"))?;
-        if batch.compression().is_some()
-            && let Some((length, compressed)) = bytes.split_first_chunk::<LENGTH_BYTES>()
-        {
-            let length = i64::from_le_bytes(*length);
-            if length < -1 || length > EXPANSION_MAX.saturating_mul(compressed.len() as i64) {
-                return Err(corrupt("an impossible uncompressed length"));
-            }
-        }
+        bytes.ok_or_else(|| corrupt("a buffer outside of its message"))?;
     }
     Ok(())
 }
@@ -71,6 +62,7 @@ fn take_u32(bytes: &mut &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(*number))
 }
 
-fn corrupt(reason: &str) -> ArrowError {
+/// Returns the error for a block that cannot be decoded.
+pub fn corrupt(reason: &str) -> ArrowError {
     ArrowError::IpcError(format!("the block is damaged: {reason}"))
 }

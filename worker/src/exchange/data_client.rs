@@ -1,11 +1,11 @@
 //! The consumer's side of data connections. A worker keeps one connection to each worker that it reads from,
 //! and multiplexes all channels over it.
 //!
-//! A channel carries one subpartition, as blocks of Arrow-encoded rows. The producer sends only as many bytes
-//! as this side has granted credit for.
+//! A channel carries the blocks of one queue, or of several shuffle files. The producer sends only as many
+//! bytes as this side has granted credit for.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::HashMap,
     io,
     sync::{
         Arc,
@@ -14,10 +14,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use arrow::{array::RecordBatch, buffer::Buffer, datatypes::SchemaRef};
+use arrow::buffer::Buffer;
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::stream;
 use parking_lot::Mutex;
+use thalweg_graph::exchange::{ResultPartitionId, ResultPartitionLocation};
 use thalweg_rpc::{Security, security::DataStream};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
@@ -27,11 +28,11 @@ use tokio::{
 };
 
 use super::{
-    block::BlockDecoder,
     connection::{self, Outgoing},
     credit::Credit,
-    event::{Event, Signal},
-    frame::{ChannelId, Frame, OpenRequest, Role},
+    event::Signal,
+    fetch_failed::FetchFailed,
+    frame::{ChannelId, FetchRequest, Frame, OpenRequest, Role},
     partition_store::chain,
 };
 
@@ -46,7 +47,7 @@ pub struct DataClient {
     connections: Mutex<HashMap<String, Arc<Slot>>>,
     /// The runtime that serves the sockets.
     io: Handle,
-    /// Accounts for received blocks until they are decoded.
+    /// Accounts for received blocks until they are taken.
     memory: MemoryReservation,
     security: Security,
 }
@@ -54,7 +55,7 @@ pub struct DataClient {
 type Slot = tokio::sync::Mutex<Option<Arc<Connection>>>;
 
 struct Connection {
-    /// Unbounded, but carries only one `Open` and `Close` per channel and at most one `Credit` per received
+    /// Unbounded, but carries only one request and `Close` per channel and at most one `Credit` per received
     /// block.
     outgoing: mpsc::UnboundedSender<Outgoing>,
     channels: Arc<Mutex<Channels>>,
@@ -72,7 +73,15 @@ enum Incoming {
     Block(Buffer, MemoryReservation),
     Signal(Signal),
     End,
-    Failed(String),
+    Failed(FetchFailed),
+    /// The connection has failed with this message.
+    Broken(String),
+}
+
+/// What a channel has received.
+pub enum Received {
+    Block(Buffer),
+    Signal(Signal),
 }
 
 impl DataClient {
@@ -81,32 +90,44 @@ impl DataClient {
         Self { connections: Mutex::default(), io, memory, security }
     }
 
-    /// Opens a channel to the worker at `address`.
+    /// Opens a channel that reads a queue of the producer.
     pub async fn open(
         &self,
-        address: &str,
+        producer: &ResultPartitionLocation,
         request: OpenRequest,
-        schema: SchemaRef,
-    ) -> Result<RemoteChannel, String> {
-        let connection = self.connection(address).await?;
+    ) -> Result<RemoteChannel, FetchFailed> {
+        self.channel(producer, request.window_bytes, |id| Frame::Open(id, request)).await
+    }
+
+    /// Opens a channel that reads shuffle files from the worker of `first`, which is blamed if that is lost.
+    pub async fn fetch(
+        &self,
+        first: &ResultPartitionLocation,
+        request: FetchRequest,
+    ) -> Result<RemoteChannel, FetchFailed> {
+        self.channel(first, request.window_bytes, |id| Frame::Fetch(id, request)).await
+    }
+
+    async fn channel(
+        &self,
+        producer: &ResultPartitionLocation,
+        window_bytes: u32,
+        request: impl FnOnce(ChannelId) -> Frame,
+    ) -> Result<RemoteChannel, FetchFailed> {
+        let partition = producer.id;
+        let failed = |why| FetchFailed { partition, why };
+        let connection = self.connection(&producer.data_address).await.map_err(failed)?;
         let id = connection.next_id.fetch_add(1, Relaxed);
         let (sender, incoming) = mpsc::unbounded_channel();
         {
             let mut channels = connection.channels.lock();
             if let Some(why) = &channels.broken {
-                return Err(why.clone());
+                return Err(failed(why.clone()));
             }
             channels.open.insert(id, sender);
         }
-        connection.send(Frame::Open(id, request));
-        Ok(RemoteChannel {
-            id,
-            connection,
-            incoming,
-            credit: Credit::new(request.window_bytes),
-            decoder: BlockDecoder::new(schema),
-            decoded: VecDeque::new(),
-        })
+        connection.send(request(id));
+        Ok(RemoteChannel { id, partition, connection, incoming, credit: Credit::new(window_bytes) })
     }
 
     async fn connection(&self, address: &str) -> Result<Arc<Connection>, String> {
@@ -163,7 +184,7 @@ async fn open(
         };
         let mut channels = reading_channels.lock();
         for (_, channel) in channels.open.drain() {
-            let _ = channel.send(Incoming::Failed(why.clone()));
+            let _ = channel.send(Incoming::Broken(why.clone()));
         }
         channels.broken = Some(why);
     });
@@ -185,7 +206,7 @@ async fn read_frames(
             }
             Frame::Signal(id, signal) => (id, Incoming::Signal(signal)),
             Frame::End(id) => (id, Incoming::End),
-            Frame::Failed(id, why) => (id, Incoming::Failed(why)),
+            Frame::Failed(id, failed) => (id, Incoming::Failed(failed)),
             frame => {
                 let why = format!("a consumer received the unexpected frame {frame:?}");
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
@@ -210,38 +231,42 @@ impl Connection {
     }
 }
 
-/// Reads one subpartition from another worker. Dropping it closes the channel.
+/// Reads from another worker. Dropping it closes the channel.
 pub struct RemoteChannel {
     id: ChannelId,
+    partition: ResultPartitionId,
     connection: Arc<Connection>,
     incoming: mpsc::UnboundedReceiver<Incoming>,
     credit: Credit,
-    decoder: BlockDecoder,
-    decoded: VecDeque<RecordBatch>,
 }
 
 impl RemoteChannel {
-    /// Returns the next event with its size on the wire, or `None` at the end of the subpartition.
-    pub async fn next(&mut self) -> Result<Option<(Event, usize)>, String> {
-        let mut bytes = 0;
-        loop {
-            if let Some(batch) = self.decoded.pop_front() {
-                return Ok(Some((Event::Rows(batch), bytes)));
+    /// Returns the next block or signal, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Received>, FetchFailed> {
+        self.credit.asked(Instant::now());
+        let why = match self.receive().await {
+            Some(Incoming::Block(block, _held)) => {
+                let credit = self.credit.taken(block.len(), self.incoming.is_empty(), Instant::now());
+                self.send_credit(credit);
+                return Ok(Some(Received::Block(block)));
             }
-            self.credit.asked(Instant::now());
-            match self.receive().await {
-                Some(Incoming::Block(block, held)) => {
-                    bytes += block.len();
-                    let credit = self.credit.taken(block.len(), self.incoming.is_empty(), Instant::now());
-                    self.send_credit(credit);
-                    self.decoded = self.decoder.decode(block).map_err(|error| chain(&error))?.into();
-                    drop(held);
-                }
-                Some(Incoming::Signal(signal)) => return Ok(Some((Event::Signal(signal), 0))),
-                Some(Incoming::End) => return Ok(None),
-                Some(Incoming::Failed(why)) => return Err(why),
-                None => return Err("the connection to its worker is closed".to_owned()),
+            Some(Incoming::Signal(signal)) => return Ok(Some(Received::Signal(signal))),
+            Some(Incoming::End) => return Ok(None),
+            Some(Incoming::Failed(failed)) => return Err(failed),
+            Some(Incoming::Broken(why)) => why,
+            None => "the connection to its worker is closed".to_owned(),
+        };
+        Err(FetchFailed { partition: self.partition, why })
+    }
+
+    /// Like [`Self::next`], for a channel without signals.
+    pub async fn next_block(&mut self) -> Result<Option<Buffer>, FetchFailed> {
+        match self.next().await? {
+            Some(Received::Block(block)) => Ok(Some(block)),
+            Some(Received::Signal(_)) => {
+                Err(FetchFailed { partition: self.partition, why: "its worker sent a signal".to_owned() })
             }
+            None => Ok(None),
         }
     }
 

@@ -1,20 +1,14 @@
 //! The data port, which serves this worker's result partitions to other workers.
 //!
-//! Each channel has its own `SubpartitionSender` task, which sends only as much as the consumer has granted
-//! credit for. A slow consumer therefore does not block other channels on the same connection. Sockets are
-//! served on the runtime that starts the server, and batches are encoded on the compute runtime.
+//! Each channel has its own `ChannelSender` task, which sends only as much as the consumer has granted credit
+//! for. A slow consumer therefore does not block other channels on the same connection.
 //!
-//! A channel carries one subpartition, as blocks of Arrow-encoded rows.
+//! The batches of a queue are encoded on the compute runtime. Sockets and shuffle files are served on the
+//! runtime that starts the server, so that a consumer does not wait for this worker's busy tasks.
 
-use std::{
-    collections::{HashMap, hash_map::Entry},
-    io,
-    net::SocketAddr,
-    sync::Arc,
-};
+use std::{collections::HashMap, io, net::SocketAddr, pin::pin, sync::Arc};
 
-use arrow::buffer::Buffer;
-use futures::stream;
+use futures::{TryStreamExt as _, stream};
 use thalweg_rpc::{Security, security::DataStream};
 use tokio::{
     io::{AsyncRead, AsyncWrite, BufReader},
@@ -28,9 +22,9 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     block::{BlockEncoder, EncodedBlock},
     connection::{self, Outgoing},
-    frame::{ChannelId, Frame, OpenRequest, Role},
-    partition_store::{PartitionStore, SubpartitionReader, chain},
-    shuffle_file::ShuffleReader,
+    fetch_failed::FetchFailed,
+    frame::{ChannelId, FetchRequest, Frame, OpenRequest, Role},
+    partition_store::{PartitionStore, chain},
     subpartition_queue::{Item, QueueReader},
 };
 
@@ -107,10 +101,10 @@ async fn serve_opened(stream: DataStream, peer: SocketAddr, store: Arc<Partition
     }
 }
 
-/// An open channel. Dropping it aborts its pump.
+/// An open channel. Dropping it aborts its sender.
 struct Channel {
     credit: Arc<Semaphore>,
-    _pump: AbortOnDropHandle<()>,
+    _sending: AbortOnDropHandle<()>,
 }
 
 async fn serve(
@@ -125,6 +119,13 @@ async fn serve(
     let mut writing = AbortOnDropHandle::new(tokio::spawn(connection::write_frames(write, frames)));
     let mut read = BufReader::new(read);
     let mut channels = HashMap::<ChannelId, Channel>::new();
+    let channel_sender = |channel, window_bytes| ChannelSender {
+        channel,
+        window_bytes,
+        credit: Arc::new(Semaphore::new(window_bytes as usize)),
+        frames: sender.clone(),
+        store: Arc::clone(&store),
+    };
     loop {
         let frame = tokio::select! {
             frame = connection::read_frame(&mut read, Role::Producer) => frame?,
@@ -132,22 +133,24 @@ async fn serve(
         };
         match frame {
             None => return Ok(()),
+            Some(Frame::Open(id, _) | Frame::Fetch(id, _)) if channels.contains_key(&id) => {
+                return Err(protocol_error("a channel was opened twice"));
+            }
+            Some(Frame::Open(..) | Frame::Fetch(..)) if channels.len() >= CHANNELS_MAX => {
+                return Err(protocol_error("too many channels"));
+            }
             Some(Frame::Open(id, request)) => {
-                if channels.len() >= CHANNELS_MAX {
-                    return Err(protocol_error("too many channels"));
-                }
-                let Entry::Vacant(entry) = channels.entry(id) else {
-                    return Err(protocol_error("a channel was opened twice"));
-                };
-                let credit = Arc::new(Semaphore::new(request.window_bytes as usize));
-                let pump = SubpartitionSender {
-                    channel: id,
-                    request,
-                    credit: Arc::clone(&credit),
-                    frames: sender.clone(),
-                };
-                let pump = AbortOnDropHandle::new(compute.spawn(pump.run(Arc::clone(&store))));
-                entry.insert(Channel { credit, _pump: pump });
+                let sender = channel_sender(id, request.window_bytes);
+                let credit = Arc::clone(&sender.credit);
+                let sending =
+                    compute.spawn(async move { sender.end(sender.send_queue(request).await).await });
+                channels.insert(id, Channel { credit, _sending: AbortOnDropHandle::new(sending) });
+            }
+            Some(Frame::Fetch(id, request)) => {
+                let sender = channel_sender(id, request.window_bytes);
+                let credit = Arc::clone(&sender.credit);
+                let sending = tokio::spawn(async move { sender.end(sender.send_files(request).await).await });
+                channels.insert(id, Channel { credit, _sending: AbortOnDropHandle::new(sending) });
             }
             Some(Frame::Credit(id, bytes)) => {
                 if let Some(channel) = channels.get(&id) {
@@ -172,29 +175,30 @@ fn protocol_error(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// Sends one subpartition as frames, as fast as the consumer grants credit.
-struct SubpartitionSender {
+/// Sends one channel's rows as frames, as fast as the consumer grants credit.
+struct ChannelSender {
     channel: ChannelId,
-    request: OpenRequest,
+    window_bytes: u32,
     credit: Arc<Semaphore>,
     frames: mpsc::Sender<Outgoing>,
+    store: Arc<PartitionStore>,
 }
 
-impl SubpartitionSender {
-    async fn run(self, store: Arc<PartitionStore>) {
-        let moved = match store.take(&self.request).await {
-            Ok(SubpartitionReader::Queue(queue)) => self.send_queue(queue).await,
-            Ok(SubpartitionReader::File(file)) => self.send_file(file).await,
-            Err(failed) => Err(failed.why),
-        };
-        let last = match moved {
+impl ChannelSender {
+    async fn end(&self, sent: Result<(), FetchFailed>) {
+        let last = match sent {
             Ok(()) => Frame::End(self.channel),
-            Err(why) => Frame::Failed(self.channel, why),
+            Err(failed) => Frame::Failed(self.channel, failed),
         };
         self.send(last.into()).await;
     }
 
-    async fn send_queue(&self, mut queue: QueueReader) -> Result<(), String> {
+    async fn send_queue(&self, request: OpenRequest) -> Result<(), FetchFailed> {
+        let queue = self.store.take(&request).await?;
+        self.send_items(queue).await.map_err(|why| FetchFailed { partition: request.partition, why })
+    }
+
+    async fn send_items(&self, mut queue: QueueReader) -> Result<(), String> {
         let mut encoder = None;
         loop {
             let queued = match queue.next().await {
@@ -222,38 +226,26 @@ impl SubpartitionSender {
         }
     }
 
-    async fn send_file(&self, mut file: ShuffleReader) -> Result<(), String> {
-        while let Some(length) = file.next_length() {
-            self.take_credit(length as usize).await;
-            let block;
-            (file, block) = read_block(file).await?;
-            let Some(block) = block else { return Ok(()) };
-            let block = EncodedBlock { bytes: block.len(), buffers: vec![block] };
+    async fn send_files(&self, request: FetchRequest) -> Result<(), FetchFailed> {
+        let mut chunks = pin!(self.store.fetch(&request)?.chunks());
+        while let Some(chunk) = chunks.try_next().await? {
+            self.take_credit(chunk.len()).await;
+            let block = EncodedBlock { bytes: chunk.len(), buffers: vec![chunk] };
             self.send(Outgoing::block(self.channel, block, None)).await;
         }
         Ok(())
     }
 
     async fn take_credit(&self, bytes: usize) {
-        let bytes = bytes.min(self.request.window_bytes as usize) as u32;
-        // The semaphore is never closed: the connection aborts the pump instead.
+        let bytes = bytes.min(self.window_bytes as usize) as u32;
+        // The semaphore is never closed: the connection aborts the sender instead.
         if let Ok(credit) = self.credit.acquire_many(bytes).await {
             credit.forget();
         }
     }
 
     async fn send(&self, frame: Outgoing) {
-        // If the connection is gone, this pump is about to be aborted.
+        // If the connection is gone, this sender is about to be aborted.
         let _ = self.frames.send(frame).await;
     }
-}
-
-/// Reads the next block on a blocking thread, so that a slow disk does not stall the compute threads.
-pub async fn read_block(mut file: ShuffleReader) -> Result<(ShuffleReader, Option<Buffer>), String> {
-    let reading = tokio::task::spawn_blocking(move || {
-        let block = file.next_block();
-        (file, block)
-    });
-    let (file, block) = reading.await.map_err(|error| chain(&error))?;
-    Ok((file, block.map_err(|error| chain(&error))?))
 }

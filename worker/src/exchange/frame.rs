@@ -1,25 +1,28 @@
 //! The wire format of data connections. A frame is a 12-byte header followed by a body.
 //!
-//! The consuming worker connects and sends `Open`, `Credit` and `Close`. The producing worker sends `Block`,
-//! `Signal`, `End` and `Failed`. A block is the next part of one channel's Arrow IPC stream.
+//! The consuming worker connects and sends `Open`, `Fetch`, `Credit` and `Close`. The producing worker sends
+//! `Block`, `Signal`, `End` and `Failed`. On a pipelined channel, a block is the next part of an Arrow IPC
+//! stream. On a blocking one, it is a chunk of shuffle files.
 //!
 //! The peer is not trusted: every length has a limit, and an invalid frame closes the connection.
 
 use std::io;
 
 use arrow::buffer::Buffer;
-use serde::{Deserialize, Serialize};
-use thalweg_graph::exchange::{ExchangeKind, ResultPartitionId};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use thalweg_graph::exchange::{ResultPartitionId, SubpartitionRange};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::event::Signal;
+use super::{event::Signal, fetch_failed::FetchFailed};
 
 /// Magic bytes and the protocol version. Each side sends them after authentication, before its first frame.
-pub const PREFACE: [u8; 8] = *b"THALWEG\x01";
+pub const PREFACE: [u8; 8] = *b"THALWEG\x03";
 /// The length of a frame header.
 pub const HEADER_BYTES: usize = 12;
 /// The maximum body size of frames other than blocks.
 const CONTROL_BYTES_MAX: usize = 64 << 10;
+/// The reason of a failure is cut to this size.
+const REASON_BYTES_MAX: usize = CONTROL_BYTES_MAX / 2;
 /// The maximum body size of a block.
 pub const BLOCK_BYTES_MAX: usize = 1 << 30;
 
@@ -36,35 +39,43 @@ pub enum Role {
 /// Identifies a channel within its connection. The consumer chooses the ids and never reuses one.
 pub type ChannelId = u32;
 
-/// A consumer's request for one subpartition.
+/// A consumer's request for one pipelined subpartition. It waits for the producer to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenRequest {
     pub partition: ResultPartitionId,
     pub subpartition: u32,
-    /// A request for a pipelined partition waits for the producer to start. A blocking partition must already
-    /// exist.
-    pub kind: ExchangeKind,
     /// The initial credit: how many bytes may be in flight. A larger block costs the whole window.
+    pub window_bytes: u32,
+}
+
+/// A consumer's request for the same subpartitions of shuffle files, which must already exist.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FetchRequest {
+    pub partitions: Vec<ResultPartitionId>,
+    pub range: SubpartitionRange,
+    /// As in [`OpenRequest`].
     pub window_bytes: u32,
 }
 
 /// One message on a data connection.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Frame {
-    /// Opens a channel that reads a subpartition.
+    /// Opens a channel that reads a queue.
     Open(ChannelId, OpenRequest),
+    /// Opens a channel that reads shuffle files.
+    Fetch(ChannelId, FetchRequest),
     /// Allows the producer to send this many more bytes.
     Credit(ChannelId, u32),
     /// The consumer has stopped reading the channel.
     Close(ChannelId),
-    /// The next part of a channel's Arrow IPC stream.
+    /// The channel's next rows.
     Block(ChannelId, Buffer),
     /// A watermark, idle marker or barrier. It costs no credit.
     Signal(ChannelId, Signal),
-    /// The whole subpartition has been sent.
+    /// All that was requested has been sent.
     End(ChannelId),
-    /// The subpartition cannot be read, for the given reason.
-    Failed(ChannelId, String),
+    /// One of the requested partitions cannot be read.
+    Failed(ChannelId, FetchFailed),
     /// Keeps an idle connection alive.
     Ping,
 }
@@ -76,6 +87,7 @@ const BLOCK: u8 = 4;
 const END: u8 = 5;
 const FAILED: u8 = 6;
 const PING: u8 = 7;
+const FETCH: u8 = 8;
 const SIGNAL: u8 = 16;
 
 /// Encodes a header: the kind, three zero bytes, then the channel id and the body length as little-endian
@@ -102,6 +114,9 @@ impl Frame {
                 let body = postcard::to_stdvec(request).expect("a request is plain data");
                 (OPEN, *channel, body)
             }
+            Frame::Fetch(channel, request) => {
+                (FETCH, *channel, postcard::to_stdvec(request).expect("a request is plain data"))
+            }
             Frame::Credit(channel, bytes) => (CREDIT, *channel, bytes.to_le_bytes().to_vec()),
             Frame::Close(channel) => (CLOSE, *channel, Vec::new()),
             Frame::Block(channel, bytes) => (BLOCK, *channel, bytes.to_vec()),
@@ -110,7 +125,11 @@ impl Frame {
                 (SIGNAL, *channel, body)
             }
             Frame::End(channel) => (END, *channel, Vec::new()),
-            Frame::Failed(channel, why) => (FAILED, *channel, truncated(why).as_bytes().to_vec()),
+            Frame::Failed(channel, FetchFailed { partition, why }) => {
+                let why = why[..why.floor_char_boundary(REASON_BYTES_MAX)].to_owned();
+                let body = postcard::to_stdvec(&FetchFailed { partition: *partition, why });
+                (FAILED, *channel, body.expect("a failure is plain data"))
+            }
             Frame::Ping => (PING, 0, Vec::new()),
         };
         let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
@@ -118,10 +137,6 @@ impl Frame {
         bytes.extend_from_slice(&body);
         bytes
     }
-}
-
-fn truncated(text: &str) -> &str {
-    &text[..text.floor_char_boundary(CONTROL_BYTES_MAX)]
 }
 
 /// Reads the next frame. Returns `None` if the connection was closed between two frames.
@@ -155,7 +170,7 @@ pub async fn read<R: AsyncRead + Unpin>(reader: &mut R, role: Role) -> io::Resul
 
 fn check(kind: u8, role: Role, body_bytes: usize) -> io::Result<()> {
     let (receiver, limit) = match kind {
-        OPEN => (Some(Role::Producer), CONTROL_BYTES_MAX),
+        OPEN | FETCH => (Some(Role::Producer), CONTROL_BYTES_MAX),
         CREDIT => (Some(Role::Producer), 4),
         CLOSE => (Some(Role::Producer), 0),
         BLOCK => (Some(Role::Consumer), BLOCK_BYTES_MAX),
@@ -178,24 +193,23 @@ fn check(kind: u8, role: Role, body_bytes: usize) -> io::Result<()> {
 
 fn decode(kind: u8, channel: ChannelId, body: Buffer) -> io::Result<Frame> {
     Ok(match kind {
-        OPEN => {
-            let request = postcard::from_bytes(&body).map_err(|_| invalid("a request cannot be decoded"))?;
-            Frame::Open(channel, request)
-        }
+        OPEN => Frame::Open(channel, deserialize(&body, "a request")?),
+        FETCH => Frame::Fetch(channel, deserialize(&body, "a request")?),
         CREDIT => {
             let bytes = body.as_slice().try_into().map_err(|_| invalid("a credit is not four bytes"))?;
             Frame::Credit(channel, u32::from_le_bytes(bytes))
         }
         CLOSE => Frame::Close(channel),
         BLOCK => Frame::Block(channel, body),
-        SIGNAL => {
-            let signal = postcard::from_bytes(&body).map_err(|_| invalid("a signal cannot be decoded"))?;
-            Frame::Signal(channel, signal)
-        }
+        SIGNAL => Frame::Signal(channel, deserialize(&body, "a signal")?),
         END => Frame::End(channel),
-        FAILED => Frame::Failed(channel, String::from_utf8_lossy(&body).into_owned()),
+        FAILED => Frame::Failed(channel, deserialize(&body, "a failure")?),
         _ => Frame::Ping,
     })
+}
+
+fn deserialize<T: DeserializeOwned>(body: &[u8], what: &str) -> io::Result<T> {
+    postcard::from_bytes(body).map_err(|_| invalid(format!("{what} cannot be decoded")))
 }
 
 fn invalid(why: impl Into<String>) -> io::Error {
@@ -215,16 +229,23 @@ mod tests {
     use crate::watermark::Watermark;
 
     fn requests() -> impl Strategy<Value = OpenRequest> {
-        (any::<u128>(), any::<[u32; 6]>(), any::<bool>()).prop_map(|(job, n, blocking)| {
+        (any::<u128>(), any::<[u32; 6]>()).prop_map(|(job, n)| {
             let subtask = SubtaskId { vertex: VertexId(n[0]), index: n[1] };
             let producer = Attempt { job: JobId(job), subtask, number: n[2] };
             OpenRequest {
                 partition: ResultPartitionId { producer, edge: EdgeId(n[3]) },
                 subpartition: n[4],
-                kind: if blocking { ExchangeKind::Blocking } else { ExchangeKind::Pipelined },
                 window_bytes: n[5],
             }
         })
+    }
+
+    fn fetch(OpenRequest { partition, subpartition, window_bytes }: OpenRequest) -> FetchRequest {
+        FetchRequest {
+            partitions: vec![partition; 3],
+            range: SubpartitionRange::whole(0..subpartition),
+            window_bytes,
+        }
     }
 
     fn barrier(id: u64) -> Signal {
@@ -236,6 +257,8 @@ mod tests {
         let bytes = prop::collection::vec(any::<u8>(), 0..300);
         prop_oneof![
             (any::<u32>(), requests()).prop_map(|(c, request)| (Role::Producer, Frame::Open(c, request))),
+            (any::<u32>(), requests())
+                .prop_map(|(c, request)| (Role::Producer, Frame::Fetch(c, fetch(request)))),
             any::<(u32, u32)>().prop_map(|(c, bytes)| (Role::Producer, Frame::Credit(c, bytes))),
             any::<u32>().prop_map(|c| (Role::Producer, Frame::Close(c))),
             (any::<u32>(), bytes)
@@ -244,7 +267,9 @@ mod tests {
                 .prop_map(|(c, ms)| (Role::Consumer, Frame::Signal(c, Signal::Watermark(Watermark(ms))))),
             any::<(u32, u64)>().prop_map(|(c, id)| (Role::Consumer, Frame::Signal(c, barrier(id)))),
             any::<u32>().prop_map(|c| (Role::Consumer, Frame::End(c))),
-            any::<(u32, String)>().prop_map(|(c, why)| (Role::Consumer, Frame::Failed(c, why))),
+            (any::<(u32, String)>(), requests()).prop_map(|((c, why), OpenRequest { partition, .. })| {
+                (Role::Consumer, Frame::Failed(c, FetchFailed { partition, why }))
+            }),
             Just((Role::Consumer, Frame::Ping)),
         ]
     }

@@ -13,6 +13,7 @@ use arrow::{
     datatypes::{Schema, SchemaRef},
 };
 use datafusion::{
+    common::internal_err,
     error::{DataFusionError, Result},
     execution::SendableRecordBatchStream,
     physical_plan::stream::RecordBatchStreamAdapter,
@@ -31,14 +32,13 @@ use thalweg_plan::exec::{Channel, OpenExchange};
 use super::{
     Exchange,
     block::BlockDecoder,
-    data_client::RemoteChannel,
-    data_server::read_block,
+    data_client::{Received, RemoteChannel},
     declining::ProducerStream,
     event::Event,
     fetch_failed::FetchFailed,
     frame::OpenRequest,
-    partition_store::{SubpartitionReader, chain},
-    shuffle_file::ShuffleReader,
+    partition_store::chain,
+    shuffle_input,
     subpartition_queue::{Item, QueueReader},
 };
 use crate::{counters::TaskCounters, with_schema::with_schema};
@@ -47,9 +47,6 @@ use crate::{counters::TaskCounters, with_schema::with_schema};
 const GATE_WINDOW_BYTES: usize = 16 << 20;
 const WINDOW_BYTES_MIN: usize = 64 << 10;
 const WINDOW_BYTES_MAX: usize = 1 << 20;
-/// How many blocking partitions are read concurrently. Pipelined partitions must all be read at once, or
-/// their producers could deadlock.
-const CONCURRENT_FILES_MAX: usize = 8;
 
 /// The input gates of one task, one per input edge.
 pub struct InputGates {
@@ -63,24 +60,47 @@ pub struct InputGates {
 impl OpenExchange for InputGates {
     fn open(&self, edge: EdgeId, channel: Channel, schema: SchemaRef) -> Result<SendableRecordBatchStream> {
         let gate = self.gate(edge)?;
-        let producers = match channel {
-            Channel::All => &gate.producers[..],
-            Channel::Producer(index) => gate.producers.get(index..=index).ok_or_else(|| {
-                DataFusionError::Plan(format!("edge {edge} has no producer with index {index}"))
-            })?,
+        let (producers, window_bytes) = match channel {
+            // Only a few requests for shuffle files are open at a time.
+            Channel::All if gate.kind == ExchangeKind::Blocking => {
+                (&gate.producers[..], WINDOW_BYTES_MAX as u32)
+            }
+            Channel::All => (&gate.producers[..], window_bytes(gate)),
+            // A vertex may run fewer subtasks than its plan has partitions.
+            Channel::Producer(index) => {
+                (gate.producers.get(index..=index).unwrap_or_default(), window_bytes(gate))
+            }
         };
         self.opened.lock().extend(producers.iter().map(|producer| producer.id));
-        let streams =
-            self.producers(gate, producers, &schema).map(|events| events.try_filter_map(only_rows).boxed());
-        let (streams, concurrency): (Vec<_>, _) = match gate.kind {
+        let rows = match gate.kind {
+            // All are read at once, or their producers could deadlock.
             ExchangeKind::Pipelined => {
-                (streams.map(|rows| ProducerStream::new(rows).boxed()).collect(), None)
+                let rows = |events: BoxStream<'static, _>| {
+                    ProducerStream::new(events.try_filter_map(only_rows).boxed())
+                };
+                let streams: Vec<_> = self.producers(gate, producers, &schema).map(rows).collect();
+                stream::iter(streams).flatten_unordered(None).boxed()
             }
-            ExchangeKind::Blocking => (streams.collect(), Some(CONCURRENT_FILES_MAX)),
+            ExchangeKind::Blocking => {
+                let (exchange, counters) = (Arc::clone(&self.exchange), Arc::clone(&self.counters));
+                let rows = shuffle_input::read(
+                    gate,
+                    producers,
+                    window_bytes,
+                    Arc::clone(&schema),
+                    exchange,
+                    counters,
+                );
+                rows.map_err(external).boxed()
+            }
         };
-        let merged = stream::iter(streams).flatten_unordered(concurrency);
-        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, merged)))
+        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, rows)))
     }
+}
+
+/// Divides by all of the gate's producers: a sorted merge opens them separately, but they share the budget.
+fn window_bytes(gate: &InputGate) -> u32 {
+    (GATE_WINDOW_BYTES / gate.producers.len().max(1)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) as u32
 }
 
 async fn only_rows(event: Event) -> Result<Option<RecordBatch>> {
@@ -97,9 +117,12 @@ impl InputGates {
         Self { gates: self.gates.clone(), exchange, counters, opened }
     }
 
-    /// Returns one stream of events per producer of `edge`.
+    /// Returns one stream of events per producer of the pipelined `edge`.
     pub fn events(&self, edge: EdgeId, schema: &SchemaRef) -> Result<Vec<BoxStream<'static, Result<Event>>>> {
         let gate = self.gate(edge)?;
+        if gate.kind != ExchangeKind::Pipelined {
+            return internal_err!("edge {edge} is blocking, and has no events");
+        }
         self.opened.lock().extend(gate.producers.iter().map(|producer| producer.id));
         Ok(self.producers(gate, &gate.producers, schema).collect())
     }
@@ -126,17 +149,10 @@ impl InputGates {
         producers: &'a [ResultPartitionLocation],
         schema: &'a SchemaRef,
     ) -> impl Iterator<Item = BoxStream<'static, Result<Event>>> + 'a {
-        // Divide by all of the gate's producers: a sorted merge opens them separately, but they share the
-        // budget.
-        let window =
-            (GATE_WINDOW_BYTES / gate.producers.len().max(1)).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
+        let subpartition = gate.subpartitions.first().map_or(0, |range| range.start);
+        let window_bytes = window_bytes(gate);
         producers.iter().map(move |location| {
-            let request = OpenRequest {
-                partition: location.id,
-                subpartition: gate.subpartitions[0].start,
-                kind: gate.kind,
-                window_bytes: window as u32,
-            };
+            let request = OpenRequest { partition: location.id, subpartition, window_bytes };
             self.read(location.clone(), request, schema).boxed()
         })
     }
@@ -159,8 +175,8 @@ impl InputGates {
         stream::try_unfold(source, move |source| {
             let (counters, schema) = (Arc::clone(&counters), Arc::clone(&schema));
             async move {
-                let mut source = source.opened().await.map_err(|why| fetch_failed(request, why))?;
-                let next = source.next().await.map_err(|why| fetch_failed(request, why))?;
+                let mut source = source.opened().await.map_err(external)?;
+                let next = source.next(request.partition).await.map_err(external)?;
                 let Some((event, bytes)) = next else { return Ok(None) };
                 counters.bytes_in.add(bytes as u64);
                 let event = match event {
@@ -176,11 +192,11 @@ impl InputGates {
     }
 }
 
-fn fetch_failed(request: OpenRequest, why: String) -> DataFusionError {
-    DataFusionError::External(Box::new(FetchFailed { partition: request.partition, why }))
+fn external(failed: FetchFailed) -> DataFusionError {
+    DataFusionError::External(Box::new(failed))
 }
 
-/// The reader of one producer's subpartition. It is opened on first use.
+/// The reader of one producer's queue. It is opened on first use.
 enum Source {
     Unopened {
         exchange: Arc<Exchange>,
@@ -188,68 +204,52 @@ enum Source {
         request: OpenRequest,
         schema: SchemaRef,
     },
-    Queue(QueueReader),
-    File(Box<FileSource>),
-    Remote(RemoteChannel),
+    Local(QueueReader),
+    Remote {
+        channel: RemoteChannel,
+        decoder: BlockDecoder,
+        decoded: VecDeque<RecordBatch>,
+    },
 }
 
 impl Source {
-    async fn opened(self) -> Result<Self, String> {
+    async fn opened(self) -> Result<Self, FetchFailed> {
         let Source::Unopened { exchange, location, request, schema } = self else { return Ok(self) };
-        if location.worker != exchange.worker {
-            return exchange.client.open(&location.data_address, request, schema).await.map(Source::Remote);
+        if location.worker == exchange.worker {
+            return exchange.store.take(&request).await.map(Source::Local);
         }
-        Ok(match exchange.store.take(&request).await.map_err(|failed| failed.why)? {
-            SubpartitionReader::Queue(queue) => Source::Queue(queue),
-            SubpartitionReader::File(reader) => Source::File(Box::new(FileSource {
-                reader: Some(reader),
-                decoder: BlockDecoder::new(schema),
-                decoded: VecDeque::new(),
-            })),
-        })
+        let channel = exchange.client.open(&location, request).await?;
+        Ok(Source::Remote { channel, decoder: BlockDecoder::new(schema), decoded: VecDeque::new() })
     }
 
     /// Returns the next event with its size in bytes, or `None` at the end.
-    async fn next(&mut self) -> Result<Option<(Event, usize)>, String> {
+    async fn next(&mut self, partition: ResultPartitionId) -> Result<Option<(Event, usize)>, FetchFailed> {
+        let failed = |why: String| FetchFailed { partition, why };
         match self {
-            Source::Unopened { .. } => Err("it was not opened".to_owned()),
-            Source::Remote(channel) => channel.next().await,
-            Source::File(file) => {
-                let next = file.next().await?;
-                Ok(next.map(|(batch, bytes)| (Event::Rows(batch), bytes)))
-            }
-            Source::Queue(queue) => match queue.next().await {
+            Source::Unopened { .. } => Err(failed("it was not opened".to_owned())),
+            Source::Local(queue) => match queue.next().await {
                 Some(Item::Batch(queued)) => Ok(Some((Event::Rows(queued.batch), queued.bytes))),
                 Some(Item::Signal(signal, _)) => Ok(Some((Event::Signal(signal), 0))),
                 Some(Item::End) => Ok(None),
-                Some(Item::Failed(why)) => Err(why),
-                None => Err("its task ended without completing it".to_owned()),
+                Some(Item::Failed(why)) => Err(failed(why)),
+                None => Err(failed("its task ended without completing it".to_owned())),
             },
-        }
-    }
-}
-
-/// Reads a subpartition from a local shuffle file.
-struct FileSource {
-    /// `None` after the last block.
-    reader: Option<ShuffleReader>,
-    decoder: BlockDecoder,
-    decoded: VecDeque<RecordBatch>,
-}
-
-impl FileSource {
-    async fn next(&mut self) -> Result<Option<(RecordBatch, usize)>, String> {
-        let mut bytes = 0;
-        loop {
-            if let Some(batch) = self.decoded.pop_front() {
-                return Ok(Some((batch, bytes)));
+            Source::Remote { channel, decoder, decoded } => {
+                let mut bytes = 0;
+                loop {
+                    if let Some(batch) = decoded.pop_front() {
+                        return Ok(Some((Event::Rows(batch), bytes)));
+                    }
+                    match channel.next().await? {
+                        Some(Received::Block(block)) => {
+                            bytes += block.len();
+                            *decoded = decoder.decode(block).map_err(|error| failed(chain(&error)))?.into();
+                        }
+                        Some(Received::Signal(signal)) => return Ok(Some((Event::Signal(signal), 0))),
+                        None => return Ok(None),
+                    }
+                }
             }
-            let Some(reader) = self.reader.take() else { return Ok(None) };
-            let (reader, block) = read_block(reader).await?;
-            let Some(block) = block else { return Ok(None) };
-            self.reader = Some(reader);
-            bytes += block.len();
-            self.decoded = self.decoder.decode(block).map_err(|error| chain(&error))?.into();
         }
     }
 }

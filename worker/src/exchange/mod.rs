@@ -4,7 +4,7 @@
 //!
 //! - On a pipelined edge, a subpartition is a queue. Its capacity ([`budget`]) follows the consumer's
 //!   throughput ([`throughput`]).
-//! - On a blocking edge, a subpartition is part of a shuffle file.
+//! - On a blocking edge, a subpartition is part of a [`shuffle_file`].
 //!
 //! The [`partition_store`] holds both kinds. A consumer's [`input_gate`] reads them directly from the local
 //! store, or over one connection per remote worker ([`data_client`], [`data_server`]).
@@ -14,21 +14,27 @@ pub mod fetch_failed;
 pub mod frame;
 pub mod block_check;
 pub mod block;
+mod packed;
 pub mod throughput;
 pub mod credit;
 pub mod budget;
 pub mod subpartition_queue;
 pub mod shuffle_file;
+pub mod shuffle_reader;
 pub mod partition_store;
 pub mod partitioner;
 mod gathered;
 mod lane;
+mod sort_buffer;
 pub mod result_partition;
 pub mod connection;
 pub mod data_server;
 pub mod data_client;
 mod declining;
+mod shuffle_input;
 pub mod input_gate;
+#[cfg(test)]
+mod tests;
 
 use std::{path::PathBuf, sync::Arc};
 

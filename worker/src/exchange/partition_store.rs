@@ -15,14 +15,15 @@ use parking_lot::Mutex;
 pub use thalweg_graph::failure::chain;
 use thalweg_graph::{
     Attempt, JobId,
-    exchange::{ExchangeKind, ResultPartitionId},
+    exchange::{ResultPartitionId, SubpartitionRange},
 };
 use tokio::sync::Notify;
 
 use super::{
     fetch_failed::FetchFailed,
-    frame::OpenRequest,
-    shuffle_file::{ShuffleFile, ShuffleReader},
+    frame::{FetchRequest, OpenRequest},
+    shuffle_file::ShuffleFile,
+    shuffle_reader::ShuffleReader,
     subpartition_queue::QueueReader,
 };
 
@@ -60,14 +61,6 @@ enum Stored {
     },
     /// The producer failed with this message. A late consumer gets the error at once instead of timing out.
     Failed(String),
-}
-
-/// A reader for the requested subpartition.
-pub enum SubpartitionReader {
-    /// A pipelined subpartition. Its producer may have finished with rows still queued.
-    Queue(QueueReader),
-    /// A subpartition of a shuffle file.
-    File(ShuffleReader),
 }
 
 /// The error for registering a partition after its job was forgotten.
@@ -162,9 +155,25 @@ impl PartitionStore {
         self.state.lock().partitions.len()
     }
 
-    /// Returns a reader for the requested subpartition. Waits for a pipelined partition that is not
-    /// registered yet.
-    pub async fn take(&self, request: &OpenRequest) -> Result<SubpartitionReader, FetchFailed> {
+    /// Returns a reader for the requested shuffle files. It does no I/O yet.
+    pub fn fetch(&self, request: &FetchRequest) -> Result<ShuffleReader, FetchFailed> {
+        let (state, mut reader) = (self.state.lock(), ShuffleReader::default());
+        for &partition in &request.partitions {
+            let Some(Stored::Blocking { file, is_broadcast }) = state.partitions.get(&partition) else {
+                return Err(FetchFailed {
+                    partition,
+                    why: "this worker does not hold it (any more)".to_owned(),
+                });
+            };
+            let range = if *is_broadcast { SubpartitionRange::single(0) } else { request.range };
+            reader.add(partition, Arc::clone(file), range)?;
+        }
+        Ok(reader)
+    }
+
+    /// Takes the requested queue, and waits for its producer to register. The producer may have finished with
+    /// rows still queued.
+    pub async fn take(&self, request: &OpenRequest) -> Result<QueueReader, FetchFailed> {
         let failed = |why: String| FetchFailed { partition: request.partition, why };
         let wait = async {
             loop {
@@ -173,9 +182,6 @@ impl PartitionStore {
                 registered.as_mut().enable();
                 if let Some(taken) = self.try_take(request) {
                     return taken;
-                }
-                if request.kind == ExchangeKind::Blocking {
-                    return Err("this worker does not hold it (any more)".to_owned());
                 }
                 registered.await;
             }
@@ -188,21 +194,12 @@ impl PartitionStore {
         }
     }
 
-    fn try_take(&self, request: &OpenRequest) -> Option<Result<SubpartitionReader, String>> {
+    fn try_take(&self, request: &OpenRequest) -> Option<Result<QueueReader, String>> {
         let mut state = self.state.lock();
         let subpartition = request.subpartition as usize;
         match state.partitions.get_mut(&request.partition)? {
             Stored::Failed(why) => Some(Err(why.clone())),
-            Stored::Blocking { file, is_broadcast } => {
-                let file = Arc::clone(file);
-                let subpartition = if *is_broadcast { 0 } else { subpartition };
-                drop(state);
-                Some(match ShuffleReader::open(file, subpartition) {
-                    Ok(Some(reader)) => Ok(SubpartitionReader::File(reader)),
-                    Ok(None) => Err(format!("it has no subpartition {subpartition}")),
-                    Err(error) => Err(chain(&error)),
-                })
-            }
+            Stored::Blocking { .. } => Some(Err("it is not pipelined".to_owned())),
             Stored::Pipelined { queues, is_broadcast } => {
                 let mut queue = queues.get_mut(subpartition).and_then(Option::take);
                 if *is_broadcast && queue.is_none() {
@@ -212,7 +209,7 @@ impl PartitionStore {
                     state.partitions.remove(&request.partition);
                 }
                 let missing = || format!("its subpartition {subpartition} was read before or does not exist");
-                Some(queue.map(SubpartitionReader::Queue).ok_or_else(missing))
+                Some(queue.ok_or_else(missing))
             }
         }
     }
@@ -234,12 +231,11 @@ mod tests {
 
     const JOB: JobId = JobId(1);
 
-    fn request(kind: ExchangeKind, subpartition: u32) -> OpenRequest {
+    fn request(subpartition: u32) -> OpenRequest {
         let producer = Attempt { job: JOB, subtask: SubtaskId { vertex: VertexId(0), index: 0 }, number: 0 };
         OpenRequest {
             partition: ResultPartitionId { producer, edge: EdgeId(0) },
             subpartition,
-            kind,
             window_bytes: 1,
         }
     }
@@ -253,7 +249,7 @@ mod tests {
     async fn a_consumer_may_come_before_its_producer_but_not_wait_for_ever() {
         let store = PartitionStore::with_producer_wait(Duration::from_millis(20));
         store.open_job(JOB);
-        let request = request(ExchangeKind::Pipelined, 0);
+        let request = request(0);
         let (taken, registered) = tokio::join!(store.take(&request), async {
             tokio::task::yield_now().await;
             store.register_queues(request.partition, vec![queue_reader()], false)
@@ -269,7 +265,7 @@ mod tests {
     async fn consumed_or_forgotten_partitions_fail_at_once() {
         let store = PartitionStore::default();
         store.open_job(JOB);
-        let first = request(ExchangeKind::Pipelined, 0);
+        let first = request(0);
         store.register_queues(first.partition, vec![queue_reader(), queue_reader()], false).unwrap();
         assert!(store.take(&first).await.is_ok());
         assert!(store.take(&first).await.is_err());
@@ -281,6 +277,9 @@ mod tests {
         store.forget_job(JOB);
         assert_eq!(store.held(), 0);
         assert_eq!(store.register_queues(first.partition, vec![queue_reader()], false), Err(JobEnded(JOB)));
-        assert!(store.take(&request(ExchangeKind::Blocking, 0)).await.is_err());
+        let range = SubpartitionRange::single(0);
+        assert!(
+            store.fetch(&FetchRequest { partitions: vec![first.partition], range, window_bytes: 1 }).is_err()
+        );
     }
 }

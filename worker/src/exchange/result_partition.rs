@@ -1,7 +1,8 @@
 //! A task's output on one edge. Rows are partitioned into lanes, coalesced into full batches, and written to
 //! queues or a shuffle file.
 //!
-//! A lane is a subpartition, except that a broadcast has a single lane that feeds all subpartitions.
+//! A lane is a subpartition, except that a broadcast has a single lane that feeds all subpartitions. The
+//! rows for a shuffle file with many subpartitions are sorted instead.
 
 use std::{
     path::PathBuf,
@@ -28,6 +29,7 @@ use super::{
     lane::Lane,
     partitioner::{PartitionedBatch, Partitioner},
     shuffle_file::ShuffleWriter,
+    sort_buffer::{SortBuffer, SortedRows},
     subpartition_queue::{Demand, QueueWriter, queue},
 };
 use crate::{counters::TaskCounters, own_bytes::batch_bytes};
@@ -38,6 +40,8 @@ const BATCH_ROWS_MIN: usize = 256;
 const PIECE_ROWS_MIN: usize = 1024;
 /// The bytes that one writer may buffer for coalescing, across all lanes.
 const BUFFERED_BYTES_MAX: usize = 16 << 20;
+/// Up to this many subpartitions of a shuffle file have a lane each.
+const UNSORTED_SUBPARTITIONS_MAX: usize = 128;
 /// The limits on one queue's capacity, whatever the edge's total budget is.
 const QUEUE_BYTES_MIN: usize = 256 << 10;
 const QUEUE_BYTES_MAX: usize = 4 << 20;
@@ -85,7 +89,7 @@ impl ResultPartition {
             ExchangeKind::Blocking => {
                 let lanes = if broadcast { 1 } else { subpartitions };
                 let path = shuffle_path(exchange, descriptor);
-                let writer = ShuffleWriter::create(path, &schema, lanes).map_err(external)?;
+                let writer = ShuffleWriter::create(path, Arc::clone(&schema), lanes).map_err(external)?;
                 Target::File(Mutex::new(writer))
             }
         };
@@ -119,26 +123,36 @@ impl ResultPartition {
         let start = subtask + self.writers.fetch_add(1, Relaxed);
         let partitioner =
             Partitioner::new(partitioning, subpartitions, subtask, start, &self.schema, context)?;
+        let is_hashed_to_file =
+            matches!((partitioning, &self.target), (Partitioning::Hash { .. }, Target::File(_)));
+        let sort_buffer = (is_hashed_to_file && lanes > UNSORTED_SUBPARTITIONS_MAX)
+            .then(|| SortBuffer::new(self.exchange.queued_bytes, self.exchange.memory.new_empty()));
         Ok(PartitionWriter {
             partition: Arc::clone(self),
             partitioner,
+            sort_buffer,
             lanes: Lanes::Unsized(lanes),
             batch_rows: context.session_config().batch_size().max(BATCH_ROWS_MIN),
             buffered: self.exchange.memory.new_empty(),
         })
     }
 
-    /// Completes the partition. All writers must have been flushed.
-    pub fn finish(self) -> Result<()> {
+    /// Completes the partition. All writers must have been flushed. For a shuffle file, returns the size that
+    /// each lane's rows have in memory.
+    pub fn finish(self) -> Result<Vec<u64>> {
         match self.target {
             Target::Queues(queues) => {
                 queues.iter().for_each(QueueWriter::end);
-                Ok(())
+                Ok(Vec::new())
             }
             Target::File(writer) => {
-                let file = writer.into_inner().finish().map_err(external)?;
+                let (file, sizes) = writer.into_inner().finish().map_err(external)?;
                 let is_broadcast = self.descriptor.partitioning.is_broadcast();
-                self.exchange.store.register_file(self.descriptor.id, file, is_broadcast).map_err(external)
+                self.exchange
+                    .store
+                    .register_file(self.descriptor.id, file, is_broadcast)
+                    .map_err(external)?;
+                Ok(sizes)
             }
         }
     }
@@ -159,14 +173,17 @@ impl ResultPartition {
 
     /// Sends a batch to one lane as it is, and waits while the consumer has no room.
     pub async fn send(&self, lane: usize, batch: RecordBatch) -> Result<()> {
+        self.send_sized(lane, batch_bytes(&batch), batch).await
+    }
+
+    async fn send_sized(&self, lane: usize, bytes: usize, batch: RecordBatch) -> Result<()> {
         self.counters.records_out.add(batch.num_rows() as u64);
         match &self.target {
             Target::File(writer) => {
-                let bytes = writer.lock().write(lane, &batch).map_err(external)?;
-                self.counters.bytes_out.add(bytes);
+                let written = writer.lock().write(lane, &batch, bytes).map_err(external)?;
+                self.counters.bytes_out.add(written);
             }
             Target::Queues(queues) => {
-                let bytes = batch_bytes(&batch);
                 let receivers = match self.descriptor.partitioning.is_broadcast() {
                     true => queues.as_slice(),
                     false => &queues[lane..=lane],
@@ -232,6 +249,8 @@ fn external(error: impl std::error::Error + Send + Sync + 'static) -> DataFusion
 pub struct PartitionWriter {
     partition: Arc<ResultPartition>,
     partitioner: Partitioner,
+    /// If it is set, the lanes stay empty.
+    sort_buffer: Option<SortBuffer>,
     lanes: Lanes,
     /// The number of rows in a full batch.
     batch_rows: usize,
@@ -252,6 +271,12 @@ impl PartitionWriter {
     /// Partitions and buffers a batch, and sends any batches that are then full. Returns whether a consumer
     /// is still reading.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<Demand> {
+        if let Some(buffer) = &mut self.sort_buffer {
+            if buffer.push(&batch)? {
+                self.flush_sorted().await?;
+            }
+            return Ok(Demand::Wanted);
+        }
         let PartitionedBatch { batch, parts } = self.partitioner.deal(batch)?;
         if parts.is_empty() {
             return Ok(self.partition.demand());
@@ -269,6 +294,7 @@ impl PartitionWriter {
 
     /// Sends all buffered rows, including partial batches.
     pub async fn flush(&mut self) -> Result<()> {
+        self.flush_sorted().await?;
         let Lanes::Sized { lanes, .. } = &mut self.lanes else { return Ok(()) };
         for (lane, waiting) in lanes.iter_mut().enumerate() {
             if let Some(rest) = waiting.flush()? {
@@ -276,6 +302,19 @@ impl PartitionWriter {
             }
         }
         self.buffered.free();
+        Ok(())
+    }
+
+    async fn flush_sorted(&mut self) -> Result<()> {
+        let Some(buffer) = &mut self.sort_buffer else { return Ok(()) };
+        let Some(SortedRows { batch, counts }) = buffer.sort(&mut self.partitioner)? else { return Ok(()) };
+        let (bytes, mut start) = (batch_bytes(&batch), 0);
+        for (lane, rows) in counts {
+            self.partition
+                .send_sized(lane, bytes * rows / batch.num_rows(), batch.slice(start, rows))
+                .await?;
+            start += rows;
+        }
         Ok(())
     }
 

@@ -43,9 +43,7 @@ pub fn encode(encoder: Result<BlockEncoder, ArrowError>, batches: &[RecordBatch]
     blocks.flat_map(|block| block.buffers).flat_map(|buffer| buffer.to_vec()).collect()
 }
 
-/// Returns one plain and one compressed stream, of two batches each.
+/// Returns a stream of two batches.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let batches = [rows(), rows().slice(1, 2)];
-    let encoders = [BlockEncoder::plain(&SCHEMA), BlockEncoder::compressed(&SCHEMA)];
-    encoders.map(|encoder| encode(encoder, &batches)).into()
+    vec![encode(BlockEncoder::plain(&SCHEMA), &[rows(), rows().slice(1, 2)])]
 }

@@ -6,12 +6,13 @@ use proptest::{collection::vec, prelude::*};
 use thalweg_graph::{
     Attempt, CheckpointId, EdgeId, JobId, SubtaskId, VertexId,
     checkpoint::{AfterBarrier, Barrier},
-    exchange::{ExchangeKind, ResultPartitionId},
+    exchange::{ResultPartitionId, SubpartitionRange},
 };
 use thalweg_worker::{
     exchange::{
         event::Signal,
-        frame::{Frame, OpenRequest, Role, read},
+        fetch_failed::FetchFailed,
+        frame::{FetchRequest, Frame, OpenRequest, Role, read},
     },
     watermark::Watermark,
 };
@@ -25,8 +26,9 @@ fn frames() -> Vec<Frame> {
         number: 70_000,
     };
     let partition = ResultPartitionId { producer, edge: EdgeId(2) };
-    let request =
-        OpenRequest { partition, subpartition: 5, kind: ExchangeKind::Pipelined, window_bytes: 1 << 20 };
+    let request = OpenRequest { partition, subpartition: 5, window_bytes: 1 << 20 };
+    let range = SubpartitionRange::whole(5..300);
+    let fetch = FetchRequest { partitions: vec![partition; 2], range, window_bytes: 1 << 20 };
     let barrier = Barrier {
         checkpoint: CheckpointId(9),
         savepoint: Some("hdfs://nn/s".to_owned()),
@@ -34,13 +36,14 @@ fn frames() -> Vec<Frame> {
     };
     vec![
         Frame::Open(1, request),
+        Frame::Fetch(2, fetch),
         Frame::Credit(1, 4_096),
         Frame::Close(1),
         Frame::Block(1, Buffer::from(vec![7_u8; 100])),
         Frame::Signal(1, Signal::Watermark(Watermark(-1))),
         Frame::Signal(2, Signal::Barrier(barrier)),
         Frame::End(1),
-        Frame::Failed(1, "why".to_owned()),
+        Frame::Failed(1, FetchFailed { partition, why: "why".to_owned() }),
         Frame::Ping,
     ]
 }
