@@ -8,12 +8,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 QUERIES = Path(__file__).resolve().parent.parent / "tpch" / "queries"
+ALL_QUERIES = ",".join(map(str, range(1, 23)))
 
 
 def add_arguments(parser: argparse.ArgumentParser, scale: float) -> None:
     parser.add_argument("--scale", type=float, default=scale)
     parser.add_argument("--data", type=Path, help="a folder with the tables [default: generated]")
-    parser.add_argument("--queries", default=",".join(map(str, range(1, 23))), help="such as 17,18,21")
+    parser.add_argument("--queries", default=ALL_QUERIES, help="such as 17,18,21")
 
 
 def queries(numbers: str, scale: float) -> Iterator[tuple[str, str]]:
@@ -24,15 +25,18 @@ def queries(numbers: str, scale: float) -> Iterator[tuple[str, str]]:
 
 
 def check(name: str, own: str, peer: str) -> None:
-    """Exits unless both results have the same rows. Rows that tie in the order may come in any."""
-    # Thalweg prints a header, and an empty line for a row that is one NULL.
-    found = sorted(row or [""] for row in csv.reader(own.splitlines()[1:]))
-    expected = sorted(csv.reader(peer.splitlines()))
+    """Exits unless both results have the same rows. Only Thalweg prints a header."""
+    check_rows(name, list(csv.reader(own.splitlines()[1:])), list(csv.reader(peer.splitlines())), "DuckDB")
+
+
+def check_rows(name: str, found: list[list[str]], expected: list[list[str]], peer: str) -> None:
+    """Exits unless Thalweg has found the peer's rows. Rows that tie in the order may come in any."""
     if len(found) != len(expected):
-        raise SystemExit(f"{name}: Thalweg has {len(found)} rows and DuckDB {len(expected)}")
-    for row, wanted in zip(found, expected):
+        raise SystemExit(f"{name}: Thalweg has {len(found)} rows and {peer} {len(expected)}")
+    # Thalweg prints an empty line for a row that is one NULL.
+    for row, wanted in zip(sorted(row or [""] for row in found), sorted(expected)):
         if len(row) != len(wanted) or not all(map(is_same, row, wanted)):
-            raise SystemExit(f"{name}: Thalweg has {row} where DuckDB has {wanted}")
+            raise SystemExit(f"{name}: Thalweg has {row} where {peer} has {wanted}")
 
 
 def is_same(own: str, peer: str) -> bool:

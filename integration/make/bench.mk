@@ -47,6 +47,17 @@ bench-python-functions: bins peers ## Measures Python functions over 10 M rows, 
 bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
 	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
 
+.PHONY: bench-cluster
+bench-cluster: bins peers ## Runs TPC-H at SCALES="1 10" on two workers, pipelined and blocking, beside embedded mode (ARGS="--rounds 1").
+	mkdir -p "$(THALWEG_CACHE)/bench"
+	for scale in $(or $(SCALES),1 10); do \
+	  folder=$$($(PEERS_PYTHON) integration/bench/tpch_answers.py $$scale); \
+	  for mode in PIPELINED BLOCKING; do \
+	    $(BENCH) cluster --scale $$scale --folder "$$folder" -D execution.batch-shuffle-mode=ALL_EXCHANGES_$$mode \
+	      --json "$(THALWEG_CACHE)/bench/cluster-$$scale-$$mode.json" $(ARGS); \
+	  done; \
+	done
+
 .PHONY: bench-tpcds
 bench-tpcds: bins peers ## Runs TPC-DS at SCALES="1" beside DuckDB, and compares the answers (ARGS=--help).
 	for scale in $(or $(SCALES),1); do $(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" --scale $$scale $(ARGS) || exit; done
@@ -150,6 +161,11 @@ bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startu
 	for part in $(or $(PARTS),latency startup scale locality); do \
 	  $(BENCH) yarn $$part --json "$(THALWEG_CACHE)/bench/yarn-$$part.json"; \
 	done
+
+.PHONY: bench-yarn-spark
+bench-yarn-spark: bins peers ## Runs TPC-H at scale factor 10 on a real YARN and HDFS, beside Spark (ARGS=--help).
+	$(REQUIRE) java mvn curl ss
+	$(PEERS_PYTHON) integration/bench/yarn_spark.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bins ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).

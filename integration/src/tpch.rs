@@ -5,7 +5,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result};
 
-use crate::{checkout, comparison::Rows};
+use crate::{cache, checkout, comparison::Rows};
 
 pub const TABLES: [&str; 8] =
     ["customer", "lineitem", "nation", "orders", "part", "partsupp", "region", "supplier"];
@@ -20,6 +20,8 @@ pub enum Scale {
     Tenth,
     /// Scale factor 1: 6 million line items, 240 MB of Parquet.
     One,
+    /// Its answers are in the cache, where `make bench-cluster` puts them.
+    Ten,
 }
 
 impl Scale {
@@ -29,6 +31,7 @@ impl Scale {
             Scale::Hundredth => "0.01",
             Scale::Tenth => "0.1",
             Scale::One => "1",
+            Scale::Ten => "10",
         }
     }
 
@@ -38,12 +41,13 @@ impl Scale {
             Scale::Hundredth => 0.01,
             Scale::Tenth => 0.1,
             Scale::One => 1.0,
+            Scale::Ten => 10.0,
         }
     }
 
-    /// Parses `0.01`, `0.1` or `1`.
+    /// Parses `0.01`, `0.1`, `1` or `10`.
     pub fn parse(text: &str) -> Option<Self> {
-        [Scale::Hundredth, Scale::Tenth, Scale::One].into_iter().find(|scale| scale.as_str() == text)
+        [Scale::Hundredth, Scale::Tenth, Scale::One, Scale::Ten].into_iter().find(|scale| scale.as_str() == text)
     }
 }
 
@@ -55,12 +59,18 @@ pub fn query(number: u32, scale: Scale) -> Result<String> {
         Scale::Hundredth => "0.01",
         Scale::Tenth => "0.001",
         Scale::One => "0.0001",
+        Scale::Ten => "0.00001",
     };
     Ok(text.replace("{Q11FRAC}", fraction).trim().trim_end_matches(';').to_owned())
 }
 
 /// Loads the reference answer of a query.
 pub fn answer(number: u32, scale: Scale) -> Result<Rows> {
+    if scale == Scale::Ten {
+        let path = cache::folder().join(format!("tpch/answers-sf10/q{number}.csv"));
+        let missing = || format!("cannot read `{}`; `make bench-cluster` writes it", path.display());
+        return Rows::from_csv(&fs::read_to_string(&path).with_context(missing)?);
+    }
     let file = format!("answers/sf{}/q{number}.csv", scale.as_str());
     Rows::from_csv(&read(&file)?).with_context(|| file)
 }
