@@ -31,7 +31,6 @@ use thalweg_plan::exec::{ExchangeSourceExec, RuntimeFilteredScanExec, splits};
 use super::{
     expression_text::expression_text,
     node::{OperatorExec, Plan},
-    scan::Scan,
 };
 
 /// Longer details are cut, such as a list of thousands of constants.
@@ -56,7 +55,7 @@ pub fn line(node: &Plan) -> String {
 
 /// If a scan consists of `node` and a source below it, returns that source. The two count as one operator.
 pub fn source_below(node: &Plan) -> Option<&Plan> {
-    let is_scan = node.is::<RuntimeFilteredScanExec>() || OperatorExec::operator::<Scan>(node).is_some();
+    let is_scan = node.is::<RuntimeFilteredScanExec>() || node.name() == "Scan";
     node.children().pop().filter(|source| is_scan && source.is::<DataSourceExec>())
 }
 

@@ -186,6 +186,12 @@ impl BatchOperator for HashJoin {
         }
     }
 
+    fn details(&self) -> Vec<String> {
+        let has_keys = !self.join.build_keys.is_empty();
+        let may_index = has_keys && Alternative::of_filter(&self.join, usize::MAX).is_some();
+        Vec::from_iter(may_index.then(|| "indexed if keys repeat".to_owned()))
+    }
+
     fn start(&self, inputs: &[Plan], run: Run) -> Result<Batches> {
         let building = match self.shares_build {
             true => self.claim_shared_build(&inputs[0], &run)?,
