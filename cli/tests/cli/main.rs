@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod autoscaling;
+mod adaptive;
 mod bad_files;
 mod catalog;
 mod checks;

@@ -10,6 +10,7 @@ mod checks;
 mod claims;
 mod determinism;
 mod distinct_aggregates;
+mod adaptivity;
 mod growth;
 mod joins;
 mod key_edges;
@@ -38,6 +39,7 @@ use datafusion::{
 use thalweg_graph::{
     BUILD_ID, EdgeId, Fragment, JobEdge, JobGraph, JobId, JobVertex, Options, RuntimeMode, SqlError,
     VertexId, VertexOutput,
+    adaptivity::Adaptivity,
     exchange::ExchangeKind,
     options::{self, InvalidValue, MemorySize, ShuffleMode},
     sql_error::{Position, SqlErrorCode},
@@ -129,10 +131,11 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         growth::check(plan)?;
         joins::check(plan)?;
     }
-    let mut job_options = request.options.clone();
+    let (mut job_options, mut adaptivity) = (request.options.clone(), Vec::new());
     let (vertices, edges, meanings) = match request.mode {
         RuntimeMode::Batch => {
-            let (vertices, edges) = batch(request).await?;
+            let (vertices, edges, allowed) = batch(request).await?;
+            adaptivity = allowed;
             (vertices, edges, Vec::new())
         }
         RuntimeMode::Streaming => {
@@ -173,6 +176,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         statement: request.statement.clone(),
         result_columns,
     };
+    graph.set_adaptivity(&adaptivity);
     graph.validate().map_err(|error| PlanError::new(SqlErrorCode::Internal, error.to_string()))?;
     if request.mode == RuntimeMode::Streaming {
         graph.set_state_meanings(&meanings);
@@ -194,8 +198,10 @@ fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
     }
 }
 
-/// Plans the vertices and edges of a batch job.
-async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge>), PlanError> {
+/// Plans the vertices and edges of a batch job, and what the scheduler may change about each vertex.
+async fn batch(
+    request: &PlanRequest<'_>,
+) -> Result<(Vec<JobVertex>, Vec<JobEdge>, Vec<Adaptivity>), PlanError> {
     let mut state = request.state.clone();
     state.config_mut().set_extension(Arc::new(BatchJob));
     if matches!(request.target, Target::Cluster { .. }) {
@@ -236,8 +242,11 @@ async fn batch(request: &PlanRequest<'_>) -> Result<(Vec<JobVertex>, Vec<JobEdge
         key_edges = key_edges::add(&mut fragmenter, pool_bytes(process_bytes))?;
     }
     let mut edges = edges(request, &fragmenter)?;
+    let allowed = adaptivity::of(request, &fragmenter)?;
+    let vertices = vertices(request, fragmenter.vertices).await?;
+    adaptivity::block_splittable_joins(request, &allowed, &vertices, &mut edges)?;
     key_edges::settle_kinds(&key_edges, &mut edges);
-    Ok((vertices(request, fragmenter.vertices).await?, edges))
+    Ok((vertices, edges, allowed))
 }
 
 fn refuse_recursion(plan: &LogicalPlan) -> Result<(), PlanError> {
@@ -315,10 +324,12 @@ impl ExchangeChoice {
     fn new(request: &PlanRequest<'_>, fragmenter: &Fragmenter) -> Result<Self, PlanError> {
         let mode = request.options.choice::<ShuffleMode>()?;
         let MemorySize(threshold) = request.options.get(&options::PIPELINED_THRESHOLD)?;
+        // Only a task without pipelined edges can get a second attempt.
+        let speculates = request.options.get(&options::SPECULATIVE_EXECUTION)?;
         Ok(match mode {
             ShuffleMode::Pipelined => Self::All(ExchangeKind::Pipelined),
             ShuffleMode::Blocking => Self::All(ExchangeKind::Blocking),
-            ShuffleMode::Automatic if too_wide(request.target, fragmenter) => {
+            ShuffleMode::Automatic if speculates || too_wide(request.target, fragmenter) => {
                 Self::All(ExchangeKind::Blocking)
             }
             ShuffleMode::Automatic => Self::BlockingAbove(threshold),

@@ -15,6 +15,7 @@ use std::{
 use arrow::datatypes::SchemaRef;
 use datafusion::{execution::TaskContext, physical_plan::ExecutionPlan};
 use futures::FutureExt as _;
+use parking_lot::Mutex;
 use thalweg_connector_core::{
     ConnectorRegistry,
     sink::{self, StreamSink},
@@ -22,7 +23,7 @@ use thalweg_connector_core::{
 use thalweg_graph::{
     CheckpointId, EdgeId, FailureKind, RuntimeMode, TaskDescriptor, TaskMetrics, TaskReport, VertexOutput,
     checkpoint::{Barrier, SubtaskSnapshot},
-    exchange::ExchangeReport,
+    exchange::{ExchangeKind, ExchangeReport, PartitionSizes, Partitioning},
     options,
     profile::{self, TaskProfile},
     table::{Committable, SinkDescriptor},
@@ -76,6 +77,7 @@ pub struct TaskAttempt {
     /// The newest checkpoint that the leader has triggered on this task, or 0.
     triggered: AtomicU64,
     feedback: Arc<UnfinishedFeedback>,
+    output_sizes: Mutex<Vec<PartitionSizes>>,
 }
 
 /// How many barriers, and how many completion notices, may be queued for a task.
@@ -192,6 +194,7 @@ impl TaskAttempt {
             credit,
             triggered: AtomicU64::new(0),
             feedback,
+            output_sizes: Mutex::default(),
         }
     }
 
@@ -239,7 +242,10 @@ impl TaskAttempt {
 
     /// Returns what a finished task has read and written on its edges.
     pub fn exchanges(&self) -> ExchangeReport {
-        ExchangeReport { input_version: self.descriptor.input_version, outputs: Vec::new() }
+        ExchangeReport {
+            input_version: self.descriptor.input_version,
+            outputs: self.output_sizes.lock().clone(),
+        }
     }
 
     /// Samples the task's current metrics.
@@ -327,10 +333,11 @@ impl TaskAttempt {
         }
         // If one partition fails to finish, the rest stay in `edges` and are failed by the caller.
         while let Some(edge) = edges.pop() {
-            let unshared = Arc::into_inner(edge);
-            unshared
+            let (id, unshared) = (edge.edge(), Arc::into_inner(edge));
+            let bytes = unshared
                 .ok_or_else(|| TaskError::failed(FailureKind::Internal, "an output is still being written"))?
                 .finish()?;
+            self.record_sizes(id, bytes);
         }
         if let Some(sink) = self.batch_sink()
             && let Some(written) =
@@ -339,6 +346,14 @@ impl TaskAttempt {
             self.counters.written.get_or_init(|| written);
         }
         Ok(committables)
+    }
+
+    fn record_sizes(&self, edge: EdgeId, bytes: Vec<u64>) {
+        let mut outputs = self.descriptor.outputs.iter();
+        if let Some(output) = outputs.find(|it| it.id.edge == edge && it.kind == ExchangeKind::Blocking) {
+            let is_forward = output.partitioning == Partitioning::Forward;
+            self.output_sizes.lock().push(PartitionSizes { edge, is_forward, bytes });
+        }
     }
 
     /// Returns the task's sink, unless the job is a stream.
