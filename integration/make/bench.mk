@@ -74,6 +74,10 @@ bench-clickbench: bins peers ## Runs 43 queries of ClickBench's shapes, beside D
 bench-warehouse: bins peers ## Runs range joins, subqueries, moving frames and more, beside DuckDB and Polars (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/warehouse.py "$(THALWEG)" $(ARGS)
 
+.PHONY: bench-skew
+bench-skew: bins peers ## Times the tasks of joins in which one key has half of the rows, on four slots (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/skew.py "$(THALWEG)" $(ARGS)
+
 .PHONY: bench-quick
 bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
 	$(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)"
