@@ -131,3 +131,22 @@ async fn unnamed_columns_are_named_as_in_flink() {
     let query = "SELECT x + 1, COUNT(*), x, x, 'a' AS s FROM (VALUES (1)) AS t (x) GROUP BY x";
     insta::assert_snapshot!("names", rows(&session, query).await);
 }
+
+#[tokio::test]
+async fn a_subquery_with_an_inequality_runs_as_window_functions() {
+    let tables = "CREATE TABLE c (id BIGINT, v BIGINT) WITH ('connector' = 'x', 'path' = '/c');
+        CREATE TABLE d (id BIGINT, v BIGINT) WITH ('connector' = 'x', 'path' = '/d');";
+    let mut session = session_after(tables).await;
+    for (subquery, has_join) in [
+        ("SELECT SUM(v) FROM c AS b WHERE b.id < a.id", false),
+        ("SELECT MAX(v) FROM c AS b WHERE b.id BETWEEN a.id - 3 AND a.id", false),
+        ("SELECT AVG(v) FROM c AS b WHERE b.id <> a.id", false),
+        ("SELECT SUM(v) FROM d AS b WHERE b.id < a.id", true),
+        ("SELECT v FROM d AS b WHERE b.id < a.id ORDER BY id DESC LIMIT 1", true),
+    ] {
+        let graph = job(&mut session, &format!("SELECT ({subquery}) FROM c AS a")).await;
+        let plan: String = graph.vertices.iter().map(|vertex| vertex.fragment.display.as_str()).collect();
+        assert!(plan.contains("GROUPS BETWEEN") || plan.contains("RANGE BETWEEN 3"), "{subquery}:\n{plan}");
+        assert_eq!(plan.contains("JoinExec"), has_join, "{subquery}:\n{plan}");
+    }
+}
