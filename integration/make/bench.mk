@@ -78,6 +78,10 @@ bench-warehouse: bins peers ## Runs range joins, subqueries, moving frames and m
 bench-skew: bins peers ## Times the tasks of joins in which one key has half of the rows, on four slots (ARGS=--help).
 	$(PEERS_PYTHON) integration/bench/skew.py "$(THALWEG)" $(ARGS)
 
+.PHONY: bench-growth
+bench-growth: bins peers ## Fails if an operator's time grows much faster than its rows (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/growth.py "$(THALWEG)" $(ARGS)
+
 .PHONY: bench-quick
 bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
 	$(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)"
