@@ -24,9 +24,7 @@ use datafusion::{
 use thalweg_plan::functions::date_time::per_second;
 
 use super::{
-    correlation::{
-        Comparison, Correlation, below, earlier_rows, is_decomposable, is_ordered, over, restricted,
-    },
+    correlation::{Comparison, Correlation, below, earlier_rows, is_decomposable, is_ordered, over},
     pull_up::{empty_result, has_subquery},
     running::may_overflow,
 };
@@ -169,6 +167,28 @@ fn slides(call: &AggregateFunction, rows: &LogicalPlan) -> bool {
     SLIDING.contains(&call.func.name())
         && (!call.params.distinct || call.func.name() == "count")
         && call.params.args.iter().all(is_flat)
+        && !call.params.args.iter().chain(call.params.filter.as_deref()).any(|it| may_fail(it, rows))
+}
+
+/// A window also evaluates its arguments for the rows that no outer row matches.
+fn may_fail(expr: &Expr, rows: &LogicalPlan) -> bool {
+    let found = expr.exists(|part| {
+        Ok(match part {
+            Expr::BinaryExpr(binary) => matches!(binary.op, Operator::Divide | Operator::Modulo),
+            Expr::Cast(cast) => {
+                cast.expr.any_column_refs() && !cast.expr.get_type(rows.schema())?.is_numeric()
+            }
+            other => matches!(other, Expr::ScalarFunction(_)),
+        })
+    });
+    found.unwrap_or(true)
+}
+
+/// Adds conditions to the `FILTER` of a call.
+fn restricted(mut call: AggregateFunction, conditions: &[Expr]) -> AggregateFunction {
+    let own = call.params.filter.take().map(|filter| *filter);
+    call.params.filter = conjunction(conditions.iter().cloned().chain(own)).map(Box::new);
+    call
 }
 
 /// Returns the `RANGE` frame of two bounds that lie at constant distances on either side of `value`.

@@ -153,13 +153,6 @@ pub fn over(call: AggregateFunction, keys: &[Expr], order: &SortExpr, window_fra
     WindowFunction { fun: WindowFunctionDefinition::AggregateUDF(call.func), params }.into()
 }
 
-/// Adds conditions to the `FILTER` of a call.
-pub fn restricted(mut call: AggregateFunction, conditions: &[Expr]) -> AggregateFunction {
-    let own = call.params.filter.take().map(|filter| *filter);
-    call.params.filter = conjunction(conditions.iter().cloned().chain(own)).map(Box::new);
-    call
-}
-
 fn without_between(condition: Expr) -> Vec<Expr> {
     match condition {
         Expr::Between(Between { expr, negated: false, low, high }) => {

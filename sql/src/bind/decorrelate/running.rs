@@ -11,7 +11,7 @@ use datafusion::{
     common::{JoinType, Result, tree_node::TreeNode as _},
     execution::{FunctionRegistry as _, SessionState},
     logical_expr::{
-        Aggregate, AggregateUDF, Expr, ExprFunctionExt as _, ExprSchemable as _, LogicalPlan,
+        Aggregate, AggregateUDF, Case, Expr, ExprFunctionExt as _, ExprSchemable as _, LogicalPlan,
         LogicalPlanBuilder, Operator, SortExpr, binary_expr, expr::AggregateFunction, lit, not, when,
     },
 };
@@ -24,9 +24,7 @@ use thalweg_plan::{
     },
 };
 
-use super::correlation::{
-    Comparison, Correlation, earlier_rows, is_decomposable, is_ordered, over, restricted,
-};
+use super::correlation::{Comparison, Correlation, earlier_rows, is_decomposable, is_ordered, over};
 use crate::bind::{column, columns_of};
 
 /// The distinct outer values that a subquery of a batch job reads.
@@ -106,8 +104,13 @@ impl Running<'_> {
         let joined = intervals.join_on(inner, JoinType::Left, conditions.chain(in_interval))?;
 
         let (mut parts, mut totals) = (Vec::new(), Vec::new());
-        let mut part = |call| {
-            let (name, call) = (self.name("__part"), restricted(call, &[column(&position).is_not_null()]));
+        let mut part = |mut call: AggregateFunction| {
+            // An interval without rows is padded with NULLs, and no call may count that row or fail for it.
+            for argument in call.params.args.iter_mut().filter(|it| !matches!(it, Expr::Column(_))) {
+                let branch = (Box::new(column(&position).is_not_null()), Box::new(std::mem::take(argument)));
+                *argument = Expr::Case(Case::new(None, vec![branch], None));
+            }
+            let name = self.name("__part");
             parts.push(Expr::AggregateFunction(call).alias(&name));
             column(&name)
         };
