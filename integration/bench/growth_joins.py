@@ -31,6 +31,7 @@ JOINS = [
     join("long-keys", "INNER", "a.body = b.body"),
     join("band", "FULL", "a.id BETWEEN b.id - 1 AND b.id + 1"),
     join("difference", "INNER", "a.id - b.id = 1", duckdb="a.id = b.id + 1"),
+    join("unmatched", "LEFT", "a.hot = b.hot AND b.few < 4 WHERE b.hot IS NULL"),
     join("or", "LEFT", "a.id = b.sparse OR a.name = b.name", duckdb="a.id = b.id"),
     join(
         "versions",

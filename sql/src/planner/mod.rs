@@ -16,6 +16,7 @@ mod joins;
 mod key_edges;
 mod match_recognize;
 mod moving_aggregates;
+mod anti_joins;
 mod name;
 mod percentiles;
 mod read_fields;

@@ -27,7 +27,7 @@ use thalweg_plan::{
 };
 
 use super::{
-    distinct_aggregates,
+    anti_joins, distinct_aggregates,
     fragmenter::Fragmenter,
     match_recognize, moving_aggregates, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
@@ -106,7 +106,7 @@ fn optimize_with_aggregates(plan: LogicalPlan, state: &SessionState) -> Result<L
     if given.is_some_and(|given| given.get(&options::OPTIMIZER_ENABLED).is_ok_and(|is_enabled| !is_enabled)) {
         return optimize(&plan, state);
     }
-    let plan = optimize(&percentiles::lower(plan, state)?, state)?;
+    let plan = anti_joins::lower(optimize(&percentiles::lower(plan, state)?, state)?)?;
     distinct_aggregates::lower(plan, state)
 }
 
