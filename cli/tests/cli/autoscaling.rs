@@ -77,7 +77,7 @@ fn a_stream_scales_up_and_down_and_writes_each_row_once() {
     assert!(numbers.into_iter().eq(0..total), "the state of a key was lost or repeated");
 
     for told in [site.stdout(&["why", &job]), cluster.job_manager_log()] {
-        assert!(told.contains("scales from 1 to 4: the job would not catch up in time. It read "), "{told}");
+        assert!(told.contains("scale from 1 to 4: the job would not catch up in time. It read "), "{told}");
         assert!(told.contains(" to 1: the load has stayed low"), "{told}");
     }
 }

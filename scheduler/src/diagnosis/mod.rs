@@ -54,10 +54,11 @@ pub fn diagnose(facts: &Facts) -> Diagnosis {
         findings.extend(late::watermarks(facts));
     }
     findings.extend(late::dropped_rows(facts));
-    if findings.is_empty() {
+    let scaling = scaling::autoscaler(facts);
+    if findings.is_empty() && scaling.iter().all(|finding| finding.level == Level::Note) {
         findings.push(state::healthy(facts));
     }
-    findings.extend(scaling::autoscaler(facts));
+    findings.extend(scaling);
     let summary = &facts.job.summary;
     Diagnosis {
         job: summary.job,

@@ -48,7 +48,7 @@ pub fn describe_decision(Decision { from, to, reason, load, .. }: &Decision) -> 
     let what = match reason {
         Reason::Manual => format!("The parallelism went from {from} to {to}"),
         _ if from == to => format!("The autoscaler keeps the parallelism at {from}"),
-        _ => format!("The autoscaler scales from {from} to {to}"),
+        _ => format!("The autoscaler decides to scale from {from} to {to}"),
     };
     format!("{what}: {}.{}", clause(&explain(reason)), load.as_ref().map(figures).unwrap_or_default())
 }

@@ -6,6 +6,7 @@ use thalweg_graph::{Failure, FailureKind, TaskMetrics, TaskState, VertexOutput, 
 
 use super::*;
 use crate::{
+    autoscaler::{Decision, Phase, Reason, Report},
     clock::Timestamp,
     history::testing::ended_job,
     view::{CheckpointStatus, JobDetails, TaskCounts, TaskRates},
@@ -54,6 +55,20 @@ fn the_bottleneck_is_where_backpressure_begins() {
         vertex("slow sink", &[1], vec![task(700.0, 0.0)]),
     ]);
     assert_eq!(found(&facts), ["bottleneck at slow sink"]);
+}
+
+#[test]
+fn only_the_newest_decision_of_the_autoscaler_warns() {
+    let with = |decisions: [(u32, Reason); 2]| {
+        let decision = |(to, reason)| Decision { at: Timestamp(0), from: 2, to, reason, load: None };
+        let decisions = decisions.map(decision).to_vec();
+        let report = Report { parallelism: 2, bounds: 1..=2, phase: Phase::Paused, decisions };
+        let job = stream(vec![vertex("all", &[], vec![task(0.0, 0.0)])]);
+        found(&Facts { autoscaler: Some(report), ..job })
+    };
+    let (limited, low) = ((2, Reason::AtMaximum), (1, Reason::Low));
+    assert_eq!(with([limited.clone(), low.clone()]), ["healthy", "autoscaler", "scaling", "not-scaling"]);
+    assert_eq!(with([low, limited]), ["autoscaler", "not-scaling", "scaling"]);
 }
 
 #[test]
