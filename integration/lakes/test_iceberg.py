@@ -206,7 +206,7 @@ class Reads(IcebergTest):
             ((plan,),) = self.sql(f"EXPLAIN SELECT id FROM {tables} ON t.k = small.k")
             _, build_side, probe_side = re.split(r"\bScan: ", plan)
             self.assertRegex(build_side, "^small,")
-            self.assertIn("runtime_filter(k)", probe_side)
+            self.assertRegex(probe_side, r"(has_key|runtime_filter)\(k\)")
 
     def test_time_travel(self):
         t = f"{self.use('iceberg_rest')}.t"

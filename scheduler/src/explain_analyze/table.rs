@@ -12,7 +12,7 @@ const TREE_WIDTH: usize = WIDTH - 45;
 
 /// Work is skewed if its largest share is this many times the median, and large enough to matter.
 const SKEW_FACTOR: u64 = 2;
-const SKEW_ROWS_MIN: u64 = 10_000;
+const SKEW_ROWS_MIN: u64 = 100_000;
 const SKEW_CPU_NS_MIN: u64 = 100_000_000;
 
 /// The operators of some tasks of one vertex.
@@ -51,6 +51,7 @@ impl Table {
 
     /// Lays the table out. The first row is that of the tasks' output, which goes to `destinations`.
     pub fn lines(&self, destinations: &str) -> Vec<String> {
+        let skews: Vec<_> = self.0.iter().map(Row::skew_in_rows).collect();
         let mut lines = Vec::new();
         for (position, row) in self.0.iter().enumerate() {
             let line = match position {
@@ -62,12 +63,9 @@ impl Table {
             lines.extend(wrapped);
             let margin = margin_below(&line);
             // Skew in rows is noted where it arises, and not again for each operator that passes it on.
-            let below = self.0.get(position + 1).and_then(Row::skew_in_rows);
-            let notes = [
-                row.counts(),
-                row.skew_in_rows().filter(|own| Some(own) != below.as_ref()),
-                row.skew_in_cpu(),
-            ];
+            let own = &skews[position];
+            let skew = own.clone().filter(|_| !skews[position + 1..].contains(own));
+            let notes = [row.counts(), skew, row.skew_in_cpu()];
             lines.extend(
                 notes.into_iter().flatten().flat_map(|note| wrap(&format!("{margin}({note})"), WIDTH)),
             );

@@ -74,14 +74,14 @@ fn only_the_attempts_that_counted_are_summed() {
 #[test]
 fn skew_is_noted_where_it_arises() {
     let lines = lines((0..3).map(|index| subtask(index, 0)).collect(), |attempt| {
-        Some(profile(&["Output", "Exchange: e0"], [100, 50_000, 200][attempt.subtask.index as usize]))
+        Some(profile(&["Output", "Exchange: e0"], [100, 500_000, 200][attempt.subtask.index as usize]))
     });
     let expected = [
-        "Output: discarded 50,300 503 ms",
-        "(skew: 500 ms of CPU in one task, median 2.0 ms)",
-        "Exchange: e0 50,300 503 ms",
-        "(skew: 50,000 rows in one partition, median 200)",
-        "(skew: 500 ms of CPU in one task, median 2.0 ms)",
+        "Output: discarded 500,300 5.00 s",
+        "(skew: 5.00 s of CPU in one task, median 2.0 ms)",
+        "Exchange: e0 500,300 5.00 s",
+        "(skew: 500,000 rows in one partition, median 200)",
+        "(skew: 5.00 s of CPU in one task, median 2.0 ms)",
     ];
     assert_eq!(lines[3..], expected);
 }

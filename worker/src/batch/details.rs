@@ -2,14 +2,20 @@
 //!
 //! One of our operators has its own name, and the details of the node that it replaces.
 
+use std::sync::Arc;
+
 use datafusion::{
+    common::{
+        JoinSide,
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    },
     datasource::{
         physical_plan::{FileScanConfig, FileSource as _},
         source::DataSourceExec,
     },
     physical_expr::{
         LexOrdering, Partitioning, PhysicalExprRef, PhysicalSortExpr, aggregate::AggregateFunctionExpr,
-        projection::ProjectionExpr, split_conjunction,
+        expressions::Column, projection::ProjectionExpr, split_conjunction,
     },
     physical_plan::{
         ExecutionPlan as _,
@@ -138,7 +144,11 @@ fn file_scan(config: &FileScanConfig) -> Vec<Option<String>> {
     let conditions = conditions.unwrap_or_default().iter();
     let filter: Vec<_> = conditions.flat_map(|condition| terms(&condition.expression)).collect();
     let predicate = parquet.and_then(|parquet| parquet.filter());
-    let pruning = predicate.iter().flat_map(terms).filter(|term| !filter.contains(term));
+    // A join's keys are checked in both ways, and are shown once.
+    let is_shown = |term: &String| {
+        filter.contains(&term.replacen("runtime_filter(", "has_key(", 1)) || filter.contains(term)
+    };
+    let pruning = predicate.iter().flat_map(terms).filter(|term| !is_shown(term));
     vec![
         parquet.and_then(table_name).map(str::to_owned),
         Some(format!("format={}", source.file_type())),
@@ -163,8 +173,20 @@ fn hash_join(join: &HashJoinExec) -> Vec<Option<String>> {
     ]
 }
 
+/// A name that both sides have is qualified with its side.
 fn join_filter(filter: Option<&JoinFilter>) -> Option<String> {
-    list("filter", filter.map(|filter| expression_text(filter.expression())))
+    let filter = filter?;
+    let qualified = filter.expression().clone().transform_up(|part| {
+        let Some(column) = part.downcast_ref::<Column>() else { return Ok(Transformed::no(part)) };
+        let namesakes = filter.schema().fields().iter().filter(|field| field.name() == column.name()).count();
+        let side = match filter.column_indices().get(column.index()).map(|origin| origin.side) {
+            Some(JoinSide::Left) if namesakes > 1 => "build",
+            Some(JoinSide::Right) if namesakes > 1 => "probe",
+            _ => return Ok(Transformed::no(part)),
+        };
+        Ok(Transformed::yes(Arc::new(Column::new(&format!("{side}.{}", column.name()), column.index())) as _))
+    });
+    list("filter", [expression_text(qualified.data().as_ref().unwrap_or(filter.expression()))])
 }
 
 fn aggregation(aggregate: &AggregateExec) -> Vec<Option<String>> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     physical_expr::{
-        PhysicalExprRef,
+        PhysicalExprRef, ScalarFunctionExpr,
         expressions::{Column, DynamicFilterPhysicalExpr, Literal, UnKnownColumn},
     },
     physical_expr_common::physical_expr::fmt_sql,
@@ -25,7 +25,13 @@ pub fn expression_text(expression: &PhysicalExprRef) -> String {
 
 fn own_text(part: &PhysicalExprRef) -> Option<String> {
     if let Some(column) = part.downcast_ref::<Column>() {
-        return Some(column.name().to_owned());
+        return Some(column_text(column));
+    }
+    if let Some(call) = part.downcast_ref::<ScalarFunctionExpr>()
+        && let ("cast_to" | "try_cast_to", [value, ..]) = (call.name(), call.args())
+    {
+        let cast = call.name().trim_end_matches("_to").to_ascii_uppercase();
+        return Some(format!("{cast}({} AS {})", expression_text(value), call.return_type()));
     }
     if part.is::<DynamicFilterPhysicalExpr>() {
         let keys: Vec<_> = part.children().into_iter().map(expression_text).collect();
@@ -33,4 +39,16 @@ fn own_text(part: &PhysicalExprRef) -> Option<String> {
     }
     let string = part.downcast_ref::<Literal>()?.value().try_as_str()??;
     Some(format!("'{}'", string.replace('\'', "''")))
+}
+
+/// The planner names the result of a call by the call's whole text. A long one is shown by its function and its
+/// position in the input, because the operator that computes it has the rest.
+fn column_text(column: &Column) -> String {
+    let is_function = |name: &str| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+    match column.name().split_once('(') {
+        Some((function, rest)) if is_function(function) && rest.contains(' ') => {
+            format!("{function}(…)@{}", column.index())
+        }
+        _ => column.name().to_owned(),
+    }
 }

@@ -160,7 +160,9 @@ impl ExecutionPlan for Measured {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let meters = Arc::clone(&self.meters);
         meters.rows.lock().entry(partition).or_default();
-        let open = || self.operator.execute(partition, self.own_context(&context));
+        // No operator pays for being measured.
+        let context = cpu_time::charge(Some(&Arc::default()), || self.own_context(&context));
+        let open = || self.operator.execute(partition, context);
         let mut batches = cpu_time::charge(Some(&meters.cpu_ns), open)?;
         let counted = stream::poll_fn(move |context| {
             let polled = cpu_time::charge(Some(&meters.cpu_ns), || batches.poll_next_unpin(context));

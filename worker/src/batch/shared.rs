@@ -41,7 +41,9 @@ pub fn lower_shared(plan: Plan) -> Result<Plan> {
             input: Arc::clone(input),
             partitions: (0..input.output_partitioning().partition_count()).map(|_| OnceLock::new()).collect(),
         });
-        Ok(Transformed::yes(OperatorExec::plan(shared.clone(), children, &node)))
+        let lowered = OperatorExec::plan(shared.clone(), children, &node);
+        OperatorExec::note_replaced(&lowered, node);
+        Ok(Transformed::yes(lowered))
     })
     .data()
 }
