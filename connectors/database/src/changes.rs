@@ -1,9 +1,9 @@
 //! Compacts the buffered changelog into rows to upsert and keys to delete.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray as _, Int64Array, RecordBatch, UInt32Array},
+    array::{ArrayRef, AsArray as _, RecordBatch, UInt32Array},
     compute::{concat_batches, take_record_batch},
     datatypes::{Int64Type, SchemaRef},
     row::{Row, RowConverter, SortField},
@@ -40,14 +40,9 @@ impl Changes {
             is_updating(&input_schema).then(|| all.column(unweighted.len()).as_primitive::<Int64Type>());
         let key_rows = encoded(keys.columns())?;
         let key_rows: Vec<Row<'_>> = key_rows.iter().collect();
-        let mut last = if let Some(weights) = weights {
+        let mut last = if weights.is_some() {
             let value_rows = encoded(rows.columns())?;
-            let value_rows: Vec<Row<'_>> = value_rows.iter().collect();
-            let mut last = last_of_each_key(&key_rows, &value_rows, Some(weights));
-            last.extend(
-                inserted_and_deleted(batches, &key_rows, &value_rows, weights).map(|row| (row, false)),
-            );
-            last
+            last_of_each_key(&key_rows, &value_rows.iter().collect::<Vec<_>>(), weights)
         } else {
             (0..key_rows.len()).rev().map(|row| (row, true)).collect()
         };
@@ -62,26 +57,6 @@ impl Changes {
             deletes: take_record_batch(&keys, &indices(false)).map_err(arrow)?,
         })
     }
-}
-
-/// Returns the deletions of the keys that the first of their batches inserts and the last one deletes. Those
-/// changes cancel out, but the table may have the key: after a restart, or if a materializer has no state for it.
-fn inserted_and_deleted(
-    batches: &[RecordBatch],
-    keys: &[Row<'_>],
-    values: &[Row<'_>],
-    weights: &Int64Array,
-) -> impl Iterator<Item = usize> {
-    let (mut start, mut by_key) = (0, HashMap::new());
-    for batch in batches {
-        let (rows, weights) = (start..start + batch.num_rows(), weights.slice(start, batch.num_rows()));
-        for (row, exists) in last_of_each_key(&keys[rows.clone()], &values[rows], Some(&weights)) {
-            let (was_inserted, deletion) = by_key.entry(keys[start + row]).or_insert((exists, None));
-            *deletion = (*was_inserted && !exists).then_some(start + row);
-        }
-        start += batch.num_rows();
-    }
-    by_key.into_values().filter_map(|(_, deletion)| deletion)
 }
 
 /// Converts columns to Arrow's comparable row format.
@@ -125,10 +100,6 @@ mod tests {
         let changes = Changes::of(&batches, &schema, &[0]).unwrap();
         assert_eq!(pairs(&changes.upserts), [[1, 11], [3, 31]]);
         assert_eq!(pairs(&changes.deletes), [[2]]);
-        let transient =
-            [batch(&weighted, &[[5, 50, 1], [6, 60, -1]]), batch(&weighted, &[[5, 50, -1], [6, 60, 1]])];
-        let changes = Changes::of(&transient, &schema, &[0]).unwrap();
-        assert_eq!((changes.upserts.num_rows(), pairs(&changes.deletes)), (0, vec![vec![5]]));
         let added = [batch(&schema, &[[1, 10, 0], [1, 11, 0]])];
         assert_eq!(pairs(&Changes::of(&added, &schema, &[0]).unwrap().upserts), [[1, 11]]);
         assert_eq!(pairs(&Changes::of(&added, &schema, &[]).unwrap().upserts), [[1, 10], [1, 11]]);
