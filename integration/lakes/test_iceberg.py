@@ -559,6 +559,10 @@ class Streams(IcebergTest):
                 "outer_join",
                 "SELECT counts.id, known.id AS n, 0e0 FROM counts LEFT JOIN known ON counts.id = known.id",
             ),
+            (
+                "filtered",
+                "SELECT c.id, k.id AS n, 0e0 FROM counts c LEFT JOIN known k ON c.id = k.id AND n < k.id",
+            ),
             ("random", "SELECT id, n, RAND() FROM known JOIN counts USING (id) WHERE MOD(n, 3) = 1"),
         ]:
             with self.subTest(table):

@@ -104,9 +104,9 @@ fn keeps_order(plan: &LogicalPlan, key: &[usize], changelogs: &[TableDescriptor]
 }
 
 fn join_keeps_order(join: &Join, key: &[usize], changelogs: &[TableDescriptor]) -> bool {
-    // When a row finds its first match, these joins emit the result first, and retract the unmatched row in a
-    // later batch.
-    if join.join_type.is_outer() || matches!(join.join_type, JoinType::LeftMark | JoinType::RightMark) {
+    // These joins may emit a row first, and retract its predecessor in a later batch.
+    let is_mark = matches!(join.join_type, JoinType::LeftMark | JoinType::RightMark);
+    if is_mark || (join.join_type.is_outer() && join.filter.is_some()) {
         return false;
     }
     let (mut left, mut right) =

@@ -206,6 +206,11 @@ impl Join {
         if rows == 0 {
             return Ok(incoming.matchable);
         }
+        // An upsert sink would delete the new row if the retraction of its predecessor came in a later batch.
+        let signs = if changes_others { self.signs_by_key(side, &incoming, &keys) } else { Vec::new() };
+        if let Some(next) = next.as_deref_mut() {
+            self.emit_by_key(1 - side, &signs, -1, next)?;
+        }
         let mut match_counts = Vec::new();
         if counts_matches || emits_pairs {
             let matches = self.probe(side, &incoming, &keys, next.as_deref_mut())?;
@@ -219,7 +224,9 @@ impl Join {
         if self.filter.is_none()
             && let Some(next) = next
         {
-            self.emit_by_key_totals(side, &incoming, &keys, next)?;
+            let other = &self.sides[1 - side];
+            self.emit_incoming_singles(side, &incoming, |row| other.total(keys[row]) > 0, next)?;
+            self.emit_by_key(1 - side, &signs, 1, next)?;
         }
         self.sides[side].apply(&incoming, &keys, &match_counts)?;
         Ok(incoming.matchable)
@@ -387,19 +394,9 @@ impl Join {
         self.emit_stored_singles(1 - side, &rows, weights, next)
     }
 
-    /// Emits single rows for a join without a filter, where a row has a match if the other side has its key.
-    fn emit_by_key_totals(
-        &mut self,
-        side: usize,
-        incoming: &Incoming,
-        keys: &[usize],
-        next: &mut Next<'_>,
-    ) -> Result<()> {
-        let other = &self.sides[1 - side];
-        self.emit_incoming_singles(side, incoming, |row| other.total(keys[row]) > 0, next)?;
-        if self.single_rows[1 - side] == SingleRows::Ignored {
-            return Ok(());
-        }
+    /// Returns the keys whose rows on the other side gain their first match or lose their last, each with its
+    /// [`sign`](Self::sign). Without a filter, a row has a match if the other side has its key.
+    fn signs_by_key(&self, side: usize, incoming: &Incoming, keys: &[usize]) -> Vec<(usize, i64)> {
         let mut change = Vec::new();
         let mut by_key = std::collections::HashMap::new();
         for (row, key) in keys.iter().enumerate() {
@@ -409,20 +406,33 @@ impl Join {
             });
             change[at].1 += changelog::weight(&incoming.weights, row);
         }
-        let (mut rows, mut weights) = (Vec::new(), Vec::new());
-        for (key, more) in change {
+        let signs = change.into_iter().filter_map(|(key, more)| {
             let before = self.sides[side].total(key);
-            let Some(sign) = self.sign(1 - side, before, before + more) else { continue };
-            for row in other.with_key(key) {
+            Some((key, self.sign(1 - side, before, before + more)?))
+        });
+        signs.collect()
+    }
+
+    /// Emits or retracts the single rows of those keys that have the sign `wanted`.
+    fn emit_by_key(
+        &self,
+        side: usize,
+        signs: &[(usize, i64)],
+        wanted: i64,
+        next: &mut Next<'_>,
+    ) -> Result<()> {
+        let (stored, mut rows, mut weights) = (&self.sides[side], Vec::new(), Vec::new());
+        for (key, sign) in signs.iter().filter(|(_, sign)| *sign == wanted) {
+            for row in stored.with_key(*key) {
                 rows.push(row);
-                weights.push(sign * other.weight(row));
+                weights.push(sign * stored.weight(row));
             }
             if rows.len() >= BATCH_ROWS {
-                self.emit_stored_singles(1 - side, &rows, std::mem::take(&mut weights), next)?;
+                self.emit_stored_singles(side, &rows, std::mem::take(&mut weights), next)?;
                 rows.clear();
             }
         }
-        self.emit_stored_singles(1 - side, &rows, weights, next)
+        self.emit_stored_singles(side, &rows, weights, next)
     }
 
     /// Returns 1 to emit a row or -1 to retract it when its match count goes from `before` to `after`. For
