@@ -15,7 +15,7 @@ use thalweg_plan::{
 };
 
 use super::{
-    aggregate::{GroupingSets, HashAggregate},
+    aggregate::{GroupingSets, HashAggregate, StateExchange},
     join::{HashJoin, ReceivedKeys},
     match_recognize::MatchRecognize,
     measured::measure,
@@ -102,8 +102,8 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
 fn lower_aggregate(aggregate: &AggregateExec, node: &Plan) -> Result<Option<Plan>> {
     let (lowered, inputs) = (lower_arguments(aggregate)?, vec![Arc::clone(aggregate.input())]);
     let aggregate = lowered.as_ref().unwrap_or(aggregate);
-    Ok(if let Some(aggregate) = HashAggregate::of(aggregate)? {
-        Some(OperatorExec::plan(aggregate, inputs, node))
+    Ok(if let Some(operator) = HashAggregate::of(aggregate)? {
+        Some(OperatorExec::plan(operator, vec![StateExchange::input_of(aggregate)], node))
     } else if let Some(sets) = GroupingSets::of(aggregate)? {
         Some(OperatorExec::plan(sets, inputs, node))
     } else {

@@ -97,10 +97,13 @@ fn reserve(
     function: &AggregateFunctionExpr,
 ) -> Result<()> {
     reservation.try_resize(2 * accumulator.size()).map_err(|_| {
-        let (name, size) = (function.name(), human_readable_size(accumulator.size()));
-        resources_datafusion_err!(
-            "the value of `{name}` for one group has grown to {size}, and does not fit in memory"
-        )
+        let calls = match function.fun().name() {
+            "string_agg" => "LISTAGG or JSON_ARRAYAGG".to_owned(),
+            "array_agg" | "distinct_values" => "ARRAY_AGG, COLLECT or a similar aggregate".to_owned(),
+            other => other.to_uppercase(),
+        };
+        let size = human_readable_size(accumulator.size());
+        resources_datafusion_err!("one group of {calls} has grown to {size}, and does not fit in memory")
     })
 }
 

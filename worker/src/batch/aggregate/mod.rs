@@ -12,6 +12,7 @@ mod end_value;
 mod accumulators;
 mod groups;
 mod partial;
+mod state_exchange;
 mod large_group;
 mod complete;
 mod grouping_sets;
@@ -30,7 +31,9 @@ use datafusion::{
 use futures::StreamExt as _;
 
 use self::groups::Aggregation;
-pub use self::{group_keys::GroupKeys, grouping_sets::GroupingSets, rows::by_group};
+pub use self::{
+    group_keys::GroupKeys, grouping_sets::GroupingSets, rows::by_group, state_exchange::StateExchange,
+};
 use super::{
     node::{BatchOperator, Plan, open},
     run::{Batches, Run},

@@ -88,7 +88,7 @@ async fn a_result_that_is_larger_than_memory_is_an_error() {
     let planned = plan(sql, config().with_target_partitions(1), &[&table(20_000, 700, 4)]).await;
     let error = run(lower(planned, true).unwrap(), LITTLE_BYTES).await.err().unwrap();
     assert!(matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)), "{error}");
-    assert!(error.to_string().contains("`array_agg(t.string)` for one group"), "{error}");
+    assert!(error.to_string().contains("one group of ARRAY_AGG"), "{error}");
 }
 
 #[tokio::test]
@@ -109,6 +109,14 @@ async fn a_group_whose_values_do_not_fit_is_computed_from_disk() {
             );
         }
     }
+}
+
+#[tokio::test]
+async fn an_error_below_the_exchange_of_collected_values_reaches_the_result() {
+    let sql = "SELECT few, array_agg(1 / (id - 700)) FROM t GROUP BY few";
+    let planned = plan(sql, config().with_target_partitions(3), &[&table(1_000, 10, 14)]).await;
+    let error = run(lower(planned, true).unwrap(), PLENTY_BYTES).await.err().unwrap();
+    assert!(error.to_string().contains("Divide by zero"), "{error}");
 }
 
 #[tokio::test]
