@@ -118,7 +118,10 @@ one_yarn_application() {
 
 over_ssh() { in_workspace test --test cli-tools -- "$@"; }
 released() { integration/released/check.sh "$thalweg"; }
-tpcds() { "$python_tools/python" -B integration/bench/tpcds_test.py "$thalweg" "$@"; }
+tpcds() {
+  "$python_tools/python" -B integration/bench/tpcds_test.py "$thalweg" "$@"
+  if [ $# = 0 ]; then "$python_tools/python" -B integration/bench/star_joins_test.py "$thalweg"; fi
+}
 flink() { "$python_tools/python" -B integration/oracle/compare.py "$thalweg" "$@"; }
 
 java_functions() {
