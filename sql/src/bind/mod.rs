@@ -74,6 +74,7 @@ use thalweg_plan::{
 use crate::{catalog::Catalogs, error::PlanError, parser::command::Query};
 
 pub(crate) use columns::validate_plain_table;
+pub(crate) use decorrelate::PairwiseSubqueries;
 pub(crate) use diagnose::{suggest_function, with_position};
 pub(crate) use inputs::inputs_of;
 pub use insert::InsertInto;

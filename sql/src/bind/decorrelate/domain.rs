@@ -18,7 +18,7 @@ use datafusion::{
         LogicalPlanBuilder, Operator, SkipType, SortExpr, Union, binary_expr, lit, when,
     },
 };
-use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
+use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::{bare_expr::unaliased, functions::user::ExternalFunction, words::NOT_YET};
 
 use super::{correlation::below, outer_references, pull_up::empty_result, running::Running};
@@ -38,7 +38,7 @@ pub fn evaluate(
     rows: LogicalPlan,
     outer: &[Column],
     state: &SessionState,
-    mode: RuntimeMode,
+    uses_windows: bool,
 ) -> Result<(LogicalPlan, Vec<Expr>)> {
     let names = &state.execution_props().alias_generator;
     let keys: Vec<Column> = outer.iter().map(|_| Column::new_unqualified(names.next(KEY_PREFIX))).collect();
@@ -47,7 +47,7 @@ pub fn evaluate(
     let subquery = outer_references::rename(subquery.clone(), &mut |column| {
         outer.iter().position(|known| known == column).map(|at| keys[at].clone())
     })?;
-    let running = (mode == RuntimeMode::Batch).then_some(Running { values: &values, state });
+    let running = uses_windows.then_some(Running { values: &values, state });
     let domain = Domain { values: values.clone(), keys, names, running };
     Ok((domain.push(&subquery)?.build()?, domain.keys().collect()))
 }
@@ -68,7 +68,7 @@ struct Domain<'a> {
     /// The columns of `values`. The subquery's outer references have these names.
     keys: Vec<Column>,
     names: &'a AliasGenerator,
-    /// `None` in a stream, where a window function would cost more than a join.
+    /// `None` if each pair of an inner row and a value is to be joined.
     running: Option<Running<'a>>,
 }
 

@@ -18,4 +18,4 @@ mod rewriter;
 
 pub use outer_references::of as outer_columns;
 pub use prepare::prepare;
-pub use rewriter::rewrite;
+pub use rewriter::{PairwiseSubqueries, rewrite};

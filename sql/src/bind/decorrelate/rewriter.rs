@@ -29,6 +29,9 @@ use super::{
 };
 use crate::bind::{column, columns_of, mark_joins::lift_subqueries};
 
+/// As an extension of the session's configuration, keeps subqueries from becoming window functions.
+pub struct PairwiseSubqueries;
+
 /// Leaves only subqueries whose predicates can be pulled up. If the plan changes, it must be analyzed again
 /// to update its schemas.
 pub fn rewrite(
@@ -40,6 +43,8 @@ pub fn rewrite(
         names: &state.execution_props().alias_generator,
         state,
         mode,
+        uses_windows: mode == RuntimeMode::Batch
+            && state.config().get_extension::<PairwiseSubqueries>().is_none(),
         is_one_process: state.config_options().optimizer.enable_physical_uncorrelated_scalar_subquery,
     };
     // Top-down, so that by its turn a nested subquery reads only the rows directly around it.
@@ -59,6 +64,8 @@ struct Rewriter<'a> {
     names: &'a AliasGenerator,
     state: &'a SessionState,
     mode: RuntimeMode,
+    /// In a stream, a window function would cost more than a join.
+    uses_windows: bool,
     is_one_process: bool,
 }
 
@@ -146,7 +153,7 @@ impl Rewriter<'_> {
             let field = Arc::clone(rows.schema().field_from_column(column)?);
             references.push(Expr::OuterReferenceColumn(field, column.clone()));
         }
-        let (keyed, keys) = domain::evaluate(plan, rows, &outer, self.state, self.mode)?;
+        let (keyed, keys) = domain::evaluate(plan, rows, &outer, self.state, self.uses_windows)?;
         let simple = LogicalPlanBuilder::from(keyed)
             .filter(all(keys.into_iter().zip(references.clone()).map(same)))?
             .project(columns_of(plan.schema()))?
@@ -185,7 +192,7 @@ impl Rewriter<'_> {
         let side = input_with(node, &outer)?;
         // A window would sort even the rows that the filter drops.
         let is_filtered = matches!(node, LogicalPlan::Filter(filter) if !split_conjunction(&filter.predicate).into_iter().all(has_subquery));
-        if self.mode == RuntimeMode::Batch
+        if self.uses_windows
             && !is_filtered
             && let Some(value) = as_window::add(subquery, node.inputs()[side], &mut inputs[side], self.names)?
         {
@@ -193,7 +200,9 @@ impl Rewriter<'_> {
         }
         let (rows, keys) = match outer.is_empty() {
             true => (subquery.clone(), Vec::new()),
-            false => domain::evaluate(subquery, outer_rows(node, &outer)?, &outer, self.state, self.mode)?,
+            false => {
+                domain::evaluate(subquery, outer_rows(node, &outer)?, &outer, self.state, self.uses_windows)?
+            }
         };
         let (name, size) = (self.names.next("__scalar"), self.names.next("__scalar_rows"));
         let (value, rows) =

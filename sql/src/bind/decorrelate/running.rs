@@ -10,6 +10,7 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{JoinType, Result, tree_node::TreeNode as _},
     execution::{FunctionRegistry as _, SessionState},
+    functions::math::expr_fn::isnan,
     logical_expr::{
         Aggregate, AggregateUDF, Case, Expr, ExprFunctionExt as _, ExprSchemable as _, LogicalPlan,
         LogicalPlanBuilder, Operator, SortExpr, binary_expr, expr::AggregateFunction, lit, not, when,
@@ -17,11 +18,7 @@ use datafusion::{
 };
 use thalweg_plan::{
     bare_expr::uncast,
-    canonical_floats::Canonical,
-    functions::{
-        aggregate::{SAFE_PRECISION, min_max},
-        canonical::canonical,
-    },
+    functions::aggregate::{SAFE_PRECISION, min_max},
 };
 
 use super::correlation::{Comparison, Correlation, earlier_rows, is_decomposable, is_ordered, over};
@@ -85,8 +82,9 @@ impl Running<'_> {
         calls: Vec<AggregateFunction>,
     ) -> Result<(LogicalPlanBuilder, Vec<Expr>)> {
         let keys: Vec<Expr> = correlation.equalities.iter().map(|equal| equal.outer.clone()).collect();
+        // NaN sorts last, but like NULL it fails each comparison.
         let limit = match bound.data_type.is_floating() {
-            true => canonical(Canonical::Key, bound.outer.clone()),
+            true => when(not(isnan(bound.outer.clone())), bound.outer.clone()).end()?,
             false => bound.outer.clone(),
         };
         // A NULL admits no row, and must not get the rows of other values either.
