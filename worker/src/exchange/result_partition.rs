@@ -336,6 +336,8 @@ impl Lanes {
         if let Lanes::Unsized(count) = *self {
             let row_bytes = (batch_bytes(first) / first.num_rows()).max(1);
             let rows = (BUFFERED_BYTES_MAX / (count * row_bytes)).clamp(BATCH_ROWS_MIN, batch_rows);
+            // A row can take megabytes, such as the values that an aggregate has collected for a group.
+            let rows = rows.min(BUFFERED_BYTES_MAX / row_bytes).max(1);
             let lanes = (0..count).map(|_| Lane::new(first.schema(), rows)).collect();
             *self = Lanes::Sized { lanes, row_bytes };
         }
