@@ -64,9 +64,10 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
         "SELECT u.id, n FROM u JOIN (SELECT sparse, count(*) AS n FROM t GROUP BY sparse) USING (sparse)",
         "SELECT u.id FROM u JOIN (SELECT dense, max(few) AS most FROM t GROUP BY dense) AS g \
          ON u.few = most AND u.dense = g.dense",
-        "SELECT u.id, v FROM u JOIN (SELECT dense, id + 1 AS v FROM t UNION ALL SELECT dense, few FROM t) USING (dense)",
+        "SELECT u.id, v FROM u JOIN (SELECT dense, id + 1 AS v FROM t UNION ALL \
+         SELECT dense, few FROM t) AS g ON u.dense = g.dense",
         "SELECT u.id, n FROM u JOIN (SELECT dense, count(*) AS n FROM (SELECT dense FROM t UNION ALL \
-         SELECT dense + dense FROM t) GROUP BY dense) USING (dense)",
+         SELECT dense + dense FROM t) GROUP BY dense) AS g ON u.dense = g.dense",
         "SELECT id, dense FROM t WHERE few = 0 ORDER BY id LIMIT 70",
         "SELECT id, viewed FROM t ORDER BY dense DESC NULLS LAST, viewed, id LIMIT 5",
     ];

@@ -73,10 +73,16 @@ async fn the_subquery_of_several_ins_is_computed_once() {
         )
     };
     let query = format!("{} UNION ALL {}", filtered("id"), filtered("few"));
-    let right = expected(marked(&query, 2, &rows).await).await.sorted();
-    let plan = lower(marked(&query, 2, &rows).await, true).unwrap();
-    assert_eq!(scans(&plan), 4);
-    assert_eq!(run(plan, PLENTY_BYTES).await.unwrap().sorted(), right);
+    let mut config = config().with_target_partitions(2);
+    // The rule runs before joins get their runtime filters, each of which has its own id.
+    config.options_mut().optimizer.enable_join_dynamic_filter_pushdown = false;
+    config.options_mut().optimizer.join_reordering = false;
+    let planned = async || plan(&query, config.clone(), &[&rows]).await;
+    let right = expected(planned().await).await.sorted();
+    let shared = SharedAggregates.optimize(planned().await, &ConfigOptions::default()).unwrap();
+    let lowered = lower(shared, true).unwrap();
+    assert_eq!(scans(&lowered), 4);
+    assert_eq!(run(lowered, PLENTY_BYTES).await.unwrap().sorted(), right);
 }
 
 #[tokio::test]
