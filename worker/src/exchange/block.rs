@@ -10,7 +10,7 @@ use std::{
 };
 
 use arrow::{
-    array::{AsArray as _, RecordBatch, RecordBatchOptions, UInt64Array},
+    array::{AsArray as _, RecordBatch, RecordBatchOptions, UInt64Array, new_null_array},
     buffer::Buffer,
     datatypes::{DataType, Field, Schema, SchemaRef, UInt64Type},
     error::ArrowError,
@@ -30,6 +30,7 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 /// Encodes the batches of one channel into blocks.
 pub struct BlockEncoder {
     encoder: StreamEncoder,
+    sends_row_counts: bool,
 }
 
 /// A consecutive part of a channel's IPC stream, as a list of buffers.
@@ -40,19 +41,31 @@ pub struct EncodedBlock {
 }
 
 impl BlockEncoder {
-    /// Creates an encoder without compression.
+    /// Creates an encoder whose blocks a [`BlockDecoder`] reads.
     pub fn plain(schema: &Schema) -> Result<Self, ArrowError> {
-        Ok(Self { encoder: StreamEncoder::try_new(encoded_schema(schema))? })
+        Self::new(schema, has_no_values(schema))
+    }
+
+    /// Creates an encoder for a reader that learns the columns from the stream, even if all are of type NULL.
+    pub fn for_client(schema: &Schema) -> Result<Self, ArrowError> {
+        Self::new(schema, schema.fields().is_empty())
+    }
+
+    fn new(schema: &Schema, sends_row_counts: bool) -> Result<Self, ArrowError> {
+        let encoder = StreamEncoder::try_new(if sends_row_counts { &ROW_COUNT_SCHEMA } else { schema })?;
+        Ok(Self { encoder, sends_row_counts })
     }
 
     /// Encodes an empty batch, so that the reader gets the schema before any rows exist.
     pub fn begin(&mut self, schema: &SchemaRef) -> Result<Vec<Buffer>, ArrowError> {
-        self.encoder.encode(&RecordBatch::new_empty(Arc::new(encoded_schema(schema).clone())))
+        let schema = if self.sends_row_counts { &*ROW_COUNT_SCHEMA } else { schema };
+        self.encoder.encode(&RecordBatch::new_empty(Arc::clone(schema)))
     }
 
     /// Encodes a batch as one block, or as several if it is very large. An empty batch yields none.
     pub fn encode(&mut self, batch: &RecordBatch) -> Result<Vec<EncodedBlock>, ArrowError> {
-        let batch = &encode_row_count(batch)?;
+        let is_counted = self.sends_row_counts && batch.num_rows() > 0;
+        let batch = &if is_counted { encode_row_count(batch)? } else { batch.clone() };
         let parts = (batch_bytes(batch) / BATCH_BYTES_MAX + 1).min(batch.num_rows().max(1));
         let rows = batch.num_rows().div_ceil(parts).max(1);
         let mut blocks = Vec::with_capacity(parts);
@@ -104,27 +117,22 @@ impl BlockDecoder {
     }
 }
 
-/// A batch without columns is sent as a row count with this schema. Its own IPC message would have no body,
+/// A batch without values is sent as a row count with this schema. Its own IPC message would have no body,
 /// and Arrow's decoder emits such a message only when the next one arrives.
 static ROW_COUNT_SCHEMA: LazyLock<SchemaRef> =
     LazyLock::new(|| Arc::new(Schema::new(vec![Field::new("rows", DataType::UInt64, false)])));
 
-fn encoded_schema(schema: &Schema) -> &Schema {
-    if schema.fields().is_empty() { &ROW_COUNT_SCHEMA } else { schema }
+fn has_no_values(schema: &Schema) -> bool {
+    schema.fields().iter().all(|field| field.data_type().is_null())
 }
 
 fn encode_row_count(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
-    match (batch.num_columns(), batch.num_rows()) {
-        (0, 1..) => {
-            let rows = UInt64Array::from(vec![batch.num_rows() as u64]);
-            RecordBatch::try_new(Arc::clone(&ROW_COUNT_SCHEMA), vec![Arc::new(rows)])
-        }
-        _ => Ok(batch.clone()),
-    }
+    let rows = UInt64Array::from(vec![batch.num_rows() as u64]);
+    RecordBatch::try_new(Arc::clone(&ROW_COUNT_SCHEMA), vec![Arc::new(rows)])
 }
 
 fn decode_row_count(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ArrowError> {
-    if !schema.fields().is_empty() {
+    if !has_no_values(schema) {
         return Ok(batch);
     }
     let rows = batch.columns().first().and_then(|rows| rows.as_primitive_opt::<UInt64Type>());
@@ -132,7 +140,8 @@ fn decode_row_count(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatc
     let rows = rows.and_then(|rows| usize::try_from(rows).ok());
     let rows = rows.ok_or_else(|| ArrowError::SchemaError("expected a number of rows".to_owned()))?;
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    RecordBatch::try_new_with_options(Arc::clone(schema), Vec::new(), &options)
+    let columns = vec![new_null_array(&DataType::Null, rows); schema.fields().len()];
+    RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
 }
 
 #[cfg(test)]
@@ -189,6 +198,15 @@ mod tests {
             let came = blocks.into_iter().flat_map(|block| decoder.decode(joined(block)).unwrap());
             assert_eq!(came.map(|batch| batch.num_rows()).sum::<usize>(), sent.num_rows());
         }
+    }
+
+    #[test]
+    fn rows_whose_columns_are_all_of_type_null_come_back() {
+        let sent =
+            RecordBatch::try_from_iter_with_nullable([("n", new_null_array(&DataType::Null, 3), true)])
+                .unwrap();
+        let block = BlockEncoder::plain(&sent.schema()).unwrap().encode(&sent).unwrap().remove(0);
+        assert_eq!(BlockDecoder::new(sent.schema()).decode(joined(block)).unwrap(), [sent]);
     }
 
     #[test]

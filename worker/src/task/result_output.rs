@@ -64,7 +64,7 @@ impl ResultOutput {
     }
 
     fn with_sender(chunks: ChunkSender, schema: &Schema) -> Result<Self, TaskError> {
-        let encoder = BlockEncoder::plain(schema).map_err(unencodable)?;
+        let encoder = BlockEncoder::for_client(schema).map_err(unencodable)?;
         Ok(Self { state: Mutex::new((encoder, chunks)) })
     }
 

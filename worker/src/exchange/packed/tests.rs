@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use arrow::{
     array::{
-        Array as _, ArrayRef, Int64Array, ListBuilder, NullArray, RecordBatch, StringArray, StringViewBuilder,
+        Array as _, ArrayRef, Int64Array, ListBuilder, NullArray, RecordBatch, StringArray,
+        StringViewBuilder, StructArray,
     },
     buffer::Buffer,
     compute::{cast, concat_batches},
@@ -23,10 +24,12 @@ fn batch(numbers: &[Option<i64>]) -> RecordBatch {
     let small = cast(&whole, &DataType::Int32).unwrap();
     let mut lists = ListBuilder::new(StringViewBuilder::new());
     lists.extend(numbers.iter().map(|number| number.map(|number| [Some(text(number)), None])));
+    let nulls: ArrayRef = Arc::new(NullArray::new(numbers.len()));
     let mut columns: Vec<ArrayRef> = vec![
         cast(&small, &DataType::Interval(IntervalUnit::YearMonth)).unwrap(),
         Arc::new(lists.finish()),
-        Arc::new(NullArray::new(numbers.len())),
+        Arc::new(StructArray::try_from(vec![("n", Arc::clone(&nulls))]).unwrap()),
+        nulls,
         small,
     ];
     let word = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
@@ -91,6 +94,7 @@ fn a_damaged_block_is_refused_or_gives_valid_arrays() {
     let rows = batch(&[Some(59), None, Some(-3), Some(58), Some(57), Some(2)]);
     let format = PackedFormat::new(rows.schema());
     let block = format.encode(&rows, 0).unwrap();
+    assert_eq!(decode(&format, block.clone()).unwrap(), rows);
     for at in 1..block.len() {
         assert!(decode(&format, block[..at].to_vec()).is_err());
         let mut damaged = block.clone();
