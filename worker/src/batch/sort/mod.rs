@@ -28,8 +28,9 @@ use super::{
     run::{Batches, Output, Run},
 };
 
-/// A sort with a limit of up to this many rows stays DataFusion's heap, which cannot spill.
-const HEAP_ROWS_MAX: usize = 1024;
+/// A sort with a limit of up to this many rows stays DataFusion's heap, which cannot spill. Each row in the heap
+/// may also hold on to a whole page of strings.
+const HEAP_ROWS_MAX: usize = 100;
 
 /// Returns a node that sorts faster or can spill, if there is one.
 pub fn lower_sort(sort: &SortExec, node: &Plan) -> Result<Option<Plan>> {
