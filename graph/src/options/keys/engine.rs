@@ -69,7 +69,8 @@ keys! {
     CHECKPOINT_TIMEOUT: Duration = "execution.checkpointing.timeout", "10 min";
     /// Number of consecutive checkpoints that may fail before the job restarts.
     CHECKPOINT_TOLERABLE_FAILURES: u32 = "execution.checkpointing.tolerable-failed-checkpoints", "0";
-    /// Number of completed checkpoints to keep. If the latest is corrupt, the job restores the one before it.
+    /// Number of completed checkpoints to keep. If the latest is corrupt, the job restores the one before it,
+    /// provided that its sinks can roll back.
     CHECKPOINTS_RETAINED: u32 = "execution.checkpointing.num-retained", "1";
     /// Checkpoint directory, as a URL that all workers can reach. Required for checkpoints on a cluster.
     /// Embedded mode defaults to `thalweg-checkpoints` in the temporary directory.

@@ -42,7 +42,7 @@ async fn only_changes_that_can_overtake_each_other_are_materialized() {
 #[tokio::test]
 async fn retractions_that_differ_from_their_rows_are_materialized() {
     let random = "CAST(RAND() * 100 AS INT)";
-    assert!(is_materialized("AUTO", &format!("SELECT id, {random} FROM latest")).await);
+    assert!(is_materialized("AUTO", &format!("SELECT id, c + {random} FROM latest")).await);
     let stored = format!(
         "SELECT id, r FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY id ORDER BY r) AS place
          FROM (SELECT id, {random} AS r FROM t)) WHERE place = 1"
