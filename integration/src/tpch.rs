@@ -47,7 +47,9 @@ impl Scale {
 
     /// Parses `0.01`, `0.1`, `1` or `10`.
     pub fn parse(text: &str) -> Option<Self> {
-        [Scale::Hundredth, Scale::Tenth, Scale::One, Scale::Ten].into_iter().find(|scale| scale.as_str() == text)
+        [Scale::Hundredth, Scale::Tenth, Scale::One, Scale::Ten]
+            .into_iter()
+            .find(|scale| scale.as_str() == text)
     }
 }
 

@@ -335,7 +335,8 @@ impl WorkloadArgs {
 }
 
 fn scale(text: &str) -> Result<Scale, String> {
-    Scale::parse(text).ok_or_else(|| "expected 0.01, 0.1, 1 or 10; only these have reference answers".to_owned())
+    Scale::parse(text)
+        .ok_or_else(|| "expected 0.01, 0.1, 1 or 10; only these have reference answers".to_owned())
 }
 
 fn option(text: &str) -> Result<(String, String), String> {

@@ -21,13 +21,18 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let subtask = SubtaskId { vertex: VertexId(1), index: 300 };
     let producer = Attempt { job: JobId(u128::MAX), subtask, number: 70_000 };
     let partition = ResultPartitionId { producer, edge: EdgeId(2) };
-    let request =
-        OpenRequest { partition, subpartition: 5, window_bytes: 1 << 20 };
+    let request = OpenRequest { partition, subpartition: 5, window_bytes: 1 << 20 };
     let range = SubpartitionRange::whole(5..300);
     let fetch = FetchRequest { partitions: vec![partition; 2], range, window_bytes: 1 << 20 };
     let savepoint = Some("hdfs://nn/s".to_owned());
     let barrier = Barrier { checkpoint: CheckpointId(9), savepoint, then: AfterBarrier::Stop };
-    let asked = [Frame::Open(1, request), Frame::Fetch(2, fetch), Frame::Credit(1, 4_096), Frame::Ping, Frame::Close(1)];
+    let asked = [
+        Frame::Open(1, request),
+        Frame::Fetch(2, fetch),
+        Frame::Credit(1, 4_096),
+        Frame::Ping,
+        Frame::Close(1),
+    ];
     let answered = [
         Frame::Block(1, Buffer::from(vec![7_u8; 100])),
         Frame::Signal(1, Signal::Watermark(Watermark(-1))),

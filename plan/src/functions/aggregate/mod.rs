@@ -103,7 +103,11 @@ pub fn functions() -> Vec<Declared> {
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
     let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
     let others = [distinct::distinct_values(), quartiles::quartiles(), min_max::min(), min_max::max()];
-    of_frames.into_iter().chain(others).chain([percentiles(), moving_multiset(), moving_percentile()]).collect()
+    of_frames
+        .into_iter()
+        .chain(others)
+        .chain([percentiles(), moving_multiset(), moving_percentile()])
+        .collect()
 }
 
 fn numbers() -> Vec<Declared> {
