@@ -39,7 +39,7 @@ pub use task::{TaskDescriptor, TaskMetrics, TaskReport};
 ///
 /// JobManagers reject workers and new graphs with a different id. The integration test `encoding` computes
 /// the fingerprint, and fails if this one is out of date.
-pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-102aa11b");
+pub const BUILD_ID: &str = concat!(env!("CARGO_PKG_VERSION"), "+encoding-3ee9bc00");
 
 /// The ids of releases whose plans this build can still run. A quorum keeps the plans of its running jobs
 /// across an upgrade.
@@ -59,6 +59,7 @@ pub const EARLIER_BUILD_IDS: &[&str] = &[
     "0.1.0+encoding-fad2ec45",
     "0.1.0+encoding-391c30c7",
     "0.1.0+encoding-4428471f",
+    "0.1.0+encoding-102aa11b",
 ];
 
 /// The id of the releases before checkpoint format 4.
