@@ -39,6 +39,8 @@ pub mod rules;
 pub mod session_config;
 pub mod versions;
 pub mod stream;
+#[cfg(test)]
+mod rule_tests;
 
 pub use connect::Connectors;
 pub use target::Target;

@@ -149,7 +149,7 @@ async fn rows_are_summed_over_tasks() {
         let grouped = "EXPLAIN ANALYZE SELECT k, SUM(n) FROM facts WHERE k <> 3 GROUP BY k";
         let grouped = run(client, grouped).await;
         assert_eq!(find(&grouped, "Scan: facts").rows, 90_000, "{grouped}");
-        assert_eq!(find(&grouped, "HashAggregate").rows, 9, "{grouped}");
+        assert_eq!(find(&grouped, "HashAggregate: final").rows, 9, "{grouped}");
         assert_contains(&grouped, &["rows filtered out: 10,000"]);
     }
 }

@@ -127,8 +127,8 @@ async fn a_slow_committer_does_not_reuse_the_number_of_a_deleted_version() {
 #[tokio::test]
 async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() {
     let lake = Lake::new(&[]).await;
-    let job = lake.stage(lake.job(), &[batch(&[(1, 1)])]).await;
-    // Spark has written its version 2, and has found that name free.
+    let (job, base) = (lake.stage(lake.job(), &[batch(&[(1, 1)])]).await, lake.table().await);
+    // Since then, Spark has written its version 2, and has found that name free.
     let first = lake.files("v1.metadata.json").remove(0);
     let second = first.with_file_name("v2.metadata.json");
     let temporary = first.with_file_name(format!("{}.metadata.json", uuid::Uuid::new_v4()));
@@ -139,7 +139,9 @@ async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() 
         }
         fs::rename(&temporary, &second).unwrap();
     };
-    let both = tokio::time::timeout(Duration::from_secs(60), join(lake.commit(&job), rename));
+    let outputs = vec![committable::decode(&job.committables[0]).unwrap()];
+    let commit = crate::commit::commit(base, &job.sink, outputs);
+    let both = tokio::time::timeout(Duration::from_secs(60), join(commit, rename));
     both.await.unwrap().0.unwrap();
     assert_eq!((lake.rows().await, lake.files("v3.metadata.json").len()), (vec![(1, 1)], 1));
 }

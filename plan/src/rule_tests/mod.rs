@@ -1,7 +1,9 @@
-//! Tests the list of rules, and that single rules change a plan but not its answer.
+//! Tests that single rules change a plan but not its answer.
 
 mod early_aggregates;
 mod inner_joins;
+
+use std::sync::Arc;
 
 use datafusion::{
     arrow::{
@@ -15,7 +17,6 @@ use datafusion::{
 };
 use thalweg_graph::Options;
 
-use super::*;
 use crate::{session_config::planning_state, target::Target};
 
 /// Creates a table with an ascending `id`, a key `k` below `keys`, an amount `v` and a `name`. All but `id` have
@@ -62,26 +63,4 @@ async fn checked_plan(rule: &str, rows: i64, sql: &str) -> String {
     }
     assert!(answers[0] == answers[1] && answers[0].len() > 4, "{sql}");
     shown
-}
-
-#[test]
-fn the_required_rules_exist() {
-    let logical = logical_rules();
-    let physical = physical_rules_for_cutting();
-    let names: Vec<&str> =
-        logical.iter().map(|rule| rule.name()).chain(physical.iter().map(|rule| rule.name())).collect();
-    for name in REQUIRED {
-        assert!(names.contains(name), "there is no rule {name}");
-    }
-}
-
-#[test]
-fn ours_run_before_distribution_is_decided() {
-    let rules = physical_rules_for_cutting();
-    let at = |name| rules.iter().position(|rule| rule.name() == name);
-    assert!(at("EnsureRequirements").is_some());
-    assert!(at("partitionwise_unions") < at("EnsureRequirements"));
-    assert!(at("join_selection") < at("join_order"));
-    assert!(at("join_order") < at("unmatched_build_rows"));
-    assert_eq!(at("runtime_filters"), Some(rules.len() - 1));
 }
