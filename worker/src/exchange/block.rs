@@ -108,12 +108,16 @@ impl BlockDecoder {
     fn decode_checked(&mut self, mut block: Buffer) -> Result<Vec<RecordBatch>, ArrowError> {
         let mut batches = Vec::with_capacity(1);
         while !block.is_empty() {
-            if let Some(batch) = self.decoder.decode(&mut block)? {
-                batches.push(with_schema(&decode_row_count(batch, &self.schema)?, &self.schema)?);
-            }
+            batches.extend(self.decoder.decode(&mut block)?);
         }
-        self.decoder.finish()?;
-        Ok(batches)
+        if let Err(incomplete) = self.decoder.finish() {
+            // Arrow emits a message without a body, such as that of `ROW(NULL)`, once it sees another byte.
+            let mut unread = Buffer::from([0]);
+            let last = self.decoder.decode(&mut unread)?.filter(|_| !unread.is_empty());
+            batches.push(last.ok_or(incomplete)?);
+        }
+        let typed = |batch| with_schema(&decode_row_count(batch, &self.schema)?, &self.schema);
+        batches.into_iter().map(typed).collect()
     }
 }
 
@@ -147,7 +151,7 @@ fn decode_row_count(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatc
 #[cfg(test)]
 mod tests {
     use arrow::{
-        array::{ArrayRef, DictionaryArray, Int32Array, StringArray, StringViewArray},
+        array::{ArrayRef, DictionaryArray, Int32Array, StringArray, StringViewArray, StructArray},
         datatypes::Int32Type,
     };
 
@@ -202,11 +206,17 @@ mod tests {
 
     #[test]
     fn rows_whose_columns_are_all_of_type_null_come_back() {
-        let sent =
-            RecordBatch::try_from_iter_with_nullable([("n", new_null_array(&DataType::Null, 3), true)])
-                .unwrap();
-        let block = BlockEncoder::plain(&sent.schema()).unwrap().encode(&sent).unwrap().remove(0);
-        assert_eq!(BlockDecoder::new(sent.schema()).decode(joined(block)).unwrap(), [sent]);
+        let nulls = new_null_array(&DataType::Null, 3);
+        let rows = Arc::new(StructArray::try_from(vec![("n", Arc::clone(&nulls))]).unwrap());
+        for column in [nulls, rows] {
+            let sent = RecordBatch::try_from_iter_with_nullable([("n", column, true)]).unwrap();
+            let mut encoder = BlockEncoder::plain(&sent.schema()).unwrap();
+            let mut decoder = BlockDecoder::new(sent.schema());
+            for _ in 0..2 {
+                let block = encoder.encode(&sent).unwrap().remove(0);
+                assert_eq!(decoder.decode(joined(block)).unwrap(), std::slice::from_ref(&sent));
+            }
+        }
     }
 
     #[test]

@@ -143,12 +143,8 @@ fn pack_ipc(column: &ArrayRef, out: &mut Vec<u8>) -> Result<(), ArrowError> {
         own = compute::cast(&compute::cast(&own, values.data_type())?, column.data_type())?;
     }
     let batch = RecordBatch::try_new(ipc_schema(column.data_type()), vec![own])?;
-    let mut encoder = BlockEncoder::plain(batch.schema_ref())?;
-    let blocks = encoder.encode(&batch)?;
-    // Arrow's decoder holds back a message without a body, such as that of `ROW(NULL)`, until more arrives.
-    let end = encoder.finish()?;
-    let buffers = blocks.iter().flat_map(|block| &block.buffers).chain(&end);
-    let buffers: Vec<&[u8]> = buffers.map(Buffer::as_slice).collect();
+    let blocks = BlockEncoder::plain(batch.schema_ref())?.encode(&batch)?;
+    let buffers: Vec<&[u8]> = blocks.iter().flat_map(|block| &block.buffers).map(Buffer::as_slice).collect();
     bytes::pack(&buffers.concat(), true, out);
     Ok(())
 }
