@@ -22,6 +22,7 @@ pub mod own_partition;
 pub use connector_source::{ConnectorReader, ConnectorScan, ConnectorSourceExec, OpenSource, SKIPPED_ROWS};
 pub use exchange_source::{Channel, ExchangeReader, ExchangeSourceExec, OpenExchange};
 pub use inserted_rows::{InsertedRows, InsertedRowsVertex};
+pub use nesting::TOO_DEEP;
 pub use own_partition::own_partition;
 pub use runtime_filtered_scan::RuntimeFilteredScanExec;
 pub use shared::SharedExec;

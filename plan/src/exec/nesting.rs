@@ -15,7 +15,8 @@ use super::splits::{self, Scan};
 /// Operators and types that nest no deeper than this together leave most of the limit to expressions.
 const DEPTH_HARMLESS: usize = 16;
 
-const TOO_DEEP: &str = "too deep to send to a task";
+/// A part of each error about a plan that nests too deep.
+pub const TOO_DEEP: &str = "too deep to send to a task";
 
 /// Encodes the message that describes `plan`. Fails if a worker could not decode it.
 pub(super) fn encode_decodable<M: Message + Default>(

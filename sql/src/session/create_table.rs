@@ -36,14 +36,9 @@ impl Session {
     ) -> Result<Outcome, PlanError> {
         let Some(path) = self.path_to_create(&create)? else { return Ok(DONE) };
         if create.query.is_some() {
-            let mut state = self.state();
-            let (table, mut graph) = loop {
-                let (table, roots, mode) = self.table_as(&path, &create, &state).await?;
-                let planned = self.plan(roots, text, job, &state, mode).await;
-                if !super::job::prepare_shallower_plan(&planned, &mut state) {
-                    break (table, planned?);
-                }
-            };
+            let state = self.state();
+            let (table, roots, mode) = self.table_as(&path, &create, &state).await?;
+            let mut graph = self.plan(roots, text, job, &state, mode).await?;
             if create.replace {
                 mark_sink(&mut graph, &path, None)?;
             }

@@ -1,7 +1,5 @@
 //! Plans the statements that run as jobs: queries, inserts and statement sets.
 
-use std::sync::Arc;
-
 use datafusion::execution::SessionState;
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
@@ -11,7 +9,7 @@ use thalweg_graph::{
 
 use super::{Outcome, Session, set::check_zone};
 use crate::{
-    bind::{InsertInto, PairwiseSubqueries},
+    bind::InsertInto,
     error::PlanError,
     parser::command::{Insert, Query},
     planner::{PlanRequest, Root, RootOutput, build_job_graph, growing},
@@ -20,20 +18,6 @@ use crate::{
 /// Maximum length of a job name that is derived from the statement's text.
 const NAME_CHARS_MAX: usize = 80;
 
-/// Returns whether a statement is to be planned again, with joins in place of the window functions of its
-/// subqueries. Joins take more time, but their plan may be shallow enough to send to a task.
-pub(super) fn prepare_shallower_plan(
-    planned: &Result<JobGraph, PlanError>,
-    state: &mut SessionState,
-) -> bool {
-    let is_too_deep = planned.as_ref().is_err_and(|error| error.sql.message.contains("too deep to send"));
-    if !is_too_deep || state.config().get_extension::<PairwiseSubqueries>().is_some() {
-        return false;
-    }
-    state.config_mut().set_extension(Arc::new(PairwiseSubqueries));
-    true
-}
-
 impl Session {
     pub(super) async fn query_job(
         &self,
@@ -41,15 +25,10 @@ impl Session {
         text: &str,
         job: JobId,
     ) -> Result<Outcome, PlanError> {
-        let mut state = self.state();
+        let state = self.state();
         let mode = self.mode(&[query], &state)?;
-        let graph = loop {
-            let root = self.query_root(query, &state, mode).await?;
-            let planned = self.plan(vec![root], text, job, &state, mode).await;
-            if !prepare_shallower_plan(&planned, &mut state) {
-                break planned?;
-            }
-        };
+        let root = self.query_root(query, &state, mode).await?;
+        let graph = self.plan(vec![root], text, job, &state, mode).await?;
         self.warn_of_unbounded_state(&graph, &[query], &state)?;
         Ok(Outcome::Job(Box::new(graph)))
     }
@@ -60,15 +39,10 @@ impl Session {
         text: &str,
         job: JobId,
     ) -> Result<Outcome, PlanError> {
-        let mut state = self.state();
+        let state = self.state();
         let mode = self.insert_mode(inserts, &state)?;
-        let graph = loop {
-            let roots = self.insert_roots(inserts, &state, mode).await?;
-            let planned = self.plan(roots, text, job, &state, mode).await;
-            if !prepare_shallower_plan(&planned, &mut state) {
-                break planned?;
-            }
-        };
+        let roots = self.insert_roots(inserts, &state, mode).await?;
+        let graph = self.plan(roots, text, job, &state, mode).await?;
         let queries: Vec<&Query> = inserts.iter().map(|insert| &insert.query).collect();
         self.warn_of_unbounded_state(&graph, &queries, &state)?;
         Ok(Outcome::Job(Box::new(graph)))

@@ -36,11 +36,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::execution::SessionState;
 use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, parameters::Parameters};
-use thalweg_plan::{connect::Connectors, session_config::planning_state, target::Target};
+use thalweg_plan::{connect::Connectors, exec::TOO_DEEP, session_config::planning_state, target::Target};
 
 use self::lasting::Lasting;
 use crate::{
-    bind::{Binder, ViewInputs, with_position},
+    bind::{Binder, PairwiseSubqueries, ViewInputs, with_position},
     catalog::Catalogs,
     deep_stack,
     error::PlanError,
@@ -106,6 +106,8 @@ pub struct Session {
     lowering: Option<Arc<dyn Lowering>>,
     /// Whether the graph of each job shows the lowered operators, and not only that of an `EXPLAIN`.
     describes_jobs: bool,
+    /// Whether the current statement is planned again with [`PairwiseSubqueries`].
+    joins_subqueries: bool,
 }
 
 impl Session {
@@ -123,6 +125,7 @@ impl Session {
             lowering: None,
             // Anyone may ask a cluster for the plan of a job.
             describes_jobs: matches!(target, Target::Cluster { .. }),
+            joins_subqueries: false,
         };
         session.attach_default_catalogs();
         session
@@ -159,23 +162,36 @@ impl Session {
     /// Executes one statement. If it produces a job, the job gets the id `job`.
     pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
         let outcome = deep_stack::run(async {
-            let command = statement.command()?;
-            let (addressed, external) = (self.addressed_catalog(&command), self.addressed_external(&command));
-            self.lasting.took_last = addressed.is_some() || external.is_some();
-            if addressed.is_none() && lasting::looks_up(&command) {
-                self.refresh_catalogs().await?;
+            // The window functions of subqueries can nest too deep where their slower joins do not.
+            self.joins_subqueries = false;
+            loop {
+                let outcome = self.execute_once(statement, job).await;
+                let is_too_deep = outcome.as_ref().is_err_and(|error| error.sql.message.contains(TOO_DEEP));
+                self.joins_subqueries = is_too_deep && !self.joins_subqueries;
+                if !self.joins_subqueries {
+                    return outcome;
+                }
             }
-            self.read_external_catalogs(&command).await;
-            if let Some(catalog) = external {
-                return Box::pin(self.change_external(&catalog, command, statement.text(), job)).await;
-            }
-            if let Some(catalog) = addressed {
-                return Box::pin(self.change_lasting(&catalog, statement, job)).await;
-            }
-            self.run_for_state(statement, command, job).await
         });
         let outcome = outcome.await;
         self.reported(outcome, statement).await
+    }
+
+    async fn execute_once(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, PlanError> {
+        let command = statement.command()?;
+        let (addressed, external) = (self.addressed_catalog(&command), self.addressed_external(&command));
+        self.lasting.took_last = addressed.is_some() || external.is_some();
+        if addressed.is_none() && lasting::looks_up(&command) {
+            self.refresh_catalogs().await?;
+        }
+        self.read_external_catalogs(&command).await;
+        if let Some(catalog) = external {
+            return Box::pin(self.change_external(&catalog, command, statement.text(), job)).await;
+        }
+        if let Some(catalog) = addressed {
+            return Box::pin(self.change_lasting(&catalog, statement, job)).await;
+        }
+        self.run_for_state(statement, command, job).await
     }
 
     /// Checks a statement's names and types without planning its job, and declares the table of a
@@ -314,7 +330,11 @@ impl Session {
 
     /// Creates the DataFusion session state for one statement.
     fn state(&self) -> SessionState {
-        planning_state(&self.options, self.connectors.runtime_env(), self.target())
+        let mut state = planning_state(&self.options, self.connectors.runtime_env(), self.target());
+        if self.joins_subqueries {
+            state.config_mut().set_extension(Arc::new(PairwiseSubqueries));
+        }
+        state
     }
 
     /// Creates a binder. Statements that run no job pass batch mode.

@@ -73,3 +73,13 @@ async fn inlined_functions_do_not_add_up_to_a_deeper_expression() {
     let error = error_of(&mut session, "SELECT f(f(f(f(b, b), b), b), b) FROM (VALUES TRUE) AS t (b)").await;
     assert!(error.message.contains("more than 1000 levels deep"), "{error:.300}");
 }
+
+#[tokio::test]
+async fn explain_falls_back_from_window_functions_that_nest_too_deep() {
+    let mut session =
+        session_after("CREATE VIEW r AS SELECT * FROM (VALUES (1, 2), (2, 3)) AS r (id, k)").await;
+    let counts =
+        (0..12).map(|step| format!("(SELECT COUNT(*) FROM r AS b WHERE b.k = a.k AND b.id + {step} < a.id)"));
+    let query = format!("SELECT {} FROM r AS a", Vec::from_iter(counts).join(", "));
+    job(&mut session, &format!("EXPLAIN ANALYZE {query}")).await;
+}
