@@ -10,6 +10,8 @@ pub mod tmp_dir;
 pub mod wall_clock;
 mod panic;
 pub mod own_bytes;
+mod wide_rows;
+mod unnest;
 pub mod with_schema;
 pub mod runtime;
 mod spill_pool;

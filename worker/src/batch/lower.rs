@@ -28,6 +28,7 @@ use super::{
     table_function::lower_table_function,
     window::{TopRows, Window},
 };
+use crate::unnest::Unnesting;
 
 /// How a plan's nodes are swapped.
 #[derive(Clone, Copy, Default)]
@@ -87,6 +88,8 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
         lower_projection(projection, node)?
     } else if let Some(function) = node.downcast_ref::<TableFunctionExec>() {
         Some(lower_table_function(function, node))
+    } else if let Some(unnesting) = Unnesting::of(node.as_ref()) {
+        Some(OperatorExec::plan(unnesting, inputs(), node))
     } else if let Some(recursion) = node.downcast_ref::<RecursionExec>() {
         Some(lower_recursion(recursion, node, lower_without_pushdowns))
     } else if let Some(matches) = node.downcast_ref::<MatchRecognizeExec>() {

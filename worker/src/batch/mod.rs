@@ -20,6 +20,7 @@ mod join;
 mod window;
 mod iteration;
 mod table_function;
+mod unnest;
 mod recursion;
 mod match_recognize;
 mod details;

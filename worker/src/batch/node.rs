@@ -21,6 +21,7 @@ use datafusion::{
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::run::{Batches, Run};
+use crate::wide_rows::{COPIED_BYTES_MAX, copied_bytes};
 
 /// A node of a physical plan, with its inputs.
 pub type Plan = Arc<dyn ExecutionPlan>;
@@ -86,10 +87,10 @@ pub fn open(input: &Plan, run: &Run) -> Result<Batches> {
 }
 
 /// Combines small batches into full ones, and stops after `fetch` rows. A batch that is at least a quarter
-/// full is not worth a copy.
+/// full is not worth a copy, and batches of wide rows stay small.
 pub fn coalesced(mut input: Batches, schema: SchemaRef, fetch: Option<usize>, run: &Run) -> Batches {
     let (batch_rows, mut wanted) = (run.batch_rows(), fetch.unwrap_or(usize::MAX));
-    let mut coalescer = BatchCoalescer::new(schema, batch_rows);
+    let (mut coalescer, mut buffered_bytes) = (BatchCoalescer::new(schema, batch_rows), 0);
     async_try_stream(move |mut output| async move {
         while wanted > 0
             && let Some(batch) = input.try_next().await?
@@ -97,13 +98,15 @@ pub fn coalesced(mut input: Batches, schema: SchemaRef, fetch: Option<usize>, ru
             let batch = if batch.num_rows() > wanted { batch.slice(0, wanted) } else { batch };
             wanted -= batch.num_rows();
             let mut large = None;
-            if batch.num_rows() > batch_rows / 4 {
+            buffered_bytes += copied_bytes(batch.columns());
+            if batch.num_rows() > batch_rows / 4 || buffered_bytes >= COPIED_BYTES_MAX {
                 coalescer.finish_buffered_batch()?;
                 large = Some(batch);
             } else {
                 coalescer.push_batch(batch)?;
             }
             while let Some(batch) = coalescer.next_completed_batch().or_else(|| large.take()) {
+                buffered_bytes = 0;
                 output.emit(batch).await;
             }
         }

@@ -8,6 +8,7 @@ use super::{
     condition_index::{ConditionIndex, Cursor},
     index::{PairSource, Pairs},
 };
+use crate::wide_rows::{COPIED_BYTES_MAX, WideRows};
 
 /// All pairs. Each build row meets the whole probe batch, which thus need not be copied.
 pub struct CrossProduct {
@@ -127,6 +128,49 @@ impl PairSource for FirstCandidates<'_> {
 
     fn next_probe_row(&self) -> Option<usize> {
         (!self.cursors.is_empty()).then_some(0)
+    }
+}
+
+/// The pairs of another source, in portions whose copies have a bounded size.
+pub struct WidePairs<'a> {
+    source: Box<dyn PairSource + 'a>,
+    build: &'a WideRows,
+    probe: WideRows,
+    pending: Pairs,
+}
+
+impl<'a> WidePairs<'a> {
+    /// Returns `source` itself if all rows are narrow.
+    pub fn of(
+        source: Box<dyn PairSource + 'a>,
+        build: &'a WideRows,
+        probe: &RecordBatch,
+    ) -> Box<dyn PairSource + 'a> {
+        let probe = WideRows::of(probe.columns());
+        if build.is_empty() && probe.is_empty() {
+            return source;
+        }
+        Box::new(Self { source, build, probe, pending: Pairs::default() })
+    }
+}
+
+impl PairSource for WidePairs<'_> {
+    fn next_pairs(&mut self, limit: usize, probe_matched: &[bool]) -> Pairs {
+        if self.pending.build.is_empty() {
+            self.pending = self.source.next_pairs(limit, probe_matched);
+        }
+        let (Pairs { build, probe }, mut bytes) = (&mut self.pending, 0);
+        let fitting = build.iter().zip(probe.iter()).take_while(|(build, probe)| {
+            let has_room = bytes < COPIED_BYTES_MAX;
+            bytes += self.build.bytes(**build as usize) + self.probe.bytes(**probe as usize);
+            has_room
+        });
+        let count = fitting.count();
+        Pairs { build: build.drain(..count).collect(), probe: probe.drain(..count).collect() }
+    }
+
+    fn next_probe_row(&self) -> Option<usize> {
+        self.pending.probe.iter().map(|row| *row as usize).chain(self.source.next_probe_row()).min()
     }
 }
 

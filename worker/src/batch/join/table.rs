@@ -23,7 +23,7 @@ use super::{
     condition::Alternative,
     condition_index::ConditionIndex,
     index::{Candidates, Index, PairSource, Pairs},
-    pairs::{AllCandidates, CrossProduct, FirstCandidates},
+    pairs::{AllCandidates, CrossProduct, FirstCandidates, WidePairs},
     spec::{Join, Joined, Picked, UnpairedRows},
 };
 use crate::{
@@ -33,6 +33,7 @@ use crate::{
         run::{Output, Run},
     },
     expressions,
+    wide_rows::WideRows,
 };
 
 /// The most that the index takes for each row while it is built, unless there is memory to spare.
@@ -44,6 +45,7 @@ const CHECKED_ROWS_PER_KEY_MAX: usize = 8;
 /// Indexed build rows. Several threads may probe them at once.
 pub struct Table {
     rows: RecordBatch,
+    wide: WideRows,
     pub keys: Vec<ArrayRef>,
     /// `None` if the join has no keys.
     pub index: Option<Index>,
@@ -81,14 +83,15 @@ impl Table {
             (!keys.is_empty()).then(|| Index::new(&keys, join.nulls_match, run.room_bytes())).transpose()?;
         let by_condition = condition_indexes(join, &rows, index.as_ref())?;
         let tracked = if join.build_alone().is_some() { rows.num_rows() } else { 0 };
-        let bytes: usize =
-            index.iter().map(Index::bytes).chain(by_condition.iter().map(ConditionIndex::bytes)).sum();
+        let wide = WideRows::of(rows.columns());
+        let indexes = index.iter().map(Index::bytes).chain(by_condition.iter().map(ConditionIndex::bytes));
+        let bytes = indexes.sum::<usize>() + wide.own_bytes();
         reservation.resize(reservation.size() - rows.num_rows() * INDEX_BYTES_PER_ROW + bytes + tracked);
         let matched = (0..tracked).map(|_| AtomicBool::new(false)).collect();
         let lower =
             |filter: &JoinFilter| expressions::lower(Arc::clone(filter.expression()), filter.schema());
         let filter = join.filter.as_ref().map(lower).transpose()?;
-        Ok(Self { rows, keys, index, by_condition, filter, matched, _reservation: reservation })
+        Ok(Self { rows, wide, keys, index, by_condition, filter, matched, _reservation: reservation })
     }
 
     /// Returns whether there are no build rows.
@@ -113,6 +116,7 @@ impl Table {
             (_, indexes) if join.emits_pairs() => Some(Box::new(AllCandidates::new(indexes, &probe.batch))),
             (_, indexes) => Some(Box::new(FirstCandidates::new(indexes, &probe.batch, &self.matched))),
         };
+        let candidates = candidates.map(|pairs| WidePairs::of(pairs, &self.wide, &probe.batch));
         drop(busy);
         if let Some(mut candidates) = candidates {
             self.emit_pairs(join, candidates.as_mut(), &keys, probe, run, output).await?;

@@ -18,6 +18,7 @@ use datafusion::{
 };
 
 use super::*;
+use crate::wide_rows::{COPIED_BYTES_MAX, copied_bytes};
 
 const KINDS: [JoinType; 10] = [
     JoinType::Inner,
@@ -136,6 +137,28 @@ async fn a_key_with_more_rows_than_fit_is_joined_in_portions() {
             let case = Case { has_filter, ..Case::new(kind, &["few"]) };
             case.check(&build, &probe, &[PLENTY_BYTES, HARDLY_ANY_BYTES]).await;
         }
+    }
+}
+
+#[tokio::test]
+async fn copies_of_a_wide_row_come_in_small_batches() {
+    let with_texts = |rows: RecordBatch, first_bytes: usize| {
+        let texts = (0..rows.num_rows()).map(|row| "x".repeat(if row == 0 { first_bytes } else { 1 }));
+        let mut columns = rows.columns().to_vec();
+        columns[rows.schema().index_of("string").unwrap()] = Arc::new(StringArray::from_iter_values(texts));
+        RecordBatch::try_new(rows.schema(), columns).unwrap()
+    };
+    let wide_bytes = COPIED_BYTES_MAX / 4;
+    let (build, probe) = (with_texts(table(30, 2, 14), wide_bytes), with_texts(table(40, 3, 15), wide_bytes));
+    for kind in [JoinType::Inner, JoinType::Right] {
+        let case = Case { is_ordered: true, ..Case::new(kind, &["dense"]) };
+        let right = expected(case.plan(&build, &probe)).await.rows;
+        assert!(actual(case.plan(&build, &probe), PLENTY_BYTES).await.rows == right, "{kind}");
+        let plan = lower(case.plan(&build, &probe), true).unwrap();
+        let batches = collect_partitioned(plan, Arc::default()).await.unwrap().concat();
+        let sizes = Vec::from_iter(batches.iter().map(|batch| copied_bytes(batch.columns())));
+        assert!(sizes.iter().sum::<usize>() > 3 * COPIED_BYTES_MAX, "{sizes:?}");
+        assert!(sizes.iter().all(|bytes| *bytes <= COPIED_BYTES_MAX + 2 * wide_bytes), "{sizes:?}");
     }
 }
 

@@ -343,7 +343,7 @@ impl BuildContext<'_> {
             }
             OperatorKind::Unnest { plan, columns } => {
                 let (plan, schema) = self.sub_plan(plan, columns)?;
-                (Box::new(Unnest(plan)), schema)
+                (Box::new(Unnest::new(plan, Arc::clone(&schema))), schema)
             }
             OperatorKind::OverPartitions(over) => self.over_partitions(&spec.name, over, input)?,
             OperatorKind::Program { spec, columns } => {
