@@ -118,6 +118,12 @@ choices! {
         None = "NONE",
     }
 
+    /// What a stream does about functions such as `NOW()` over rows that may be retracted.
+    NonDeterministicUpdates expects "`TRY_RESOLVE` or `IGNORE`" {
+        TryResolve = "TRY_RESOLVE",
+        Ignore = "IGNORE",
+    }
+
     /// Whose meaning the quantifiers of `MATCH_RECOGNIZE` have.
     Quantifiers expects "`AUTO`, `FLINK` or `STANDARD`" {
         Auto = "AUTO",

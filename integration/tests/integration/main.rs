@@ -43,4 +43,5 @@ mod table_api;
 mod tls;
 mod tpch;
 mod training;
+mod volatile;
 mod watched_folder;

@@ -221,6 +221,11 @@ pub enum OperatorKind {
         /// The output schema, encoded as an `EmptyExec`.
         columns: Bytes,
     },
+    /// Like `MatchRetractions`, but forwards the retraction of a row that is not stored.
+    MatchKnownRetractions {
+        /// The expressions by which the input is partitioned, and by which a retraction finds its row.
+        keys: Vec<Bytes>,
+    },
 }
 
 /// An aggregation by keys and `TUMBLE`, `HOP` or `CUMULATE` windows.
@@ -405,6 +410,7 @@ impl OperatorKind {
             | OperatorKind::OverByArrival(_)
             | OperatorKind::NetWindowChanges { .. }
             | OperatorKind::MatchRetractions { .. }
+            | OperatorKind::MatchKnownRetractions { .. }
             | OperatorKind::MatchRecognize { .. }
             | OperatorKind::SinkUpsertMaterializer { .. }
             | OperatorKind::FinalResult(_) => true,

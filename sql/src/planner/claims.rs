@@ -46,8 +46,12 @@ pub(super) fn assign(graph: &mut JobGraph, stored: &Stored<'_>) -> Result<(), Sq
         }
         for operator in fragment.chain.iter_mut().filter(|operator| !operator.uid.is_empty()) {
             claims.claim(&mut operator.uid, &input);
-            // Pending lookups do not influence later rows.
-            if operator.kind.has_state() && !matches!(operator.kind, OperatorKind::LookupJoin(_)) {
+            // If these start empty, they still pass on each row once.
+            let is_transparent = matches!(
+                operator.kind,
+                OperatorKind::LookupJoin(_) | OperatorKind::MatchKnownRetractions { .. }
+            );
+            if operator.kind.has_state() && !is_transparent {
                 input = BTreeSet::from([operator.uid.clone()]);
             }
         }

@@ -53,7 +53,11 @@ pub fn growing(graph: &JobGraph) -> Result<Vec<String>, SqlError> {
                 OperatorKind::OverAggregate(_) | OperatorKind::OverByArrival(_) => {
                     ("the last rows of each key", "")
                 }
-                OperatorKind::MatchRetractions { .. } if !has_ttl => ("every row that may be retracted", ""),
+                OperatorKind::MatchRetractions { .. } | OperatorKind::MatchKnownRetractions { .. }
+                    if !has_ttl =>
+                {
+                    ("every row that may be retracted", "")
+                }
                 OperatorKind::SinkUpsertMaterializer { .. } if !has_ttl => ("every row of the sink", ""),
                 OperatorKind::OverPartitions(over)
                     if over.event_time.is_none_or(|event_time| event_time.history != Some(0)) =>

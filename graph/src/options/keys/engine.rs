@@ -115,6 +115,10 @@ keys! {
     /// Whether an updating query keeps its rows by the sink's primary key, to put their changes in order:
     /// `AUTO` (if the changes of one key can overtake each other), `FORCE` or `NONE`.
     UPSERT_MATERIALIZE: UpsertMaterialize = "table.exec.sink.upsert-materialize", "AUTO";
+    /// Whether a stream stores the values of functions such as `NOW()` for rows that may be retracted
+    /// (`TRY_RESOLVE`), or computes them again and may give wrong rows (`IGNORE`, which is Flink's default).
+    NON_DETERMINISTIC_UPDATES: NonDeterministicUpdates =
+        "table.optimizer.non-deterministic-update.strategy", "TRY_RESOLVE";
     /// Whether to apply the rewrites that only make a query faster. Turn it off to see whether one of them
     /// changes a result.
     OPTIMIZER_ENABLED: bool = "table.optimizer.enabled", "true";

@@ -98,8 +98,9 @@ impl Translator<'_> {
     /// otherwise.
     pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, PlanError> {
         let mut aggregate = aggregate.clone();
-        let input =
-            self.read_watermark(input, aggregate.group_expr.iter_mut().chain(&mut aggregate.aggr_expr))?;
+        let mut exprs: Vec<_> = aggregate.group_expr.iter_mut().chain(&mut aggregate.aggr_expr).collect();
+        let input = self.store_volatile(input, &aggregate.input, exprs.iter_mut().map(|expr| &mut **expr))?;
+        let input = self.read_watermark(input, exprs)?;
         let aggregate = &aggregate;
         let (input, aggregate) = match &aggregate.group_expr[..] {
             [Expr::GroupingSet(set)] => {

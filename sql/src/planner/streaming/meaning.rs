@@ -61,7 +61,7 @@ impl Translator<'_> {
         self.describe(plan, vec![plan], |inputs| Ok([(Aspect::Order, inputs.sort_keys(order)?)].into()))
     }
 
-    fn describe(
+    pub(super) fn describe(
         &mut self,
         plan: &LogicalPlan,
         inputs: Vec<&LogicalPlan>,

@@ -41,6 +41,7 @@ mod unnest;
 mod upsert_sink;
 mod version_side;
 mod vertex;
+mod volatile;
 mod watermarks;
 mod within_windows;
 
@@ -51,7 +52,7 @@ use thalweg_graph::{
     EdgeId, Fragment, JobEdge, JobVertex, Options, RuntimeMode, VertexId, VertexOutput,
     checkpoint::StateMeaning,
     exchange::{ExchangeKind, Partitioning},
-    options::LEGACY_STATE,
+    options::{LEGACY_STATE, NON_DETERMINISTIC_UPDATES, NonDeterministicUpdates},
     sql_error::SqlErrorCode,
     table::TableDescriptor,
 };
@@ -113,7 +114,9 @@ pub(super) async fn plan(
     JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, reuse_sources }: JobSettings,
 ) -> Result<StreamPlan, PlanError> {
     let reports_late_rows = late.is_some();
-    let legacy_state = state.config().get_extension::<Options>().unwrap_or_default().get(&LEGACY_STATE)?;
+    let options = state.config().get_extension::<Options>().unwrap_or_default();
+    let legacy_state = options.get(&LEGACY_STATE)?;
+    let resolves_updates = options.get(&NON_DETERMINISTIC_UPDATES)? == NonDeterministicUpdates::TryResolve;
     let mut graph = GraphBuilder::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
@@ -133,6 +136,9 @@ pub(super) async fn plan(
         takes_checkpoints,
         legacy_state,
         must_only_insert: false,
+        stores_volatile: resolves_updates && !legacy_state,
+        has_stored_volatile: false,
+        consumer: volatile::Consumer::Sink,
         connectors: assigner.connectors,
         tracer: Tracer { widened_scans: &widened_scans },
         shared: &mut shared,
@@ -150,6 +156,7 @@ pub(super) async fn plan(
             continue;
         }
         translator.must_only_insert = must_only_insert(plan, &root.output, assigner.connectors)?;
+        translator.has_stored_volatile = false;
         match &root.output {
             RootOutput::Sink(sink) => {
                 let stream = translator.translate(plan).await?;

@@ -6,13 +6,14 @@ use thalweg_plan::stream::{ChangelogNormalizeNode, OperatorKind};
 use super::{
     stream::Stream,
     translate::{Translator, internal},
+    volatile::Consumer,
 };
 use crate::error::PlanError;
 
 impl Translator<'_> {
     /// Partitions by primary key and adds the operator, which stores the latest row of each key.
     pub(super) async fn normalize(&mut self, node: &ChangelogNormalizeNode) -> Result<Stream, PlanError> {
-        let input = self.translate(&node.input).await?;
+        let input = self.translate_for(Consumer::ByKey, &node.input).await?;
         if !input.updating {
             return Err(internal("an upsert source was planned as append-only"));
         }

@@ -15,6 +15,7 @@ use super::{
     stream::Stream,
     translate::Translator,
     vertex::encode_columns,
+    volatile::Consumer,
 };
 use crate::error::PlanError;
 
@@ -76,7 +77,7 @@ impl Translator<'_> {
     /// Plans a query whose changelog is sent to the client continuously, from one subtask.
     pub(super) async fn live_result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
-        let mut stream = self.translate(order.input).await?;
+        let mut stream = self.translate_for(Consumer::ByRow, order.input).await?;
         if let Some(limit) = order.limit {
             stream = self.first_rows(stream, order.sort, limit)?;
         } else if !order.sort.is_empty() {
@@ -99,7 +100,7 @@ impl Translator<'_> {
     /// on: a restart discards the rows already sent, and the restored job would produce only the rest.
     pub(super) async fn result(&mut self, plan: &LogicalPlan) -> Result<Stream, PlanError> {
         let order = Order::of(plan)?;
-        let mut stream = self.translate(order.input).await?;
+        let mut stream = self.translate_for(Consumer::ByRow, order.input).await?;
         let is_plain = order.sort.is_empty() && !stream.updating && !self.takes_checkpoints;
         if let Some(limit) = order.limit {
             // Apply a Top-N first, so that only rows that can be in the result are buffered.

@@ -26,6 +26,7 @@ use super::{
     translate::{Translator, internal},
     version_side::VersionSide,
     vertex::encode_columns,
+    volatile::Consumer,
 };
 use crate::error::PlanError;
 
@@ -87,7 +88,7 @@ impl Translator<'_> {
     ) -> Result<Stream, PlanError> {
         let name = &side.as_of.dimension.name;
 
-        let right = self.translate(&side.as_of.input).await?;
+        let right = self.translate_for(Consumer::ByKey, &side.as_of.input).await?;
         let Condition { time, on, rest } = Condition::of(join, side, keys)?;
         let left = self.adopt_shifted_time(left, time);
         for (column, stream, owner) in [(time, &left, "the left side"), (begin, &right, name.as_str())] {

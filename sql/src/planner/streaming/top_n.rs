@@ -24,6 +24,7 @@ use super::{
     stream::{QualifiedField, Stream, column_of, fields_of},
     translate::{Translator, internal, unsupported},
     vertex::encode_columns,
+    volatile::Consumer,
 };
 use crate::error::PlanError;
 
@@ -31,7 +32,7 @@ impl Translator<'_> {
     /// Plans a Top-N, or a window Top-N if it is partitioned by window.
     pub(super) async fn plan_rank_filter(&mut self, ranked: &RankFilter<'_>) -> Result<Stream, PlanError> {
         let RankFilter { filter, found, range, rest, with_rank } = ranked;
-        let input = self.translate(&found.window.input).await?;
+        let input = self.translate_for(Consumer::ByRow, &found.window.input).await?;
         let params = &found.function.params;
         let ties = rank_ties(params, *range, &input);
         if input.is_keyed_by_window(&params.partition_by) {
@@ -141,6 +142,7 @@ impl Translator<'_> {
         range: RankRange,
         rank: Option<&QualifiedField>,
     ) -> Result<Stream, PlanError> {
+        self.check_stable_order(&input, order_by)?;
         let vertex = input.vertex;
         let mut fields = fields_of(&input.schema);
         fields.extend(rank.cloned());

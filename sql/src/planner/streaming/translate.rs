@@ -48,6 +48,7 @@ use super::{
     stream::{PendingKind, PendingWindows, QualifiedField, Stream, column_of, fields_of, schema_of},
     subplan_reuse::SharedSubplans,
     vertex::{StreamVertex, VertexInput, encode_columns},
+    volatile::Consumer,
 };
 use crate::{
     error::PlanError,
@@ -75,6 +76,11 @@ pub(super) struct Translator<'a> {
     pub legacy_state: bool,
     /// Whether any update would reach a sink that accepts only inserts.
     pub must_only_insert: bool,
+    /// Whether retractions get the values of volatile functions that their rows had.
+    pub stores_volatile: bool,
+    /// Whether the current statement has an operator for that.
+    pub has_stored_volatile: bool,
+    pub consumer: Consumer,
     pub connectors: &'a dyn Connectors,
     pub tracer: Tracer<'a>,
     pub shared: &'a mut SharedSubplans,
@@ -100,7 +106,10 @@ impl Translator<'_> {
         Box::pin(async move {
             let class = self.shared.class(plan);
             if class.is_none_or(|class| self.shared.output(class).is_none()) {
+                let outer = self.consumer;
+                self.consumer = outer.below(plan);
                 let stream = self.translate_node(plan).await?;
+                self.consumer = outer;
                 self.describe_state(plan)?;
                 let Some(class) = class else { return Ok(stream) };
                 self.shared.set_output(class, stream);
@@ -289,6 +298,7 @@ impl Translator<'_> {
             _ => input,
         };
         let (own, mut predicate) = (input.forwarded(), filter.predicate.clone());
+        let input = self.store_volatile(input, &filter.input, [&mut predicate])?;
         let input = self.read_watermark(input, [&mut predicate])?;
         self.keep_rows(&input, &predicate)?;
         if predicate == filter.predicate { Ok(input) } else { self.project(input, own) }
@@ -303,6 +313,7 @@ impl Translator<'_> {
 
     pub(super) fn projection(&mut self, input: Stream, projection: &Projection) -> Result<Stream, PlanError> {
         let mut exprs = projection.expr.clone();
+        let input = self.store_volatile(input, &projection.input, &mut exprs)?;
         let input = self.read_watermark(input, &mut exprs)?;
         self.project(input, exprs.into_iter().zip(fields_of(&projection.schema)).collect())
     }

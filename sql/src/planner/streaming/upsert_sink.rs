@@ -50,11 +50,10 @@ impl Translator<'_> {
         let identity = (0..columns.len()).filter(|position| !is_volatile(plan, *position, &changelogs));
         let identity: Vec<_> = identity.map(|position| position as u32).collect();
         let retracts_exactly = identity.len() == columns.len() || !recomputes_retractions(plan, &changelogs);
+        let is_in_order = keeps_order(plan, &key, &changelogs) && !self.is_partitioned_by_row(plan);
         match self.state.config().get_extension::<Options>().unwrap_or_default().get(&UPSERT_MATERIALIZE)? {
             UpsertMaterialize::None => return Ok(input),
-            UpsertMaterialize::Auto if retracts_exactly && keeps_order(plan, &key, &changelogs) => {
-                return Ok(input);
-            }
+            UpsertMaterialize::Auto if retracts_exactly && is_in_order => return Ok(input),
             UpsertMaterialize::Auto | UpsertMaterialize::Force => {}
         }
         let keys: Vec<_> = key.iter().map(|position| Expr::Column(columns[*position].clone())).collect();

@@ -300,3 +300,11 @@ async fn a_pattern_whose_state_can_grow_without_end_is_reported() {
         assert!(matches!(&reports[..], [only] if only.ends_with(state)), "{reports:?}");
     }
 }
+
+#[tokio::test]
+async fn storing_volatile_values_keeps_the_other_state() {
+    let query = "SELECT MAX(n * RAND()) FROM (SELECT SUM(num) AS n FROM sales GROUP BY item)";
+    let before = format!("SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE'; {query}");
+    let changes = changes(&before, query).await;
+    assert!(matches!(&changes[..], [only] if only.starts_with("rebuilt VolatileValues")), "{changes:?}");
+}

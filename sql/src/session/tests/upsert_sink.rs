@@ -49,3 +49,10 @@ async fn retractions_that_differ_from_their_rows_are_materialized() {
     );
     assert!(!is_materialized("AUTO", &stored).await);
 }
+
+#[tokio::test]
+async fn a_volatile_filter_can_reorder_the_changes_of_a_key() {
+    let sample = "(SELECT * FROM latest WHERE RAND() < 0.5)";
+    assert!(is_materialized("AUTO", &format!("SELECT id, c FROM {sample}")).await);
+    assert!(!is_materialized("AUTO", &format!("SELECT c, COUNT(*) FROM {sample} GROUP BY c")).await);
+}

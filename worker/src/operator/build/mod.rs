@@ -288,6 +288,9 @@ impl BuildContext<'_> {
             OperatorKind::MatchRetractions { keys, identity, columns } => {
                 self.match_retractions(&spec.name, keys, identity, columns, input)?
             }
+            OperatorKind::MatchKnownRetractions { keys } => {
+                (self.match_known_retractions(&spec.name, keys, input)?, Arc::clone(input))
+            }
             OperatorKind::SinkUpsertMaterializer { keys, identity } => {
                 (self.upsert_materializer(&spec.name, keys, identity, input)?, Arc::clone(input))
             }

@@ -34,6 +34,19 @@ impl BuildContext<'_> {
         Ok((Box::new(operator), schema))
     }
 
+    pub(super) fn match_known_retractions(
+        &self,
+        name: &str,
+        keys: &[Bytes],
+        input: &SchemaRef,
+    ) -> Result<Box<dyn Operator>> {
+        let mut operator = self.unordered_top_n(name, keys, usize::MAX, input, input)?;
+        operator.retract_by_partition(keys.len());
+        operator.forward_unknown_retractions();
+        self.enable_spilling(name, |disk| operator.keep_on_disk(disk))?;
+        Ok(Box::new(operator))
+    }
+
     pub(super) fn upsert_materializer(
         &self,
         name: &str,

@@ -67,6 +67,7 @@ pub struct TopN {
     /// Whether a row ranks before the older rows that it ties with.
     pub(super) newest_first: bool,
     pub(super) retracts: Retracts,
+    forwards_unknown: bool,
     /// The number of leading partition keys by which rows are sent to subtasks.
     pub(super) routing_keys: usize,
     pub(super) converter: Option<RowConverter>,
@@ -117,6 +118,7 @@ impl TopN {
         Ok(Self {
             newest_first,
             retracts: Retracts::EqualRow,
+            forwards_unknown: false,
             routing_keys: plan.partition_by.len(),
             converter: plan.order_by.converter(input)?,
             plan,
@@ -147,6 +149,12 @@ impl TopN {
     /// [`Self::keep_on_disk`].
     pub fn materialize_upserts(&mut self, identity: Vec<usize>) {
         (self.retracts, self.newest_first) = (Retracts::EqualColumns(identity), true);
+        self.forward_unknown_retractions();
+    }
+
+    /// Forwards the retractions for a partition without rows, whose state may have expired or never been restored.
+    pub fn forward_unknown_retractions(&mut self) {
+        self.forwards_unknown = true;
     }
 
     /// Sets the state TTL, which applies to whole partitions.
@@ -233,9 +241,9 @@ impl TopN {
             batch: &rows,
         };
         let mut before = PreviousTop::default();
-        let passes_unknown: Vec<bool> = match self.retracts {
-            Retracts::EqualColumns(_) => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
-            Retracts::EqualRow | Retracts::OldestInsertion => Vec::new(),
+        let passes_unknown: Vec<bool> = match self.forwards_unknown {
+            true => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
+            false => Vec::new(),
         };
         for (row, partition) in partitions.iter().enumerate() {
             for _ in 0..changelog::weight(&weights, row).max(0) {

@@ -1,0 +1,134 @@
+//! Keeps functions such as `NOW()` and `RAND()` from giving a retraction another value than its row had. An
+//! operator that stores rows would not find that row, and a filter might drop only one of the two.
+
+use datafusion::{
+    common::tree_node::{Transformed, TreeNode as _},
+    logical_expr::{Expr, ExprSchemable as _, LogicalPlan, SortExpr, Volatility, ident},
+};
+use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_error::SqlErrorCode};
+use thalweg_plan::{exec::codec, functions::temporal::PROCTIME, stream::OperatorKind};
+
+use super::{stream::Stream, translate::Translator};
+use crate::error::PlanError;
+
+const NAME: &str = "VolatileValues";
+
+/// What receives the retractions of the plan that is being translated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Consumer {
+    /// A sink, for which `upsert_sink` plans what is needed.
+    Sink,
+    /// An operator that needs each retraction to equal its row.
+    ByRow,
+    /// An operator that reads only the key of a retraction, and needs the changes of a key in order.
+    ByKey,
+}
+
+impl Consumer {
+    /// Returns the consumer of the inputs of `plan`, whose own consumer is `self`.
+    pub(super) fn below(self, plan: &LogicalPlan) -> Self {
+        match plan {
+            LogicalPlan::Filter(_) if self == Consumer::ByKey => self,
+            LogicalPlan::Filter(_)
+            | LogicalPlan::Aggregate(_)
+            | LogicalPlan::Join(_)
+            | LogicalPlan::Window(_)
+            | LogicalPlan::Limit(_)
+            | LogicalPlan::Sort(_) => Consumer::ByRow,
+            _ => self,
+        }
+    }
+}
+
+impl Translator<'_> {
+    pub(super) async fn translate_for(
+        &mut self,
+        consumer: Consumer,
+        plan: &LogicalPlan,
+    ) -> Result<Stream, PlanError> {
+        let outer = std::mem::replace(&mut self.consumer, consumer);
+        let stream = self.translate(plan).await;
+        self.consumer = outer;
+        stream
+    }
+
+    /// Replaces the volatile parts of `exprs` with columns that it appends to `input`, the stream of `plan`. A
+    /// retraction gets the stored values of its row.
+    pub(super) fn store_volatile<'e>(
+        &mut self,
+        input: Stream,
+        plan: &LogicalPlan,
+        exprs: impl IntoIterator<Item = &'e mut Expr>,
+    ) -> Result<Stream, PlanError> {
+        if !input.updating || !self.stores_volatile || self.consumer != Consumer::ByRow {
+            return Ok(input);
+        }
+        let name = |at: usize| format!("__volatile_{at}");
+        let mut parts = Vec::new();
+        for expr in exprs {
+            let replaced = std::mem::take(expr).transform_down(|expr| match expr {
+                Expr::Alias(_) | Expr::AggregateFunction(_) | Expr::GroupingSet(_) => {
+                    Ok(Transformed::no(expr))
+                }
+                _ if is_volatile(&expr) => {
+                    parts.push(expr);
+                    Ok(Transformed::yes(ident(name(parts.len() - 1))))
+                }
+                _ => Ok(Transformed::no(expr)),
+            });
+            *expr = replaced?.data;
+        }
+        if parts.is_empty() {
+            return Ok(input);
+        }
+        let (mut columns, mut values) = (input.forwarded(), parts.clone());
+        let input = self.read_watermark(input, &mut values)?;
+        let input = self.assign_windows_if_used(input, &values)?;
+        for (at, value) in values.into_iter().enumerate() {
+            let field = value.to_field(&input.schema)?.1.as_ref().clone().with_name(name(at));
+            columns.push((value, (None, field.into())));
+        }
+        let output = self.project(input, columns)?;
+        let is_part = |column: &str| (0..parts.len()).any(|at| column == name(at));
+        let keys = output.schema.columns().into_iter();
+        let keys = keys.filter(|column| !is_part(&column.name) && !output.is_proctime(column));
+        let keys = self.physical_all(&keys.map(Expr::Column).collect::<Vec<_>>(), &output)?;
+        let vertex = self.key_by(&output, &keys)?;
+        let keys = keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?;
+        self.graph.vertices[vertex].push(NAME, NAME.to_owned(), OperatorKind::MatchKnownRetractions { keys });
+        self.describe(plan, vec![plan], |inputs| Ok([(Aspect::Functions, inputs.texts(&parts)?)].into()))?;
+        self.has_stored_volatile = true;
+        Ok(Stream { vertex, ..output })
+    }
+
+    /// Refuses an order in which a retraction would not be where its row is.
+    pub(super) fn check_stable_order(&self, input: &Stream, order: &[SortExpr]) -> Result<(), PlanError> {
+        if !input.updating || !self.stores_volatile || !order.iter().any(|key| is_volatile(&key.expr)) {
+            return Ok(());
+        }
+        let message = format!(
+            "`ORDER BY` calls a function such as `RAND()` or `NOW()` for rows that may be retracted: compute it \
+             as a column of a subquery, or set `{}` to `IGNORE`",
+            NON_DETERMINISTIC_UPDATES.name
+        );
+        Err(PlanError::new(SqlErrorCode::Unsupported, message))
+    }
+
+    /// Returns whether the changes that `plan` emits have been partitioned by whole rows, which can reorder
+    /// those of a key.
+    pub(super) fn is_partitioned_by_row(&self, plan: &LogicalPlan) -> bool {
+        self.has_stored_volatile
+            && !matches!(plan, LogicalPlan::Aggregate(_))
+            && (plan.expressions().iter().any(is_volatile)
+                || plan.inputs().into_iter().any(|input| self.is_partitioned_by_row(input)))
+    }
+}
+
+/// Processing time does not count, because the operators leave it out when they compare rows.
+fn is_volatile(expr: &Expr) -> bool {
+    let is_volatile_call = |expr: &Expr| {
+        Ok(matches!(expr, Expr::ScalarFunction(call)
+            if call.func.signature().volatility == Volatility::Volatile && call.name() != PROCTIME))
+    };
+    expr.exists(is_volatile_call).unwrap_or(true)
+}
