@@ -59,6 +59,9 @@ def examples() -> Iterator[Script]:
         # Their functions need files, or are not in Flink. java_test.py compares those in Java.
         if page.name in ("user-functions.md", "java-functions.md"):
             continue
+        # This Flink has no Iceberg catalog, and the page's warehouse is not in the temporary directory.
+        if page.name == "external-catalogs.md":
+            continue
         if statements := list(_examples(page.read_text(encoding="utf-8"))):
             yield from (_script(page, mode, statements) for mode in MODES)
 
