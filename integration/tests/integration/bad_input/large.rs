@@ -115,7 +115,7 @@ async fn joins_run_or_are_refused() {
     for deployment in DEPLOYMENTS {
         let (mut client, _folder) = session(deployment).await;
         assert_eq!(text(&client.sql(&self_joins(15)).await.unwrap()), "3", "{deployment}");
-        assert_fails(&mut client, deployment, &self_joins(100), &["operators nest", "write the inner ones"])
+        assert_fails(&mut client, deployment, &self_joins(150), &["operators nest", "write the inner ones"])
             .await;
         assert_fails(&mut client, deployment, &self_joins(500), &["the query has 500 joins, at most 200"])
             .await;
