@@ -57,8 +57,8 @@ fn explain(reason: &Reason) -> String {
     let time = |duration: &Duration| span(duration.as_millis() as u64);
     match reason {
         Reason::Behind => "the job would not catch up in time".to_owned(),
-        Reason::Busy => "a task has had too little reserve for two windows".to_owned(),
-        Reason::BusyOnce => "a task has had too little reserve, but only for one window".to_owned(),
+        Reason::Busy => "a task has been far busier than the target for two windows".to_owned(),
+        Reason::BusyOnce => "a task has been far busier than the target, but only for one window".to_owned(),
         Reason::CatchingUp => "the job is catching up fast enough".to_owned(),
         Reason::Stalled => "the job has work to do, but a source reads nothing".to_owned(),
         Reason::Steady => "it suits the load".to_owned(),
