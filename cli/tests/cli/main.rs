@@ -28,6 +28,7 @@ mod process_logs;
 mod programs;
 mod quorum;
 mod recovery;
+mod rescaling;
 mod schedule_files;
 mod schedule_import;
 mod schedule_runs;

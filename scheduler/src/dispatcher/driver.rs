@@ -84,7 +84,7 @@ pub(crate) struct Driver {
     sensing: OptionalSensor,
     storage: Arc<dyn CheckpointStorage>,
     /// Stores graphs that are too large for the quorum's log.
-    graphs: Option<Arc<GraphStore>>,
+    pub(super) graphs: Option<Arc<GraphStore>>,
     pub(super) history: Option<History>,
     system_task: Option<SystemTask>,
     deliveries: Deliveries,
@@ -283,7 +283,9 @@ impl Driver {
             Input::Replanned { reply, .. } if !self.cluster.leads() => {
                 drop(reply.send(Err(Error::NotLeader { leader: self.leadership.leader.clone() })));
             }
-            Input::Replanned { graph, reply } => rescale::propose_graph(self, *graph, reply, now),
+            Input::Replanned { graph, stored, reply } => {
+                rescale::propose_graph(self, *graph, stored.as_deref(), reply, now)
+            }
             Input::RescaleFailed(job, error) => self.cluster.rescale_failed(job, &error, now),
             // The next leader resumes the job's script.
             Input::EndUnplanned(..) if !self.cluster.leads() => {}

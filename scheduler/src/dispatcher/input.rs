@@ -50,6 +50,8 @@ pub(crate) enum Input {
     /// A job was replanned for a new parallelism.
     Replanned {
         graph: Box<JobGraph>,
+        /// The job's present graph, if it is in the graph store.
+        stored: Option<Arc<JobGraph>>,
         reply: Reply<()>,
     },
     /// `Effect::Rescale` has failed.

@@ -37,7 +37,18 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
         parallelism,
     };
     let inbox = driver.inbox.clone();
+    let stored = driver.graphs.clone().zip(driver.cluster.state.job(job).and_then(|record| record.stored));
     tokio::spawn(async move {
+        let stored = match stored {
+            None => None,
+            Some((graphs, stored)) => match graphs.load(job, stored).await {
+                Ok(graph) => Some(graph),
+                Err(failure) => {
+                    let why = format!("its graph cannot be read: {}", failure.message);
+                    return drop(reply.send(Err(Error::CannotRescale { job, why })));
+                }
+            },
+        };
         let planned = tokio::spawn(replanner.plan(accepted)).await;
         let planned = planned.unwrap_or_else(|error| {
             Err(SqlError::new(SqlErrorCode::Internal, format!("the job could not be planned: {error}")))
@@ -45,7 +56,7 @@ pub(super) fn start(driver: &Driver, job: JobId, parallelism: u32, reply: Reply<
         match (planned, inbox.upgrade()) {
             (Ok(graph), Some(inbox)) => {
                 let graph = Box::new(graph);
-                drop(inbox.send(Input::Replanned { graph, reply }).await);
+                drop(inbox.send(Input::Replanned { graph, stored, reply }).await);
             }
             (Ok(_), None) => drop(reply.send(Err(Error::Stopped))),
             (Err(error), _) => drop(reply.send(Err(error.into()))),
@@ -68,8 +79,14 @@ pub(super) fn start_for_autoscaler(driver: &Driver, job: JobId, parallelism: u32
 }
 
 /// Proposes that the job switch to the replanned graph.
-pub(super) fn propose_graph(driver: &mut Driver, graph: JobGraph, reply: Reply<()>, now: Timestamp) {
-    match driver.cluster.rescaling(graph) {
+pub(super) fn propose_graph(
+    driver: &mut Driver,
+    graph: JobGraph,
+    stored: Option<&JobGraph>,
+    reply: Reply<()>,
+    now: Timestamp,
+) {
+    match driver.cluster.rescaling(graph, stored) {
         Ok(command) => {
             let decided = |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
             driver.propose(command, Box::new(decided), now);

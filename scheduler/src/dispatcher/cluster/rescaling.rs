@@ -54,21 +54,22 @@ impl Cluster {
         accepted.ok_or_else(|| cannot("it runs embedded or was submitted as a graph, without its script"))
     }
 
-    /// Validates the replanned graph and returns the command that switches the job to it.
-    pub fn rescaling(&self, mut graph: JobGraph) -> Result<Command, Error> {
+    /// Validates the replanned graph and returns the command that switches the job to it. `stored` is the job's
+    /// graph if that is too large for the log, since a new leader then has only its topology.
+    pub fn rescaling(&self, mut graph: JobGraph, stored: Option<&JobGraph>) -> Result<Command, Error> {
         let Some(record) = self.state.job(graph.job) else { return Err(Error::UnknownJob(graph.job)) };
         graph.name.clone_from(&record.name);
-        self.check_files(&graph)?;
+        self.check_files(&graph, stored)?;
         Ok(Command::RescaleJob { graph: self.validate_graph(graph)? })
     }
 
     /// A bounded scan remembers its place by file, so it cannot go on if the table's files were rewritten.
-    fn check_files(&self, planned: &JobGraph) -> Result<(), Error> {
+    fn check_files(&self, planned: &JobGraph, stored: Option<&JobGraph>) -> Result<(), Error> {
         let execution = self.streaming_master(planned.job)?.execution();
-        let unfinished =
-            execution.graph.vertices.iter().filter(|vertex| !execution.vertex_finished(vertex.id));
+        let running = stored.unwrap_or(&execution.graph);
+        let unfinished = running.vertices.iter().filter(|vertex| !execution.vertex_finished(vertex.id));
         for scan in unfinished.flat_map(|vertex| &vertex.sources) {
-            let earlier = splits_of(&execution.graph, &scan.table);
+            let earlier = splits_of(running, &scan.table);
             if let Some(replaced) = ReplacedFile::find(scan.names(), earlier, splits_of(planned, &scan.table))
             {
                 let why = format!("{replaced}: wait until the job has read `{}`", scan.table);
