@@ -115,7 +115,9 @@ impl Stream {
               'source.monitor-interval' = '50 ms');
             {LAKE}
             EXECUTE STATEMENT SET BEGIN INSERT INTO t SELECT n, CAST(n AS STRING) FROM uploads; {other_insert} END;");
-        site.write("stream.sql", &(table("t") + &script));
+        // A row that is younger than even 1 ms would wait for the next checkpoint, unlike that of `lake`.
+        let rolls_by_size = table("t").replace("rollover-interval' = '1 ms", "file-size' = '1 b");
+        site.write("stream.sql", &(rolls_by_size + &script));
         let job =
             site.stdout(&["run", "-d", "stream.sql"]).split_whitespace().next_back().unwrap().to_owned();
         let stream = Self { _jobmanager: jobmanager, site, job };
