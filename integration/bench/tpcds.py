@@ -9,9 +9,12 @@ from dataclasses import dataclass
 from engines import Engines, parser, tpcds_data
 from measure import Cost, typical
 from query_runs import Bench, cell, total
-from report import print_table
+from report import Goal, print_table, record
 from tpcds_answers import difference, rows
 from tpcds_queries import DUCKDB_SETUP, Query, add_arguments, queries
+
+TOTAL_RATIO_MAX = 0.8
+QUERY_RATIO_MAX = 2.0
 
 
 @dataclass(frozen=True)
@@ -22,8 +25,21 @@ class Costs:
     duckdb: Cost
 
     @property
+    def ratio(self) -> float:
+        return self.thalweg.cpu_s / self.duckdb.cpu_s
+
+    @property
     def cells(self) -> list[str]:
-        return [cell(self.thalweg), cell(self.duckdb), f"{self.thalweg.cpu_s / self.duckdb.cpu_s:.2f}"]
+        return [cell(self.thalweg), cell(self.duckdb), f"{self.ratio:.2f}"]
+
+    def goal(self, what: str, ratio_max: float) -> Goal:
+        return Goal(
+            what=what,
+            goal=f"<= {ratio_max} of DuckDB",
+            measured=f"{self.ratio:.2f} ({self.thalweg.cpu_s:.2f} s)",
+            peer=f"DuckDB {self.duckdb.cpu_s:.2f} s",
+            is_met=self.ratio <= ratio_max,
+        )
 
 
 def measure(bench: Bench, query: Query, rounds: int) -> Costs:
@@ -50,8 +66,9 @@ def main() -> None:
             wrong.append(f"{query.name}: {text}")
     each = results.values()
     whole = Costs(total([costs.thalweg for costs in each]), total([costs.duckdb for costs in each]))
+    what = f"TPC-DS at {args.scale:g}, {len(results)} queries"
     print_table(
-        f"TPC-DS at {args.scale:g}, {len(results)} queries",
+        what,
         f"{args.threads} threads, medians of {args.rounds} interleaved rounds. CPU s / wall s / peak MB, "
         "without the start of each engine.",
         ["query", "Thalweg", "DuckDB", "CPU ratio"],
@@ -59,6 +76,11 @@ def main() -> None:
     )
     if wrong:
         raise SystemExit("\n".join(wrong))
+    name, worst = max(results.items(), key=lambda result: result[1].ratio)
+    record(
+        f"tpcds-{args.scale:g}",
+        [whole.goal(f"{what}, CPU", TOTAL_RATIO_MAX), worst.goal(f"{what}, worst ({name})", QUERY_RATIO_MAX)],
+    )
 
 
 if __name__ == "__main__":

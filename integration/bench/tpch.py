@@ -13,6 +13,7 @@ from report import Goal, print_table, record
 from tpch_runs import add_arguments, check, queries
 
 TOTAL_RATIO_MAX = 1.0
+TOTAL_RATIO_MAX_BY_SCALE = {10.0: 0.5}
 QUERY_RATIO_MAX = 1.5
 
 
@@ -40,7 +41,7 @@ def measure(bench: Bench, query: str, rounds: int) -> Costs:
     return Costs(*map(typical, zip(*runs)))
 
 
-def goals(what: str, results: dict[str, Costs], whole: Costs) -> list[Goal]:
+def goals(what: str, scale: float, results: dict[str, Costs], whole: Costs) -> list[Goal]:
     name, worst = max(results.items(), key=lambda result: result[1].ratio)
 
     def goal(part: str, costs: Costs, ratio_max: float) -> Goal:
@@ -52,7 +53,8 @@ def goals(what: str, results: dict[str, Costs], whole: Costs) -> list[Goal]:
             is_met=costs.ratio <= ratio_max,
         )
 
-    return [goal("CPU", whole, TOTAL_RATIO_MAX), goal(f"worst ({name})", worst, QUERY_RATIO_MAX)]
+    total_ratio_max = TOTAL_RATIO_MAX_BY_SCALE.get(scale, TOTAL_RATIO_MAX)
+    return [goal("CPU", whole, total_ratio_max), goal(f"worst ({name})", worst, QUERY_RATIO_MAX)]
 
 
 def main() -> None:
@@ -79,7 +81,7 @@ def main() -> None:
             for name, costs in (*results.items(), ("total", whole))
         ),
     )
-    record(f"tpch-{args.scale:g}", goals(what, results, whole))
+    record(f"tpch-{args.scale:g}", goals(what, args.scale, results, whole))
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions python-functions tpch tpch-memory h2o clickbench warehouse $(if $(NEXMARK),flink) kafka tables hdfs s3 databases state programs ml graphs gateway lakes
+GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench warehouse skew $(if $(NEXMARK),flink) kafka tables hdfs s3 databases state programs ml graphs gateway lakes
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
