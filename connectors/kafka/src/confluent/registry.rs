@@ -31,6 +31,8 @@ use crate::error::KafkaError;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// After this long without an answer, the next URL gets its turn.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// If subtasks create one subject at once, Apicurio answers some as if their schema were incompatible.
+const CONFLICT_RETRIES: usize = 2;
 const SUBJECT_NOT_FOUND: u32 = 40401;
 const SCHEMA_NOT_FOUND: u32 = 40403;
 /// Ends the search for references that refer to each other.
@@ -153,7 +155,14 @@ impl Registry {
     /// Registers a schema unless the subject has it already, and returns its id.
     pub(super) async fn register(&self, subject: &str, schema: &str) -> Result<u32> {
         let body = serde_json::json!({ "schema": schema }).to_string();
-        let answer = self.call(&["subjects", subject, "versions"], Some(&body)).await?;
+        let path = ["subjects", subject, "versions"];
+        let mut answer = self.call(&path, Some(&body)).await?;
+        for _ in 0..CONFLICT_RETRIES {
+            if answer.status == StatusCode::CONFLICT {
+                sleep(RETRY_DELAY).await;
+                answer = self.call(&path, Some(&body)).await?;
+            }
+        }
         match answer.id {
             Some(id) if answer.status.is_success() => Ok(id),
             _ => {

@@ -154,6 +154,13 @@ async fn every_type_is_read_and_written_as_avro_specifies() {
 }
 
 #[tokio::test]
+async fn a_conflict_with_another_subtask_is_retried() {
+    let exists = json!({"message": "An artifact with ID 's' in group 'null' already exists."});
+    let registry = ScriptedRegistry::start(vec![(409, exists), (200, json!({"id": 7}))]).await;
+    assert_eq!(registry.client(&[]).register("s", "\"int\"").await.unwrap(), 7);
+}
+
+#[tokio::test]
 async fn records_of_many_schemas_keep_their_order_and_get_defaults() {
     let list =
         json!({"type": "record", "name": "list", "fields": [{"name": "next", "type": ["null", "list"]}]});
