@@ -113,7 +113,7 @@ fn unknown_column(field: &Column, valid: &[Column]) -> PlanError {
         .about(&field.name)
 }
 
-fn did_you_mean(name: Option<&str>) -> String {
+pub(crate) fn did_you_mean(name: Option<&str>) -> String {
     name.map(|name| format!(": did you mean `{name}`?")).unwrap_or_default()
 }
 

@@ -15,6 +15,7 @@ use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::{Options, SqlError, options};
 use thalweg_program::Program;
+use thalweg_sql::Session;
 
 use super::{
     application_flags::ApplicationArgs,
@@ -94,6 +95,7 @@ pub async fn run(mut args: Args, program: Option<&Program>) -> Result<()> {
     let options = args.parameters.added_to(&args.cluster.load()?.overridden_by(&args.options()));
     let source = args.source.open(program)?;
     let (mut script, set_by_script) = source.script(&options)?;
+    warn(&Session::submission_warnings(&script, &options));
     let new = if is_local { None } else { args.cluster.new_application(&options)? };
     if args.new != ApplicationArgs::default() && new != Some(Target::YarnApplication) {
         warn(&["flags such as `-ynm` and `-yqu` have no effect without `-t yarn-application`".to_owned()]);

@@ -89,6 +89,14 @@ fn scripts_run_attached_and_detached_and_jobs_are_listed_and_cancelled() {
     assert_eq!((attached.code, attached.stdout.as_str()), (0, "n\n2\n"), "{}", attached.stderr);
     assert!(attached.stderr.contains("Job has been submitted with JobID "));
 
+    let idle =
+        "SET 'job.autoscaler.scaling.enabled' = 'false';\nSET 'parallelism.default' = '1';\nEXPLAIN SELECT 1";
+    let stderr = cluster.run(&["run", "-d", &write("idle.sql", idle)]).stderr;
+    let warnings = Vec::from_iter(stderr.lines().filter(|line| line.starts_with("[WARNING]")));
+    assert_eq!(warnings.len(), 2, "{stderr}");
+    assert!(warnings[0].contains("line 1: option `job.autoscaler.scaling.enabled` is not known"), "{stderr}");
+    assert!(warnings[1].contains("line 3") && warnings[1].contains("`thalweg sql`"), "{stderr}");
+
     let endless = write("endless.sql", ENDLESS);
     let detached = cluster.run(&["run", "-d", &endless]);
     let job = detached.stdout.trim().strip_prefix("Job has been submitted with JobID ").unwrap();

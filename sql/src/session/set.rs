@@ -1,7 +1,7 @@
 //! Executes `SET`, `RESET` and `USE`.
 
 use thalweg_graph::{
-    SqlError,
+    Options, SqlError,
     options::{self, check, nearest},
     parameters,
     sql_error::{Position, SqlErrorCode},
@@ -11,11 +11,36 @@ use thalweg_plan::functions::zone::Zone;
 use super::{DONE, Outcome, Rows, Session, lasting::Restatement};
 use crate::{
     catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, Name},
-    error::PlanError,
-    parser::command::Setting,
+    deep_stack,
+    error::{PlanError, did_you_mean},
+    parser::{
+        Statement,
+        command::{Command, Setting},
+    },
 };
 
 impl Session {
+    /// Returns a warning for each statement that does nothing in a script submitted to a cluster. The cluster
+    /// reports the script's errors.
+    pub fn submission_warnings(script: &str, options: &Options) -> Vec<String> {
+        let warning = |statement: &Statement| {
+            let text = match statement.command().ok()? {
+                Command::Set(Some(setting)) if Restatement::parse(&setting).is_none() => {
+                    no_effect(&setting.key, check(&setting.key, &setting.value).ok()?)?
+                }
+                Command::Explain(_) | Command::Show(_) | Command::Describe(_) => {
+                    "a submitted script does not print this statement's result: run it with `thalweg sql`"
+                        .to_owned()
+                }
+                _ => return None,
+            };
+            Some(format!("line {}: {text}", statement.position().line))
+        };
+        let statements = Self::parse_with(script, options).unwrap_or_default();
+        let without_jobs = statements.iter().filter(|statement| !statement.kind().makes_job());
+        deep_stack::call(|| without_jobs.filter_map(warning).collect())
+    }
+
     pub(super) fn set(&mut self, setting: Option<Setting>) -> Result<Outcome, SqlError> {
         if let Some(restatement) = setting.as_ref().and_then(Restatement::parse) {
             return self.restate(restatement).map(|()| DONE);
@@ -27,9 +52,7 @@ impl Session {
         }
         // Flink accepts such a `SET` too, and ignores it.
         if options::is_object_store(&key) {
-            let text =
-                format!("`{key}` has no effect in a session; set it in `config.yaml` or `THALWEG_OPTIONS`");
-            return Ok(Outcome::Ok { message: Some(text) });
+            return Ok(Outcome::Ok { message: no_effect(&key, true) });
         }
         if let Some(name) = key.strip_prefix(parameters::PREFIX) {
             let text =
@@ -38,7 +61,7 @@ impl Session {
         }
         let known = check(&key, &value)
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()).at(position))?;
-        let message = (!known).then(|| unknown_option(&key));
+        let message = no_effect(&key, known);
         if key == options::LOCAL_TIME_ZONE.name {
             check_zone(&value).map_err(|error| error.sql.at(position))?;
         }
@@ -107,11 +130,12 @@ pub(super) fn check_zone(value: &str) -> Result<(), PlanError> {
 }
 
 /// An unknown option is only a warning, because Flink scripts set many options that do not apply here.
-fn unknown_option(key: &str) -> String {
-    match nearest(key) {
-        Some(suggestion) => {
-            format!("option `{key}` is not known and has no effect: did you mean `{suggestion}`?")
-        }
-        None => format!("option `{key}` is not known and has no effect"),
+fn no_effect(key: &str, is_known: bool) -> Option<String> {
+    if options::is_object_store(key) {
+        return Some(format!(
+            "`{key}` has no effect in a session; set it in `config.yaml` or `THALWEG_OPTIONS`"
+        ));
     }
+    (!is_known)
+        .then(|| format!("option `{key}` is not known and has no effect{}", did_you_mean(nearest(key))))
 }
