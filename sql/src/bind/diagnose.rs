@@ -20,6 +20,13 @@ use crate::{
     },
 };
 
+/// Functions of other systems whose counterparts have no similar name.
+const SUBSTITUTES: [(&str, &str); 3] = [
+    ("MEDIAN", "PERCENTILE(value, 0.5)"),
+    ("PERCENTILE_CONT", "PERCENTILE(value, fraction)"),
+    ("QUANTILE_CONT", "PERCENTILE(value, fraction)"),
+];
+
 /// Adds a "did you mean" suggestion to an unknown-function error.
 pub(crate) fn suggest_function(mut error: PlanError, catalogs: &Catalogs) -> PlanError {
     let (SqlErrorCode::UnknownFunction, Some(name)) = (error.sql.code, &error.subject) else { return error };
@@ -27,6 +34,9 @@ pub(crate) fn suggest_function(mut error: PlanError, catalogs: &Catalogs) -> Pla
     known.extend(functions::names().into_iter().map(|function| function.name));
     if matches!(&name[..], RUNNING | FINAL) {
         error.sql.message = "`RUNNING` and `FINAL` can be used only in `MATCH_RECOGNIZE`".to_owned();
+    } else if let Some((_, instead)) = SUBSTITUTES.iter().find(|(other, _)| other.eq_ignore_ascii_case(name))
+    {
+        error.sql.message = format!("{}: write `{instead}`", error.sql.message);
     } else if let Some(same) =
         known.iter().find(|known| known.eq_ignore_ascii_case(name) && needs_over(known))
     {
@@ -100,6 +110,10 @@ mod tests {
         assert_eq!(
             suggest_function(error, &Catalogs::default()).sql.message,
             "no such function: did you mean `UPPER`?"
+        );
+        let error = PlanError::new(SqlErrorCode::UnknownFunction, "no such function").about("median");
+        assert!(
+            suggest_function(error, &Catalogs::default()).sql.message.ends_with("`PERCENTILE(value, 0.5)`")
         );
     }
 }

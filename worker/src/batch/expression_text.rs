@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use arrow::{datatypes::DataType, util::display::array_value_to_string};
 use datafusion::{
     common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
     physical_expr::{
@@ -37,7 +38,13 @@ fn own_text(part: &PhysicalExprRef) -> Option<String> {
         let keys: Vec<_> = part.children().into_iter().map(expression_text).collect();
         return Some(format!("runtime_filter({})", keys.join(", ")));
     }
-    let string = part.downcast_ref::<Literal>()?.value().try_as_str()??;
+    let value = part.downcast_ref::<Literal>()?.value();
+    let string = match value.data_type() {
+        DataType::Interval(_) if !value.is_null() => {
+            return Some(format!("INTERVAL '{}'", array_value_to_string(&value.to_array().ok()?, 0).ok()?));
+        }
+        _ => value.try_as_str()??,
+    };
     Some(format!("'{}'", string.replace('\'', "''")))
 }
 

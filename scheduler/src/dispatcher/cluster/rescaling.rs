@@ -51,7 +51,7 @@ impl Cluster {
         }
         let contains_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|entry| entry.job == job);
         let accepted = self.state.scripts().find(contains_job);
-        accepted.ok_or_else(|| cannot("it runs embedded or was submitted as a graph, without its script"))
+        accepted.ok_or_else(|| cannot("it runs embedded or was submitted as a graph, without its script; run the script on a cluster"))
     }
 
     /// Validates the replanned graph and returns the command that switches the job to it. `stored` is the job's
