@@ -22,6 +22,11 @@ const QUERIES: &[(&str, &str)] = &[
         "100000",
     ),
     ("SELECT COUNT(DISTINCT r) FROM drawn a JOIN counts b ON a.k = b.k", "10"),
+    (
+        "SELECT COUNT(*) FROM (SELECT a.k, a.c FROM counts a JOIN counts b ON a.k = b.k AND RAND() * a.c < b.c / 2
+         GROUP BY a.k, a.c) WHERE c < 10000",
+        "0",
+    ),
     ("SELECT COUNT(DISTINCT UUID()) FROM counts", "10"),
     ("SELECT COUNT(*) FROM (SELECT MAX(c) FROM counts GROUP BY k, UUID())", "10"),
     ("SELECT COUNT(*) FROM (SELECT k, c FROM counts WHERE RAND() < 0.5 GROUP BY k, c) WHERE c < 10000", "0"),
@@ -52,10 +57,20 @@ async fn a_retraction_has_the_values_of_its_row() {
 }
 
 #[tokio::test]
-async fn a_volatile_sort_key_is_refused() {
-    let client = &mut client(Deployment::Embedded(1)).await;
-    let query = "SELECT * FROM counts ORDER BY RAND() LIMIT 3";
-    assert_contains(&failure(client, query).await, &["may be retracted", "a column of a subquery"]);
-    client.sql("SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE'").await.unwrap();
-    client.sql(query).await.unwrap();
+async fn values_that_cannot_be_stored_are_refused() {
+    for (query, clause) in [
+        ("SELECT * FROM counts ORDER BY RAND() LIMIT 3", "`ORDER BY`"),
+        (
+            "SELECT a.k, b.c FROM counts a LEFT JOIN counts b ON a.k = b.k AND RAND() * a.c < b.c",
+            "a join's condition",
+        ),
+    ] {
+        let client = &mut client(Deployment::Embedded(1)).await;
+        assert_contains(
+            &failure(client, query).await,
+            &[clause, "may be retracted", "a column of a subquery"],
+        );
+        client.sql("SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE'").await.unwrap();
+        client.sql(&format!("EXPLAIN {query}")).await.unwrap();
+    }
 }

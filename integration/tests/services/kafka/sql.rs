@@ -131,6 +131,39 @@ async fn an_upsert_source_keeps_the_latest_row_per_key() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retraction_of_a_changelog_has_the_metadata_of_its_row() {
+    let topics = Kafka::shared().topics().await.unwrap();
+    topics.create("sql_moves", 1).await.unwrap();
+    let changes = [
+        r#"{"op":"c","after":{"id":1,"city":"Oslo"}}"#,
+        r#"{"op":"c","after":{"id":2,"city":"Oslo"}}"#,
+        r#"{"op":"c","after":{"id":3,"city":"Oslo"}}"#,
+        r#"{"op":"u","before":{"id":2,"city":"Oslo"},"after":{"id":2,"city":"Rome"}}"#,
+        r#"{"op":"d","before":{"id":3,"city":"Oslo"}}"#,
+    ];
+    topics.write("sql_moves", &changes.map(|change| (0, None, Some(change)))).await.unwrap();
+    let options = with("sql_moves", "").replace("'json'", "'debezium-json'");
+    let watermark = ", ts TIMESTAMP_LTZ(3) METADATA FROM 'timestamp', WATERMARK FOR ts AS ts";
+    for more in ["", ", PRIMARY KEY (id) NOT ENFORCED", watermark] {
+        let mut client = Deployment::Embedded(2).client().await;
+        let table = format!(
+            "SET 'execution.runtime-mode' = 'STREAMING';
+             CREATE TABLE moves (id INT, city STRING, place BIGINT METADATA FROM 'offset'{more}) {options}"
+        );
+        client.sql(&table).await.unwrap();
+        for (query, answer) in [
+            ("SELECT city, place FROM moves ORDER BY place", "Oslo,0\nRome,3"),
+            ("SELECT city, MAX(place + 1) FROM moves GROUP BY city ORDER BY city", "Oslo,1\nRome,4"),
+            ("SELECT COUNT(*) FROM moves WHERE place > 2", "1"),
+            ("SELECT SUM(id) FROM (SELECT * FROM moves ORDER BY place DESC LIMIT 2)", "3"),
+            ("SELECT SUM(a.place + b.place) FROM moves a JOIN moves b ON a.id = b.id", "6"),
+        ] {
+            assert_eq!(text(&client.sql(query).await.unwrap()), answer, "{more}: {query}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upsert_topic_is_a_versioned_table_in_a_temporal_join() {
     let topics = Kafka::shared().topics().await.unwrap();
     topics.create("sql_asked", 1).await.unwrap();

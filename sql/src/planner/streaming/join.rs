@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use datafusion::{
     common::{JoinType, NullEquality},
-    logical_expr::{ExprSchemable as _, Join, LogicalPlan, Projection},
+    logical_expr::{
+        ExprSchemable as _, Filter, Join, LogicalPlan, Projection,
+        utils::{conjunction, split_conjunction},
+    },
     physical_expr::PhysicalExpr,
 };
 use thalweg_graph::{VertexOutput, checkpoint::Aspects};
@@ -20,6 +23,7 @@ use super::{
     translate::{Translator, internal, unsupported},
     version_side::VersionSide,
     vertex::{StreamVertex, VertexInput, encode_columns},
+    volatile::{AS_COLUMN, is_volatile},
 };
 use crate::error::PlanError;
 
@@ -43,6 +47,27 @@ impl Translator<'_> {
         {
             return self.interval_join(join, left, right, interval).await;
         }
+        let is_updating = left.updating || right.updating;
+        let conditions = join.filter.iter().flat_map(split_conjunction).cloned();
+        let (volatile, stable): (Vec<_>, Vec<_>) = conditions.partition(is_volatile);
+        if is_updating
+            && self.stores_volatile
+            && join.join_type == JoinType::Inner
+            && let Some(volatile) = conjunction(volatile)
+        {
+            // A filter stores its values for each joined row.
+            let join = Join { filter: conjunction(stable), ..join.clone() };
+            let joined = self.regular_join(&join, &left, &right)?;
+            let join = LogicalPlan::Join(join);
+            self.describe_state(&join)?;
+            return self.filter(joined, &Filter::try_new(volatile, Arc::new(join))?);
+        }
+        self.regular_join(join, &left, &right)
+    }
+
+    fn regular_join(&mut self, join: &Join, left: &Stream, right: &Stream) -> Result<Stream, PlanError> {
+        let conditions = join.on.iter().flat_map(|(left, right)| [left, right]).chain(&join.filter);
+        self.refuse_volatile(left.updating || right.updating, conditions, "a join's condition", AS_COLUMN)?;
         let kind = kind(join)?;
         let mut left_keys = Vec::with_capacity(join.on.len());
         let mut right_keys = Vec::with_capacity(join.on.len());
@@ -90,8 +115,8 @@ impl Translator<'_> {
         let spec = spec()?;
         let columns = |side: &Stream| side.columns().map(|columns| Arc::clone(columns.inner()));
         let inputs = [
-            (self.graph.edge(&left, vertex, left_partitioning), columns(&left)?),
-            (self.graph.edge(&right, vertex, right_partitioning), columns(&right)?),
+            (self.graph.edge(left, vertex, left_partitioning), columns(left)?),
+            (self.graph.edge(right, vertex, right_partitioning), columns(right)?),
         ];
         let kind = TwoInputKind::Join(Box::new(spec));
         self.graph.vertices.push(StreamVertex {

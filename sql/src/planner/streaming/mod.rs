@@ -6,6 +6,7 @@
 
 mod aggregate;
 mod arrival;
+mod changelog_metadata;
 mod changing_windows;
 mod group_aggregate;
 mod grouping_sets;
@@ -138,6 +139,7 @@ pub(super) async fn plan(
         must_only_insert: false,
         stores_volatile: resolves_updates && !legacy_state,
         has_stored_volatile: false,
+        is_below_watermark: false,
         consumer: volatile::Consumer::Sink,
         connectors: assigner.connectors,
         tracer: Tracer { widened_scans: &widened_scans },

@@ -138,7 +138,7 @@ fn address(node: &LogicalPlan) -> usize {
     std::ptr::from_ref(node) as usize
 }
 
-fn is_watermark(node: &LogicalPlan) -> bool {
+pub(super) fn is_watermark(node: &LogicalPlan) -> bool {
     matches!(node, LogicalPlan::Extension(extension) if extension.node.as_any().is::<WatermarkNode>())
 }
 

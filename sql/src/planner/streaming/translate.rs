@@ -48,7 +48,7 @@ use super::{
     stream::{PendingKind, PendingWindows, QualifiedField, Stream, column_of, fields_of, schema_of},
     subplan_reuse::SharedSubplans,
     vertex::{StreamVertex, VertexInput, encode_columns},
-    volatile::Consumer,
+    volatile::{Consumer, ON_VERSION},
 };
 use crate::{
     error::PlanError,
@@ -80,6 +80,8 @@ pub(super) struct Translator<'a> {
     pub stores_volatile: bool,
     /// Whether the current statement has an operator for that.
     pub has_stored_volatile: bool,
+    /// Whether an exchange here would separate a source from its watermark assigner.
+    pub is_below_watermark: bool,
     pub consumer: Consumer,
     pub connectors: &'a dyn Connectors,
     pub tracer: Tracer<'a>,
@@ -104,6 +106,13 @@ impl Translator<'_> {
         plan: &'b LogicalPlan,
     ) -> BoxFuture<'b, Result<Stream, PlanError>> {
         Box::pin(async move {
+            let matches_rows = self.stores_volatile && self.consumer == Consumer::ByRow;
+            if matches_rows
+                && !self.is_below_watermark
+                && let Some(table) = self.changelog_with_metadata(plan)?
+            {
+                return self.store_metadata(plan, table).await;
+            }
             let class = self.shared.class(plan);
             if class.is_none_or(|class| self.shared.output(class).is_none()) {
                 let outer = self.consumer;
@@ -199,7 +208,9 @@ impl Translator<'_> {
     async fn extension(&mut self, extension: &Extension) -> Result<Stream, PlanError> {
         let node = extension.node.as_any();
         if let Some(watermark) = node.downcast_ref::<WatermarkNode>() {
+            self.is_below_watermark = true;
             let input = self.translate_lazily(&watermark.input).await?;
+            self.is_below_watermark = false;
             return self.watermark(input, watermark);
         }
         if let Some(upserts) = node.downcast_ref::<ChangelogNormalizeNode>() {
@@ -297,6 +308,14 @@ impl Translator<'_> {
             }
             _ => input,
         };
+        if self.consumer == Consumer::ByKey {
+            self.refuse_volatile(
+                input.updating,
+                [&filter.predicate],
+                "the filter of a versioned view",
+                ON_VERSION,
+            )?;
+        }
         let (own, mut predicate) = (input.forwarded(), filter.predicate.clone());
         let input = self.store_volatile(input, &filter.input, [&mut predicate])?;
         let input = self.read_watermark(input, [&mut predicate])?;

@@ -124,7 +124,7 @@ fn join_keeps_order(join: &Join, key: &[usize], changelogs: &[TableDescriptor]) 
 
 /// Returns whether a retraction can have another value in the column than its row had. A metadata column
 /// describes the record that brought the retraction.
-fn is_volatile(plan: &LogicalPlan, column: usize, changelogs: &[TableDescriptor]) -> bool {
+pub(super) fn is_volatile(plan: &LogicalPlan, column: usize, changelogs: &[TableDescriptor]) -> bool {
     match plan {
         LogicalPlan::TableScan(scan) => changelog_of(scan, changelogs).is_some_and(|table| {
             table.metadata.iter().any(|metadata| metadata.column.name == *plan.schema().field(column).name())

@@ -2,8 +2,11 @@
 //! operator that stores rows would not find that row, and a filter might drop only one of the two.
 
 use datafusion::{
-    common::tree_node::{Transformed, TreeNode as _},
-    logical_expr::{Expr, ExprSchemable as _, LogicalPlan, SortExpr, Volatility, ident},
+    common::{
+        Column,
+        tree_node::{Transformed, TreeNode as _},
+    },
+    logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Volatility, ident},
 };
 use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_error::SqlErrorCode};
 use thalweg_plan::{exec::codec, functions::temporal::PROCTIME, stream::OperatorKind};
@@ -12,6 +15,10 @@ use super::{stream::Stream, translate::Translator};
 use crate::error::PlanError;
 
 const NAME: &str = "VolatileValues";
+
+/// The kinds of advice for `refuse_volatile`.
+pub(super) const AS_COLUMN: &str = "compute it as a column of a subquery";
+pub(super) const ON_VERSION: &str = "move that condition into the join's `ON`";
 
 /// What receives the retractions of the plan that is being translated.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,25 +97,41 @@ impl Translator<'_> {
         }
         let output = self.project(input, columns)?;
         let is_part = |column: &str| (0..parts.len()).any(|at| column == name(at));
-        let keys = output.schema.columns().into_iter();
-        let keys = keys.filter(|column| !is_part(&column.name) && !output.is_proctime(column));
-        let keys = self.physical_all(&keys.map(Expr::Column).collect::<Vec<_>>(), &output)?;
-        let vertex = self.key_by(&output, &keys)?;
-        let keys = keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?;
-        self.graph.vertices[vertex].push(NAME, NAME.to_owned(), OperatorKind::MatchKnownRetractions { keys });
+        let keys = output.schema.columns().into_iter().filter(|column| !is_part(&column.name)).collect();
+        let output = self.match_known_retractions(output, keys)?;
         self.describe(plan, vec![plan], |inputs| Ok([(Aspect::Functions, inputs.texts(&parts)?)].into()))?;
-        self.has_stored_volatile = true;
-        Ok(Stream { vertex, ..output })
+        Ok(output)
     }
 
-    /// Refuses an order in which a retraction would not be where its row is.
-    pub(super) fn check_stable_order(&self, input: &Stream, order: &[SortExpr]) -> Result<(), PlanError> {
-        if !input.updating || !self.stores_volatile || !order.iter().any(|key| is_volatile(&key.expr)) {
+    /// Gives a retraction the other columns of the stored row that has its `keys`.
+    pub(super) fn match_known_retractions(
+        &mut self,
+        input: Stream,
+        keys: Vec<Column>,
+    ) -> Result<Stream, PlanError> {
+        let keys = keys.into_iter().filter(|column| !input.is_proctime(column));
+        let keys = self.physical_all(&keys.map(Expr::Column).collect::<Vec<_>>(), &input)?;
+        let vertex = self.key_by(&input, &keys)?;
+        let keys = keys.iter().map(codec::encode_expr).collect::<Result<_, _>>()?;
+        self.graph.vertices[vertex].push(NAME, NAME.to_owned(), OperatorKind::MatchKnownRetractions { keys });
+        self.has_stored_volatile = true;
+        Ok(Stream { vertex, ..input })
+    }
+
+    /// Refuses volatile `exprs` in a `clause` whose values cannot be stored, if its input is `updating`.
+    pub(super) fn refuse_volatile<'e>(
+        &self,
+        updating: bool,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        clause: &str,
+        advice: &str,
+    ) -> Result<(), PlanError> {
+        if !updating || !self.stores_volatile || !exprs.into_iter().any(is_volatile) {
             return Ok(());
         }
         let message = format!(
-            "`ORDER BY` calls a function such as `RAND()` or `NOW()` for rows that may be retracted: compute it \
-             as a column of a subquery, or set `{}` to `IGNORE`",
+            "{clause} calls a function such as `RAND()` or `NOW()` for rows that may be retracted: {advice}, \
+             or set `{}` to `IGNORE`",
             NON_DETERMINISTIC_UPDATES.name
         );
         Err(PlanError::new(SqlErrorCode::Unsupported, message))
@@ -120,12 +143,13 @@ impl Translator<'_> {
         self.has_stored_volatile
             && !matches!(plan, LogicalPlan::Aggregate(_))
             && (plan.expressions().iter().any(is_volatile)
+                || matches!(self.changelog_with_metadata(plan), Ok(Some(_)))
                 || plan.inputs().into_iter().any(|input| self.is_partitioned_by_row(input)))
     }
 }
 
 /// Processing time does not count, because the operators leave it out when they compare rows.
-fn is_volatile(expr: &Expr) -> bool {
+pub(super) fn is_volatile(expr: &Expr) -> bool {
     let is_volatile_call = |expr: &Expr| {
         Ok(matches!(expr, Expr::ScalarFunction(call)
             if call.func.signature().volatility == Volatility::Volatile && call.name() != PROCTIME))
