@@ -5,6 +5,7 @@
 //! a position in its dictionary or in a plain page. Conditions narrow the window's rows down, by code if they
 //! can. Only the rows that are left are looked up, and pages without any are not even decompressed.
 
+mod snappy_numbers;
 mod snappy;
 mod unpack;
 mod validity;

@@ -5,14 +5,19 @@
 
 use std::{hint::select_unpredictable, ptr};
 
+use thalweg_plan::lanes::first;
+
+use super::snappy_numbers::{BLOCK_BYTES, Block, Numbers};
 use crate::varint;
 
 /// A short element is moved as this many bytes, whatever its length.
 const MOVE_BYTES: usize = 32;
 /// A copy, and a literal whose length is in its tag, have at most this many bytes.
 const LONG_BYTES: usize = 64;
-/// Element sizes are computed for this much input at once.
-const BLOCK_BYTES: usize = 512;
+/// A block in which more elements than this are not whole numbers is faster in the general loop.
+const IRREGULAR_MAX: usize = 16;
+/// The general loop then decodes this many blocks.
+const GENERAL_BLOCKS: usize = 8;
 /// Three bytes of input give at most 64 of output.
 const RATIO_MAX: usize = 22;
 
@@ -52,20 +57,6 @@ static TAGS: [Tag; 256] = {
     tags
 };
 
-/// For a literal of one to four bytes and the tag after it: that tag's `offset` and `mask` if it is a copy
-/// that fills up eight bytes, and else zeros.
-static PAIRS: [[[u32; 2]; 256]; 4] = {
-    let (mut pairs, mut index) = ([[[0; 2]; 256]; 4], 0);
-    while index < 4 * 256 {
-        let (literal, copy) = (index / 256, TAGS[index % 256]);
-        if copy.mask != 0 && literal + 1 + copy.length as usize == 8 {
-            pairs[literal][index % 256] = [copy.offset as u32, copy.mask as u32];
-        }
-        index += 1;
-    }
-    pairs
-};
-
 /// Returns the decompressed bytes, or `None` if the input is corrupt.
 pub fn decompress(mut input: &[u8], content: Content) -> Option<Vec<u8>> {
     let length = usize::try_from(varint::take(&mut input)?).ok()?;
@@ -75,9 +66,12 @@ pub fn decompress(mut input: &[u8], content: Content) -> Option<Vec<u8>> {
     let mut output = Vec::with_capacity(length);
     let mut stream =
         Stream { input, start: output.as_mut_ptr(), output: &mut output, length, read: 0, written: 0 };
-    match content {
-        Content::Words => stream.words()?,
-        Content::Other => stream.blocks()?,
+    if let Content::Words = content {
+        stream.words()?;
+    }
+    stream.blocks(input.len())?;
+    while stream.read < input.len() {
+        stream.element()?;
     }
     stream.commit();
     (output.len() == length).then_some(output)
@@ -112,55 +106,59 @@ impl Stream<'_> {
         self.read + MOVE_BYTES < self.input.len() && self.written + MOVE_BYTES <= self.length
     }
 
-    /// Decodes a page of numbers.
+    /// Decodes the whole blocks of a page of numbers.
     #[inline(always)]
     fn words(&mut self) -> Option<()> {
-        while self.read < self.input.len() {
-            self.pairs();
-            // SAFETY: there is room.
-            if self.has_room() && unsafe { self.move_short() } {
-                self.read += usize::from(short_size(self.input[self.read]));
-            } else if self.read < self.input.len() {
+        let mut numbers = Numbers::NONE;
+        while let Some(block) = self.input[self.read..].first_chunk()
+            && numbers.find(block)
+        {
+            let (start, mut irregular) = (self.read, 0);
+            loop {
+                self.read = start + self.join_numbers(block, &numbers, self.read - start);
+                if self.read >= start + BLOCK_BYTES {
+                    break;
+                }
                 self.element()?;
+                irregular += 1;
+                if irregular > IRREGULAR_MAX {
+                    self.blocks(start + GENERAL_BLOCKS * BLOCK_BYTES)?;
+                }
             }
         }
         Some(())
     }
 
-    /// Decodes numbers while each is a literal with its low bytes, followed by a copy of an earlier number's
-    /// high bytes. Such a pair is joined in a register, and stored once.
+    /// Decodes the numbers of a block from `at` on, and returns where they end. Each is joined in a register,
+    /// and stored once.
     #[inline(always)]
-    fn pairs(&mut self) {
-        // A pair has at most eight bytes of input.
-        let end = self.written + ((self.input.len() - self.read).min(self.length - self.written) & !7);
-        while self.written < end {
-            // SAFETY: `end` leaves eight bytes of input for each round.
-            let head =
-                u64::from_le(unsafe { self.input.as_ptr().add(self.read).cast::<u64>().read_unaligned() });
-            let (literal, bits) = ((head as usize >> 2) & 3, (head as u32 & 0xc) * 2 + 8);
-            let rest = (head >> 8 >> bits) as usize;
-            let [in_tag, mask] = PAIRS[literal][rest & 0xff];
-            let offset = in_tag as usize | rest >> 8 & mask as usize;
-            if head & 0xf3 != 0 || offset < 8 || offset > self.written {
-                return;
+    fn join_numbers(&mut self, block: &Block, numbers: &Numbers, mut at: usize) -> usize {
+        while at < BLOCK_BYTES && self.written + 8 <= self.length {
+            let offset = usize::from(numbers.offsets[at]);
+            if offset < 8 || offset > self.written {
+                break;
             }
-            // SAFETY: the word that is read lies within the written bytes, and `end` leaves room for another.
+            let literal = u64::from_le_bytes(first(&block[at + 1..]));
+            let high = !0 << numbers.literal_bits[at];
+            // SAFETY: the word that is read lies within the written bytes, and there is room for another.
             unsafe {
                 let to = self.start.add(self.written);
-                let (earlier, high) =
-                    (u64::from_le(to.sub(offset).cast::<u64>().read_unaligned()), !0 << bits);
-                to.cast::<u64>().write_unaligned((head >> 8 & !high | earlier & high).to_le());
+                let earlier = u64::from_le(to.sub(offset).cast::<u64>().read_unaligned());
+                to.cast::<u64>().write_unaligned((literal & !high | earlier & high).to_le());
             }
-            self.read += literal + 3 + (rest & 3);
+            at += usize::from(numbers.sizes[at]);
             self.written += 8;
         }
+        at
     }
 
-    /// Decodes any page. Vector instructions compute the size of an element for each byte that might
-    /// start one, so that one load finds the next.
+    /// Decodes the whole blocks that start before `end`. Vector instructions compute the size of an element for
+    /// each byte that might start one, so that one load finds the next.
     #[inline(always)]
-    fn blocks(&mut self) -> Option<()> {
-        while let Some(block) = self.input[self.read..].first_chunk::<BLOCK_BYTES>() {
+    fn blocks(&mut self, end: usize) -> Option<()> {
+        while self.read < end
+            && let Some(block) = self.input[self.read..].first_chunk::<BLOCK_BYTES>()
+        {
             let (start, sizes) = (self.read, block.map(short_size));
             while let Some(size) = sizes.get(self.read - start) {
                 // SAFETY: there is room.
@@ -170,9 +168,6 @@ impl Stream<'_> {
                     self.element()?;
                 }
             }
-        }
-        while self.read < self.input.len() {
-            self.element()?;
         }
         Some(())
     }
@@ -297,7 +292,12 @@ mod tests {
         let text = vec(("[a-c]{1,9}", 1..12usize), 0..500).prop_map(|words| {
             words.into_iter().flat_map(|(word, times)| word.repeat(times).into_bytes()).collect()
         });
-        prop_oneof![numbers, text]
+        // Few distinct numbers give copies without a literal, and runs make the loops take turns.
+        let repeating =
+            vec((0..300u64, prop_oneof![9 => Just(1), 1 => 1..9usize]), 0..6000).prop_map(|runs| {
+                runs.into_iter().flat_map(|(value, times)| value.pow(3).to_le_bytes().repeat(times)).collect()
+            });
+        prop_oneof![numbers, repeating, text]
     }
 
     proptest! {

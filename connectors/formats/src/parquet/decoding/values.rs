@@ -1,6 +1,6 @@
 //! The values of a dictionary or a plain page, and how picked ones become an Arrow array.
 
-use std::{ops::Range, sync::Arc};
+use std::{hint::select_unpredictable, ops::Range, sync::Arc};
 
 use arrow::{
     array::{ArrayData, ArrayRef, BooleanArray, MAX_INLINE_VIEW_LEN, make_array, new_null_array},
@@ -12,6 +12,21 @@ use parquet::{basic::Type, errors::Result, schema::types::ColumnDescriptor};
 use thalweg_plan::{lanes::first, unchecked};
 
 use super::corrupt;
+
+/// The highest bit of each byte of a string's length.
+const NOT_ASCII: u32 = 0x8080_8080;
+/// Text is checked in sections of about this size, while those are still in the processor's cache.
+const SECTION_BYTES: usize = 16 << 10;
+const PREFETCH_BYTES: usize = 2 << 10;
+/// For each length, the bits of a view that an inline string uses.
+const INLINE_BITS: [u128; MAX_INLINE_VIEW_LEN as usize + 1] = {
+    let (mut bits, mut length) = ([u128::MAX; _], MAX_INLINE_VIEW_LEN as usize);
+    while length > 0 {
+        bits[length - 1] = bits[length] >> 8;
+        length -= 1;
+    }
+    bits
+};
 
 /// How a column's values are stored, and which Arrow type they become.
 #[derive(Clone, Debug)]
@@ -126,38 +141,34 @@ impl Values {
     /// Each string follows its length, which has four bytes.
     fn of_strings(bytes: Bytes, count_max: usize, is_text: bool) -> Result<Self> {
         let mut views = Vec::with_capacity(count_max.min(bytes.len() / 4));
-        let (mut end, mut all_lengths) = (0, 0);
+        let check =
+            |section: Range<usize>| match !is_text || simdutf8::basic::from_utf8(&bytes[section]).is_ok() {
+                true => Ok(()),
+                false => Err(corrupt("a string is not UTF-8")),
+            };
+        let (mut end, mut checked, mut longest) = (0, 0, 0);
         while views.len() < count_max {
             let head = u128::from_le_bytes(first(&bytes[end..]));
-            let (start, length) = (end + 4, head as u32 as usize);
-            if start + length > bytes.len().min(u32::MAX as usize) {
+            let (start, length) = (end + 4, head as u32);
+            if start + length as usize > bytes.len().min(u32::MAX as usize) {
                 break;
             }
-            views.push(match head as u32 {
-                short @ ..=MAX_INLINE_VIEW_LEN => head & u128::MAX >> (8 * (MAX_INLINE_VIEW_LEN - short)),
-                _ => u128::from(head as u64) | (start as u128) << 96,
-            });
-            (end, all_lengths) = (start + length, all_lengths | length);
-        }
-        // Short lengths are ASCII, so the strings between them are valid if the whole is.
-        let is_valid = |bytes| simdutf8::basic::from_utf8(bytes).is_ok();
-        let is_valid = match all_lengths {
-            _ if !is_text => true,
-            ..0x80 => is_valid(&bytes[..end]),
-            _ => {
-                let mut end = 0;
-                views.iter().all(|view| {
-                    let start = end + 4;
-                    end = start + *view as u32 as usize;
-                    is_valid(&bytes[start..end])
-                })
+            // Each length says where the next one is, so the processor cannot load ahead by itself.
+            prefetch(&bytes, end + PREFETCH_BYTES);
+            prefetch(&bytes, end + PREFETCH_BYTES + 64);
+            let inline = head & INLINE_BITS[length.min(MAX_INLINE_VIEW_LEN) as usize];
+            let in_page = u128::from(head as u64) | (start as u128) << 96;
+            views.push(select_unpredictable(length <= MAX_INLINE_VIEW_LEN, inline, in_page));
+            // The strings of a section are valid if the whole is, and the lengths between them are ASCII.
+            if length & NOT_ASCII != 0 || end > checked + SECTION_BYTES {
+                check(checked..end)?;
+                checked = start;
             }
-        };
-        if !is_valid {
-            return Err(corrupt("a string is not UTF-8"));
+            (end, longest) = (start + length as usize, longest.max(length));
         }
+        check(checked..end)?;
         // An array whose strings all lie in their views is compared faster, and does not keep the page.
-        let has_long = views.iter().any(|view| *view as u32 > MAX_INLINE_VIEW_LEN);
+        let has_long = longest > MAX_INLINE_VIEW_LEN;
         Ok(Self { bytes: if has_long { bytes } else { Bytes::new() }, count: views.len(), views })
     }
 
@@ -221,6 +232,50 @@ impl Values {
                 DataType::Utf8View => Arc::new(unchecked::views::<StringViewType>(views, buffers, nulls)),
                 _ => Arc::new(unchecked::views::<BinaryViewType>(views, buffers, nulls)),
             }
+        }
+    }
+}
+
+/// Starts to load the cache line of a byte, which may lie beyond the end.
+#[inline(always)]
+#[cfg_attr(
+    not(target_arch = "x86_64"),
+    expect(unused_variables, reason = "only x86-64 has a stable intrinsic")
+)]
+fn prefetch(bytes: &[u8], at: usize) {
+    #[cfg(target_arch = "x86_64")]
+    // SAFETY: all such processors have the instruction, and it accepts any address.
+    unsafe {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        _mm_prefetch::<_MM_HINT_T0>(bytes.as_ptr().wrapping_add(at).cast());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::AsArray as _;
+    use proptest::{collection::vec, prelude::*, sample::select};
+
+    use super::*;
+
+    proptest! {
+        /// A length of 169 starts with the byte that would complete a cut `é` before it.
+        #[test]
+        fn a_page_is_text_only_if_each_string_is(
+            lengths in vec(select(&[0, 1, 12, 13, 127, 128, 169, 256, 20_000, 0x8000][..]), 1..12),
+            cut in 0..24usize,
+        ) {
+            let text = |length: usize| ("a".repeat(length % 2) + &"é".repeat(length / 2)).into_bytes();
+            let mut strings: Vec<_> = lengths.into_iter().map(text).collect();
+            strings.get_mut(cut).and_then(Vec::pop);
+            let page = strings.iter().flat_map(|string| [&(string.len() as u32).to_le_bytes()[..], string].concat());
+            let layout = Layout { kind: Kind::Views, data_type: DataType::Utf8View };
+            let found = Values::new(&layout, page.collect(), strings.len()).ok().map(|values| {
+                let array = values.pick(&layout, &Positions::Range(0..values.len()), None).unwrap();
+                array.to_data().validate_full().unwrap();
+                array.as_string_view().iter().flatten().map(str::to_owned).collect::<Vec<_>>()
+            });
+            prop_assert!(found == strings.into_iter().map(|string| String::from_utf8(string).ok()).collect());
         }
     }
 }
