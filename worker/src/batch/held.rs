@@ -110,6 +110,11 @@ impl BufferedBatches {
         self.batches
     }
 
+    /// Returns the batches, with the reservation that covers them.
+    pub fn into_parts(self) -> (Vec<RecordBatch>, MemoryReservation) {
+        (self.batches, self.reservation)
+    }
+
     /// Returns the batches as a stream, which keeps the reservation until it is dropped.
     pub fn into_stream(self) -> Batches {
         let Self { batches, reservation, .. } = self;

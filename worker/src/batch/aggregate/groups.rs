@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch},
+    array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch, RecordBatchOptions},
     datatypes::{Schema, SchemaRef},
 };
 use datafusion::{
@@ -82,16 +82,14 @@ impl Aggregation {
         Self { calls: Vec::new(), ..self.clone() }
     }
 
-    /// Returns the aggregation by all keys of a node with grouping sets.
-    pub fn without_grouping_id(&self) -> Result<Self> {
-        let without = |schema: &Schema| {
-            let columns: Vec<_> =
-                (0..schema.fields().len()).filter(|column| *column != self.keys.len()).collect();
-            schema.project(&columns).map(Arc::new)
-        };
+    /// Returns the aggregation of the same input by the keys at these positions.
+    pub fn by_some_keys(&self, keys: &[usize]) -> Result<Self> {
+        let states = self.key_schema.fields().len()..self.state_schema.fields().len();
+        let columns: Vec<_> = keys.iter().copied().chain(states).collect();
         Ok(Self {
-            key_schema: without(&self.key_schema)?,
-            state_schema: without(&self.state_schema)?,
+            keys: keys.iter().map(|key| Arc::clone(&self.keys[*key])).collect(),
+            key_schema: Arc::new(self.key_schema.project(keys)?),
+            state_schema: Arc::new(self.state_schema.project(&columns)?),
             ..self.clone()
         })
     }
@@ -225,11 +223,12 @@ impl<'a> Groups<'a> {
         if self.count() == 0 {
             return Ok((RecordBatch::new_empty(Arc::clone(schema)), self.reservation));
         }
+        let options = RecordBatchOptions::new().with_row_count(Some(self.count()));
         let mut columns = self.keys.map_or(Ok(Vec::new()), GroupKeys::into_columns)?;
         for mut accumulator in self.accumulators {
             columns.extend(values(accumulator.as_mut())?);
         }
-        let batch = RecordBatch::try_new(Arc::clone(schema), columns)?;
+        let batch = RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?;
         self.reservation.resize(batch.get_array_memory_size());
         Ok((batch, self.reservation))
     }

@@ -43,12 +43,15 @@ async fn a_key_may_be_null_only_after_many_groups() {
 #[tokio::test]
 async fn grouping_sets_are_right_in_any_memory() {
     let rows = table(2_000, 300, 6);
-    for sets in
-        ["CUBE (few, viewed, dense)", "ROLLUP (few, id)", "GROUPING SETS ((few), (few), (viewed, dense))"]
-    {
-        let sql = format!(
-            "SELECT few, count(*), sum(id), max(string) FILTER (WHERE id > 9) FROM t GROUP BY {sets}"
-        );
+    let calls = "few, count(*), sum(id), max(string) FILTER (WHERE id > 9)";
+    for (columns, sets) in [
+        (calls, "CUBE (few, viewed, dense)"),
+        (calls, "ROLLUP (few, id)"),
+        (calls, "GROUPING SETS ((few), (few), (viewed, dense))"),
+        ("few, string, grouping(few, string), count(DISTINCT dense), min(viewed)", "CUBE (few, string)"),
+        ("few, viewed", "GROUPING SETS ((), (viewed), (few, viewed), ())"),
+    ] {
+        let sql = format!("SELECT {columns} FROM t GROUP BY {sets}");
         let planned = async || plan(&sql, config().with_target_partitions(2), &[&rows]).await;
         let right = expected(planned().await).await.sorted();
         for pool_bytes in [PLENTY_BYTES, LITTLE_BYTES] {
