@@ -15,7 +15,7 @@ use arrow::{
 };
 use datafusion::error::Result;
 
-pub use self::chains::GOLDEN_RATIO;
+pub use self::{chains::GOLDEN_RATIO, string_codes::short_code};
 use self::{
     key_column::{KeyColumn, Kind},
     word_table::WordTable,

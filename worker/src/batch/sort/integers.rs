@@ -1,4 +1,5 @@
-//! Sorts rows whose keys are all integers, dates, timestamps or decimals.
+//! Sorts rows whose keys are all numbers, dates, timestamps or short strings, each of which maps to an
+//! integer with the same order.
 //!
 //! Each key needs only the bits of its distance from the smallest one. All keys and the row number then often
 //! fit in one word, which is sorted by radix.
@@ -6,10 +7,12 @@
 use std::ops::{BitOr, Shl};
 
 use arrow::{
-    array::{Array as _, ArrayRef},
+    array::{Array as _, ArrayRef, AsArray as _, MAX_INLINE_VIEW_LEN},
     compute::SortOptions,
-    datatypes::DataType,
+    datatypes::{ArrowNativeType, DataType},
 };
+
+use crate::packed_keys::short_code;
 
 /// One pass of the radix sort orders this many bits. Its counters then fit in the first cache level.
 const DIGIT_BITS: u32 = 11;
@@ -23,6 +26,8 @@ struct Key {
     max: i128,
     has_nulls: bool,
     options: SortOptions,
+    /// The low bits that are zero in all values, such as those after the end of the longest string.
+    unused_bits: u32,
     bits: u32,
 }
 
@@ -58,19 +63,30 @@ pub fn sort<T: Ord>(words: &mut [T], batches: usize) {
 
 impl Key {
     fn of<'a>(columns: impl Iterator<Item = &'a ArrayRef>, options: SortOptions) -> Option<Self> {
-        let (mut min, mut max, mut has_nulls) = (i128::MAX, i128::MIN, false);
+        let (mut min, mut max, mut used, mut has_nulls) = (i128::MAX, i128::MIN, i128::MIN, false);
         for column in columns {
             has_nulls |= column.null_count() > 0;
-            for_each_value(column, |_, value| (min, max) = (min.min(value), max.max(value)))?;
+            for_each_value(column, |_, value| {
+                (min, max, used) = (min.min(value), max.max(value), used | value)
+            })?;
         }
-        let largest_code = if min <= max { max.abs_diff(min).checked_add(has_nulls.into())? } else { 0 };
-        Some(Self { min, max, has_nulls, options, bits: u128::BITS - largest_code.leading_zeros() })
+        let unused_bits = used.trailing_zeros();
+        let largest_code =
+            if min <= max { (max.abs_diff(min) >> unused_bits).checked_add(has_nulls.into())? } else { 0 };
+        Some(Self {
+            min,
+            max,
+            has_nulls,
+            options,
+            unused_bits,
+            bits: u128::BITS - largest_code.leading_zeros(),
+        })
     }
 
     fn code(&self, value: i128) -> u128 {
         let distance =
             if self.options.descending { self.max.wrapping_sub(value) } else { value.wrapping_sub(self.min) };
-        distance as u128 + u128::from(self.has_nulls && self.options.nulls_first)
+        (distance as u128 >> self.unused_bits) + u128::from(self.has_nulls && self.options.nulls_first)
     }
 
     fn null_code(&self) -> u128 {
@@ -82,19 +98,31 @@ impl Key {
 #[inline(always)]
 fn for_each_value(column: &ArrayRef, visit: impl FnMut(usize, i128)) -> Option<()> {
     #[inline(always)]
-    fn each<T: Copy + Into<i128>>(values: &[T], column: &ArrayRef, mut visit: impl FnMut(usize, i128)) {
+    fn each<T: ArrowNativeType>(
+        column: &ArrayRef,
+        integer: impl Fn(T) -> i128,
+        mut visit: impl FnMut(usize, i128),
+    ) {
+        let data = column.to_data();
+        let values = &data.buffer::<T>(0)[..column.len()];
         match column.nulls() {
-            None => {
-                values[..column.len()].iter().enumerate().for_each(|(row, value)| visit(row, (*value).into()))
-            }
-            Some(nulls) => nulls.valid_indices().for_each(|row| visit(row, values[row].into())),
+            None => values.iter().enumerate().for_each(|(row, value)| visit(row, integer(*value))),
+            Some(nulls) => nulls.valid_indices().for_each(|row| visit(row, integer(values[row]))),
         }
     }
-    let data = column.to_data();
     match column.data_type() {
-        DataType::Int32 | DataType::Date32 => each(data.buffer::<i32>(0), column, visit),
-        DataType::Int64 | DataType::Timestamp(..) => each(data.buffer::<i64>(0), column, visit),
-        DataType::Decimal128(..) => each(data.buffer::<i128>(0), column, visit),
+        DataType::Int8 => each::<i8>(column, i128::from, visit),
+        DataType::Int16 => each::<i16>(column, i128::from, visit),
+        DataType::Int32 | DataType::Date32 => each::<i32>(column, i128::from, visit),
+        DataType::Int64 | DataType::Timestamp(..) => each::<i64>(column, i128::from, visit),
+        DataType::Decimal128(..) => each::<i128>(column, i128::from, visit),
+        // The order of `f64::total_cmp`, which is Arrow's.
+        DataType::Float64 => each(column, |bits: i64| (bits ^ (bits >> 63 & i64::MAX)).into(), visit),
+        DataType::Utf8View
+            if column.as_string_view().lengths().all(|length| length <= MAX_INLINE_VIEW_LEN) =>
+        {
+            each(column, |view: u128| (short_code(&view).swap_bytes() >> u32::BITS) as i128, visit)
+        }
         _ => return None,
     }
     Some(())

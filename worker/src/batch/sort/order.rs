@@ -1,8 +1,8 @@
 //! Finds the sorted order of rows in memory.
 //!
-//! Integers have a way of their own. Other keys are encoded so that they compare as bytes. Most of those bytes are the same in all rows, such as the
-//! high bytes of numbers. The first ones that differ are packed with the row number into one integer, and
-//! the sort compares only those integers.
+//! Numbers and short strings have a way of their own. Other keys are encoded so that they compare as bytes.
+//! Most of those bytes are the same in all rows, such as the high bytes of numbers. The first ones that differ
+//! are packed with the row number into one integer, and the sort compares only those integers.
 
 use std::sync::Arc;
 

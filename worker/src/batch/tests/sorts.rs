@@ -53,11 +53,38 @@ async fn integers_sort_by_radix_and_at_the_ends_of_their_range() {
     let extremes = "CASE few WHEN 0 THEN 9223372036854775807 - id WHEN 1 THEN -9223372036854775807 + id END";
     for keys in ["dense DESC NULLS LAST, few NULLS FIRST", "CAST(dense AS DECIMAL(30, 2)), id % 1", extremes]
     {
-        let planned = async |keys| {
-            plan(&format!("SELECT id FROM t ORDER BY {keys}"), config().with_target_partitions(1), &[&rows])
-                .await
-        };
-        let stable = expected(planned(format!("{keys}, id")).await).await;
-        assert!(actual(planned(keys.to_owned()).await, PLENTY_BYTES).await.rows == stable.rows, "{keys}");
+        assert_stable_order(keys, &rows).await;
     }
+}
+
+#[tokio::test]
+async fn short_strings_and_narrow_numbers_sort_as_integers() {
+    let rows = table(5_000, 700, 2);
+    // Some are prefixes of others, and end in the lowest byte.
+    let texts = ["", "\0", "a", "a\0", "ab", "é", "\u{10FFFF}", "twelve bytes", "twelve byter"];
+    let column = |count: usize| {
+        Arc::new(StringViewArray::from_iter((0..5_000).map(|row| texts[..count].get(row * 13 % (count + 1)))))
+            as ArrayRef
+    };
+    let numbers = ["id", "few", "dense", "float"].map(|name| (name, Arc::clone(&rows[name])));
+    let rows =
+        RecordBatch::try_from_iter(numbers.into_iter().chain([("code", column(6)), ("name", column(9))]))
+            .unwrap();
+    for keys in [
+        "code, dense",
+        "name DESC NULLS LAST, CAST(few AS TINYINT)",
+        "code DESC, -float",
+        "CAST(dense * 8 AS SMALLINT) DESC, name NULLS FIRST",
+    ] {
+        assert_stable_order(keys, &rows).await;
+    }
+}
+
+async fn assert_stable_order(keys: &str, rows: &RecordBatch) {
+    let planned = async |rest| {
+        plan(&format!("SELECT id FROM t ORDER BY {keys}{rest}"), config().with_target_partitions(1), &[rows])
+            .await
+    };
+    let stable = expected(planned(", id").await).await;
+    assert!(actual(planned("").await, PLENTY_BYTES).await.rows == stable.rows, "{keys}");
 }
