@@ -42,7 +42,7 @@ impl PartialAggregate for f64 {
 
 /// The state of a variance, merged by the formula of Chan, Golub and LeVeque.
 #[derive(Debug, Clone, Copy)]
-struct Moments {
+pub struct Moments {
     count: f64,
     mean: f64,
     /// The sum of the squared distances from the mean.
@@ -56,6 +56,7 @@ impl PartialAggregate for Moments {
         Self { count: 1.0, mean: value, squares: if value.is_finite() { 0.0 } else { f64::NAN } }
     }
 
+    #[inline]
     fn merge(self, later: Self) -> Self {
         if self.count == 0.0 || later.count == 0.0 {
             return if self.count == 0.0 { later } else { self };
@@ -68,6 +69,17 @@ impl PartialAggregate for Moments {
 }
 
 impl Moments {
+    /// Returns how the result of `function` is computed, if it is a variance or a standard deviation.
+    pub fn result_of(function: &str) -> Option<fn(Self) -> Option<f64>> {
+        Some(match function {
+            "var_pop" => Self::population_variance,
+            "var_samp" => Self::sample_variance,
+            "stddev_pop" => |moments: Self| moments.population_variance().map(f64::sqrt),
+            "stddev_samp" => |moments: Self| moments.sample_variance().map(f64::sqrt),
+            _ => return None,
+        })
+    }
+
     fn population_variance(self) -> Option<f64> {
         Some(if self.count == 1.0 { 0.0 } else { self.squares / self.count })
     }
@@ -105,7 +117,11 @@ impl<P: PartialAggregate> FloatFrame<P> {
         let Some(index) = self.values.iter().position(|held| held.to_bits() == value.to_bits()) else {
             return;
         };
-        self.values.remove(index);
+        if index == 0 {
+            self.values.pop_front()
+        } else {
+            self.values.remove(index)
+        };
         if index == 0 && self.older.pop().is_some() {
             return;
         }
@@ -129,14 +145,7 @@ pub(super) fn accumulator(function: &str) -> Option<Box<dyn Accumulator>> {
     fn sliding<P: PartialAggregate>(result: fn(P) -> Option<f64>) -> Box<dyn Accumulator> {
         Box::new(Sliding { frame: FloatFrame::default(), result })
     }
-    Some(match function {
-        "sum" => sliding::<f64>(Some),
-        "var_pop" => sliding(Moments::population_variance),
-        "var_samp" => sliding(Moments::sample_variance),
-        "stddev_pop" => sliding(|moments: Moments| moments.population_variance().map(f64::sqrt)),
-        "stddev_samp" => sliding(|moments: Moments| moments.sample_variance().map(f64::sqrt)),
-        _ => return None,
-    })
+    if function == "sum" { Some(sliding::<f64>(Some)) } else { Moments::result_of(function).map(sliding) }
 }
 
 #[derive(Debug)]

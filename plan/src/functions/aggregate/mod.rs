@@ -41,7 +41,7 @@ use datafusion::{
 
 pub use declared::Declared;
 pub use finish::functions as finishing_functions;
-pub use float_frame::FloatFrame;
+pub use float_frame::{FloatFrame, Moments, PartialAggregate};
 pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;

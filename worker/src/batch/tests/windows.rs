@@ -101,6 +101,21 @@ async fn aggregates_are_right_over_all_kinds_of_frames() {
 }
 
 #[tokio::test]
+async fn variances_are_right_over_frames_that_slide() {
+    let calls = [
+        "var_pop(float)",
+        "var_samp(CAST(dense AS DOUBLE))",
+        "stddev_pop(CAST(few AS DOUBLE))",
+        "stddev_samp(float)",
+    ];
+    let windows = [
+        "PARTITION BY dense ORDER BY id ROWS BETWEEN 3 PRECEDING AND 1 PRECEDING",
+        "PARTITION BY few ORDER BY id ROWS BETWEEN 70 PRECEDING AND 5 FOLLOWING",
+    ];
+    assert_right(&calls, &windows, &table(600, 40, 5)).await;
+}
+
+#[tokio::test]
 async fn range_offsets_are_right_for_all_types_of_keys() {
     let time = "to_timestamp_seconds(dense * 100000)";
     let windows = [

@@ -10,7 +10,7 @@ use datafusion::{
     common::ScalarValue, error::Result, logical_expr::Accumulator,
     physical_expr::aggregate::AggregateFunctionExpr,
 };
-use thalweg_plan::functions::aggregate::FloatFrame;
+use thalweg_plan::functions::aggregate::Moments;
 
 use super::{
     backlog::SharedReservation,
@@ -18,7 +18,7 @@ use super::{
     kernel::Kernel,
     moving::{FrameState, Moving},
     range::widened,
-    states::{Count, ExactSum, MinMax, RunningFloatSum},
+    states::{Count, DistinctCount, ExactSum, MinMax, RunningFloatSum, SlidingFloats},
 };
 
 /// Returns the kernel of an aggregate with arguments of the given types.
@@ -38,13 +38,22 @@ pub fn kernel(
     }
     let beats = if name == "min" { Ordering::Less } else { Ordering::Greater };
     let is_plain = !aggregate.is_distinct();
+    if let (Some(variance), [Float64], Float64) = (Moments::result_of(name), arguments, result)
+        && is_plain
+        && slides
+    {
+        return Ok(moving!(SlidingFloats::new(variance)));
+    }
     Ok(match (name, arguments, widened(result)) {
         ("count", [_], Some(Int64)) if is_plain => moving!(Count::default()),
+        ("count", [argument], Some(Int64)) if widened(argument) == Some(Int64) => {
+            moving!(DistinctCount::default())
+        }
         ("sum", [Int64], Some(Int64)) if is_plain => moving!(ExactSum::<Int64Type>::new()),
         ("sum", [Decimal128(..)], Some(Decimal128(..))) if is_plain => {
             moving!(ExactSum::<Decimal128Type>::new())
         }
-        ("sum", [Float64], Some(Float64)) if is_plain && slides => moving!(FloatFrame::<f64>::default()),
+        ("sum", [Float64], Some(Float64)) if is_plain && slides => moving!(SlidingFloats::<f64>::new(Some)),
         ("sum", [Float64], Some(Float64)) if is_plain => moving!(RunningFloatSum::default()),
         ("min" | "max", [_], Some(Int64)) => moving!(MinMax::<Int64Type>::new(beats, slides)),
         ("min" | "max", [_], Some(Float64)) => moving!(MinMax::<Float64Type>::new(beats, slides)),

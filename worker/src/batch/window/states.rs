@@ -1,6 +1,12 @@
-//! The states of counts, sums, minima and maxima of numbers over a frame.
+//! The states of counts, sums, variances, minima and maxima of numbers over a frame.
 
-use std::{cmp::Ordering, collections::VecDeque, marker::PhantomData, ops::Range, sync::Arc};
+use std::{
+    cmp::Ordering,
+    collections::{VecDeque, hash_map::Entry},
+    marker::PhantomData,
+    ops::Range,
+    sync::Arc,
+};
 
 use arrow::{
     array::{
@@ -13,9 +19,13 @@ use arrow::{
     },
 };
 use datafusion::{common::internal_err, error::Result};
-use thalweg_plan::functions::aggregate::FloatFrame;
+use foldhash::HashMap;
+use thalweg_plan::functions::aggregate::{FloatFrame, PartialAggregate};
 
 use super::moving::FrameState;
+
+/// A table of distinct values keeps room for this many from one partition to the next.
+const KEPT_VALUES_MIN: usize = 64;
 
 /// `COUNT` of one argument.
 #[derive(Default)]
@@ -50,6 +60,51 @@ impl FrameState for Count {
 
     fn finish(counts: Vec<i64>, _: &DataType) -> Result<ArrayRef> {
         Ok(Arc::new(Int64Array::from(counts)))
+    }
+}
+
+/// `COUNT(DISTINCT)` of integers, dates or timestamps. It has the number of rows with each value.
+#[derive(Default)]
+pub struct DistinctCount(HashMap<i64, usize>);
+
+impl FrameState for DistinctCount {
+    type Block = Int64Array;
+    type Value = i64;
+
+    fn columns(arguments: Vec<ArrayRef>) -> Result<Vec<ArrayRef>> {
+        Ok(vec![cast(&arguments[0], &DataType::Int64)?])
+    }
+
+    fn clear(&mut self) -> Result<()> {
+        // Clearing takes time for the whole capacity, which one large partition may have left.
+        let used = self.0.len();
+        self.0.clear();
+        self.0.shrink_to(used.max(KEPT_VALUES_MIN));
+        Ok(())
+    }
+
+    fn add(&mut self, block: &Int64Array, rows: Range<usize>) -> Result<()> {
+        valid(block, rows).for_each(|value| *self.0.entry(value).or_default() += 1);
+        Ok(())
+    }
+
+    fn remove(&mut self, block: &Int64Array, rows: Range<usize>) -> Result<()> {
+        for value in valid(block, rows) {
+            if let Entry::Occupied(rows) = self.0.entry(value).and_modify(|rows| *rows -= 1)
+                && *rows.get() == 0
+            {
+                rows.remove();
+            }
+        }
+        Ok(())
+    }
+
+    fn value(&mut self, _: bool) -> Result<i64> {
+        Ok(self.0.len() as i64)
+    }
+
+    fn finish(counts: Vec<i64>, result: &DataType) -> Result<ArrayRef> {
+        Count::finish(counts, result)
     }
 }
 
@@ -156,28 +211,40 @@ impl FrameState for RunningFloatSum {
     }
 }
 
-/// `SUM` of floats over frames that slide.
-impl FrameState for FloatFrame<f64> {
+/// `SUM` or a variance of floats over frames that slide.
+pub struct SlidingFloats<P> {
+    frame: FloatFrame<P>,
+    result: fn(P) -> Option<f64>,
+}
+
+impl<P: PartialAggregate> SlidingFloats<P> {
+    /// Starts with no rows.
+    pub fn new(result: fn(P) -> Option<f64>) -> Self {
+        Self { frame: FloatFrame::default(), result }
+    }
+}
+
+impl<P: PartialAggregate> FrameState for SlidingFloats<P> {
     type Block = Float64Array;
     type Value = Option<f64>;
 
     fn clear(&mut self) -> Result<()> {
-        *self = Self::default();
+        self.frame = FloatFrame::default();
         Ok(())
     }
 
     fn add(&mut self, block: &Float64Array, rows: Range<usize>) -> Result<()> {
-        valid(block, rows).for_each(|value| self.push(value));
+        valid(block, rows).for_each(|value| self.frame.push(value));
         Ok(())
     }
 
     fn remove(&mut self, block: &Float64Array, rows: Range<usize>) -> Result<()> {
-        valid(block, rows).for_each(|value| FloatFrame::remove(self, value));
+        valid(block, rows).for_each(|value| self.frame.remove(value));
         Ok(())
     }
 
     fn value(&mut self, _: bool) -> Result<Option<f64>> {
-        Ok(self.aggregate())
+        Ok(self.frame.aggregate().and_then(self.result))
     }
 
     fn finish(totals: Vec<Option<f64>>, result: &DataType) -> Result<ArrayRef> {
