@@ -1,5 +1,6 @@
 //! `LOWER`, `UPPER` and `CHAR_LENGTH` of short ASCII strings, such as codes, names and dates. Their views hold
-//! all their bytes, so a kernel needs neither the buffers nor a branch on the length.
+//! all their bytes, so a kernel needs neither the buffers nor a branch on the length. `CHAR_LENGTH` also has a
+//! kernel for other strings.
 
 use std::sync::Arc;
 
@@ -64,12 +65,14 @@ impl ScalarUDFImpl for ShortAscii {
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         if let [ColumnarValue::Array(texts)] = call.args.as_slice()
-            && let Some(texts) = texts.as_string_view_opt().filter(|texts| are_short_ascii(texts))
+            && let Some(texts) = texts.as_string_view_opt()
         {
-            return Ok(ColumnarValue::Array(match self.kernel {
-                Kernel::Lower => with_other_case(texts, b'A'),
-                Kernel::Upper => with_other_case(texts, b'a'),
-                Kernel::Length => lengths(texts),
+            return Ok(ColumnarValue::Array(match (self.kernel, are_short_ascii(texts)) {
+                (Kernel::Lower, true) => with_other_case(texts, b'A'),
+                (Kernel::Upper, true) => with_other_case(texts, b'a'),
+                (Kernel::Length, true) => lengths(texts),
+                (Kernel::Length, false) => Arc::new(Int32Array::from_unary(texts, characters)),
+                _ => return self.general.invoke_with_args(call),
             }));
         }
         self.general.invoke_with_args(call)
@@ -94,6 +97,19 @@ fn lengths(texts: &StringViewArray) -> ArrayRef {
     Arc::new(Int32Array::new(texts.views().iter().map(|view| *view as i32).collect(), texts.nulls().cloned()))
 }
 
+/// The last block overlaps the others, because a loop over the remaining bytes would take most of the time.
+fn characters(text: &str) -> i32 {
+    let is_ascii = match text.as_bytes().last_chunk() {
+        Some(last) => {
+            let blocks = text.as_bytes().as_chunks().0.iter().chain([last]);
+            blocks.fold(0, |all, block| all | u128::from_ne_bytes(*block)) & u128::from_ne_bytes([0x80; 16])
+                == 0
+        }
+        None => text.is_ascii(),
+    };
+    (if is_ascii { text.len() } else { text.chars().count() }) as i32
+}
+
 #[cfg(test)]
 mod tests {
     use arrow::array::RecordBatch;
@@ -107,7 +123,7 @@ mod tests {
 
     fn columns() -> impl Strategy<Value = Vec<Option<String>>> {
         let of = |texts: &'static str| vec(option::of(texts), 0..20);
-        prop_oneof![of("[\0-\x7f]{0,12}"), of("[aZ@{]{11,13}"), of("[aZéÉß]{0,4}")]
+        prop_oneof![of("[\0-\x7f]{0,12}"), of("[aZ@{]{11,13}"), of("[aZéÉß]{0,4}"), of("a{0,40}é?Z{0,20}")]
     }
 
     proptest! {
