@@ -112,7 +112,19 @@ pub fn trace_equal_keys(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Vec
         matches!(join.join_type(), JoinType::Inner | JoinType::LeftSemi | JoinType::RightSemi)
             && join.fetch().is_none()
     });
-    let Some(join) = join else { return Vec::new() };
+    join.map_or_else(Vec::new, |join| by_equal_keys(join, columns))
+}
+
+/// Finds the padded input of a left or right join, if `columns` are keys of the other input. Dropping a row there
+/// changes only output rows with the same values, but pads them instead of dropping them.
+pub fn trace_padded_keys(node: &Arc<dyn ExecutionPlan>, columns: &[usize]) -> Vec<(usize, Vec<usize>)> {
+    let join = node.downcast_ref::<HashJoinExec>().filter(|join| {
+        matches!(join.join_type(), JoinType::Left | JoinType::Right) && trace(node, columns).is_some()
+    });
+    join.map_or_else(Vec::new, |join| by_equal_keys(join, columns))
+}
+
+fn by_equal_keys(join: &HashJoinExec, columns: &[usize]) -> Vec<(usize, Vec<usize>)> {
     let (all, schemas) = (join_columns(join), [join.left().schema(), join.right().schema()]);
     let keys = join.on().iter().filter_map(|(left, right)| Some([column_index(left)?, column_index(right)?]));
     let keys: Vec<_> = keys

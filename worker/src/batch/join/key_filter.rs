@@ -9,14 +9,16 @@ use datafusion::{
     physical_expr::{PhysicalExprRef, expressions::Column},
     physical_plan::{
         aggregates::{AggregateExec, AggregateOutputMode},
+        coalesce_partitions::CoalescePartitionsExec,
         execution_plan::replace_children_if_necessary,
         joins::HashJoinExec,
+        projection::ProjectionExec,
         repartition::RepartitionExec,
     },
 };
 use futures::StreamExt as _;
 use thalweg_files::filtered_scan::Condition;
-use thalweg_plan::exec::key_filter::{column_index, trace_all, trace_equal_keys};
+use thalweg_plan::exec::key_filter::{column_index, trace_all, trace_equal_keys, trace_padded_keys};
 
 use super::{
     has_key::HasKey,
@@ -71,7 +73,9 @@ impl FilterTargets {
     pub fn find(probe: &Plan, keys: &[PhysicalExprRef]) -> Option<Self> {
         let columns: Vec<_> = keys.iter().map(column_index).collect();
         let whole = columns.iter().copied().collect::<Option<Vec<_>>>();
-        let whole = whole.map(|columns| Target::top(columns, KeyPart::Whole, false).below(probe));
+        let whole = whole.map(|columns| {
+            Target { may_pad: true, ..Target::top(columns, KeyPart::Whole, false) }.below(probe)
+        });
         Some(Self::with_single_columns(whole.unwrap_or_default(), probe, &columns, false))
             .filter(|targets| !targets.0.is_empty())
     }
@@ -136,6 +140,9 @@ struct Target {
     columns: Vec<usize>,
     part: KeyPart,
     is_below_aggregate: bool,
+    /// Whether rows that the join will not match may have NULL in place of their values, because no expression
+    /// that could fail reads them before the join.
+    may_pad: bool,
     place: Place,
 }
 
@@ -150,7 +157,7 @@ enum Place {
 
 impl Target {
     fn top(columns: Vec<usize>, part: KeyPart, is_below_aggregate: bool) -> Self {
-        Self { path: Vec::new(), columns, part, is_below_aggregate, place: Place::KeyFilter }
+        Self { path: Vec::new(), columns, part, is_below_aggregate, may_pad: false, place: Place::KeyFilter }
     }
 
     /// Returns targets that together see all rows of `node`, which is where this one is. Returns none if
@@ -164,12 +171,19 @@ impl Target {
             }];
         }
         let (inputs, aggregate) = (node.children(), node.downcast_ref::<AggregateExec>());
+        let may_pad = self.may_pad && only_copies(node);
         let step = |(input, columns): (usize, Vec<usize>)| {
             let path = [&self.path[..], &[input]].concat();
             let is_final = aggregate
                 .is_some_and(|aggregate| aggregate.mode().output_mode() == AggregateOutputMode::Final);
             (
-                Self { path, columns, is_below_aggregate: self.is_below_aggregate || is_final, ..*self },
+                Self {
+                    path,
+                    columns,
+                    is_below_aggregate: self.is_below_aggregate || is_final,
+                    may_pad,
+                    ..*self
+                },
                 inputs[input],
             )
         };
@@ -189,6 +203,7 @@ impl Target {
         targets.extend(
             trace_equal_keys(node, &self.columns)
                 .into_iter()
+                .chain(trace_padded_keys(node, &self.columns).into_iter().filter(|_| self.may_pad))
                 .map(step)
                 .flat_map(|(target, input)| target.scans(input)),
         );
@@ -231,5 +246,17 @@ impl Target {
             Some(scan) => scan.with(condition, node),
             None => Ok(OperatorExec::plan(KeyFilter(condition), vec![Arc::clone(node)], node)),
         }
+    }
+}
+
+fn only_copies(node: &Plan) -> bool {
+    let is_column = |expression: &PhysicalExprRef| expression.is::<Column>();
+    if let Some(join) = node.downcast_ref::<HashJoinExec>() {
+        join.filter().is_none() && join.on().iter().all(|(left, right)| is_column(left) && is_column(right))
+    } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
+        projection.expr().iter().all(|column| is_column(&column.expr))
+    } else {
+        // An exchange hashes the keys of the node above.
+        node.is::<RepartitionExec>() || node.is::<CoalescePartitionsExec>()
     }
 }

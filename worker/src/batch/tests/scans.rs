@@ -89,7 +89,7 @@ async fn scans_apply_filters_and_join_keys_with_the_same_result() {
 }
 
 #[tokio::test]
-async fn keys_reach_both_sides_of_an_inner_join_but_not_the_padded_side_of_an_outer_one() {
+async fn keys_reach_the_padded_side_of_an_outer_join_unless_an_expression_reads_its_rows() {
     fn filtered_scans(plan: &Plan) -> usize {
         let own = usize::from(plan.children().is_empty() && counted(plan, DROPPED_ROWS) > 0);
         own + plan.children().into_iter().map(filtered_scans).sum::<usize>()
@@ -97,14 +97,19 @@ async fn keys_reach_both_sides_of_an_inner_join_but_not_the_padded_side_of_an_ou
     let folder = tempfile::tempdir().unwrap();
     let session = session(folder.path(), WriterProperties::builder()).await;
     session.sql("SET datafusion.optimizer.join_reordering = false").await.unwrap();
-    for (kind, scans) in [("INNER", 2), ("RIGHT", 1)] {
+    for (kind, columns, scans) in [
+        ("INNER", "b.id, a.few", 2),
+        ("RIGHT", "b.id, a.few", 2),
+        ("LEFT", "a.id, b.few", 2),
+        ("RIGHT", "b.id, 9000 / coalesce(a.id + 1, 0) AS few", 1),
+    ] {
         let sql = format!(
-            "SELECT u.id, j.few FROM u JOIN (SELECT b.id, a.few FROM t a {kind} JOIN t b ON a.id = b.id) j ON u.dense = j.id"
+            "SELECT u.id, j.few FROM u JOIN (SELECT {columns} FROM t a {kind} JOIN t b ON a.id = b.id) j ON u.dense = j.id"
         );
         let lowered = lower(prepared(&session, &sql).await, true).unwrap();
         let found = run(Arc::clone(&lowered), PLENTY_BYTES).await.unwrap().sorted();
         assert_eq!(found, expected(prepared(&session, &sql).await).await.sorted());
-        assert_eq!(filtered_scans(&lowered), scans, "{kind}");
+        assert_eq!(filtered_scans(&lowered), scans, "{sql}");
     }
 }
 
