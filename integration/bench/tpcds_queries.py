@@ -39,6 +39,8 @@ TO_DUCKDB = [
     # With OVER, DuckDB takes a macro's first overload. Those averages are all of sums of decimals.
     (r"\b(avg|stddev_samp)\((?!sum\()", r"flink_\1("),
     (r"\bconcat\(", "flink_concat("),
+    # q49: DuckDB divides doubles, so quotients that are equal can differ, and then so do their ranks.
+    (r"ORDER BY (return_ratio|currency_ratio)\)", r"ORDER BY round(\1, 14))"),
     # q54: DuckDB rounds where Flink truncates.
     (r"cast\((\(revenue / 50\)) AS INT\)", r"cast(trunc\1 AS INT)"),
     # q58: Flink rounds both quotients to six places, which the factor magnifies.
