@@ -398,8 +398,9 @@ impl Driver {
             Request::Savepoint(job, savepoint, reply) => match self.cluster.savepoint_command(job, savepoint)
             {
                 Ok(command) => {
-                    let decided =
-                        |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
+                    let decided = |outcome: Result<(), ProposalError>| {
+                        drop(reply.send(outcome.map_err(Error::for_running_job)))
+                    };
                     self.propose(command, Box::new(decided), now);
                 }
                 Err(error) => drop(reply.send(Err(error))),

@@ -143,6 +143,15 @@ impl From<Refusal> for Error {
 }
 
 impl Error {
+    /// Explains why a command for a running job was not applied. The job may have finished or failed meanwhile,
+    /// whereas one that ends before it is submitted was cancelled.
+    pub(super) fn for_running_job(undecided: ProposalError) -> Self {
+        match undecided {
+            ProposalError::Refused(Refusal::JobEnded(job)) => Error::NotRunning(job),
+            other => other.into(),
+        }
+    }
+
     /// Returns the stable, machine-readable `code` of the REST error.
     pub fn code(&self) -> &'static str {
         match self {
@@ -179,5 +188,16 @@ impl Error {
             Error::NotLeader { .. } => "not-leader",
             Error::Stopped => "stopping",
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_that_ends_during_a_rescale_or_a_savepoint_is_not_called_cancelled() {
+        let ended = ProposalError::Refused(Refusal::JobEnded(JobId(1)));
+        assert_eq!(Error::for_running_job(ended).code(), "not-running");
     }
 }

@@ -88,7 +88,9 @@ pub(super) fn propose_graph(
 ) {
     match driver.cluster.rescaling(graph, stored) {
         Ok(command) => {
-            let decided = |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
+            let decided = |outcome: Result<(), ProposalError>| {
+                drop(reply.send(outcome.map_err(Error::for_running_job)))
+            };
             driver.propose(command, Box::new(decided), now);
         }
         Err(error) => drop(reply.send(Err(error))),

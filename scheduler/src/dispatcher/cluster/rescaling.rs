@@ -51,7 +51,8 @@ impl Cluster {
         }
         let contains_job = |accepted: &&AcceptedScript| accepted.jobs.iter().any(|entry| entry.job == job);
         let accepted = self.state.scripts().find(contains_job);
-        accepted.ok_or_else(|| cannot("it runs embedded or was submitted as a graph, without its script; run the script on a cluster"))
+        let why = "it runs embedded or was submitted as a graph: submit its script to a cluster";
+        accepted.ok_or_else(|| cannot(why))
     }
 
     /// Validates the replanned graph and returns the command that switches the job to it. `stored` is the job's
