@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use thalweg_graph::JobId;
 
 use super::cluster::ClusterArgs;
@@ -23,7 +23,6 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<()> {
     let rest = args.cluster.rest().await?;
-    let rescaled = rest.rescale(args.job, args.parallelism).await;
-    rescaled.with_context(|| format!("could not rescale job {}", args.job))?;
+    rest.rescale(args.job, args.parallelism).await?;
     Ok(writeln!(io::stdout(), "Rescaled job {} to a parallelism of {}.", args.job, args.parallelism)?)
 }
