@@ -99,6 +99,15 @@ fn a_skewed_join_is_split_where_that_keeps_its_rows_right() {
 }
 
 #[test]
+fn explain_analyze_notes_a_split_partition() {
+    let (cluster, _workers) = start();
+    let explain = "EXPLAIN ANALYZE SELECT COUNT(*), SUM(id) FROM facts f JOIN dims d ON f.k = d.k";
+    cluster.site.write("query.sql", &format!("{TABLES}\n{SKEWED}\n{explain};"));
+    let analysis = cluster.site.stdout(&["sql", "-m", &cluster.site.address(), "-f", "query.sql"]);
+    assert_eq!(analysis.matches("skewed partitions split: 1").count(), 1, "{analysis}");
+}
+
+#[test]
 fn a_side_that_turns_out_small_is_broadcast_to_fewer_subtasks() {
     let (cluster, _workers) = start();
     let settings = "SET 'execution.batch-shuffle-mode' = 'ALL_EXCHANGES_BLOCKING';

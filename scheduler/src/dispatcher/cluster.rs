@@ -44,7 +44,7 @@ use super::Error;
 use crate::{
     clock::Timestamp,
     graph_store::StoredGraph,
-    job_master::{self, Event, ExecutionGraph, JobMaster, SavepointRequest},
+    job_master::{self, Adaptation, Event, ExecutionGraph, JobMaster, SavepointRequest},
     quorum::{self, AcceptedScript, Command, KeyRecord, MemberId, Refusal},
     resource_manager::{self, ResourceManager},
     schedules::{Delivery, DeliveryQueue, DueQueue, Look, Poller, Start},
@@ -93,7 +93,7 @@ pub enum Effect {
     /// Publish the rows that this attempt sent as the job's result.
     PublishResult(Attempt),
     /// Make the result of an `EXPLAIN ANALYZE` from the profiles that the job's last attempts sent.
-    PublishProfiles(Arc<JobGraph>, Arc<EndedJob>),
+    PublishProfiles(Arc<JobGraph>, Arc<EndedJob>, Vec<Adaptation>),
     /// Discard the rows that this attempt sent.
     DropResult(Attempt),
     /// The job may have changed: update the clients that watch its progress.
@@ -613,11 +613,15 @@ impl Cluster {
             let subtasks = execution.map(ExecutionGraph::all_subtask_details).unwrap_or_default();
             let savepoints = self.masters.get(&job).map(JobMaster::savepoint_statuses).unwrap_or_default();
             let ended = Arc::new(EndedJob { details: Arc::new(details), subtasks, savepoints });
-            if let Some(graph) = execution.map(|execution| &execution.graph)
+            if let Some(execution @ ExecutionGraph { graph, .. }) = execution
                 && ended.details.summary.status == JobStatus::Finished
                 && profile::is_enabled(&graph.options)
             {
-                self.effects.push(Effect::PublishProfiles(graph.clone(), ended.clone()));
+                self.effects.push(Effect::PublishProfiles(
+                    graph.clone(),
+                    ended.clone(),
+                    execution.adaptations(),
+                ));
             }
             self.archive.insert(job, ended.clone());
             self.effects.push(Effect::Archive(ended));

@@ -555,8 +555,8 @@ impl Driver {
                 Effect::ExpectResult(job) => self.results.expect(job),
                 Effect::ExpectLiveResult(job) => self.results.expect_live(job),
                 Effect::PublishResult(attempt) => self.results.publish(attempt),
-                Effect::PublishProfiles(graph, ended) => {
-                    self.results.publish_profiles(&graph, &ended.subtasks)
+                Effect::PublishProfiles(graph, ended, adaptations) => {
+                    self.results.publish_profiles(&graph, &ended.subtasks, &adaptations)
                 }
                 Effect::DropResult(attempt) => self.results.drop_attempt(attempt),
                 Effect::Changed(job) => drop(self.changed.insert(job)),

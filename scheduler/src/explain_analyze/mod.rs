@@ -21,7 +21,7 @@ use thalweg_graph::{
 };
 
 use self::{table::Table, units::duration};
-use crate::view::SubtaskDetails;
+use crate::{job_master::Adaptation, view::SubtaskDetails};
 
 /// The metadata key of a result's field whose value a client should print as it is, and not in a table.
 pub const PREFORMATTED: &str = "thalweg.preformatted";
@@ -32,10 +32,11 @@ const NS_PER_MS: u64 = 1_000_000;
 pub fn text(
     graph: &JobGraph,
     subtasks: &[Vec<SubtaskDetails>],
+    adaptations: &[Adaptation],
     mut profile_of: impl FnMut(Attempt) -> Option<TaskProfile>,
 ) -> String {
     let (mut lines, mut cpu_ns) = (Vec::new(), 0);
-    for (vertex, subtasks) in graph.vertices.iter().zip(subtasks) {
+    for ((vertex, subtasks), adaptation) in graph.vertices.iter().zip(subtasks).zip(adaptations) {
         // Subtasks may differ in their operators, as when an input of a union has fewer partitions.
         let (mut tables, mut missing) = (Vec::<Table>::new(), 0);
         for SubtaskDetails { index, attempt: number, .. } in subtasks {
@@ -53,6 +54,7 @@ pub fn text(
         let time = elapsed(subtasks).map(|time| format!(": {time}")).unwrap_or_default();
         let title = format!("Vertex {} (parallelism {}){time}", vertex.id.0, subtasks.len());
         lines.extend([String::new(), table::heading(&title)]);
+        lines.extend(adapted(vertex, subtasks.len(), adaptation).iter().flat_map(|note| wrap(note, WIDTH)));
         for table in &tables {
             lines.extend((tables.len() > 1).then(|| format!("  In {} of the subtasks:", table.tasks())));
             lines.extend(table.lines(&destinations(graph, vertex)));
@@ -74,6 +76,20 @@ pub fn result(text: &str) -> Result<Vec<u8>, ArrowError> {
     let mut writer = StreamWriter::try_new(Vec::new(), &schema)?;
     writer.write(&RecordBatch::try_new(schema, vec![Arc::new(StringArray::from(vec![text]))])?)?;
     writer.into_inner()
+}
+
+/// Returns a note if the vertex did not run as planned.
+fn adapted(vertex: &JobVertex, parallelism: usize, adaptation: &Adaptation) -> Option<String> {
+    let Adaptation { split_partitions, unpartitioned, second_attempts } = *adaptation;
+    let planned = vertex.parallelism as usize;
+    let changes = [
+        (parallelism != planned).then(|| format!("planned parallelism: {planned}")),
+        (split_partitions > 0).then(|| format!("skewed partitions split: {split_partitions}")),
+        unpartitioned.map(|edge| format!("all inputs but {edge} broadcast")),
+        (second_attempts > 0).then(|| format!("slow tasks with a second attempt: {second_attempts}")),
+    ];
+    let changes: Vec<_> = changes.into_iter().flatten().collect();
+    (!changes.is_empty()).then(|| format!("  ({})", changes.join(", ")))
 }
 
 /// Returns the time from the first start to the last end.

@@ -1,7 +1,7 @@
 //! Tests of the text, from profiles that are made up.
 
 use thalweg_graph::{
-    TaskState,
+    EdgeId, TaskState,
     profile::{Count, OperatorProfile},
 };
 
@@ -41,7 +41,7 @@ fn lines(
 ) -> Vec<String> {
     let mut graph = graph(1, &[subtasks.len() as u32], &[], &[]);
     graph.vertices[0].output = VertexOutput::Edges;
-    let text = text(&graph, &[subtasks], profile_of);
+    let text = text(&graph, &[subtasks], &[Adaptation::default()], profile_of);
     assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
     text.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" ")).collect()
 }
@@ -104,4 +104,16 @@ fn tasks_with_other_operators_or_no_profile_are_told_apart() {
         "1 of the subtasks left no figures. They were not needed, or ended before a change of leader.",
     ];
     assert_eq!(lines[3..], expected);
+}
+
+#[test]
+fn a_vertex_that_did_not_run_as_planned_has_a_note() {
+    let vertex = &graph(1, &[4], &[], &[]).vertices[0];
+    assert_eq!(adapted(vertex, 4, &Adaptation::default()), None);
+    let adaptation = Adaptation { split_partitions: 1, unpartitioned: Some(EdgeId(3)), second_attempts: 2 };
+    assert_eq!(
+        adapted(vertex, 2, &adaptation).unwrap(),
+        "  (planned parallelism: 4, skewed partitions split: 1, all inputs but e3 broadcast, \
+         slow tasks with a second attempt: 2)"
+    );
 }

@@ -9,7 +9,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use thalweg_graph::{EdgeId, JobEdge, VertexId, exchange::Partitioning};
 
 use super::{
-    ExecutionGraph, JobMaster, RegionId,
+    ExecutionGraph, ExecutionVertex, JobMaster, RegionId,
     assignment::{Assignment, Input},
 };
 
@@ -95,7 +95,26 @@ impl JobMaster {
     }
 }
 
+/// How a vertex has run differently from its plan, apart from its parallelism.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Adaptation {
+    pub split_partitions: usize,
+    /// The input that was not partitioned, because the others were broadcast.
+    pub unpartitioned: Option<EdgeId>,
+    pub second_attempts: usize,
+}
+
 impl ExecutionGraph {
+    /// Returns the adaptation of each vertex.
+    pub fn adaptations(&self) -> Vec<Adaptation> {
+        let adaptation = |vertex: &ExecutionVertex| Adaptation {
+            split_partitions: vertex.assignment.as_ref().map_or(0, Assignment::split_subpartitions),
+            unpartitioned: vertex.assignment.as_ref().and_then(Assignment::unpartitioned),
+            second_attempts: vertex.subtasks.iter().filter(|subtask| subtask.was_speculated).count(),
+        };
+        self.vertices.iter().map(adaptation).collect()
+    }
+
     /// Returns whether a producer that is deployed now leaves out the hash partitioning of an edge, because
     /// its consumers will each read all of their other inputs.
     pub(super) fn skips_partitioning(&mut self, edge: EdgeId, broadcast_bytes: u64) -> bool {

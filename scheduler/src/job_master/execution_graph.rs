@@ -94,7 +94,7 @@ pub struct Subtask {
     pub outputs: Vec<PartitionSizes>,
     /// A second attempt that runs beside this one, because this one is slow.
     pub speculative: Option<Box<Subtask>>,
-    /// Whether the attempt has had a second one. It gets no third.
+    /// Whether the attempt has had a second one, or is such a second one. It gets no third.
     pub was_speculated: bool,
 }
 

@@ -43,6 +43,7 @@ use thalweg_graph::{
 use thalweg_rpc::TaskUpdate;
 
 pub use self::{
+    adaptive::Adaptation,
     alignment::AlignmentGroups,
     checkpoints::{SavepointRequest, removable_checkpoints, savepoint_folder},
     event::{Action, Event},

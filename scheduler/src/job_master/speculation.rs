@@ -197,7 +197,7 @@ impl JobMaster {
         tracing::info!(%job, %slow, %attempt, "the second attempt of a slow task replaces the first");
         self.stop_attempt(id);
         self.execution.set_state(id, second.state());
-        *self.execution.subtask_mut(id) = *second;
+        *self.execution.subtask_mut(id) = Subtask { was_speculated: true, ..*second };
         true
     }
 

@@ -38,6 +38,7 @@ use self::{
 use crate::{
     clock::{Clock, Timestamp},
     explain_analyze,
+    job_master::Adaptation,
     view::{JobEnd, SubtaskDetails},
 };
 
@@ -182,10 +183,15 @@ impl ResultStore {
     }
 
     /// Makes the result of an `EXPLAIN ANALYZE` from the profiles of the attempts in `subtasks`.
-    pub fn publish_profiles(&self, graph: &JobGraph, subtasks: &[Vec<SubtaskDetails>]) {
+    pub fn publish_profiles(
+        &self,
+        graph: &JobGraph,
+        subtasks: &[Vec<SubtaskDetails>],
+        adaptations: &[Adaptation],
+    ) {
         let mut jobs = self.jobs.lock();
         let Some(entry) = jobs.get_mut(&graph.job) else { return };
-        let text = explain_analyze::text(graph, subtasks, |attempt| {
+        let text = explain_analyze::text(graph, subtasks, adaptations, |attempt| {
             serde_json::from_reader(io::BufReader::new(entry.attempts.remove(&attempt)?.reader())).ok()
         });
         match explain_analyze::result(&text) {

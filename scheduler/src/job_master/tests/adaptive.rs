@@ -147,6 +147,7 @@ fn the_first_attempt_to_finish_counts_and_the_other_is_cancelled() {
         let (winner, loser) = if second_wins { (second, first) } else { (first, second) };
         world.finish(winner);
         assert_eq!(world.canceling, [loser].into());
+        assert_eq!(world.master.execution.adaptations()[3].second_attempts, 1);
         world.finish(loser);
         world.assert_right_rows();
         assert_eq!(world.commits[0][0].committables[3], Committable(winner.to_string().into()));
