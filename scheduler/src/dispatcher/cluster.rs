@@ -19,6 +19,8 @@ mod slots;
 mod containers;
 mod departures;
 mod workers;
+mod job_actions;
+mod effect_results;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -281,91 +283,9 @@ impl Cluster {
         }
     }
 
-    /// Handles the result of [`Effect::Commit`].
-    pub fn committed(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
-        self.dispatch_event(job, Event::Committed(outcome), now);
-        self.grant_slots(now);
-    }
-
-    /// Handles the completion of [`Effect::Abort`], which is best effort.
-    pub fn aborted(&mut self, job: JobId, now: Timestamp) {
-        self.dispatch_event(job, Event::Aborted, now);
-        self.grant_slots(now);
-    }
-
-    /// Handles the result of [`Effect::StoreCheckpoint`].
-    pub fn checkpoint_stored(
-        &mut self,
-        job: JobId,
-        checkpoint: CheckpointId,
-        outcome: Result<(), Failure>,
-        now: Timestamp,
-    ) {
-        self.manifests.write_ended(job, checkpoint);
-        self.dispatch_event(job, Event::CheckpointStored { checkpoint, outcome }, now);
-        self.remove_late_manifests();
-        self.grant_slots(now);
-    }
-
     /// Returns the directory of a checkpoint in progress, if it is a savepoint.
     pub fn savepoint_folder(&self, job: JobId, checkpoint: CheckpointId) -> Option<String> {
         self.masters.get(&job)?.savepoint_folder(checkpoint)
-    }
-
-    /// Handles the result of [`Effect::CommitCheckpoint`].
-    pub fn checkpoint_committed(
-        &mut self,
-        job: JobId,
-        checkpoint: CheckpointId,
-        outcome: Result<(), Failure>,
-        now: Timestamp,
-    ) {
-        if outcome.is_ok() {
-            self.propose(Command::CheckpointVisible { job, checkpoint });
-        }
-        self.dispatch_event(job, Event::CheckpointCommitted { checkpoint, outcome }, now);
-        self.grant_slots(now);
-    }
-
-    /// Handles the result of [`Effect::LoadGraph`].
-    pub fn graph_loaded(
-        &mut self,
-        job: JobId,
-        stored: StoredGraph,
-        loaded: Result<Arc<JobGraph>, Failure>,
-        now: Timestamp,
-    ) {
-        self.dispatch_event(job, Event::GraphLoaded { stored, loaded }, now);
-        self.grant_slots(now);
-    }
-
-    /// Handles the result of [`Effect::RollBackOutput`]. After a success, deletes the corrupt checkpoint, so
-    /// that no job can restore from it.
-    pub fn output_rolled_back(
-        &mut self,
-        job: JobId,
-        damaged: &CompletedCheckpoint,
-        outcome: Result<(), Failure>,
-        now: Timestamp,
-    ) {
-        let checkpoint = damaged.checkpoint;
-        if outcome.is_ok() {
-            self.propose(Command::OutputRolledBack { job, checkpoint });
-        }
-        // A savepoint belongs to the user.
-        if outcome.is_ok() && !damaged.savepoint {
-            let kept = self.state.job(job).into_iter().flat_map(|record| &record.checkpoints);
-            let kept = kept.map(|kept| kept.manifest.clone()).collect();
-            self.effects.push(Effect::RemoveCheckpoint(job, damaged.manifest.clone(), kept));
-        }
-        self.dispatch_event(job, Event::OutputRolledBack(checkpoint, outcome), now);
-        self.grant_slots(now);
-    }
-
-    /// Handles the result of [`Effect::RecoverOutput`].
-    pub fn output_recovered(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
-        self.dispatch_event(job, Event::OutputRecovered(outcome), now);
-        self.grant_slots(now);
     }
 
     /// Validates a savepoint request and returns the command that records it.
@@ -506,93 +426,6 @@ impl Cluster {
             self.effects.push(Effect::ExpectLiveResult(graph.job));
         } else if graph.result_columns.is_some() {
             self.effects.push(Effect::ExpectResult(graph.job));
-        }
-    }
-
-    /// Passes an event to the job's master and executes the resulting actions.
-    fn dispatch_event(&mut self, job: JobId, event: Event, now: Timestamp) {
-        let Some(master) = self.masters.get_mut(&job) else { return };
-        let actions = master.handle(event, now);
-        self.timers.set(job, master.deadline());
-        self.effects.push(Effect::Changed(job));
-        for action in actions {
-            self.execute_job_action(job, action, now);
-        }
-    }
-
-    fn execute_job_action(&mut self, job: JobId, action: job_master::Action, now: Timestamp) {
-        use job_master::Action;
-        let term = self.state.term();
-        match action {
-            Action::RequestSlots { region, preferences, may_shrink } => {
-                self.request_slots(job, region, preferences, may_shrink, now);
-            }
-            Action::RequestSpareSlots { slow, avoided } => self.grant_spare_slots(slow, &avoided, now),
-            Action::LoadGraph(stored) => self.effects.push(Effect::LoadGraph(job, stored)),
-            Action::CancelRequest(region) => self.resources.cancel_request(job, region),
-            Action::ReleaseSlot(allocation) => self.resources.release(allocation),
-            Action::Deploy { worker, tasks } => self.deployments.entry(worker).or_default().extend(tasks),
-            Action::CancelTask { worker, attempt } => self.send(&worker, ToWorker::Cancel { term, attempt }),
-            Action::ReleasePartitions { worker, partitions } => {
-                self.send(&worker, ToWorker::ReleasePartitions { term, partitions });
-            }
-            Action::PublishResult(attempt) => self.effects.push(Effect::PublishResult(attempt)),
-            Action::DropResult(attempt) => self.effects.push(Effect::DropResult(attempt)),
-            Action::AdoptSlot { worker, allocation } => self.resources.adopt(job, &worker, allocation),
-            Action::NoteRestart { generation, restarts, restored } => {
-                self.propose(Command::RestartJob { job, generation, restarts, restored, plannings: None });
-            }
-            Action::DecideEnd { status, failure } => {
-                self.propose(Command::DecideEnd { job, status, failure });
-            }
-            Action::Commit(sinks) => self.propose(Command::DecideCommit { job, sinks }),
-            Action::Abort(sinks) => self.effects.push(Effect::Abort(job, sinks)),
-            Action::TriggerCheckpoint { worker, attempts, barrier } => {
-                self.send(&worker, ToWorker::Checkpoint { term, attempts, barrier });
-            }
-            Action::AlignSource { worker, attempt, allowed_ms } => {
-                self.send(&worker, ToWorker::AlignSource { attempt, allowed_ms });
-            }
-            Action::NotifyCheckpoint { worker, attempts, checkpoint } => {
-                self.send(&worker, ToWorker::CheckpointCompleted { term, attempts, checkpoint });
-            }
-            Action::StoreCheckpoint { url, manifest } => {
-                if !manifest.savepoint {
-                    self.manifests.write_started(job, manifest.checkpoint, url.clone());
-                }
-                self.effects.push(Effect::StoreCheckpoint(job, url, manifest));
-            }
-            Action::CompleteCheckpoint { completed, sinks, trigger } => {
-                self.propose(Command::CompleteCheckpoint { job, completed, sinks, trigger });
-            }
-            Action::FallBack { damaged, restored } => {
-                self.propose(Command::FallBack { job, damaged, restored });
-            }
-            Action::RefuseSavepoint { trigger, why } => {
-                self.propose(Command::RefuseSavepoint { job, trigger, why });
-            }
-            Action::CommitCheckpoint { checkpoint, sinks } => {
-                self.effects.push(Effect::CommitCheckpoint(job, checkpoint, sinks));
-            }
-            Action::RecoverOutput { manifest, sinks } => {
-                let running = self.masters.keys().copied().collect();
-                self.effects.push(Effect::RecoverOutput(job, manifest, sinks, running));
-            }
-            Action::RemoveCheckpoint { manifest, kept } => {
-                self.effects.push(Effect::RemoveCheckpoint(job, manifest, kept));
-            }
-            Action::RemoveCheckpoints { folder } => self.effects.push(Effect::RemoveCheckpoints(job, folder)),
-            Action::Ended { status, failure, workers } => {
-                let abandoned = self.masters.get(&job).is_some_and(JobMaster::has_speculated);
-                for worker in &workers {
-                    // A worker that is still stopping orphaned tasks of this job is notified once they have
-                    // stopped.
-                    if !self.resources.worker(worker).is_some_and(|worker| worker.runs_out(job)) {
-                        self.send(worker, ToWorker::ForgetJob { term, job, abandoned });
-                    }
-                }
-                self.end(job, JobEnd { status, failure }, now);
-            }
         }
     }
 
