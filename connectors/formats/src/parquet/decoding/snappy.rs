@@ -7,7 +7,7 @@ use std::{hint::select_unpredictable, ptr};
 
 use thalweg_plan::lanes::first;
 
-use super::snappy_numbers::{BLOCK_BYTES, Block, Numbers};
+use super::snappy_numbers::{BLOCK_BYTES, Block, NumberElements};
 use crate::varint;
 
 /// A short element is moved as this many bytes, whatever its length.
@@ -109,7 +109,7 @@ impl Stream<'_> {
     /// Decodes the whole blocks of a page of numbers.
     #[inline(always)]
     fn words(&mut self) -> Option<()> {
-        let mut numbers = Numbers::NONE;
+        let mut numbers = NumberElements::NONE;
         while let Some(block) = self.input[self.read..].first_chunk()
             && numbers.find(block)
         {
@@ -132,7 +132,7 @@ impl Stream<'_> {
     /// Decodes the numbers of a block from `at` on, and returns where they end. Each is joined in a register,
     /// and stored once.
     #[inline(always)]
-    fn join_numbers(&mut self, block: &Block, numbers: &Numbers, mut at: usize) -> usize {
+    fn join_numbers(&mut self, block: &Block, numbers: &NumberElements, mut at: usize) -> usize {
         while at < BLOCK_BYTES && self.written + 8 <= self.length {
             let offset = usize::from(numbers.offsets[at]);
             if offset < 8 || offset > self.written {

@@ -10,9 +10,9 @@ pub const BLOCK_BYTES: usize = 512;
 /// A block, with the rest of a number that starts at its last byte.
 pub type Block = [u8; BLOCK_BYTES + 8];
 
-/// Describes the number that would start at each byte of a block.
+/// The literal and the copy of the number that would start at each byte of a block.
 #[repr(align(32))]
-pub struct Numbers {
+pub struct NumberElements {
     /// The offset of the copy, or 0 where no number starts.
     pub offsets: [u16; BLOCK_BYTES],
     /// The size in the input.
@@ -20,7 +20,7 @@ pub struct Numbers {
     pub literal_bits: [u8; BLOCK_BYTES],
 }
 
-impl Numbers {
+impl NumberElements {
     /// Describes a block without numbers.
     pub const NONE: Self = Self { offsets: [0; _], sizes: [0; _], literal_bits: [0; _] };
 
@@ -46,12 +46,12 @@ mod vectors {
         _mm256_sub_epi8 as subtract, _mm256_unpackhi_epi8, _mm256_unpacklo_epi8,
     };
 
-    use super::{BLOCK_BYTES, Block, Numbers};
+    use super::{BLOCK_BYTES, Block, NumberElements};
 
     const LANES: usize = size_of::<__m256i>();
 
     #[target_feature(enable = "avx2")]
-    pub fn find(numbers: &mut Numbers, block: &Block) {
+    pub fn find(numbers: &mut NumberElements, block: &Block) {
         for at in (0..BLOCK_BYTES).step_by(LANES) {
             // SAFETY: the slice has the size of a vector.
             let load =
