@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::Schema;
+use arrow::{compute::SortOptions, datatypes::Schema};
 use datafusion::{
     common::{Result, internal_datafusion_err, tree_node::TreeNodeRecursion},
     datasource::{
+        listing::PartitionedFile,
         physical_plan::{FileOpener, FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource},
         source::DataSourceExec,
         table_schema::TableSchema,
@@ -58,7 +59,8 @@ impl FilteredScan {
             && table.virtual_columns().is_empty()
             && !parquet.table_parquet_options().global.pushdown_filters
             && columns.all(|column| is_flat(table.table_schema().field(column.index()).data_type()));
-        let pushdown = Pushdown { conditions: Vec::new(), kept: (0..projection.as_ref().len()).collect() };
+        let kept = (0..projection.as_ref().len()).collect();
+        let pushdown = Pushdown { conditions: Vec::new(), kept, top_n_key: None };
         applies.then(|| Self {
             config: config.clone(),
             parquet: parquet.clone(),
@@ -95,6 +97,11 @@ impl FilteredScan {
         let expression = kept.unproject_expr(&condition.expression)?;
         self.pushdown.conditions.push(Condition { expression, ..condition });
         Ok(())
+    }
+
+    /// Reads those row groups of a file first that have the first values of an output column.
+    pub fn start_with_top_rows(&mut self, column: usize, options: SortOptions) {
+        self.pushdown.top_n_key = Some((self.pushdown.kept[column], options));
     }
 
     /// Replaces each expression that the scan computes. `rewrite` also gets the table's schema, and must keep
@@ -179,6 +186,10 @@ impl FileSource for Source {
 
     fn metrics(&self) -> &ExecutionPlanMetricsSet {
         self.scan.parquet.metrics()
+    }
+
+    fn reorder_files(&self, files: Vec<PartitionedFile>) -> Vec<PartitionedFile> {
+        self.scan.parquet.reorder_files(files)
     }
 
     fn file_type(&self) -> &str {

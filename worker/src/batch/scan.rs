@@ -24,7 +24,7 @@ use super::{
 use crate::expressions;
 
 /// Stands above a [`FilteredScan`], with the properties of the nodes that this replaces.
-pub struct Scan(FilteredScan);
+pub struct Scan(pub FilteredScan);
 
 impl Scan {
     /// Replaces a Parquet scan, or one with the filter above it.

@@ -7,9 +7,10 @@ use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
     array::{BooleanArray, RecordBatch},
-    compute::filter_record_batch,
+    compute::{SortOptions, filter_record_batch},
     datatypes::SchemaRef,
 };
+use bytes::Bytes;
 use datafusion::{
     common::{Result, ScalarValue},
     datasource::{
@@ -21,7 +22,9 @@ use datafusion::{
         table_schema::TableSchema,
     },
     execution::async_try_stream,
-    physical_expr::{PhysicalExprRef, projection::ProjectionExprs, simplifier::PhysicalExprSimplifier},
+    physical_expr::{
+        PhysicalExprRef, expressions::Column, projection::ProjectionExprs, simplifier::PhysicalExprSimplifier,
+    },
     physical_expr_adapter::{
         PhysicalExprAdapterFactory, replace_columns_with_literals,
         rewrite::rewrite_input_file_name_in_projection,
@@ -56,6 +59,8 @@ pub struct Pushdown {
     pub conditions: Vec<Condition>,
     /// The columns of that scan which are returned.
     pub kept: Vec<usize>,
+    /// The first key of a Top-N above the scan, as a column of DataFusion's scan, if rows may come in any order.
+    pub top_n_key: Option<(usize, SortOptions)>,
 }
 
 /// Opens the files of one partition.
@@ -127,8 +132,13 @@ impl FilteredFiles {
         let Some(decoder) = decoder else { return self.open_by_datafusion(file).await };
 
         let predicate = predicate.map(adapt).transpose()?;
-        let groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate)
+        let mut groups = RowGroups::new(Arc::clone(footer), stored, file.range.as_ref(), predicate)
             .counting(self.skipped_groups.clone());
+        if let Some((key, options)) = self.pushdown.top_n_key
+            && let Some(key) = columns.as_ref()[key].expr.downcast_ref::<Column>()
+        {
+            groups.sort_by(key.name(), options);
+        }
         match groups.is_lookup(&mut reader).await? {
             true => self.open_by_datafusion(file).await,
             false => Ok(self.decode(reader, groups, decoder)),
@@ -148,17 +158,36 @@ impl FilteredFiles {
         mut decoder: Decoder,
     ) -> Batches {
         async_try_stream(|mut output| async move {
+            // After a row group without a passing row, the chunks that no condition reads wait for such a row.
+            let mut has_passed = true;
             while let Some(group) = groups.next() {
-                let chunks = reader.get_byte_ranges(decoder.ranges(group)?).await?;
-                let mut group = decoder.start(group, chunks)?;
-                while let before @ 1.. = group.rows_left() {
-                    let batch = decoder.read(&mut group, self.batch_rows)?;
-                    self.dropped_rows
-                        .add(before - group.rows_left() - batch.as_ref().map_or(0, RecordBatch::num_rows));
-                    match batch {
-                        Some(batch) => output.emit(batch).await,
-                        None => tokio::task::consume_budget().await,
+                let ranges = decoder.ranges(group)?;
+                let ranges_of =
+                    |columns: &[usize]| columns.iter().map(|column| ranges[*column].clone()).collect();
+                let (first, mut deferred): (Vec<_>, Vec<_>) =
+                    (0..ranges.len()).partition(|column| has_passed || decoder.is_checked(*column));
+                let mut chunks = vec![Bytes::new(); ranges.len()];
+                for (bytes, column) in reader.get_byte_ranges(ranges_of(&first)).await?.into_iter().zip(first)
+                {
+                    chunks[column] = bytes;
+                }
+                let mut rows = decoder.start(group, chunks)?;
+                has_passed = false;
+                while let before @ 1.. = rows.rows_left() {
+                    let passing = decoder.select(&mut rows, self.batch_rows)?;
+                    self.dropped_rows.add(before - rows.rows_left() - passing);
+                    if passing == 0 {
+                        tokio::task::consume_budget().await;
+                        continue;
                     }
+                    if !deferred.is_empty() {
+                        let chunks = reader.get_byte_ranges(ranges_of(&deferred)).await?;
+                        for (column, bytes) in deferred.drain(..).zip(chunks) {
+                            decoder.add_chunk(&mut rows, group, column, bytes)?;
+                        }
+                    }
+                    has_passed = true;
+                    output.emit(decoder.take(&mut rows)?).await;
                 }
             }
             Ok(())

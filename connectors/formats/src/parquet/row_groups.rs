@@ -2,7 +2,11 @@
 
 use std::{collections::VecDeque, slice, sync::Arc};
 
-use arrow::datatypes::SchemaRef;
+use arrow::{
+    array::{ArrayRef, make_comparator},
+    compute::SortOptions,
+    datatypes::SchemaRef,
+};
 use datafusion::{
     common::Result,
     datasource::physical_plan::parquet::{
@@ -19,7 +23,11 @@ use datafusion::{
 };
 use datafusion_datasource::FileRange;
 use parquet::{
-    arrow::{arrow_reader::ArrowReaderOptions, async_reader::AsyncFileReader, parquet_column},
+    arrow::{
+        arrow_reader::{ArrowReaderOptions, statistics::StatisticsConverter},
+        async_reader::AsyncFileReader,
+        parquet_column,
+    },
     file::metadata::{
         ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
     },
@@ -75,6 +83,24 @@ impl RowGroups {
     pub fn counting(self, skipped: Count) -> Self {
         skipped.add(self.metrics.row_groups_pruned_statistics.pruned());
         Self { skipped, ..self }
+    }
+
+    /// Puts the groups first that have the first values of a column, so that a Top-N can skip the others.
+    pub fn sort_by(&mut self, column: &str, options: SortOptions) {
+        let Ok(bounds) = self.first_values(column, options) else { return };
+        if let Ok(compare) = make_comparator(&bounds, &bounds, options) {
+            self.waiting.make_contiguous().sort_by(|one, other| compare(*one, *other));
+        }
+    }
+
+    fn first_values(&self, column: &str, options: SortOptions) -> Result<ArrayRef> {
+        let (schema, groups) = (self.footer.file_metadata().schema_descr(), self.footer.row_groups());
+        let statistics = StatisticsConverter::try_new(column, &self.stored, schema)?;
+        Ok(if options.descending {
+            statistics.row_group_maxes(groups)?
+        } else {
+            statistics.row_group_mins(groups)?
+        })
     }
 
     /// Returns the indices of all groups, for a predicate that does not change.

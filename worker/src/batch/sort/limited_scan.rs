@@ -1,12 +1,10 @@
 //! Lets a Parquet scan below a sort with a limit drop the rows beyond the sort's cutoff. The scan then decodes
 //! little but the sort keys.
 
-use std::sync::Arc;
-
 use datafusion::{
     error::Result,
     physical_expr::expressions::Column,
-    physical_plan::{ExecutionPlan as _, sorts::sort::SortExec},
+    physical_plan::{ExecutionPlan as _, ExecutionPlanProperties as _, sorts::sort::SortExec},
 };
 use futures::StreamExt as _;
 use thalweg_files::filtered_scan::Condition;
@@ -27,14 +25,19 @@ impl LimitedScan {
     /// Returns the new input of a sort, if it has a limit and reads its keys from a scan.
     pub fn below(sort: &SortExec) -> Result<Option<Plan>> {
         let keys = sort.expr().iter().map(|key| key.expr.downcast_ref::<Column>().map(Column::index));
-        let scan = keys.collect::<Option<Vec<_>>>().and_then(|keys| Scan::of(sort.input(), &keys));
-        let (Some(scan), Some(_), Some(cutoff)) =
-            (scan, sort.fetch(), sort.dynamic_expressions_produced().pop())
+        let Some(keys) = keys.collect::<Option<Vec<_>>>() else { return Ok(None) };
+        let (Some(Scan(scan)), Some(_), Some(cutoff)) =
+            (Scan::of(sort.input(), &keys), sort.fetch(), sort.dynamic_expressions_produced().pop())
         else {
             return Ok(None);
         };
-        let scan = scan.with(Condition { expression: cutoff, is_optional: true }, sort.input())?;
-        Ok(Some(OperatorExec::plan(Self, vec![Arc::clone(scan.children()[0])], &scan)))
+        let mut scan = scan.clone();
+        scan.filter(Condition { expression: cutoff, is_optional: true })?;
+        // A sort of input that is partly in order stops early.
+        if sort.input().output_ordering().is_none() {
+            scan.start_with_top_rows(keys[0], sort.expr().first().options);
+        }
+        Ok(Some(OperatorExec::plan(Self, vec![scan.plan()], sort.input())))
     }
 }
 

@@ -145,6 +145,24 @@ async fn a_lookup_fetches_only_its_pages() {
 }
 
 #[tokio::test]
+async fn row_groups_without_a_wanted_row_are_hardly_fetched() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = session(folder.path(), WriterProperties::builder().set_dictionary_enabled(false)).await;
+    session.sql("SET datafusion.execution.target_partitions = 1").await.unwrap();
+    let fetched = async |rest: &str| {
+        let sql = format!("SELECT id, viewed, string FROM t {rest}");
+        let lowered = lower(prepared(&session, &sql).await, true).unwrap();
+        let found = run(Arc::clone(&lowered), PLENTY_BYTES).await.unwrap().sorted();
+        assert_eq!(found, expected(prepared(&session, &sql).await).await.sorted());
+        counted(&lowered, "bytes_scanned")
+    };
+    let all = fetched("").await;
+    assert!(fetched("ORDER BY id DESC LIMIT 3").await * 3 < all);
+    // Statistics cannot rule out a comparison of two columns.
+    assert!(fetched("WHERE id < few OR id = 3456").await * 3 < all * 2);
+}
+
+#[tokio::test]
 async fn faster_expressions_give_the_same_values() {
     let rows = table(500, 100, 3);
     let decimal =

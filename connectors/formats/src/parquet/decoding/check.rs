@@ -17,8 +17,9 @@ use datafusion::{
 
 use super::{column::Column, selection::Selection, values::Values};
 
-/// After an optional condition has kept most rows of a window, it is not applied to this many.
-const REST_WINDOWS: usize = 32;
+/// After an optional condition has kept most rows of a window, it is not applied to the next. The pause doubles
+/// each time, up to this many windows. It starts short because the cutoff of a Top-N soon gets strict.
+const REST_WINDOWS_MAX: usize = 32;
 /// The cost of a row whose values are looked up and evaluated, for each column. Looking up a code costs 1.
 const NUMBER_COST: f64 = 2.0;
 const STRING_COST: f64 = 8.0;
@@ -51,6 +52,7 @@ pub struct Check {
     columns: Vec<usize>,
     outcomes: Option<DictionaryOutcomes>,
     resting: usize,
+    last_rest: usize,
     rows_checked: usize,
     rows_dropped: usize,
 }
@@ -74,7 +76,21 @@ impl Check {
         let schema = Arc::new(Schema::new(fields.collect::<Vec<Field>>()));
         let condition =
             Condition { expression: reassign_expr_columns(condition.expression, &schema)?, ..condition };
-        Ok(Self { condition, schema, columns, outcomes: None, resting: 0, rows_checked: 0, rows_dropped: 0 })
+        Ok(Self {
+            condition,
+            schema,
+            columns,
+            outcomes: None,
+            resting: 0,
+            last_rest: 0,
+            rows_checked: 0,
+            rows_dropped: 0,
+        })
+    }
+
+    /// Returns whether the condition reads the column at this position.
+    pub fn reads(&self, column: usize) -> bool {
+        self.columns.contains(&column)
     }
 
     /// Returns what it has cost to drop a row. Conditions are applied in this order.
@@ -117,7 +133,8 @@ impl Check {
         self.rows_checked += before;
         self.rows_dropped += before - selection.len();
         if self.condition.is_optional && selection.len() > before / 4 * 3 {
-            self.resting = REST_WINDOWS;
+            self.last_rest = (2 * self.last_rest).clamp(1, REST_WINDOWS_MAX);
+            self.resting = self.last_rest;
         }
         Ok(())
     }

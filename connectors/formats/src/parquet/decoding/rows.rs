@@ -44,6 +44,8 @@ pub struct Decoder {
 /// A row group that is being read.
 pub struct RowGroup {
     columns: Vec<Column>,
+    /// The rows that were last checked.
+    window: Range<usize>,
     unread: Range<usize>,
 }
 
@@ -102,14 +104,40 @@ impl Decoder {
         self.checks.iter_mut().for_each(Check::start_row_group);
         let rows =
             usize::try_from(group.num_rows()).map_err(|_| corrupt("a row group has a negative size"))?;
-        let columns = self.leaves.iter().zip(chunks).map(|((leaf, layout), bytes)| {
-            Pages::new(group.column(*leaf), bytes, layout.clone(), rows).map(Column::new)
-        });
-        Ok(RowGroup { columns: columns.collect::<Result<_, ParquetError>>()?, unread: 0..rows })
+        let columns = chunks.into_iter().enumerate().map(|(column, bytes)| self.column(group, column, bytes));
+        Ok(RowGroup { columns: columns.collect::<Result<_>>()?, unread: 0..rows, window: 0..0 })
+    }
+
+    /// Returns whether a condition reads the chunk at this position among the ranges. The other chunks may be
+    /// empty at the start, and be [added](Self::add_chunk) before the first row is taken.
+    pub fn is_checked(&self, column: usize) -> bool {
+        self.checks.iter().any(|check| check.reads(column))
+    }
+
+    /// Supplies a chunk that was empty at the start.
+    pub fn add_chunk(
+        &self,
+        to: &mut RowGroup,
+        group: &RowGroupMetaData,
+        column: usize,
+        bytes: Bytes,
+    ) -> Result<()> {
+        to.columns[column] = self.column(group, column, bytes)?;
+        Ok(())
+    }
+
+    fn column(&self, group: &RowGroupMetaData, column: usize, bytes: Bytes) -> Result<Column> {
+        let (leaf, layout) = &self.leaves[column];
+        Ok(Column::new(Pages::new(group.column(*leaf), bytes, layout.clone(), group.num_rows() as usize)?))
     }
 
     /// Reads up to `rows` rows, and returns those that pass. Returns `None` if none does.
     pub fn read(&mut self, group: &mut RowGroup, rows: usize) -> Result<Option<RecordBatch>> {
+        (self.select(group, rows)? > 0).then(|| self.take(group)).transpose()
+    }
+
+    /// Applies the conditions to up to `rows` rows, and returns how many pass.
+    pub fn select(&mut self, group: &mut RowGroup, rows: usize) -> Result<usize> {
         let rows_left = group.rows_left();
         let window = group.unread.start..group.unread.start + rows.min(rows_left);
         group.unread.start = window.end;
@@ -120,11 +148,14 @@ impl Decoder {
             }
         }
         self.checks.sort_by(|one, other| one.rank().total_cmp(&other.rank()));
-        if self.selection.len() == 0 {
-            return Ok(None);
-        }
+        group.window = window;
+        Ok(self.selection.len())
+    }
+
+    /// Returns the rows that were last selected, of which there must be some.
+    pub fn take(&self, group: &mut RowGroup) -> Result<RecordBatch> {
         let columns = group.columns[..self.projected.fields().len()].iter_mut().map(|column| {
-            column.load(&window)?;
+            column.load(&group.window)?;
             column.take(&self.selection)
         });
         let columns = columns.collect::<Result<_, ParquetError>>()?;
@@ -133,7 +164,7 @@ impl Decoder {
         let columns =
             self.projection.iter().map(|column| column.evaluate(&batch)?.into_array(batch.num_rows()));
         let columns = columns.collect::<Result<_>>()?;
-        Ok(Some(RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)?))
+        Ok(RecordBatch::try_new_with_options(Arc::clone(&self.output), columns, &options)?)
     }
 }
 
