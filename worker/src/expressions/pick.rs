@@ -1,5 +1,5 @@
-//! A `CASE` that picks among columns and constants. DataFusion copies the remaining rows of every column that
-//! it reads for each branch, which for a `ROW` means all its fields.
+//! A `CASE` that picks among columns, constants and simple arithmetic. DataFusion copies the remaining rows of
+//! every column that it reads for each branch, which for a `ROW` means all its fields.
 
 use std::{fmt, sync::Arc};
 
@@ -14,11 +14,13 @@ use datafusion::{
     logical_expr::{ColumnarValue, Operator},
     physical_expr::{
         PhysicalExpr, PhysicalExprRef,
-        expressions::{BinaryExpr, CaseExpr, IsNotNullExpr, IsNullExpr, Literal, NotExpr},
+        expressions::{
+            BinaryExpr, CaseExpr, CastExpr, InListExpr, IsNotNullExpr, IsNullExpr, Literal, NotExpr,
+        },
     },
 };
 
-use super::path::is_path;
+use super::{decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, path::is_path};
 
 /// Evaluates all branches for all rows, and takes each row's value from the first that applies.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -35,7 +37,7 @@ impl Pick {
         let (case, data_type) = (node.downcast_ref::<CaseExpr>()?, node.data_type(input).ok()?);
         let has_type =
             |expr: &PhysicalExprRef, wanted: &DataType| expr.data_type(input).is_ok_and(|its| its == *wanted);
-        let is_value = |expr: &PhysicalExprRef| is_free(expr, input) && has_type(expr, &data_type);
+        let is_value = |expr: &PhysicalExprRef| is_cheap_value(expr, input) && has_type(expr, &data_type);
         let mut parts = Vec::new();
         for (when, then) in case.when_then_expr() {
             let condition: PhysicalExprRef = match case.expr() {
@@ -70,7 +72,7 @@ impl Pick {
         let (branches, otherwise) = (self.parts.as_chunks().0, self.otherwise(batch)?.to_data());
         let (mut picked, mut valid) = (otherwise.buffer::<T>(0)[..rows].to_vec(), validity(&otherwise));
         for [condition, value] in branches.iter().rev() {
-            let (holds, value) = (true_rows(&evaluate(condition)?), evaluate(value)?.to_data());
+            let (holds, value) = (true_rows(condition, batch)?, evaluate(value)?.to_data());
             let values = value.buffer::<T>(0);
             holds.set_indices().for_each(|row| picked[row] = values[row]);
             valid = &(&valid & &!&holds) | &(&validity(&value) & &holds);
@@ -85,10 +87,19 @@ impl Pick {
         let mut values = vec![self.otherwise(batch)?];
         let mut picked: Vec<(usize, usize)> = (0..batch.num_rows()).map(|row| (0, row)).collect();
         for [condition, value] in self.parts.as_chunks().0.iter().rev() {
-            true_rows(&evaluate(condition)?).set_indices().for_each(|row| picked[row].0 = values.len());
+            true_rows(condition, batch)?.set_indices().for_each(|row| picked[row].0 = values.len());
             values.push(evaluate(value)?);
         }
         Ok(interleave(&values.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>(), &picked)?)
+    }
+
+    fn as_case(&self) -> Result<CaseExpr> {
+        let (branches, otherwise) = self.parts.as_chunks::<2>();
+        CaseExpr::try_new(
+            None,
+            branches.iter().cloned().map(Into::into).collect(),
+            otherwise.first().cloned(),
+        )
     }
 
     fn otherwise(&self, batch: &RecordBatch) -> Result<ArrayRef> {
@@ -99,18 +110,33 @@ impl Pick {
     }
 }
 
-fn true_rows(condition: &ArrayRef) -> BooleanBuffer {
-    match (condition.as_boolean().values(), condition.nulls()) {
-        (values, Some(nulls)) => values & nulls.inner(),
-        (values, None) => values.clone(),
+fn true_rows(condition: &PhysicalExprRef, batch: &RecordBatch) -> Result<BooleanBuffer> {
+    // DataFusion's `AND` would copy the rows that pass its first operand.
+    if let Some(both) = condition.downcast_ref::<BinaryExpr>().filter(|it| *it.op() == Operator::And) {
+        return Ok(&true_rows(both.left(), batch)? & &true_rows(both.right(), batch)?);
     }
+    let outcome = condition.evaluate(batch)?.into_array(batch.num_rows())?;
+    let Some(outcome) = outcome.as_boolean_opt() else {
+        return Ok(BooleanBuffer::new_unset(batch.num_rows()));
+    };
+    Ok(outcome.nulls().map_or_else(|| outcome.values().clone(), |nulls| outcome.values() & nulls.inner()))
 }
 
-fn is_free(expr: &PhysicalExprRef, input: &Schema) -> bool {
-    expr.is::<Literal>() || is_path(expr, input)
+/// Returns whether a value costs less than copying its rows, and can fail only by an overflow.
+fn is_cheap_value(expr: &PhysicalExprRef, input: &Schema) -> bool {
+    use Operator::{Minus, Multiply, Plus};
+    let is_arithmetic = match expr.downcast_ref::<BinaryExpr>() {
+        Some(binary) => matches!(binary.op(), Plus | Minus | Multiply),
+        None => expr.is::<CastExpr>() || expr.is::<DecimalArithmetic>() || expr.is::<IntegerToDecimal>(),
+    };
+    let is_number = |expr: &PhysicalExprRef| expr.data_type(input).is_ok_and(|its| its.is_numeric());
+    let is_operand = |part| is_number(part) && is_cheap_value(part, input);
+    expr.is::<Literal>()
+        || is_path(expr, input)
+        || is_arithmetic && is_number(expr) && expr.children().into_iter().all(is_operand)
 }
 
-/// Returns whether a condition cannot fail, and costs less than copying its rows.
+/// Returns whether a condition only compares cheap values.
 fn is_cheap(expr: &PhysicalExprRef, input: &Schema) -> bool {
     use Operator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
     let is_flat = |expr: &PhysicalExprRef| expr.data_type(input).is_ok_and(|its| !its.is_nested());
@@ -118,9 +144,14 @@ fn is_cheap(expr: &PhysicalExprRef, input: &Schema) -> bool {
         Some(binary) => {
             matches!(binary.op(), And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq) && is_flat(binary.left())
         }
-        None => expr.is::<NotExpr>() || expr.is::<IsNullExpr>() || expr.is::<IsNotNullExpr>(),
+        None => {
+            expr.is::<InListExpr>()
+                || expr.is::<NotExpr>()
+                || expr.is::<IsNullExpr>()
+                || expr.is::<IsNotNullExpr>()
+        }
     };
-    is_free(expr, input) || combines && expr.children().into_iter().all(|part| is_cheap(part, input))
+    is_cheap_value(expr, input) || combines && expr.children().into_iter().all(|part| is_cheap(part, input))
 }
 
 impl PhysicalExpr for Pick {
@@ -133,12 +164,14 @@ impl PhysicalExpr for Pick {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        Ok(ColumnarValue::Array(match self.data_type {
-            DataType::Utf8View => self.pick_strings(batch)?,
-            DataType::Decimal128(..) => self.pick::<i128>(batch)?,
-            _ if self.data_type.primitive_width() == Some(4) => self.pick::<i32>(batch)?,
-            _ => self.pick::<i64>(batch)?,
-        }))
+        let picked = match self.data_type {
+            DataType::Utf8View => self.pick_strings(batch),
+            DataType::Decimal128(..) => self.pick::<i128>(batch),
+            _ if self.data_type.primitive_width() == Some(4) => self.pick::<i32>(batch),
+            _ => self.pick::<i64>(batch),
+        };
+        // The overflow may be in a branch that its row does not take.
+        picked.map(ColumnarValue::Array).or_else(|_| self.as_case()?.evaluate(batch))
     }
 
     fn children(&self) -> Vec<&PhysicalExprRef> {
@@ -201,6 +234,8 @@ mod tests {
                 "CASE k WHEN 0 THEN a WHEN 1 THEN r['b'] END",
                 "CASE WHEN k > 0 THEN r['b'] WHEN k > -2 AND a IS NULL THEN r['b'] ELSE a END",
                 "CASE WHEN NOT (a < r['b']) OR k IS NULL THEN 7 WHEN k <> 0 THEN k ELSE 9 END",
+                "CASE WHEN k IN (0, 2) AND a + k > 0 THEN a * k - 1 ELSE 0 END",
+                "CASE WHEN k = 0 THEN CAST(k * 9000000000 AS INT) END",
             ]),
         ) {
             let batch = batch(&rows, &data_type).slice(3, rows.len() - 3);
