@@ -2,6 +2,7 @@
 
 mod early_aggregates;
 mod inner_joins;
+mod partition_totals;
 
 use std::sync::Arc;
 

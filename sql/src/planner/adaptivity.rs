@@ -9,7 +9,7 @@ use datafusion::{
         tree_node::{TreeNode as _, TreeNodeRecursion},
     },
     logical_expr::{AggregateUDF, LogicalPlan},
-    physical_expr::{ScalarFunctionExpr, window::SlidingAggregateWindowExpr},
+    physical_expr::window::SlidingAggregateWindowExpr,
     physical_plan::{
         ExecutionPlan, WindowExpr,
         aggregates::{AggregateExec, AggregateMode},
@@ -31,7 +31,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     exec::{ExchangeSourceExec, PartitionwiseUnionExec, key_filter::KeyFilterExec},
-    functions::user::ExternalFunction,
+    functions::user::{ExternalFunction, calls_user_function},
     hinted::{HintedNode, RelationHint},
     program::ProgramExec,
     rules::emits_unmatched_build_rows,
@@ -193,17 +193,10 @@ fn runs_user_code(node: &Plan) -> Result<bool> {
     let over_windows = windows.into_iter().flatten().filter_map(|window| aggregate_of(window.as_ref()));
     let calls =
         node.downcast_ref::<AggregateExec>().into_iter().flat_map(|it| it.aggr_expr()).map(|it| it.fun());
-    let mut found = node.is::<ProgramExec>()
+    let found = node.is::<ProgramExec>()
         || node.is::<TableFunctionExec>()
         || calls.chain(over_windows).any(|function| ExternalFunction::of_aggregate(function).is_some());
-    node.apply_expressions(&mut |expression| {
-        found |= expression.exists(|part| {
-            let call = part.downcast_ref::<ScalarFunctionExpr>();
-            Ok(call.is_some_and(|call| ExternalFunction::of_scalar(call.fun()).is_some()))
-        })?;
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(found)
+    Ok(found || calls_user_function(node)?)
 }
 
 fn aggregate_of(window: &dyn WindowExpr) -> Option<&AggregateUDF> {

@@ -11,7 +11,10 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef, Fields},
 };
 use datafusion::{
-    common::{Result, ScalarValue, exec_datafusion_err, plan_datafusion_err},
+    common::{
+        Result, ScalarValue, exec_datafusion_err, plan_datafusion_err,
+        tree_node::{TreeNode as _, TreeNodeRecursion},
+    },
     logical_expr::{
         Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, Expr, GroupsAccumulator,
         ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
@@ -19,6 +22,8 @@ use datafusion::{
         lit,
         utils::format_state_name,
     },
+    physical_expr::ScalarFunctionExpr,
+    physical_plan::ExecutionPlan,
 };
 use thalweg_graph::function::{Code, Description, Kind};
 
@@ -230,4 +235,17 @@ impl Hash for ExternalFunction {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.name.hash(state);
     }
+}
+
+/// Returns whether an expression of the node calls a user's scalar function.
+pub fn calls_user_function(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
+    let mut found = false;
+    node.apply_expressions(&mut |expression| {
+        found |= expression.exists(|part| {
+            let call = part.downcast_ref::<ScalarFunctionExpr>();
+            Ok(call.is_some_and(|call| ExternalFunction::of_scalar(call.fun()).is_some()))
+        })?;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
 }
