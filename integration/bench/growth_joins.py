@@ -33,6 +33,10 @@ JOINS = [
     join("difference", "INNER", "a.id - b.id = 1", duckdb="a.id = b.id + 1"),
     join("unmatched", "LEFT", "a.hot = b.hot AND b.few < 4 WHERE b.hot IS NULL"),
     join("or", "LEFT", "a.id = b.sparse OR a.name = b.name", duckdb="a.id = b.id"),
+    join("prefix", "LEFT", "a.name || '/x' LIKE b.name || '/%'", duckdb="a.id = b.id"),
+    join("pattern", "INNER", "b.name || '/x/y' LIKE a.name || '/%/_'", duckdb="a.id = b.id"),
+    join("array-left", "INNER", "ARRAY_CONTAINS(ARRAY[a.id, a.id, -a.id], b.id)", duckdb="a.id = b.id"),
+    join("array-right", "LEFT", "ARRAY_CONTAINS(ARRAY[b.id, b.id, -b.id], a.id)", duckdb="a.id = b.id"),
     join(
         "versions",
         "INNER",

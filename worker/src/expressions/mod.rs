@@ -4,6 +4,7 @@
 mod decimal;
 mod integer_to_decimal;
 mod like;
+mod like_by_row;
 mod short_ascii;
 mod time;
 mod path;
@@ -18,8 +19,8 @@ use datafusion::{
 
 pub use self::path::is_path;
 use self::{
-    decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, like::PiecesInOrder, pick::Pick,
-    short_ascii::ShortAscii, time::TimeArithmetic,
+    decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, like::PiecesInOrder,
+    like_by_row::LikeByRow, pick::Pick, short_ascii::ShortAscii, time::TimeArithmetic,
 };
 
 /// Returns an expression with the same value for rows of `input`.
@@ -28,6 +29,7 @@ pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExpr
         DecimalArithmetic::of,
         IntegerToDecimal::of,
         PiecesInOrder::of,
+        LikeByRow::of,
         ShortAscii::of,
         TimeArithmetic::of,
         Pick::of,

@@ -14,7 +14,7 @@ use datafusion::{
     logical_expr::Operator,
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
-        expressions::{Column, IsNotNullExpr},
+        expressions::{CastExpr, Column, IsNotNullExpr, LikeExpr},
         split_conjunction,
         utils::collect_columns,
     },
@@ -24,6 +24,7 @@ use datafusion::{
 
 use super::{
     disjuncts::{binary, disjuncts, literal, without_truth_test},
+    prefix_bound::PrefixBound,
     spec::Join,
 };
 use crate::expressions;
@@ -43,7 +44,11 @@ pub struct Alternative {
     pub build_keys: Vec<PhysicalExprRef>,
     pub probe_keys: Vec<PhysicalExprRef>,
     pub nulls_match: bool,
-    pub bounds: Vec<Bound>,
+    /// The side and the position of a key that is an array, of which any element may match.
+    pub array_key: Option<(JoinSide, usize)>,
+    bounds: Vec<Bound>,
+    /// These rule nothing out for a pattern that starts with a wildcard, so two other bounds are preferred.
+    prefix_bounds: Vec<Bound>,
     pub build_conditions: Vec<PhysicalExprRef>,
     pub probe_conditions: Vec<PhysicalExprRef>,
 }
@@ -82,7 +87,7 @@ impl Alternative {
         let filter = Filter(join.filter.as_ref()?);
         let mut common = Self::of_keys(join);
         filter.add_all(filter.0.expression(), &mut common);
-        let is_indexed = !common.bounds.is_empty() || common.build_keys.len() > join.build_keys.len();
+        let is_indexed = !common.bounds().is_empty() || common.build_keys.len() > join.build_keys.len();
         let splits_not_equal =
             !join.emits_pairs() && !common.has_two_bounds() && rows_per_key > NOT_EQUAL_ROWS_PER_KEY_MAX;
         let mut all = vec![common];
@@ -105,11 +110,22 @@ impl Alternative {
         (is_indexed || all.len() > 1).then_some(all)
     }
 
+    /// Returns the bounds to index by.
+    pub fn bounds(&self) -> &[Bound] {
+        if self.has_two_bounds() || self.prefix_bounds.is_empty() {
+            &self.bounds
+        } else {
+            &self.prefix_bounds
+        }
+    }
+
     fn has_two_bounds(&self) -> bool {
         self.bounds.len() >= 2
     }
 
-    fn add_key(&mut self, build: PhysicalExprRef, probe: PhysicalExprRef, nulls_match: bool) {
+    fn add_key(&mut self, one: Operand, other: Operand, nulls_match: bool) {
+        let sides = if one.side == JoinSide::Left { [one, other] } else { [other, one] };
+        let [build, probe] = sides.map(|operand| operand.expression);
         // An index matches the NULLs of all keys or of none, so rows with a NULL that cannot match are left out.
         let strict_keys = match (self.nulls_match, nulls_match) {
             (false, true) => self.build_keys.clone(),
@@ -137,6 +153,12 @@ struct Operand {
     data_type: DataType,
 }
 
+impl Operand {
+    fn is_flat(&self) -> bool {
+        !self.data_type.is_nested() && !self.data_type.is_null()
+    }
+}
+
 /// `minuend - subtrahend`, as a number of `unit`s that may be rounded by less than `rounding`.
 struct Difference {
     minuend: Operand,
@@ -160,6 +182,56 @@ impl Filter<'_> {
             if is_build { &mut to.build_conditions } else { &mut to.probe_conditions }.push(expression);
             return Some(());
         }
+        if let Some(like) = condition.downcast_ref::<LikeExpr>() {
+            let like = Some(like).filter(|like| !like.negated() && !like.case_insensitive())?;
+            return self.add_prefix(like.expr(), like.pattern(), true, to);
+        }
+        if let Some([text, prefix]) = arguments(condition, "starts_with") {
+            return self.add_prefix(text, prefix, false, to);
+        }
+        if let Some([array, element]) = arguments(condition, "array_contains") {
+            return self.add_array_key(array, element, to);
+        }
+        self.add_comparison(condition, to)
+    }
+
+    fn add_prefix(
+        &self,
+        text: &PhysicalExprRef,
+        prefix: &PhysicalExprRef,
+        is_pattern: bool,
+        to: &mut Alternative,
+    ) -> Option<()> {
+        let (text, prefix) = self.operands(text, prefix).filter(|(text, _)| text.data_type.is_string())?;
+        let bytes =
+            |expression: PhysicalExprRef, side| Operand { expression, side, data_type: DataType::BinaryView };
+        let [start, end] = [false, true].map(|is_upper| {
+            let text = [Arc::clone(&prefix.expression)];
+            bytes(Arc::new(PrefixBound { text, is_pattern, is_upper }), prefix.side)
+        });
+        let text = bytes(Arc::new(CastExpr::new(text.expression, DataType::BinaryView, None)), text.side);
+        to.prefix_bounds
+            .extend([bound(&start, &text, BoundKind::Inclusive), bound(&text, &end, BoundKind::Inclusive)]);
+        Some(())
+    }
+
+    fn add_array_key(
+        &self,
+        array: &PhysicalExprRef,
+        element: &PhysicalExprRef,
+        to: &mut Alternative,
+    ) -> Option<()> {
+        let (array, element) = (self.operand(array)?, self.operand(element)?);
+        let is_item =
+            matches!(&array.data_type, DataType::List(item) if *item.data_type() == element.data_type);
+        (is_item && element.is_flat() && array.side != element.side && to.array_key.is_none()).then(|| {
+            to.array_key = Some((array.side, to.build_keys.len()));
+            // As in Flink, an array with a NULL contains NULL.
+            to.add_key(array, element, true);
+        })
+    }
+
+    fn add_comparison(&self, condition: &PhysicalExprRef, to: &mut Alternative) -> Option<()> {
         let condition = without_truth_test(condition);
         let (left, operator, right) = binary(&condition)?;
         let (low, high) = match operator {
@@ -171,8 +243,7 @@ impl Filter<'_> {
             }
             Operator::Eq | Operator::IsNotDistinctFrom => {
                 let (one, other) = self.operands(left, right)?;
-                let (build, probe) = if one.side == JoinSide::Left { (one, other) } else { (other, one) };
-                to.add_key(build.expression, probe.expression, operator == Operator::IsNotDistinctFrom);
+                to.add_key(one, other, operator == Operator::IsNotDistinctFrom);
                 return Some(());
             }
             _ => return None,
@@ -218,8 +289,7 @@ impl Filter<'_> {
     /// Returns two comparable operands, one of each side.
     fn operands(&self, one: &PhysicalExprRef, other: &PhysicalExprRef) -> Option<(Operand, Operand)> {
         let (one, other) = (self.operand(one)?, self.operand(other)?);
-        let is_flat = !one.data_type.is_nested() && !one.data_type.is_null();
-        (one.side != other.side && one.data_type == other.data_type && is_flat).then_some((one, other))
+        (one.side != other.side && one.data_type == other.data_type && one.is_flat()).then_some((one, other))
     }
 
     fn difference(&self, expression: &PhysicalExprRef) -> Option<Difference> {

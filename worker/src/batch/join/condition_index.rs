@@ -12,8 +12,12 @@ use std::{
     },
 };
 
-use arrow::array::{AsArray as _, RecordBatch};
-use datafusion::{error::Result, physical_expr::PhysicalExprRef};
+use arrow::{
+    array::{Array as _, ArrayRef, AsArray as _, RecordBatch, UInt32Array},
+    compute::take,
+};
+use datafusion::{common::JoinSide, error::Result, physical_expr::PhysicalExprRef};
+use thalweg_plan::canonical_floats::canonical_keys;
 
 use super::{
     bounded_column::BoundedColumn,
@@ -65,30 +69,31 @@ impl ConditionIndex {
         skips_matched: bool,
     ) -> Result<Self> {
         let mut may_match = passing(&alternative.build_conditions, build);
-        let (first, second) = choose(&alternative.bounds);
+        let (first, second) = choose(alternative.bounds());
         let mut column = |bounds| BoundedColumn::new(bounds, build, &mut may_match);
         let first = Some(first).filter(|bounds| !bounds.is_empty()).map(&mut column).transpose()?;
         let is_upper = second.is_some_and(|bound| bound.is_upper);
         let second = second.map(|bound| column(vec![bound.clone()])).transpose()?;
 
         let (mut starts, mut rows) = (vec![0], Vec::with_capacity(build.num_rows()));
+        let (key_columns, key_rows) = keys_with_rows(&alternative, JoinSide::Left, build)?;
         let mut add_group = |group: &[u32]| {
             let start = rows.len();
-            rows.extend(group.iter().copied().filter(|row| may_match[*row as usize]));
+            rows.extend(
+                group.iter().map(|key| key_rows[*key as usize]).filter(|row| may_match[*row as usize]),
+            );
             if let Some((_, ordinals)) = &first {
                 rows[start..].sort_unstable_by_key(|row: &u32| ordinals[*row as usize]);
             }
             starts.push(rows.len() as u32);
         };
         let keys = if alternative.build_keys.is_empty() {
-            add_group(&Vec::from_iter(0..build.num_rows() as u32));
+            add_group(&key_rows);
             None
         } else {
             let index = match by_keys {
                 Some(index) => index,
-                None => {
-                    &Index::new(&keys::evaluate(&alternative.build_keys, build)?, alternative.nulls_match, 0)?
-                }
+                None => &Index::new(&key_columns, alternative.nulls_match, 0)?,
             };
             (0..index.keys.slots() as u32).for_each(|slot| add_group(index.rows_of(slot)));
             Some(Arc::clone(&index.keys))
@@ -124,12 +129,12 @@ impl ConditionIndex {
             + self.tree.as_ref().map_or(0, MaxTree::bytes)
     }
 
-    /// Returns a cursor for each probe row that has candidates.
+    /// Returns a cursor for each key of a probe row that has candidates.
     pub fn find(&self, probe: &RecordBatch) -> Vec<Cursor> {
         let mut cursors = match self.groups(probe) {
             Ok(groups) => self.within_bounds(groups, probe),
             // A key may fail for a row that the filter never gets to. If it does, the filter fails too.
-            Err(_) => cursors(std::iter::repeat_n(0..self.rows.len(), probe.num_rows())),
+            Err(_) => self.all_rows(probe),
         };
         let passes = passing(&self.alternative.probe_conditions, probe);
         cursors.retain(|cursor| !cursor.positions.is_empty() && passes[cursor.probe_row as usize]);
@@ -152,6 +157,11 @@ impl ConditionIndex {
         }
     }
 
+    /// Returns whether one cursor can have a build row twice.
+    pub fn repeats_rows(&self) -> bool {
+        matches!(self.alternative.array_key, Some((JoinSide::Left, _)))
+    }
+
     /// Appends all of the cursor's build rows.
     pub fn extend(&self, mut cursor: Cursor, rows: &mut Vec<u32>) {
         match self.tree {
@@ -160,25 +170,25 @@ impl ConditionIndex {
         }
     }
 
-    fn groups(&self, probe: &RecordBatch) -> Result<Vec<Range<usize>>> {
-        let Some(keys) = &self.keys else {
-            return Ok(std::iter::repeat_n(0..self.rows.len(), probe.num_rows()).collect());
-        };
+    fn all_rows(&self, probe: &RecordBatch) -> Vec<Cursor> {
+        cursors(std::iter::repeat_n(0..self.rows.len(), probe.num_rows()).zip(0..))
+    }
+
+    fn groups(&self, probe: &RecordBatch) -> Result<Vec<Cursor>> {
+        let Some(keys) = &self.keys else { return Ok(self.all_rows(probe)) };
         let group = |position: u32| match keys.has(position).then(|| keys.slot(position) as usize) {
             Some(slot) => self.starts[slot] as usize..self.starts[slot + 1] as usize,
             None => 0..0,
         };
-        Ok(keys
-            .positions(&keys::evaluate(&self.alternative.probe_keys, probe)?)?
-            .into_iter()
-            .map(group)
-            .collect())
+        let (key_columns, key_rows) = keys_with_rows(&self.alternative, JoinSide::Right, probe)?;
+        Ok(cursors(keys.positions(&key_columns)?.into_iter().map(group).zip(key_rows)))
     }
 
-    fn within_bounds(&self, groups: Vec<Range<usize>>, probe: &RecordBatch) -> Vec<Cursor> {
-        let mut cursors = cursors(groups.into_iter());
+    fn within_bounds(&self, mut cursors: Vec<Cursor>, probe: &RecordBatch) -> Vec<Cursor> {
         if let Some((column, ordinals)) = &self.sorted {
-            for (Cursor { positions, .. }, allowed) in cursors.iter_mut().zip(column.ranges(probe)) {
+            let ranges = column.ranges(probe);
+            for Cursor { probe_row, positions, .. } in &mut cursors {
+                let allowed = &ranges[*probe_row as usize];
                 if *allowed.start() > i64::MIN {
                     positions.start += ordinals[positions.clone()].partition_point(|at| at < allowed.start());
                 }
@@ -189,14 +199,39 @@ impl ConditionIndex {
             }
         }
         if let Some(SecondColumn { column, is_upper, running_max }) = &self.second {
-            for (Cursor { positions, tree_min, .. }, allowed) in cursors.iter_mut().zip(column.ranges(probe))
-            {
+            let ranges = column.ranges(probe);
+            for Cursor { probe_row, positions, tree_min } in &mut cursors {
+                let allowed = &ranges[*probe_row as usize];
                 *tree_min = VALUE_MIN.max(if *is_upper { !allowed.end() } else { *allowed.start() });
                 positions.start = positions.end - count_at_least(&running_max[positions.clone()], *tree_min);
             }
         }
         cursors
     }
+}
+
+/// Returns the keys of one side, and the row of each key. A row has a key for each element of an array key.
+fn keys_with_rows(
+    alternative: &Alternative,
+    side: JoinSide,
+    batch: &RecordBatch,
+) -> Result<(Vec<ArrayRef>, Vec<u32>)> {
+    let expressions = if side == JoinSide::Left { &alternative.build_keys } else { &alternative.probe_keys };
+    let Some((_, array_key)) = alternative.array_key.filter(|(array_side, _)| *array_side == side) else {
+        return Ok((keys::evaluate(expressions, batch)?, (0..batch.num_rows() as u32).collect()));
+    };
+    let columns = keys::columns(expressions, batch)?;
+    let (arrays, mut rows, mut elements) = (columns[array_key].as_list::<i32>(), Vec::new(), Vec::new());
+    for (row, ends) in arrays.offsets().windows(2).enumerate().filter(|(row, _)| arrays.is_valid(*row)) {
+        elements.extend(ends[0] as u32..ends[1] as u32);
+        rows.resize(elements.len(), row as u32);
+    }
+    let (rows, elements) = (UInt32Array::from(rows), UInt32Array::from(elements));
+    let unnested = columns.iter().enumerate().map(|(key, column)| match key == array_key {
+        true => take(arrays.values(), &elements, None),
+        false => take(column, &rows, None),
+    });
+    Ok((canonical_keys(&unnested.collect::<Result<Vec<_>, _>>()?)?, rows.values().to_vec()))
 }
 
 fn running_max(values: &[i64], group_starts: &[u32]) -> Vec<i64> {
@@ -218,11 +253,8 @@ fn count_at_least(ascending: &[i64], min: i64) -> usize {
     last.len() - last.partition_point(|value| *value < min)
 }
 
-fn cursors(groups: impl Iterator<Item = Range<usize>>) -> Vec<Cursor> {
-    groups
-        .zip(0..)
-        .map(|(positions, probe_row)| Cursor { probe_row, positions, tree_min: VALUE_MIN })
-        .collect()
+fn cursors(groups: impl Iterator<Item = (Range<usize>, u32)>) -> Vec<Cursor> {
+    groups.map(|(positions, probe_row)| Cursor { probe_row, positions, tree_min: VALUE_MIN }).collect()
 }
 
 /// Returns the bounds on the column to sort by, and one on another column. A column with bounds at both ends is

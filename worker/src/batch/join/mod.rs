@@ -8,6 +8,7 @@ mod key_sets;
 mod index;
 mod spec;
 mod disjuncts;
+mod prefix_bound;
 mod condition;
 mod max_tree;
 mod bounded_column;

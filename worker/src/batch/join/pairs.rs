@@ -59,7 +59,7 @@ impl<'a> AllCandidates<'a> {
         {
             index.extend(cursor, &mut self.found);
         }
-        if self.found.len() > from_first {
+        if self.found.len() > from_first || index.repeats_rows() {
             self.found.sort();
             self.found.dedup();
         }

@@ -259,6 +259,9 @@ async fn an_index_on_the_filter_changes_no_answer() {
         "(t.float <= u.float) IS FALSE AND t.id < u.dense",
         "(t.dense < u.dense) IS NULL",
         "t.dense <> u.dense AND t.id < u.few",
+        "t.viewed LIKE u.viewed || '%'",
+        "u.string LIKE replace(t.string, '1', '_') AND t.id < u.id",
+        "starts_with(u.viewed, t.viewed) OR t.viewed LIKE '%' || u.viewed",
         // Rows with a zero have no partner, so nothing is divided by it.
         "t.few = nullif(u.few, 0) AND t.id / t.few < u.id AND t.id > u.id - 5",
     ] {
