@@ -1,7 +1,7 @@
 //! Plans `SUM(v) OVER (PARTITION BY k)` of a table as a join with the table's groups. Reading Parquet twice costs
 //! less than sorting its rows, and holds none of them in memory.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::{
     common::{
@@ -10,7 +10,12 @@ use datafusion::{
     },
     config::ConfigOptions,
     datasource::{physical_plan::FileScanConfig, source::DataSourceExec},
-    physical_expr::{PhysicalExprRef, aggregate::AggregateFunctionExpr, expressions::Column},
+    physical_expr::{
+        PhysicalExprRef,
+        aggregate::{AggregateExprBuilder, AggregateFunctionExpr},
+        expressions::Column,
+        utils::collect_columns,
+    },
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan, WindowExpr,
@@ -68,7 +73,7 @@ fn as_join(node: &Plan) -> Result<Option<Plan>> {
     if !applies {
         return Ok(None);
     }
-    let groups = groups(reset_plan_states(Arc::clone(input))?, keys, calls)?;
+    let groups = groups(reset_plan_states(Arc::clone(input))?, keys, &calls)?;
     let on = keys.iter().enumerate().map(|(index, key)| (column(&groups, index), Arc::clone(key))).collect();
     let width = groups.schema().fields().len();
     let join = HashJoinExecBuilder::new(groups, Arc::clone(input), on, JoinType::Inner)
@@ -82,7 +87,7 @@ fn as_join(node: &Plan) -> Result<Option<Plan>> {
 }
 
 /// Returns the call's aggregate, if that has a small state and its frame is the whole partition by `keys`.
-fn total(call: &dyn WindowExpr, keys: &[PhysicalExprRef]) -> Option<Arc<AggregateFunctionExpr>> {
+fn total<'a>(call: &'a dyn WindowExpr, keys: &[PhysicalExprRef]) -> Option<&'a AggregateFunctionExpr> {
     let function = call.as_any().downcast_ref::<PlainAggregateWindowExpr>()?.get_aggregate_expr();
     // The analyzer has turned any `FILTER` into a `CASE` in the argument.
     let frame = call.get_window_frame();
@@ -91,7 +96,7 @@ fn total(call: &dyn WindowExpr, keys: &[PhysicalExprRef]) -> Option<Arc<Aggregat
         && frame.end_bound.is_unbounded()
         && !function.is_distinct()
         && matches!(function.fun().name(), "count" | "sum" | "min" | "max");
-    applies.then(|| Arc::new(function.clone()))
+    applies.then_some(function)
 }
 
 fn is_part_of_scan(node: &Plan) -> bool {
@@ -105,10 +110,30 @@ fn is_part_of_scan(node: &Plan) -> bool {
             || node.downcast_ref().is_some_and(is_cheap))
 }
 
-fn groups(input: Plan, keys: &[PhysicalExprRef], calls: Vec<Arc<AggregateFunctionExpr>>) -> Result<Plan> {
+/// Groups `input`, and reads only the columns of the keys and the calls.
+fn groups(input: Plan, keys: &[PhysicalExprRef], calls: &[&AggregateFunctionExpr]) -> Result<Plan> {
+    let expressions = calls.iter().flat_map(|call| call.expressions()).chain(keys.iter().cloned());
+    let read: BTreeSet<usize> =
+        expressions.flat_map(|it| collect_columns(&it)).map(|it| it.index()).collect();
+    let columns =
+        read.iter().map(|index| (column(&input, *index), input.schema().field(*index).name().clone()));
+    let input: Plan = Arc::new(ProjectionExec::try_new(columns, Arc::clone(&input))?);
+    let renumbered = |expression: &PhysicalExprRef| {
+        let renumber = |part: PhysicalExprRef| {
+            let index = part.downcast_ref::<Column>().map(|old| read.range(..old.index()).count());
+            Ok(index.map_or(Transformed::no(part), |index| Transformed::yes(column(&input, index))))
+        };
+        Arc::clone(expression).transform_up(renumber).data()
+    };
+    let calls = calls.iter().map(|call| {
+        let arguments = call.expressions().iter().map(renumbered).collect::<Result<_>>()?;
+        let builder = AggregateExprBuilder::new(Arc::new(call.fun().clone()), arguments);
+        builder.schema(input.schema()).alias(call.name()).build().map(Arc::new)
+    });
+    let calls = calls.collect::<Result<Vec<_>>>()?;
     let named =
-        keys.iter().enumerate().map(|(index, key)| (Arc::clone(key), format!("partition_key{index}")));
-    let (by, schema) = (PhysicalGroupBy::new_single(named.collect()), input.schema());
+        keys.iter().enumerate().map(|(index, key)| Ok((renumbered(key)?, format!("partition_key{index}"))));
+    let (by, schema) = (PhysicalGroupBy::new_single(named.collect::<Result<_>>()?), input.schema());
     let aggregate = |mode, by: PhysicalGroupBy, input| -> Result<Plan> {
         let filters = vec![None; calls.len()];
         Ok(Arc::new(AggregateExec::try_new(mode, by, calls.clone(), filters, input, Arc::clone(&schema))?))
