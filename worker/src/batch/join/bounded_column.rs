@@ -113,9 +113,7 @@ impl Ordinals {
             other => {
                 let converter = RowConverter::new(vec![SortField::new(other.clone())])?;
                 let values = converter.convert_columns(&[Arc::clone(column)])?;
-                let mut ascending: Vec<u32> = (0..column.len() as u32).collect();
-                ascending.sort_unstable_by_key(|row| values.row(*row as usize));
-                Self::Ranks { converter, values, ascending }
+                Self::Ranks { ascending: ascending_rows(&values), converter, values }
             }
         })
     }
@@ -134,17 +132,36 @@ impl Ordinals {
                 floats.as_primitive::<Float64Type>().values().iter().copied().map(float_ordinal).collect()
             }
             Self::Ranks { converter, values, ascending } => {
-                // The values of the column get odd numbers, and those between them even ones.
-                let rank = |value| {
-                    let below = ascending.partition_point(|row| values.row(*row as usize) < value);
+                let wanted = converter.convert_columns(&[Arc::clone(column)])?;
+                let (mut ranks, mut below) = (vec![0; column.len()], 0);
+                // In ascending order, each search stays near the last one, and so in the processor's cache.
+                for row in ascending_rows(&wanted) {
+                    let value = wanted.row(row as usize);
+                    below += count_leading(&ascending[below..], |row| values.row(*row as usize) < value);
                     let is_present =
                         ascending.get(below).is_some_and(|row| values.row(*row as usize) == value);
-                    2 * below as i64 + i64::from(is_present)
-                };
-                converter.convert_columns(&[Arc::clone(column)])?.iter().map(rank).collect()
+                    // The values of the column get odd numbers, and those between them even ones.
+                    ranks[row as usize] = 2 * below as i64 + i64::from(is_present);
+                }
+                ranks
             }
         })
     }
+}
+
+fn ascending_rows(values: &Rows) -> Vec<u32> {
+    let mut rows: Vec<_> = values.iter().map(|value| value.data()).zip(0..).collect();
+    rows.sort_unstable_by_key(|(value, _)| *value);
+    rows.iter().map(|(_, row)| *row).collect()
+}
+
+/// Like [`slice::partition_point`], for a point near the start.
+fn count_leading(rows: &[u32], is_leading: impl Fn(&u32) -> bool) -> usize {
+    let mut end = 1;
+    while rows.get(end - 1).is_some_and(&is_leading) {
+        end *= 2;
+    }
+    end / 2 + rows[end / 2..rows.len().min(end - 1)].partition_point(is_leading)
 }
 
 fn null_rows(column: &ArrayRef) -> Vec<usize> {
