@@ -19,7 +19,7 @@ async fn other_frames_and_rows_that_may_differ_in_a_second_scan_are_sorted() {
     for sql in [
         "SELECT id, sum(v) OVER (PARTITION BY k ORDER BY id ROWS BETWEEN 1 PRECEDING AND UNBOUNDED FOLLOWING) FROM f",
         "SELECT id, sum(v) OVER (PARTITION BY k) FROM (SELECT * FROM f LIMIT 20000)",
-        "SELECT id, sum(v) OVER (PARTITION BY random() < 2) FROM f",
+        "SELECT id, sum(v) OVER (PARTITION BY r) FROM (SELECT *, random() < 2 AS r FROM f)",
     ] {
         assert!(!joins(sql).await, "{sql}");
     }
