@@ -7,8 +7,8 @@
 use std::{collections::HashMap, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, Int64Array, RecordBatch, UInt32Array},
-    compute::{concat_batches, take_record_batch},
+    array::{ArrayRef, Int64Array, RecordBatch, RecordBatchOptions, UInt32Array},
+    compute::{concat_batches, take_arrays, take_record_batch},
     datatypes::SchemaRef,
 };
 use datafusion::{
@@ -116,11 +116,15 @@ impl OverPartitions {
                 }
             }
         }
-        let own_columns: Vec<usize> = (0..self.input.fields().len()).collect();
-        let kept = self.partitions.take(&kept)?.project(&own_columns)?;
-        let kept = RecordBatch::try_new(Arc::clone(&self.input), kept.columns().to_vec())?;
-        let added = take_record_batch(&rows, &UInt32Array::from(added))?;
-        let added = RecordBatch::try_new(Arc::clone(&self.input), added.columns().to_vec())?;
+        // `COUNT(*) OVER ()` has rows without columns.
+        let input_rows = |columns, count| {
+            let options = RecordBatchOptions::new().with_row_count(Some(count));
+            RecordBatch::try_new_with_options(Arc::clone(&self.input), columns, &options)
+        };
+        let kept =
+            input_rows(self.partitions.take(&kept)?.columns()[..rows.num_columns()].to_vec(), kept.len())?;
+        let added = UInt32Array::from(added);
+        let added = input_rows(take_arrays(rows.columns(), &added, None)?, added.len())?;
         Ok((before, concat_batches(&self.input, [&kept, &added])?))
     }
 
