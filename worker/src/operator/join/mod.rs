@@ -11,6 +11,7 @@ mod disk_state;
 mod side;
 mod operator;
 mod move_to_disk;
+mod row_index;
 mod spill;
 #[cfg(test)]
 mod tests;

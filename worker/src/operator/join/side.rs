@@ -14,7 +14,10 @@ use arrow::{
 use datafusion::{common::plan_err, error::Result, physical_expr::PhysicalExpr};
 use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
-use super::disk_state::SpilledSide;
+use super::{
+    disk_state::SpilledSide,
+    row_index::{Identities, RowIndex},
+};
 use crate::{
     operator::changelog::{self, Weights},
     state::{
@@ -29,7 +32,10 @@ use crate::{
 };
 
 /// Ends a linked list.
-const NONE: u32 = u32::MAX;
+pub(super) const NONE: u32 = u32::MAX;
+
+/// A search that passes this many rows of one key makes the side index its rows.
+const WALK_MAX: usize = 64;
 
 /// The row store is compacted when dead rows outnumber live rows by more than this.
 const COMPACTION_SLACK: usize = 16 << 10;
@@ -47,6 +53,8 @@ pub struct SideRows {
     first: Vec<u32>,
     /// For each row, the next row with the same key.
     next: Vec<u32>,
+    /// `None` while all searches are short.
+    index: Option<RowIndex>,
     /// The key id of each row.
     pub(super) key_of: Vec<u32>,
     /// The weight of each row. Empty for an insert-only side that does not spill.
@@ -99,6 +107,7 @@ impl SideRows {
             schema,
             first: Vec::new(),
             next: Vec::new(),
+            index: None,
             key_of: Vec::new(),
             weights: Vec::new(),
             hashes: Vec::new(),
@@ -265,20 +274,39 @@ impl SideRows {
     /// Adds `weight` to the stored copies of a row, and returns the part that none has taken. Rows of one key
     /// are considered equal if their 64-bit hashes are.
     fn add_weight(&mut self, key: usize, hash: u64, mut weight: i64, match_count: Option<i64>) -> i64 {
-        let (mut before, mut at) = (NONE, self.first[key]);
-        while at != NONE && weight != 0 {
-            let row = at as usize;
-            if self.hashes[row] != hash {
-                before = at;
-            } else {
-                let may_have_copies = self.spilled.is_none() && self.weights[row] > 0;
-                let taken = if may_have_copies { weight.max(-self.weights[row]) } else { weight };
-                self.change_weight(key, before, row, taken, match_count);
-                weight -= taken;
-            }
-            at = self.next[row];
+        while weight != 0
+            && let Some((before, row)) = self.find(key, hash)
+        {
+            let stored = self.weights[row as usize];
+            let may_have_copies = self.spilled.is_none() && stored > 0;
+            let taken = if may_have_copies { weight.max(-stored) } else { weight };
+            self.change_weight(key, before, row as usize, taken, match_count);
+            weight -= taken;
         }
         weight
+    }
+
+    /// Returns the row before the newest linked copy of a row, and that copy.
+    pub(super) fn find(&mut self, key: usize, hash: u64) -> Option<(u32, u32)> {
+        if self.index.is_none() {
+            let (mut before, mut at) = (NONE, self.first[key]);
+            for _ in 0..WALK_MAX {
+                if at == NONE || self.hashes[at as usize] == hash {
+                    return (at != NONE).then_some((before, at));
+                }
+                (before, at) = (at, self.next[at as usize]);
+            }
+            self.index = Some(self.build_index());
+        }
+        self.index.as_ref()?.find((key as u32, hash), Identities { keys: &self.key_of, hashes: &self.hashes })
+    }
+
+    fn build_index(&self) -> RowIndex {
+        let linked: Vec<u32> = (0..self.first.len()).flat_map(|key| self.linked(key)).collect();
+        let (mut index, rows) =
+            (RowIndex::default(), Identities { keys: &self.key_of, hashes: &self.hashes });
+        linked.into_iter().rev().for_each(|row| index.insert(row, self.next[row as usize], rows));
+        index
     }
 
     /// Adds `weight` to the row that is linked after `before`, and unlinks it if nothing remains.
@@ -304,6 +332,13 @@ impl SideRows {
             Some(spilled) => spilled.mark_changed(row, key, was_live, is_live),
         };
         if !stays {
+            if let Some(index) = &mut self.index {
+                index.remove(
+                    row as u32,
+                    self.next[row],
+                    Identities { keys: &self.key_of, hashes: &self.hashes },
+                );
+            }
             match before {
                 NONE => self.first[key] = self.next[row],
                 before => self.next[before as usize] = self.next[row],
@@ -334,6 +369,10 @@ impl SideRows {
         }
         self.weights.extend_from_slice(&kept.weights);
         self.hashes.extend_from_slice(&kept.numbers);
+        if let Some(index) = &mut self.index {
+            let rows = Identities { keys: &self.key_of, hashes: &self.hashes };
+            (first..self.next.len()).for_each(|row| index.insert(row as u32, self.next[row], rows));
+        }
         if let Some(expiry) = &self.expiry {
             self.changed_ms.extend_from_slice(&kept.changed_ms);
             self.changed_ms.resize(self.rows.count(), expiry.now_ms());
@@ -433,7 +472,7 @@ impl SideRows {
     /// Frees all rows and keys. They still count as live, because they are on disk.
     pub(super) fn free(&mut self) {
         self.rows = RowStore::new(Arc::clone(&self.schema));
-        (self.first, self.next, self.key_of, self.hashes) = Default::default();
+        (self.first, self.next, self.index, self.key_of, self.hashes) = Default::default();
         (self.weights, self.totals, self.match_counts, self.changed_ms) = Default::default();
     }
 
@@ -445,6 +484,7 @@ impl SideRows {
     pub(super) fn link(&mut self) {
         self.first.fill(NONE);
         self.next.clear();
+        self.index = None;
         for (row, key) in self.key_of.iter().enumerate() {
             // Dead rows are unlinked, except for tombstones.
             let is_gone = self.weights.get(row) == Some(&0)
@@ -503,7 +543,8 @@ impl SideRows {
             // The log's chunks are the row store's own blocks.
             false => self.rows.count() * size_of::<KeyGroup>(),
         };
-        self.rows.bytes() + numbers * size_of::<u32>() + wide * size_of::<i64>() + log + spilled
+        let index = self.index.as_ref().map_or(0, RowIndex::bytes);
+        self.rows.bytes() + index + numbers * size_of::<u32>() + wide * size_of::<i64>() + log + spilled
     }
 }
 

@@ -209,21 +209,19 @@ impl SideRows {
 
     /// Loads the spilled rows that equal an incoming row, so that their weights can be updated.
     fn load_rows(&mut self, incoming: &Incoming, keys: &[usize]) -> Result<()> {
-        let Some(spilled) = &self.spilled else { return Ok(()) };
         let (mut wanted, mut numbers, mut positions) = (HashSet::new(), Vec::new(), Vec::new());
         for (row, hash) in incoming.hashes.iter().enumerate() {
             let key = keys[row];
-            if spilled.is_fully_loaded[key] || !wanted.insert((key, *hash)) {
+            let is_loaded = self.spilled.as_ref().is_none_or(|spilled| spilled.is_fully_loaded[key]);
+            if is_loaded || !wanted.insert((key, *hash)) {
                 continue;
             }
-            if self.linked(key).all(|kept| self.hashes[kept as usize] != *hash) {
+            if self.find(key, *hash).is_none() {
                 numbers.push(*hash);
                 positions.push(row as u32);
             }
         }
-        if positions.is_empty() {
-            return Ok(());
-        }
+        let Some(spilled) = self.spilled.as_ref().filter(|_| !positions.is_empty()) else { return Ok(()) };
         let at = arrow::array::UInt32Array::from(positions);
         let columns = incoming.keys.iter().map(|key| Ok(arrow::compute::take(key, &at, None)?));
         let Found { positions, rows } = spilled.rows.find(columns.collect::<Result<_>>()?, &numbers)?;

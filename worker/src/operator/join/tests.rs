@@ -209,6 +209,27 @@ proptest! {
     }
 }
 
+/// Lists of hundreds of rows are indexed. Some rows have copies, and the batches change both sides.
+#[test]
+fn keys_with_many_rows_are_changed_like_others() {
+    let mut random = random();
+    let mut below = |end: i64| i64::from(random.next_u32()) % end;
+    let mut batches = Vec::new();
+    for part in 0..12 {
+        let is_right = part % 3 == 2;
+        let ops =
+            (0..if is_right { 6 } else { 400 }).map(|_| (Some(below(2)), Some(below(150)), below(2) == 0));
+        batches.push(((is_right, ops.collect()), if part == 6 { Event::Restart } else { Event::Nothing }));
+    }
+    let case = Case { kind: JoinKind::Full, filtered: true, nulls_equal: false, updating: [true; 2] };
+    case.check(batches.clone(), || case.join()).unwrap();
+    for memory_bytes in [64 << 10, 1 << 20] {
+        let dir = tempfile::tempdir().unwrap();
+        case.check(batches.clone(), || Any::Pair(Box::new(case.on_disk(dir.path(), &pool(memory_bytes)))))
+            .unwrap();
+    }
+}
+
 /// Covers the three code paths: pairs only, match counts per row, and match counts per key.
 #[test]
 fn state_larger_than_memory_gives_the_same_result() {
