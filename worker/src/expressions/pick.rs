@@ -4,7 +4,7 @@
 use std::{fmt, sync::Arc};
 
 use arrow::{
-    array::{Array, ArrayData, ArrayRef, AsArray as _, RecordBatch, make_array, new_null_array},
+    array::{Array, ArrayData, ArrayRef, RecordBatch, make_array, new_null_array},
     buffer::{BooleanBuffer, Buffer, NullBuffer},
     compute::interleave,
     datatypes::{ArrowNativeType, DataType, Schema},
@@ -21,6 +21,7 @@ use datafusion::{
 };
 
 use super::{decimal::DecimalArithmetic, integer_to_decimal::IntegerToDecimal, path::is_path};
+use crate::evaluate::predicate;
 
 /// Evaluates all branches for all rows, and takes each row's value from the first that applies.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -115,11 +116,7 @@ fn true_rows(condition: &PhysicalExprRef, batch: &RecordBatch) -> Result<Boolean
     if let Some(both) = condition.downcast_ref::<BinaryExpr>().filter(|it| *it.op() == Operator::And) {
         return Ok(&true_rows(both.left(), batch)? & &true_rows(both.right(), batch)?);
     }
-    let outcome = condition.evaluate(batch)?.into_array(batch.num_rows())?;
-    let Some(outcome) = outcome.as_boolean_opt() else {
-        return Ok(BooleanBuffer::new_unset(batch.num_rows()));
-    };
-    Ok(outcome.nulls().map_or_else(|| outcome.values().clone(), |nulls| outcome.values() & nulls.inner()))
+    Ok(predicate::mask(condition, batch)?.into_parts().0)
 }
 
 /// Returns whether a value costs less than copying its rows, and can fail only by an overflow.
