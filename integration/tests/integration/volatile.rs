@@ -21,6 +21,8 @@ const QUERIES: &[(&str, &str)] = &[
          WHERE place = 1",
         "100000",
     ),
+    ("SELECT MIN(c) FROM (SELECT * FROM counts ORDER BY RAND() LIMIT 5)", "10000"),
+    ("SELECT SUM(a.c) FROM counts a JOIN counts b ON MOD(a.k + RAND_INTEGER(3), 10) = b.k", "100000"),
     ("SELECT COUNT(DISTINCT r) FROM drawn a JOIN counts b ON a.k = b.k", "10"),
     (
         "SELECT COUNT(*) FROM (SELECT a.k, a.c FROM counts a JOIN counts b ON a.k = b.k AND RAND() * a.c < b.c / 2
@@ -58,19 +60,12 @@ async fn a_retraction_has_the_values_of_its_row() {
 
 #[tokio::test]
 async fn values_that_cannot_be_stored_are_refused() {
-    for (query, clause) in [
-        ("SELECT * FROM counts ORDER BY RAND() LIMIT 3", "`ORDER BY`"),
-        (
-            "SELECT a.k, b.c FROM counts a LEFT JOIN counts b ON a.k = b.k AND RAND() * a.c < b.c",
-            "a join's condition",
-        ),
-    ] {
-        let client = &mut client(Deployment::Embedded(1)).await;
-        assert_contains(
-            &failure(client, query).await,
-            &[clause, "may be retracted", "a column of a subquery"],
-        );
-        client.sql("SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE'").await.unwrap();
-        client.sql(&format!("EXPLAIN {query}")).await.unwrap();
-    }
+    let query = "SELECT a.k, b.c FROM counts a LEFT JOIN counts b ON a.k = b.k AND RAND() * a.c < b.c";
+    let client = &mut client(Deployment::Embedded(1)).await;
+    assert_contains(
+        &failure(client, query).await,
+        &["a join's condition", "may be retracted", "a column of a subquery"],
+    );
+    client.sql("SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE'").await.unwrap();
+    client.sql(&format!("EXPLAIN {query}")).await.unwrap();
 }

@@ -26,6 +26,7 @@ mod recovery;
 mod retention;
 mod stream_report;
 mod streaming;
+mod volatile_operands;
 
 use std::sync::Arc;
 
@@ -150,6 +151,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
                 async_lookup: AsyncLookup::of(request.options)?,
                 takes_checkpoints: !interval.is_zero(),
                 reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
+                restored: recovery::restored_meanings(request).await,
             };
             let (roots, late) = (&request.roots, request.late.as_ref());
             let plan = streaming::plan(roots, late, &request.operators, request.state, &assigner, settings);

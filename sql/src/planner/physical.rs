@@ -31,6 +31,7 @@ use super::{
     fragmenter::Fragmenter,
     match_recognize, moving_aggregates, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
+    volatile_operands,
 };
 use crate::{bind::BoundOperator, window};
 
@@ -92,6 +93,10 @@ impl BatchPlanner {
 }
 
 fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    volatile_operands::lower(apply_rules(plan, state)?, |_| Ok(false))
+}
+
+fn apply_rules(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
     if recursion::find(plan)?.is_none() {
         return state.optimize(plan);
     }

@@ -6,13 +6,17 @@ use std::collections::BTreeSet;
 use thalweg_graph::{
     JobGraph, SqlError,
     checkpoint::{Aspect, Aspects, Manifest, StateMeaning},
-    options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED},
+    job_graph::inherited_meanings,
+    options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED, RECOVERY_PATH},
     source::{ReplacedFile, SourceSplits},
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::stream::ChainInput;
 
-use super::claims::{self, Stored, changed_fields, differences, is_program, items, name, type_conflict};
+use super::{
+    PlanRequest,
+    claims::{self, Stored, changed_fields, differences, is_program, items, name, type_conflict},
+};
 
 const KEPT: &str = "kept";
 const UNCHECKED: &str = "unchecked";
@@ -85,6 +89,17 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
         tracing::warn!(job = %graph.job, "{outcome}");
     }
     Ok(())
+}
+
+/// Returns the meanings of the state that a job will restore, which a checkpoint before format 5 lacks.
+pub(super) async fn restored_meanings(request: &PlanRequest<'_>) -> Option<Vec<StateMeaning>> {
+    let running = inherited_meanings(request.options);
+    if !running.is_empty() {
+        return Some(running);
+    }
+    let checkpoint = request.options.get(&RECOVERY_PATH).ok().filter(|path| !path.is_empty())?;
+    // The restore reports a checkpoint that cannot be read.
+    Some(request.connectors.checkpoint(&checkpoint).await.ok()?.meanings)
 }
 
 /// Makes a new plan of a running job take over all of that job's state, as a rescale needs.

@@ -7,6 +7,7 @@ use std::{fmt::Debug, sync::Arc};
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode, SqlError, explain,
+    options::RECOVERY_PATH,
     options::{self, ExecutionMode},
     profile,
     sql_error::SqlErrorCode,
@@ -146,8 +147,10 @@ impl Session {
             let message = "a batch job keeps no state: `EXPLAIN UPGRADE` is for streams";
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
-        let graph = self.plan_anew(roots, text, job, state, mode).await?;
-        let manifest = Box::pin(self.manifest(checkpoint, state)).await?;
+        let mut restoring = self.clone();
+        restoring.options.0.insert(RECOVERY_PATH.name.to_owned(), checkpoint.to_owned());
+        let graph = restoring.plan_anew(roots, text, job, state, mode).await?;
+        let manifest = Box::pin(restoring.manifest(checkpoint, state)).await?;
         let outcomes = restore_outcomes(&graph, &manifest)?;
         Rows::of("result", outcomes.iter().map(ToString::to_string)).outcome().map_err(PlanError::from)
     }

@@ -14,6 +14,7 @@ use datafusion::{
         PhysicalExprRef,
         expressions::{BinaryExpr, NegativeExpr},
     },
+    physical_expr_common::physical_expr::is_volatile,
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         ExecutionPlan, aggregates::AggregateExec, filter::FilterExec, joins::HashJoinExec,
@@ -32,7 +33,7 @@ pub struct SoundOrderings;
 impl PhysicalOptimizerRule for SoundOrderings {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         let plan = plan.transform_down(lift_projection).data()?.transform_up(hide_sorted_input).data()?;
-        hide_orders(plan, false).data()
+        hide_orders(plan.transform_up(hide_volatile_inputs).data()?, false).data()
     }
 
     fn name(&self) -> &str {
@@ -85,6 +86,34 @@ fn hide_sorted_input(node: Plan) -> Result<Transformed<Plan>> {
         return node.map_children(|input| hide_properties(input).map(Transformed::yes));
     }
     Ok(Transformed::no(node))
+}
+
+/// DataFusion takes `RAND_INTEGER(2)` for a constant, because its argument is one, and two such columns for
+/// equal. It would then omit sorts and exchanges, and close groups early.
+fn hide_volatile_inputs(node: Plan) -> Result<Transformed<Plan>> {
+    if !(sorts(&node) || node.is::<AggregateExec>() || node.is::<HashJoinExec>()) {
+        return Ok(Transformed::no(node));
+    }
+    node.map_children(|input| match shows_volatile(&input)? {
+        true => hide_properties(input).map(Transformed::yes),
+        false => Ok(Transformed::no(input)),
+    })
+}
+
+/// Returns whether the plan evaluates a volatile expression whose properties are not hidden yet.
+fn shows_volatile(plan: &Plan) -> Result<bool> {
+    let mut found = false;
+    plan.apply(|node| {
+        // The inputs of a sort or an aggregation are hidden already, and their outputs must stay known.
+        if sorts(node) || node.is::<AggregateExec>() {
+            return Ok(TreeNodeRecursion::Jump);
+        }
+        node.apply_expressions(&mut |expression| {
+            found |= is_volatile(expression);
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })?;
+    Ok(found)
 }
 
 /// NaN stays last if negated, and `AND` and `OR` move NULLs.

@@ -23,9 +23,9 @@ use super::{
     translate::{Translator, internal, unsupported},
     version_side::VersionSide,
     vertex::{StreamVertex, VertexInput, encode_columns},
-    volatile::{AS_COLUMN, is_volatile},
+    volatile::AS_COLUMN,
 };
-use crate::error::PlanError;
+use crate::{error::PlanError, planner::volatile_operands::is_volatile};
 
 impl Translator<'_> {
     /// Plans a join. A regular join's output is append-only if both inputs are and it never emits unmatched
@@ -66,8 +66,7 @@ impl Translator<'_> {
     }
 
     fn regular_join(&mut self, join: &Join, left: &Stream, right: &Stream) -> Result<Stream, PlanError> {
-        let conditions = join.on.iter().flat_map(|(left, right)| [left, right]).chain(&join.filter);
-        self.refuse_volatile(left.updating || right.updating, conditions, "a join's condition", AS_COLUMN)?;
+        self.refuse_volatile(left.updating || right.updating, &join.filter, "a join's condition", AS_COLUMN)?;
         let kind = kind(join)?;
         let mut left_keys = Vec::with_capacity(join.on.len());
         let mut right_keys = Vec::with_capacity(join.on.len());

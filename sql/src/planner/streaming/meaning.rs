@@ -7,7 +7,7 @@ use datafusion::{
         Aggregate, Expr, ExprSchemable as _, LogicalPlan, SortExpr, utils::grouping_set_to_exprlist,
     },
 };
-use thalweg_graph::checkpoint::{Aspect, Aspects};
+use thalweg_graph::checkpoint::{Aspect, Aspects, StateMeaning};
 use thalweg_plan::{bare_expr::unaliased, match_recognize::MatchRecognizeNode, stream::OperatorKind};
 
 use super::{
@@ -16,6 +16,7 @@ use super::{
     translate::Translator,
     vertex::{ChainEntry, StreamVertex, VertexInput},
 };
+use crate::planner::claims::items;
 
 /// A stateful operator whose meaning is not known yet.
 struct Undescribed<'a> {
@@ -27,33 +28,7 @@ struct Undescribed<'a> {
 impl Translator<'_> {
     /// Describes the stateful operators that were just added for `node`.
     pub(super) fn describe_state(&mut self, node: &LogicalPlan) -> Result<()> {
-        self.describe(node, node.inputs(), |inputs| {
-            Ok(match node {
-                LogicalPlan::Aggregate(aggregate) => aggregation(aggregate, inputs)?,
-                LogicalPlan::Window(window) => {
-                    [(Aspect::Functions, inputs.texts(&window.window_expr)?)].into()
-                }
-                LogicalPlan::Sort(sort) => [(Aspect::Order, inputs.sort_keys(&sort.expr)?)].into(),
-                LogicalPlan::Join(join) => [(Aspect::Join, vec![inputs.join(join)?])].into(),
-                LogicalPlan::Extension(extension)
-                    if let Some(function) = extension.node.as_any().downcast_ref() =>
-                {
-                    [(Aspect::Functions, vec![inputs.table_function(function)])].into()
-                }
-                LogicalPlan::Extension(extension)
-                    if let Some(MatchRecognizeNode { clause, .. }) =
-                        extension.node.as_any().downcast_ref() =>
-                {
-                    let order = clause
-                        .order
-                        .iter()
-                        .map(|(ascends, _)| if *ascends { "ASC" } else { "DESC" }.to_owned());
-                    [(Aspect::Functions, vec![clause.text.clone()]), (Aspect::Order, order.collect())].into()
-                }
-                LogicalPlan::Extension(_) => [(Aspect::Keys, inputs.texts(&node.expressions())?)].into(),
-                _ => Aspects::new(),
-            })
-        })
+        self.describe(node, node.inputs(), |inputs| definition(node, inputs))
     }
 
     /// Describes the stateful operators that were just added to hold the rows of `plan` in an order.
@@ -89,6 +64,38 @@ impl Translator<'_> {
         }
         Ok(())
     }
+}
+
+fn definition(node: &LogicalPlan, inputs: &Inputs<'_>) -> Result<Aspects> {
+    Ok(match node {
+        LogicalPlan::Aggregate(aggregate) => aggregation(aggregate, inputs)?,
+        LogicalPlan::Window(window) => [(Aspect::Functions, inputs.texts(&window.window_expr)?)].into(),
+        LogicalPlan::Sort(sort) => [(Aspect::Order, inputs.sort_keys(&sort.expr)?)].into(),
+        LogicalPlan::Join(join) => [(Aspect::Join, vec![inputs.join(join)?])].into(),
+        LogicalPlan::Extension(extension) if let Some(function) = extension.node.as_any().downcast_ref() => {
+            [(Aspect::Functions, vec![inputs.table_function(function)])].into()
+        }
+        LogicalPlan::Extension(extension)
+            if let Some(MatchRecognizeNode { clause, .. }) = extension.node.as_any().downcast_ref() =>
+        {
+            let order =
+                clause.order.iter().map(|(ascends, _)| if *ascends { "ASC" } else { "DESC" }.to_owned());
+            [(Aspect::Functions, vec![clause.text.clone()]), (Aspect::Order, order.collect())].into()
+        }
+        LogicalPlan::Extension(_) => [(Aspect::Keys, inputs.texts(&node.expressions())?)].into(),
+        _ => Aspects::new(),
+    })
+}
+
+/// Returns whether one of the `stored` states has the rows of `node`'s inputs, with just their columns.
+pub(super) fn has_stored_rows(
+    node: &LogicalPlan,
+    inputs: &Inputs<'_>,
+    stored: &[StateMeaning],
+) -> Result<bool> {
+    let mut aspects = definition(node, inputs)?;
+    aspects.insert(Aspect::Columns, typed_columns(inputs));
+    Ok(stored.iter().any(|state| aspects.iter().all(|(aspect, own)| items(&state.aspects, *aspect) == own)))
 }
 
 /// Finds the vertex's operators without a meaning. A described one has at least the aspect `Steps`.

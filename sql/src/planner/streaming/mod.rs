@@ -93,6 +93,8 @@ pub(super) struct JobSettings {
     pub takes_checkpoints: bool,
     /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
+    /// The meanings of the state that the job restores.
+    pub restored: Option<Vec<StateMeaning>>,
 }
 
 /// A planned streaming job.
@@ -112,8 +114,9 @@ pub(super) async fn plan(
     operators: &[BoundOperator],
     state: &SessionState,
     assigner: &SplitAssigner<'_>,
-    JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, reuse_sources }: JobSettings,
+    settings: JobSettings,
 ) -> Result<StreamPlan, PlanError> {
+    let JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, .. } = settings;
     let reports_late_rows = late.is_some();
     let options = state.config().get_extension::<Options>().unwrap_or_default();
     let legacy_state = options.get(&LEGACY_STATE)?;
@@ -121,11 +124,15 @@ pub(super) async fn plan(
     let mut graph = GraphBuilder::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
-    let optimization = Optimization { state, whole_rows: reports_late_rows, reuse_sources };
+    let optimization =
+        Optimization { state, whole_rows: reports_late_rows, reuse_sources: settings.reuse_sources };
     let inputs = operators.iter().flat_map(|operator| &operator.inputs);
     let plans =
         optimization.optimize(inputs.chain(roots.iter().map(|root| &root.plan)).cloned().collect()).await;
     let Optimized { plans, widened_scans } = plans?;
+    let tracer = Tracer { widened_scans: &widened_scans };
+    let restored = if legacy_state { Some(Vec::new()) } else { settings.restored };
+    let plans = volatile::lower_operands(plans, tracer, restored.as_deref())?;
     let mut shared = SharedSubplans::find(&plans, state).await?;
     let mut translator = Translator {
         state,
@@ -142,7 +149,7 @@ pub(super) async fn plan(
         is_below_watermark: false,
         consumer: volatile::Consumer::Sink,
         connectors: assigner.connectors,
-        tracer: Tracer { widened_scans: &widened_scans },
+        tracer,
         shared: &mut shared,
         operators: BTreeMap::new(),
         graph: &mut graph,

@@ -24,7 +24,7 @@ use super::{
     stream::{QualifiedField, Stream, column_of, fields_of},
     translate::{Translator, internal, unsupported},
     vertex::encode_columns,
-    volatile::{AS_COLUMN, Consumer},
+    volatile::Consumer,
 };
 use crate::error::PlanError;
 
@@ -142,7 +142,6 @@ impl Translator<'_> {
         range: RankRange,
         rank: Option<&QualifiedField>,
     ) -> Result<Stream, PlanError> {
-        self.refuse_volatile(input.updating, order_by.iter().map(|key| &key.expr), "`ORDER BY`", AS_COLUMN)?;
         let vertex = input.vertex;
         let mut fields = fields_of(&input.schema);
         fields.extend(rank.cloned());

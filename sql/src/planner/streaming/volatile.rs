@@ -6,13 +6,20 @@ use datafusion::{
         Column,
         tree_node::{Transformed, TreeNode as _},
     },
-    logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Volatility, ident},
+    logical_expr::{Expr, ExprSchemable as _, LogicalPlan, ident},
 };
-use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_error::SqlErrorCode};
-use thalweg_plan::{exec::codec, functions::temporal::PROCTIME, stream::OperatorKind};
+use thalweg_graph::{
+    checkpoint::{Aspect, StateMeaning},
+    options::NON_DETERMINISTIC_UPDATES,
+    sql_error::SqlErrorCode,
+};
+use thalweg_plan::{exec::codec, stream::OperatorKind};
 
-use super::{stream::Stream, translate::Translator};
-use crate::error::PlanError;
+use super::{lineage::Tracer, meaning::has_stored_rows, stream::Stream, translate::Translator};
+use crate::{
+    error::PlanError,
+    planner::volatile_operands::{self, is_volatile},
+};
 
 const NAME: &str = "VolatileValues";
 
@@ -74,9 +81,7 @@ impl Translator<'_> {
         let mut parts = Vec::new();
         for expr in exprs {
             let replaced = std::mem::take(expr).transform_down(|expr| match expr {
-                Expr::Alias(_) | Expr::AggregateFunction(_) | Expr::GroupingSet(_) => {
-                    Ok(Transformed::no(expr))
-                }
+                Expr::Alias(_) => Ok(Transformed::no(expr)),
                 _ if is_volatile(&expr) => {
                     parts.push(expr);
                     Ok(Transformed::yes(ident(name(parts.len() - 1))))
@@ -148,11 +153,27 @@ impl Translator<'_> {
     }
 }
 
-/// Processing time does not count, because the operators leave it out when they compare rows.
-pub(super) fn is_volatile(expr: &Expr) -> bool {
-    let is_volatile_call = |expr: &Expr| {
-        Ok(matches!(expr, Expr::ScalarFunction(call)
-            if call.func.signature().volatility == Volatility::Volatile && call.name() != PROCTIME))
+/// Computes volatile keys and arguments as columns, except for an operator whose `restored` rows lack these
+/// columns, because an earlier release stored them. Without meanings, that may be any operator that stores rows.
+pub(super) fn lower_operands(
+    plans: Vec<LogicalPlan>,
+    tracer: Tracer<'_>,
+    restored: Option<&[StateMeaning]>,
+) -> datafusion::common::Result<Vec<LogicalPlan>> {
+    let is_exempt = |node: &LogicalPlan| {
+        let Some(stored) = restored.filter(|_| !matches!(node, LogicalPlan::Aggregate(_))) else {
+            return Ok(false);
+        };
+        let lacks_columns =
+            stored.is_empty() || has_stored_rows(node, &tracer.inputs(node.inputs())?, stored)?;
+        if lacks_columns {
+            tracing::warn!(
+                operator = %node.display(),
+                "the restored state lacks the values of a function such as `RAND()`, so they are computed again \
+                 and may give wrong rows: start the job anew"
+            );
+        }
+        Ok(lacks_columns)
     };
-    expr.exists(is_volatile_call).unwrap_or(true)
+    plans.into_iter().map(|plan| volatile_operands::lower(plan, is_exempt)).collect()
 }

@@ -2,7 +2,7 @@
 
 use thalweg_graph::{
     CheckpointId, SubtaskId, VertexId,
-    checkpoint::{OperatorState, SubtaskSnapshot},
+    checkpoint::{Aspect, OperatorState, SubtaskSnapshot},
 };
 
 use super::*;
@@ -307,4 +307,23 @@ async fn storing_volatile_values_keeps_the_other_state() {
     let before = format!("SET 'table.optimizer.non-deterministic-update.strategy' = 'IGNORE'; {query}");
     let changes = changes(&before, query).await;
     assert!(matches!(&changes[..], [only] if only.starts_with("rebuilt VolatileValues")), "{changes:?}");
+}
+
+#[tokio::test]
+async fn rows_that_were_stored_without_their_random_key_still_fit() {
+    for (query, key) in [(JOIN, "ON s.item"), (TOP_N, "BY item"), (LIMIT, "BY num")] {
+        let query = edited(query, key, &format!("{key} + RAND_INTEGER(4)"));
+        let mut running = plan(&query).await;
+        let new = running.state_meanings();
+        let old = plan(&format!("SET 'table.exec.legacy-state' = 'true'; {query}")).await.state_meanings();
+        for (meanings, has_key) in [(new, true), (old, false)] {
+            running.set_state_meanings(&meanings);
+            let mut session = session_after(TABLES).await;
+            running.pass_on_state(&mut session.options);
+            let planned = job(&mut session, &query).await.state_meanings();
+            let mut columns =
+                planned.iter().filter_map(|state| state.aspects.get(&Aspect::Columns)).flatten();
+            assert_eq!(columns.any(|column| column.contains("rand_integer")), has_key, "{query}");
+        }
+    }
 }
