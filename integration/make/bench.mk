@@ -162,6 +162,10 @@ bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 
 	mkdir -p "$(THALWEG_CACHE)/bench"
 	$(BENCH) nexmark --json "$(THALWEG_CACHE)/bench/nexmark.json" $(ARGS)
 
+.PHONY: bench-nexmark-builds
+bench-nexmark-builds: bins peers ## Runs Nexmark's queries beside the binary EARLIER=FILE (ARGS=--help).
+	$(PEERS_PYTHON) integration/bench/nexmark_builds.py "$(THALWEG)" "$(EARLIER)" $(ARGS)
+
 .PHONY: bench-yarn
 bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startup scale locality"; the last needs root).
 	$(REQUIRE) strip ip
