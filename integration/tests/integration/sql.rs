@@ -296,7 +296,7 @@ const CREATE_LATE_TABLE: &str = "CREATE TEMPORARY TABLE late_rows (operator STRI
     watermark_time TIMESTAMP(3), content STRING) WITH ('connector' = 'blackhole')";
 const STREAMING_DIRS: &[&str] = &["sql/window", "sql/updating", "sql/join"];
 /// These test how queries are planned, so the slow runs that test state leave them out.
-const PLAIN_STREAMING_DIRS: &[&str] = &["sql/nested", "sql/sets"];
+const PLAIN_STREAMING_DIRS: &[&str] = &["sql/nested", "sql/sets", "sql/optimizer/random.slt"];
 /// Guards against a run that passes only because most jobs finished before they could be stopped.
 const STOPPED_MIN: usize = 100;
 /// Guards against a run that passes only because few jobs had to restore from a checkpoint.
@@ -346,14 +346,11 @@ fn files(folders: &[&str]) -> Vec<PathBuf> {
     files
 }
 
-fn find(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        if path.is_dir() {
-            find(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "slt") {
-            files.push(path);
-        }
+fn find(path: &Path, files: &mut Vec<PathBuf>) {
+    if path.is_dir() {
+        fs::read_dir(path).unwrap().for_each(|entry| find(&entry.unwrap().path(), files));
+    } else if path.extension().is_some_and(|extension| extension == "slt") {
+        files.push(path.to_owned());
     }
 }
 

@@ -74,7 +74,7 @@ fn body(tree: &mut SetExpr, order_by: Option<&mut OrderBy>) -> Result<(), SqlErr
     }
 }
 
-fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), SqlError> {
+fn select(select: &mut Select, mut order_by: Option<&mut OrderBy>) -> Result<(), SqlError> {
     let GroupByExpr::Expressions(group_by, _) = &mut select.group_by else { return Ok(()) };
     let is_window = |expr: &Expr| GroupWindow::of(expr).is_some();
     let Some(at) = group_by.iter().position(is_window) else { return reject_unmatched_calls(select) };
@@ -94,7 +94,7 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
     window.replace(&mut select.projection, &mut window_columns);
     window.replace(&mut select.having, &mut window_columns);
     window.replace(&mut select.qualify, &mut window_columns);
-    if let Some(order_by) = order_by {
+    if let Some(order_by) = order_by.as_deref_mut() {
         window.replace(order_by, &mut window_columns);
     }
     if let GroupByExpr::Expressions(group_by, _) = &mut select.group_by {
@@ -102,8 +102,42 @@ fn select(select: &mut Select, order_by: Option<&mut OrderBy>) -> Result<(), Sql
     }
     if !window.is_over_join {
         wrap_input(select, &window, &keys);
+        if window.name == "SESSION" {
+            reuse_random_keys(select, order_by, &keys);
+        }
     }
     reject_unmatched_calls(select)
+}
+
+/// Groups by the random keys that the sessions were made with, instead of drawing them again.
+fn reuse_random_keys(select: &mut Select, mut order_by: Option<&mut OrderBy>, keys: &[Expr]) {
+    for (at, key) in keys.iter().enumerate().filter(|(_, key)| is_random(key)) {
+        let reuse = |expr: &mut Expr| {
+            if expr == key {
+                *expr = Expr::Identifier(session_key(at));
+            }
+            ControlFlow::<()>::Continue(())
+        };
+        _ = walk::expressions_mut(&mut select.group_by, reuse);
+        _ = walk::expressions_mut(&mut select.projection, reuse);
+        _ = walk::expressions_mut(&mut select.having, reuse);
+        _ = walk::expressions_mut(&mut select.qualify, reuse);
+        _ = order_by.as_deref_mut().map(|order_by| walk::expressions_mut(order_by, reuse));
+    }
+}
+
+fn is_random(key: &Expr) -> bool {
+    let is_random =
+        |name: &str| ["RAND", "RAND_INTEGER", "UUID"].iter().any(|it| it.eq_ignore_ascii_case(name));
+    let search = walk::expressions(key, |expr| match expr {
+        Expr::Function(call) if simple_name(call).is_some_and(is_random) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    search.is_break()
+}
+
+fn session_key(at: usize) -> Ident {
+    quoted(&format!("__session_key_{at}"))
 }
 
 /// Moves the `FROM` and `WHERE` clauses into the table argument of a window table function.
@@ -129,7 +163,7 @@ fn wrap_input(select: &mut Select, window: &GroupWindow<'_>, keys: &[Expr]) {
             let ident = match column_name(key) {
                 Some(ident) => ident.clone(),
                 None => {
-                    let alias = quoted(&format!("__session_key_{at}"));
+                    let alias = session_key(at);
                     items.push(SelectItem::ExprWithAlias { expr: key.clone(), alias: alias.clone() });
                     alias
                 }

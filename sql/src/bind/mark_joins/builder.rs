@@ -75,7 +75,9 @@ impl MarkJoinBuilder<'_> {
             }
             Expr::InSubquery(InSubquery { expr, subquery, negated }) => {
                 let value = self.value(*expr, false)?;
-                let is_in = self.is_in(&value, &subquery.subquery, null_is_false && !negated)?;
+                let null_is_false = null_is_false && !negated;
+                let value = self.drawn_once(value, null_is_false)?;
+                let is_in = self.is_in(&value, &subquery.subquery, null_is_false)?;
                 Ok(if negated { not(is_in) } else { is_in })
             }
             Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::And | Operator::Or), right }) => {
@@ -92,6 +94,21 @@ impl MarkJoinBuilder<'_> {
             }
             other => other.map_children(|child| self.value(child, false).map(Transformed::yes)).data(),
         }
+    }
+
+    /// Adds a volatile value to the rows as a column, unless it will be nothing but a join key. A value that
+    /// reads no column would become a filter of the subquery, and a test for NULL would draw it again.
+    fn drawn_once(&mut self, value: Expr, null_is_false: bool) -> Result<Expr> {
+        if !value.is_volatile()
+            || self.job == JobKind::LegacyStream
+            || value.any_column_refs() && (null_is_false || !value.nullable(self.rows.schema())?)
+        {
+            return Ok(value);
+        }
+        let (name, rows) = (self.names.next("__value"), std::mem::take(&mut self.rows));
+        let own = rows.schema().columns().into_iter().map(Expr::Column);
+        self.rows = LogicalPlanBuilder::from(rows).project(own.chain([value.alias(&name)]))?.build()?;
+        Ok(column(&name))
     }
 
     /// Builds a three-valued `IN`. The result is NULL if the value is not found and the subquery contains a

@@ -154,6 +154,11 @@ fn needs_no_mark_join(condition: &Expr, filter: &Filter, job: JobKind) -> bool {
     };
     match condition {
         Expr::Exists(_) => true,
+        Expr::InSubquery(test)
+            if test.expr.is_volatile() && !test.expr.any_column_refs() && job != JobKind::LegacyStream =>
+        {
+            false
+        }
         Expr::InSubquery(test) if test.negated == is_negated => !has_in_or_exists(&test.expr),
         // `NOT IN` must be null-aware. DataFusion's null-aware anti join is quadratic in repeated keys.
         Expr::InSubquery(test) if !has_in_or_exists(&test.expr) => {

@@ -170,7 +170,7 @@ pub(super) fn lower_operands(
             tracing::warn!(
                 operator = %node.display(),
                 "the restored state lacks the values of a function such as `RAND()`, so they are computed again \
-                 and may give wrong rows: start the job anew"
+                 and may give wrong rows: start the job without state"
             );
         }
         Ok(lacks_columns)
