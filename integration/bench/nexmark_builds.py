@@ -6,7 +6,8 @@ from statistics import geometric_mean
 from string import Template
 
 from engines import Engines, parser
-from measure import Cost, typical
+from measure import Cost, typical, without
+from nexmark import FEW_EVENTS
 from report import print_table
 
 SCRIPTS = Path(__file__).resolve().parent.parent / "nexmark"
@@ -46,14 +47,16 @@ def main() -> None:
         side_input = Path(scratch, "side_input.csv")
         side_input.write_text("".join(f"{key},value {key}\n" for key in range(SIDE_ROWS)))
         for name in args.queries.split(","):
-            own, earlier = measure(builds, script(name, args.events, side_input), args.rounds)
+            whole = measure(builds, script(name, args.events, side_input), args.rounds)
+            start = measure(builds, script(name, FEW_EVENTS, side_input), args.rounds)
+            own, earlier = map(without, whole, start)
             ratios.append(own.cpu_s / earlier.cpu_s)
             cells = (f"{cost.cpu_s:.2f} / {cost.peak_mb:.0f}" for cost in (own, earlier))
             lines.append([name, *cells, f"{ratios[-1]:.2f}"])
     print_table(
         "Nexmark beside an earlier build",
         f"{args.events:,} events at parallelism {args.threads}, medians of {args.rounds} rounds. Each cell is "
-        "CPU s / peak MB of a whole process.",
+        f"CPU s / peak MB, less the time for {FEW_EVENTS:,} events.",
         ["query", "this build", "earlier build", "CPU ratio"],
         [*lines, ["geometric mean", "", "", f"{geometric_mean(ratios):.2f}"]],
     )
