@@ -7,7 +7,6 @@ from string import Template
 
 from engines import Engines, parser
 from measure import Cost, typical, without
-from nexmark import FEW_EVENTS
 from report import print_table
 
 SCRIPTS = Path(__file__).resolve().parent.parent / "nexmark"
@@ -15,6 +14,8 @@ QUERIES = [f"q{number}" for number in range(24)]
 # As in `bench nexmark`.
 RATE = 10_000_000
 SIDE_ROWS = 10_000
+# A run of so few events measures what it takes to plan and start a query.
+FEW_EVENTS = 1000
 
 
 def script(name: str, events: int, side_input: Path) -> str:
