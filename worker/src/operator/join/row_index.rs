@@ -10,12 +10,12 @@ use super::side::NONE;
 
 /// The key id and the hash of each stored row.
 #[derive(Clone, Copy)]
-pub(super) struct Identities<'a> {
+pub(super) struct KeysAndHashes<'a> {
     pub keys: &'a [u32],
     pub hashes: &'a [u64],
 }
 
-impl Identities<'_> {
+impl KeysAndHashes<'_> {
     fn of(self, row: u32) -> (u32, u64) {
         (self.keys[row as usize], self.hashes[row as usize])
     }
@@ -34,7 +34,7 @@ pub(super) struct RowIndex {
 
 impl RowIndex {
     /// Adds a row that was linked at the head of its list, in front of `next`.
-    pub fn insert(&mut self, row: u32, next: u32, rows: Identities<'_>) {
+    pub fn insert(&mut self, row: u32, next: u32, rows: KeysAndHashes<'_>) {
         self.older.resize(rows.keys.len(), NONE);
         self.before.resize(rows.keys.len(), NONE);
         self.set_before(next, row);
@@ -46,13 +46,13 @@ impl RowIndex {
     }
 
     /// Returns the row before the newest copy of a row, and that copy.
-    pub fn find(&self, identity: (u32, u64), rows: Identities<'_>) -> Option<(u32, u32)> {
+    pub fn find(&self, identity: (u32, u64), rows: KeysAndHashes<'_>) -> Option<(u32, u32)> {
         let row = *self.newest.find(hash(identity), |it| rows.of(*it) == identity)?;
         Some((self.before[row as usize], row))
     }
 
     /// Removes the newest copy of a row, which was linked in front of `next`.
-    pub fn remove(&mut self, row: u32, next: u32, rows: Identities<'_>) {
+    pub fn remove(&mut self, row: u32, next: u32, rows: KeysAndHashes<'_>) {
         self.set_before(next, self.before[row as usize]);
         if let Ok(entry) = self.newest.find_entry(hash(rows.of(row)), |it| *it == row) {
             match self.older[row as usize] {

@@ -16,7 +16,7 @@ use thalweg_plan::stream::changelog::{is_updating, with_weight, without_weight};
 
 use super::{
     disk_state::SpilledSide,
-    row_index::{Identities, RowIndex},
+    row_index::{KeysAndHashes, RowIndex},
 };
 use crate::{
     operator::changelog::{self, Weights},
@@ -298,13 +298,15 @@ impl SideRows {
             }
             self.index = Some(self.build_index());
         }
-        self.index.as_ref()?.find((key as u32, hash), Identities { keys: &self.key_of, hashes: &self.hashes })
+        self.index
+            .as_ref()?
+            .find((key as u32, hash), KeysAndHashes { keys: &self.key_of, hashes: &self.hashes })
     }
 
     fn build_index(&self) -> RowIndex {
         let linked: Vec<u32> = (0..self.first.len()).flat_map(|key| self.linked(key)).collect();
         let (mut index, rows) =
-            (RowIndex::default(), Identities { keys: &self.key_of, hashes: &self.hashes });
+            (RowIndex::default(), KeysAndHashes { keys: &self.key_of, hashes: &self.hashes });
         linked.into_iter().rev().for_each(|row| index.insert(row, self.next[row as usize], rows));
         index
     }
@@ -336,7 +338,7 @@ impl SideRows {
                 index.remove(
                     row as u32,
                     self.next[row],
-                    Identities { keys: &self.key_of, hashes: &self.hashes },
+                    KeysAndHashes { keys: &self.key_of, hashes: &self.hashes },
                 );
             }
             match before {
@@ -370,7 +372,7 @@ impl SideRows {
         self.weights.extend_from_slice(&kept.weights);
         self.hashes.extend_from_slice(&kept.numbers);
         if let Some(index) = &mut self.index {
-            let rows = Identities { keys: &self.key_of, hashes: &self.hashes };
+            let rows = KeysAndHashes { keys: &self.key_of, hashes: &self.hashes };
             (first..self.next.len()).for_each(|row| index.insert(row as u32, self.next[row], rows));
         }
         if let Some(expiry) = &self.expiry {
