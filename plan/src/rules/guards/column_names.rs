@@ -2,6 +2,7 @@
 //!
 //! Physical names have no table, so `o.id` and `c.id` are both `id`. DataFusion then filters by the wrong
 //! column. While it runs, a [`PushdownGuardExec`] above each such node holds back the filters on those names.
+//! It also holds back filters on a column such as `RAND() AS r`, which would get a call of their own.
 
 use std::{collections::HashSet, fmt, sync::Arc};
 
@@ -14,19 +15,21 @@ use datafusion::{
     config::ConfigOptions,
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::{PhysicalExprRef, expressions::Column},
+    physical_expr_common::physical_expr::is_volatile,
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
         aggregates::AggregateExec,
         filter_pushdown::{ChildFilterDescription, FilterDescription, FilterPushdownPhase},
         joins::HashJoinExec,
+        projection::ProjectionExec,
         union::UnionExec,
     },
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// Runs one phase of DataFusion's `FilterPushdown`, but not for columns that their name does not identify.
+/// Runs one phase of DataFusion's `FilterPushdown`, but not for ambiguous or volatile columns.
 #[derive(Debug)]
 pub struct GuardedFilterPushdown(pub Arc<dyn PhysicalOptimizerRule + Send + Sync>);
 
@@ -48,19 +51,23 @@ impl PhysicalOptimizerRule for GuardedFilterPushdown {
 
 fn add_guard(node: Plan) -> Transformed<Plan> {
     let schema = node.schema();
-    let mut ambiguous = repeated_names(&schema);
+    let mut held_back = repeated_names(&schema);
     for input in node.children() {
-        ambiguous.extend(repeated_names(&input.schema()));
+        held_back.extend(repeated_names(&input.schema()));
     }
     if let Some(join) = node.downcast_ref::<HashJoinExec>() {
-        ambiguous.extend(unpaired_semi_join_keys(join));
+        held_back.extend(unpaired_semi_join_keys(join));
     }
-    ambiguous.extend(reused_names(&node));
-    if ambiguous.is_empty() {
+    held_back.extend(reused_names(&node));
+    if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
+        let volatile = projection.expr().iter().filter(|column| is_volatile(&column.expr));
+        held_back.extend(volatile.map(|column| column.alias.clone()));
+    }
+    if held_back.is_empty() {
         return Transformed::no(node);
     }
     let columns = 0..schema.fields().len();
-    let allowed = columns.filter(|&index| !ambiguous.contains(schema.field(index).name())).collect();
+    let allowed = columns.filter(|&index| !held_back.contains(schema.field(index).name())).collect();
     Transformed::yes(Arc::new(PushdownGuardExec { input: node, allowed }))
 }
 
