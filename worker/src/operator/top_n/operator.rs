@@ -24,7 +24,7 @@ use super::{
 use crate::{
     evaluate::sort_order::SortOrder,
     operator::{
-        changelog,
+        changelog::{self, Weights},
         traits::{Next, Operator},
     },
     state::{
@@ -241,25 +241,7 @@ impl TopN {
             batch: &rows,
         };
         let mut before = PreviousTop::default();
-        let passes_unknown: Vec<bool> = match self.forwards_unknown {
-            true => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
-            false => Vec::new(),
-        };
-        for (row, partition) in partitions.iter().enumerate() {
-            for _ in 0..changelog::weight(&weights, row).max(0) {
-                self.insert(row, *partition, &new, &mut before);
-            }
-        }
-        // Apply retractions last, so that they find rows inserted by the same batch.
-        let mut changes = Vec::new();
-        for (row, partition) in partitions.iter().enumerate() {
-            for _ in changelog::weight(&weights, row)..0 {
-                if !self.remove(row, *partition, &new, &mut before) && passes_unknown.get(row) == Some(&true)
-                {
-                    changes.push(Change { row: (self.rows.len() + row) as u32, rank: 0, weight: -1 });
-                }
-            }
-        }
+        let mut changes = self.apply(&new, &partitions, &weights, &mut before);
         let touched = self.touched.take();
         if touched.is_empty() {
             return Ok(());
@@ -271,6 +253,46 @@ impl TopN {
         self.emit(&changes, next)?;
         self.compact()?;
         if self.spilled.is_none() && self.log.is_long(self.live) { self.rewrite_log() } else { Ok(()) }
+    }
+
+    /// Applies a batch to the lists, and returns the retractions of unknown rows that are to be forwarded.
+    fn apply(
+        &mut self,
+        new: &NewRows<'_>,
+        partitions: &[usize],
+        weights: &Weights,
+        before: &mut PreviousTop,
+    ) -> Vec<Change> {
+        let passes_unknown: Vec<bool> = match self.forwards_unknown {
+            true => partitions.iter().map(|at| self.lists[*at].is_empty()).collect(),
+            false => Vec::new(),
+        };
+        // Retractions come last, so that they find the rows of the same batch. The materializer follows the
+        // batch's order, or the retraction of a row that it does not know would remove that row's update.
+        let is_materializer = matches!(self.retracts, Retracts::EqualColumns(_));
+        let step = if is_materializer { 1 } else { partitions.len().max(1) };
+        let mut unknown = Vec::new();
+        for first in (0..partitions.len()).step_by(step) {
+            let rows = || (first..).zip(&partitions[first..first + step]);
+            for (row, partition) in rows() {
+                for _ in 0..changelog::weight(weights, row) {
+                    self.insert(row, *partition, new, before);
+                }
+            }
+            for (row, partition) in rows() {
+                for _ in changelog::weight(weights, row)..0 {
+                    if !self.remove(row, *partition, new, before) && passes_unknown.get(row) == Some(&true) {
+                        unknown.push(row);
+                    }
+                }
+            }
+        }
+        // An upsert needs no retraction, and a sink would cancel the two if they are equal.
+        unknown.retain(|row| !is_materializer || self.lists[partitions[*row]].is_empty());
+        unknown
+            .iter()
+            .map(|row| Change { row: (self.rows.len() + row) as u32, rank: 0, weight: -1 })
+            .collect()
     }
 
     /// Inserts a row of the batch into its partition's list. Ties are ordered by arrival.

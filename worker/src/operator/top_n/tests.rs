@@ -303,7 +303,13 @@ fn the_materializer_keeps_a_row_whose_predecessor_is_retracted_late() {
         run.inject(Event::Restart);
     }
     // The sink may have these rows from before the operator was added.
-    let changes = [(row([2, 20, 107]), -1), (row([3, 30, 107]), -1), (row([3, 31, 107]), 1)];
-    run.rows(Side::Left, &batch(&input, &changes));
-    assert_eq!(run.total, ZSet::from(changes));
+    let retracted = [2, 3, 4, 5].map(|key| (row([key, 20, 107]), -1));
+    let updated = [[3, 21, 107], [4, 20, 108], [5, 20, 107]].map(|values| (row(values), 1));
+    let short_lived = [(row([6, 20, 107]), 1), (row([6, 20, 108]), -1)];
+    run.rows(Side::Left, &batch(&input, &[&retracted[..], &updated, &short_lived].concat()));
+    assert_eq!(run.total, retracted[..1].iter().chain(&updated).cloned().collect());
+    run.inject(Event::Restart);
+    let deleted = [[3, 21, 109], [4, 20, 109], [5, 20, 109]].map(|values| (row(values), -1));
+    run.rows(Side::Left, &batch(&input, &deleted));
+    assert_eq!(run.total, ZSet::from([retracted[0].clone()]));
 }
