@@ -81,7 +81,9 @@ impl FileFormat {
         let names = Self::NAMES;
         Err(Error::InvalidOption(match nearest(name, names.iter().copied()) {
             Some(near) => format!("there is no format `{name}`; did you mean `{near}`?"),
-            None => format!("there is no format `{name}`; expected one of `{}`", names.join("`, `")),
+            None => {
+                format!("there is no format `{name}` for files; expected one of `{}`", names.join("`, `"))
+            }
         }))
     }
 
