@@ -149,9 +149,10 @@ impl JobGraph {
     /// earlier release made this plan.
     pub fn pass_on_state(&self, options: &mut Options) {
         options.0.insert(crate::options::LEGACY_STATE.name.to_owned(), self.has_legacy_state().to_string());
-        options
-            .0
-            .extend(self.options.0.get(STATE_MEANINGS).map(|json| (STATE_MEANINGS.to_owned(), json.clone())));
+        match self.options.0.get(STATE_MEANINGS) {
+            Some(json) => options.0.insert(STATE_MEANINGS.to_owned(), json.clone()),
+            None => options.0.insert(crate::options::LEGACY_VOLATILE_KEYS.name.to_owned(), true.to_string()),
+        };
     }
 
     /// Records what the job's state means, for its checkpoints.

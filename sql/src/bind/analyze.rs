@@ -62,6 +62,7 @@ impl Binder<'_> {
         let job = match self.mode {
             RuntimeMode::Batch => JobKind::Batch,
             RuntimeMode::Streaming if self.has_legacy_state() => JobKind::LegacyStream,
+            RuntimeMode::Streaming if self.has_legacy_keys() => JobKind::StreamWithLegacyKeys,
             RuntimeMode::Streaming => JobKind::Stream,
         };
         let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, job)?;
@@ -72,6 +73,12 @@ impl Binder<'_> {
     /// Returns whether the job continues from state that was written without the rewrites that add operators.
     pub(super) fn has_legacy_state(&self) -> bool {
         self.mode == RuntimeMode::Streaming && self.options().get(&options::LEGACY_STATE).unwrap_or_default()
+    }
+
+    /// Returns whether the job continues from state that lacks the values of its volatile keys.
+    pub(super) fn has_legacy_keys(&self) -> bool {
+        let is_set = self.options().get(&options::LEGACY_VOLATILE_KEYS).unwrap_or_default();
+        self.has_legacy_state() || self.mode == RuntimeMode::Streaming && is_set
     }
 
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {

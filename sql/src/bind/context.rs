@@ -15,7 +15,7 @@ use datafusion::{
     execution::SessionState,
     functions_nested::planner::NestedFunctionPlanner,
     logical_expr::{
-        AggregateUDF, HigherOrderUDF, ScalarUDF, TableSource, WindowUDF,
+        AggregateUDF, HigherOrderUDF, ScalarUDF, TableSource, Volatility, WindowUDF,
         planner::{
             ContextProvider, ExprPlanner, PlannedRelation, RelationPlanner, RelationPlannerContext,
             RelationPlanning, TypePlanner,
@@ -125,6 +125,12 @@ pub fn parser_options() -> ParserOptions {
 /// Looks up a function, hiding DataFusion functions that Flink lacks.
 fn callable<T>(functions: &HashMap<String, Arc<T>>, name: &str) -> Option<Arc<T>> {
     is_callable(name).then(|| functions.get(&name.to_lowercase()).cloned()).flatten()
+}
+
+/// Returns whether `name` is a scalar function such as `RAND`.
+pub fn is_volatile(name: &str, state: &SessionState, functions: &UserFunctions) -> bool {
+    let function = functions.scalar.get(name).cloned().or_else(|| callable(state.scalar_functions(), name));
+    function.is_some_and(|function| function.signature().volatility == Volatility::Volatile)
 }
 
 impl ContextProvider for Context<'_> {

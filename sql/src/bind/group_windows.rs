@@ -3,7 +3,8 @@
 //!
 //! They are rewritten to window table functions on the syntax tree. The `FROM` and `WHERE` clauses become the
 //! table argument, and the window columns (`window_start` etc.) replace the auxiliary calls. Over a join,
-//! markers replace them instead, for [`crate::window::add_group_windows`].
+//! and for sessions with a volatile key, markers replace them instead, for
+//! [`crate::window::add_group_windows`].
 
 use std::ops::ControlFlow;
 
@@ -42,39 +43,50 @@ enum Property {
     ProcessingTime,
 }
 
+/// Tells by a function's name whether it is volatile.
+type IsVolatile<'a> = &'a dyn Fn(&str) -> bool;
+
 /// Rewrites the group windows of a query and its subqueries to window table functions.
-pub fn rewrite(query: &mut Query) -> Result<(), SqlError> {
-    match walk::nodes_mut(query, &mut Rewriter) {
+pub fn rewrite(query: &mut Query, is_volatile: IsVolatile<'_>) -> Result<(), SqlError> {
+    match walk::nodes_mut(query, &mut Rewriter(is_volatile)) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }
 }
 
-struct Rewriter;
+struct Rewriter<'a>(IsVolatile<'a>);
 
-impl VisitorMut for Rewriter {
+impl VisitorMut for Rewriter<'_> {
     type Break = SqlError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<SqlError> {
-        match body(&mut query.body, query.order_by.as_mut()) {
+        match body(&mut query.body, query.order_by.as_mut(), self.0) {
             Ok(()) => ControlFlow::Continue(()),
             Err(error) => ControlFlow::Break(error),
         }
     }
 }
 
-fn body(tree: &mut SetExpr, order_by: Option<&mut OrderBy>) -> Result<(), SqlError> {
+fn body(
+    tree: &mut SetExpr,
+    order_by: Option<&mut OrderBy>,
+    is_volatile: IsVolatile<'_>,
+) -> Result<(), SqlError> {
     match tree {
-        SetExpr::Select(tree) => select(tree, order_by),
+        SetExpr::Select(tree) => select(tree, order_by, is_volatile),
         SetExpr::SetOperation { left, right, .. } => {
-            body(left, None)?;
-            body(right, None)
+            body(left, None, is_volatile)?;
+            body(right, None, is_volatile)
         }
         _ => Ok(()),
     }
 }
 
-fn select(select: &mut Select, mut order_by: Option<&mut OrderBy>) -> Result<(), SqlError> {
+fn select(
+    select: &mut Select,
+    order_by: Option<&mut OrderBy>,
+    is_volatile: IsVolatile<'_>,
+) -> Result<(), SqlError> {
     let GroupByExpr::Expressions(group_by, _) = &mut select.group_by else { return Ok(()) };
     let is_window = |expr: &Expr| GroupWindow::of(expr).is_some();
     let Some(at) = group_by.iter().position(is_window) else { return reject_unmatched_calls(select) };
@@ -83,61 +95,42 @@ fn select(select: &mut Select, mut order_by: Option<&mut OrderBy>) -> Result<(),
         return Err(invalid("a query can group by only one window".to_owned(), second));
     }
     let Some(mut window) = GroupWindow::of(&call) else { return Ok(()) };
-    window.is_over_join = match &select.from[..] {
+    window.uses_markers = match &select.from[..] {
         [from] => !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. }),
         _ => true,
     };
+    window.uses_markers |= window.name == "SESSION" && group_by.iter().any(|key| calls(key, is_volatile));
     window.check(&call)?;
+    let is_set = |key: &Expr| matches!(key, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_));
+    if window.name == "SESSION" && group_by.iter().any(is_set) {
+        let message = "`GROUP BY SESSION` cannot have `ROLLUP`, `CUBE` or `GROUPING SETS`, because each set \
+                       would have other sessions: combine one query for each set with `UNION ALL`";
+        return Err(invalid(message.to_owned(), &call));
+    }
     let keys = group_by.clone();
     // Always group by `window_start` and `window_end`. `window_time` is added only if the query uses it.
     let mut window_columns = vec![0, 1];
     window.replace(&mut select.projection, &mut window_columns);
     window.replace(&mut select.having, &mut window_columns);
     window.replace(&mut select.qualify, &mut window_columns);
-    if let Some(order_by) = order_by.as_deref_mut() {
+    if let Some(order_by) = order_by {
         window.replace(order_by, &mut window_columns);
     }
     if let GroupByExpr::Expressions(group_by, _) = &mut select.group_by {
         group_by.extend(window_columns.iter().map(|index| window.column(*index)));
     }
-    if !window.is_over_join {
+    if !window.uses_markers {
         wrap_input(select, &window, &keys);
-        if window.name == "SESSION" {
-            reuse_random_keys(select, order_by, &keys);
-        }
     }
     reject_unmatched_calls(select)
 }
 
-/// Groups by the random keys that the sessions were made with, instead of drawing them again.
-fn reuse_random_keys(select: &mut Select, mut order_by: Option<&mut OrderBy>, keys: &[Expr]) {
-    for (at, key) in keys.iter().enumerate().filter(|(_, key)| is_random(key)) {
-        let reuse = |expr: &mut Expr| {
-            if expr == key {
-                *expr = Expr::Identifier(session_key(at));
-            }
-            ControlFlow::<()>::Continue(())
-        };
-        _ = walk::expressions_mut(&mut select.group_by, reuse);
-        _ = walk::expressions_mut(&mut select.projection, reuse);
-        _ = walk::expressions_mut(&mut select.having, reuse);
-        _ = walk::expressions_mut(&mut select.qualify, reuse);
-        _ = order_by.as_deref_mut().map(|order_by| walk::expressions_mut(order_by, reuse));
-    }
-}
-
-fn is_random(key: &Expr) -> bool {
-    let is_random =
-        |name: &str| ["RAND", "RAND_INTEGER", "UUID"].iter().any(|it| it.eq_ignore_ascii_case(name));
+fn calls(key: &Expr, is_volatile: IsVolatile<'_>) -> bool {
     let search = walk::expressions(key, |expr| match expr {
-        Expr::Function(call) if simple_name(call).is_some_and(is_random) => ControlFlow::Break(()),
+        Expr::Function(call) if simple_name(call).is_some_and(is_volatile) => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });
     search.is_break()
-}
-
-fn session_key(at: usize) -> Ident {
-    quoted(&format!("__session_key_{at}"))
 }
 
 /// Moves the `FROM` and `WHERE` clauses into the table argument of a window table function.
@@ -163,7 +156,7 @@ fn wrap_input(select: &mut Select, window: &GroupWindow<'_>, keys: &[Expr]) {
             let ident = match column_name(key) {
                 Some(ident) => ident.clone(),
                 None => {
-                    let alias = session_key(at);
+                    let alias = quoted(&format!("__session_key_{at}"));
                     items.push(SelectItem::ExprWithAlias { expr: key.clone(), alias: alias.clone() });
                     alias
                 }
@@ -212,7 +205,7 @@ struct GroupWindow<'e> {
     time: Ident,
     qualified_time: &'e Expr,
     intervals: Vec<&'e Expr>,
-    is_over_join: bool,
+    uses_markers: bool,
 }
 
 impl<'e> GroupWindow<'e> {
@@ -233,13 +226,13 @@ impl<'e> GroupWindow<'e> {
             time,
             qualified_time,
             intervals: arguments,
-            is_over_join: false,
+            uses_markers: false,
         })
     }
 
     /// Returns the expression for the window column with this index in [`WINDOW_COLUMNS`].
     fn column(&self, index: usize) -> Expr {
-        if !self.is_over_join {
+        if !self.uses_markers {
             return Expr::Identifier(quoted(WINDOW_COLUMNS[index]));
         }
         let text = |text: &str| Expr::value(Value::SingleQuotedString(text.to_owned()));

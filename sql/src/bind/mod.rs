@@ -136,7 +136,9 @@ impl<'a> Binder<'a> {
         call_names::separate(&mut ast, self.state, &functions);
         let written_names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
-        group_windows::rewrite(&mut ast)?;
+        group_windows::rewrite(&mut ast, &|name| {
+            !self.has_legacy_keys() && context::is_volatile(name, self.state, &functions)
+        })?;
         let hinted = relations::extract_hinted(&mut ast, &query.hints)?;
         relations::check_lookup_hints(&query.hints.lookups, &hinted)?;
         let (with_queries, with_options): (Vec<_>, _) =
@@ -156,7 +158,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
-        let plan = crate::window::add_group_windows(plan)?;
+        let plan = crate::window::add_group_windows(plan, self.has_legacy_keys())?;
         let plan = self.rewrite_types(self.type_work_tables(plan)?)?;
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;
         let plan = self.analyze(as_of::resolve_times(plan, &with_queries)?)?;

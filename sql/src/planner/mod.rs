@@ -55,6 +55,7 @@ use self::{
     physical::BatchPlanner,
     split_assigner::SplitAssigner,
 };
+pub(crate) use self::{recovery::fitting_states, volatile_operands::has_volatile_call};
 pub use self::{
     recovery::{RestoreOutcome, restore_outcomes},
     stream_report::{changelog_modes, growing},
@@ -151,7 +152,6 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
                 async_lookup: AsyncLookup::of(request.options)?,
                 takes_checkpoints: !interval.is_zero(),
                 reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
-                restored: recovery::restored_meanings(request).await,
             };
             let (roots, late) = (&request.roots, request.late.as_ref());
             let plan = streaming::plan(roots, late, &request.operators, request.state, &assigner, settings);

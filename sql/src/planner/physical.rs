@@ -93,7 +93,7 @@ impl BatchPlanner {
 }
 
 fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-    volatile_operands::lower(apply_rules(plan, state)?, |_| Ok(false))
+    volatile_operands::lower(apply_rules(plan, state)?)
 }
 
 fn apply_rules(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {

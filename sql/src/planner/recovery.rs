@@ -6,17 +6,13 @@ use std::collections::BTreeSet;
 use thalweg_graph::{
     JobGraph, SqlError,
     checkpoint::{Aspect, Aspects, Manifest, StateMeaning},
-    job_graph::inherited_meanings,
-    options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED, RECOVERY_PATH},
+    options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED},
     source::{ReplacedFile, SourceSplits},
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::stream::ChainInput;
 
-use super::{
-    PlanRequest,
-    claims::{self, Stored, changed_fields, differences, is_program, items, name, type_conflict},
-};
+use super::claims::{self, Stored, changed_fields, differences, is_program, items, name, type_conflict};
 
 const KEPT: &str = "kept";
 const UNCHECKED: &str = "unchecked";
@@ -91,21 +87,20 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
     Ok(())
 }
 
-/// Returns the meanings of the state that a job will restore, which a checkpoint before format 5 lacks.
-pub(super) async fn restored_meanings(request: &PlanRequest<'_>) -> Option<Vec<StateMeaning>> {
-    let running = inherited_meanings(request.options);
-    if !running.is_empty() {
-        return Some(running);
-    }
-    let checkpoint = request.options.get(&RECOVERY_PATH).ok().filter(|path| !path.is_empty())?;
-    // The restore reports a checkpoint that cannot be read.
-    Some(request.connectors.checkpoint(&checkpoint).await.ok()?.meanings)
+/// Counts the `stored` states that the job would restore.
+pub fn fitting_states(mut graph: JobGraph, stored: &[StateMeaning]) -> Result<usize, SqlError> {
+    let stored = by_uid(stored);
+    claims::assign(&mut graph, &stored)?;
+    Ok(graph.state_meanings().iter().filter(|state| stored.contains_key(state.uid.as_str())).count())
+}
+
+fn by_uid(meanings: &[StateMeaning]) -> Stored<'_> {
+    meanings.iter().map(|state| (state.uid.as_str(), Some(&state.aspects))).collect()
 }
 
 /// Makes a new plan of a running job take over all of that job's state, as a rescale needs.
 pub fn take_over(graph: &mut JobGraph, running: &[StateMeaning]) -> Result<(), SqlError> {
-    let stored: Stored<'_> = running.iter().map(|state| (state.uid.as_str(), Some(&state.aspects))).collect();
-    claims::assign(graph, &stored)?;
+    claims::assign(graph, &by_uid(running))?;
     let planned = graph.state_meanings();
     match running.iter().find(|state| planned.iter().all(|other| other.uid != state.uid)) {
         None => Ok(()),
@@ -122,7 +117,7 @@ fn claim(graph: &mut JobGraph, manifest: &Manifest) -> Result<Vec<RestoreOutcome
     check_key_groups(graph, manifest)?;
     let with_state = checkpoint_uids(manifest);
     let mut stored: Stored<'_> = with_state.iter().map(|uid| (*uid, None)).collect();
-    stored.extend(manifest.meanings.iter().map(|state| (state.uid.as_str(), Some(&state.aspects))));
+    stored.extend(by_uid(&manifest.meanings));
     claims::assign(graph, &stored)?;
 
     let discards = graph.options.get(&RECOVERY_IGNORE_UNCLAIMED).unwrap_or_default();

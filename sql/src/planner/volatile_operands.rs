@@ -7,7 +7,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
     },
     logical_expr::{Expr, LogicalPlan, Projection, Volatility, expr_rewriter::NamePreserver, ident},
 };
@@ -18,14 +18,11 @@ use thalweg_plan::{
 
 const COLUMN_PREFIX: &str = "__operand_";
 
-/// Rewrites an optimized plan, except for the nodes that `is_exempt` accepts.
-pub(super) fn lower(
-    plan: LogicalPlan,
-    is_exempt: impl Fn(&LogicalPlan) -> Result<bool>,
-) -> Result<LogicalPlan> {
+/// Rewrites an optimized plan.
+pub(super) fn lower(plan: LogicalPlan) -> Result<LogicalPlan> {
     let lowered = plan.transform_up_with_subqueries(|node| match node {
         LogicalPlan::Projection(projection) => Ok(merge_projections(projection)),
-        _ if has_volatile_operand(&node) && !is_exempt(&node)? => with_columns(node).map(Transformed::yes),
+        _ if has_volatile_operand(&node) => with_columns(node).map(Transformed::yes),
         _ => Ok(Transformed::no(node)),
     });
     lowered.data()
@@ -38,6 +35,15 @@ pub(super) fn is_volatile(expr: &Expr) -> bool {
             if call.func.signature().volatility == Volatility::Volatile && call.name() != PROCTIME))
     };
     expr.exists(is_volatile_call).unwrap_or(true)
+}
+
+/// Returns whether the plan or one of its subqueries calls a function such as `RAND()`.
+pub fn has_volatile_call(plan: &LogicalPlan) -> bool {
+    let search = plan.apply_with_subqueries(|node| match node.expressions().iter().any(Expr::is_volatile) {
+        true => Ok(TreeNodeRecursion::Stop),
+        false => Ok(TreeNodeRecursion::Continue),
+    });
+    !matches!(search, Ok(TreeNodeRecursion::Continue))
 }
 
 fn has_volatile_operand(node: &LogicalPlan) -> bool {

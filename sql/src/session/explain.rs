@@ -7,14 +7,13 @@ use std::{fmt::Debug, sync::Arc};
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode, SqlError, explain,
-    options::RECOVERY_PATH,
     options::{self, ExecutionMode},
     profile,
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::mutation::Mutation;
 
-use super::{DONE, Outcome, Prepared, Rows, Session};
+use super::{DONE, Outcome, Prepared, Rows, Session, legacy_state::LEGACY_KEYS_WARNING};
 use crate::{
     error::PlanError,
     parser::command::{Command, Explain, Insert, Query},
@@ -147,12 +146,13 @@ impl Session {
             let message = "a batch job keeps no state: `EXPLAIN UPGRADE` is for streams";
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
-        let mut restoring = self.clone();
-        restoring.options.0.insert(RECOVERY_PATH.name.to_owned(), checkpoint.to_owned());
-        let graph = restoring.plan_anew(roots, text, job, state, mode).await?;
-        let manifest = Box::pin(restoring.manifest(checkpoint, state)).await?;
-        let outcomes = restore_outcomes(&graph, &manifest)?;
-        Rows::of("result", outcomes.iter().map(ToString::to_string)).outcome().map_err(PlanError::from)
+        let graph = self.plan_anew(roots, text, job, state, mode).await?;
+        let manifest = Box::pin(self.manifest(checkpoint, state)).await?;
+        let mut rows: Vec<_> = restore_outcomes(&graph, &manifest)?.iter().map(ToString::to_string).collect();
+        if self.options.get(&options::LEGACY_VOLATILE_KEYS)? {
+            rows.push(format!("warning: {LEGACY_KEYS_WARNING}"));
+        }
+        Rows::of("result", rows).outcome().map_err(PlanError::from)
     }
 
     async fn explained_query(

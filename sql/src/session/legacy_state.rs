@@ -1,36 +1,85 @@
-//! Plans a statement so that it fits a checkpoint of an earlier release (`table.exec.legacy-state`).
+//! Plans a statement so that it fits the state of an earlier release (`table.exec.legacy-state` and
+//! `table.exec.legacy-volatile-keys`).
 
 use thalweg_graph::{
-    checkpoint::Manifest,
-    options::{LEGACY_STATE, RECOVERY_PATH},
+    JobGraph, JobId, RuntimeMode,
+    checkpoint::{Manifest, StateMeaning},
+    job_graph::inherited_meanings,
+    options::{LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
 
 use super::Session;
 use crate::{
     catalog::{DEFAULT_DATABASE, FIRST_DATABASE},
-    parser::{Command, Statement, command::Explain},
-    planner::{Root, RootOutput},
+    parser::{Command, Statement},
+    planner::{Root, RootOutput, fitting_states, has_volatile_call},
 };
 
+pub(super) const LEGACY_KEYS_WARNING: &str = "`table.exec.legacy-volatile-keys` is on, so keys that call a \
+    function such as `RAND()` are computed again and may give wrong rows: start the job without state";
+
 impl Session {
-    /// Returns a copy of the session with the option on, if the statement restores such a checkpoint and the
-    /// user has not set the option.
-    pub(super) async fn with_legacy_state(&self, statement: &Statement, command: &Command) -> Option<Self> {
-        let is_planned = statement.kind().makes_job() || matches!(command, Command::Explain(_));
-        let checkpoint = match command {
-            Command::Explain(Explain { upgrade: Some(checkpoint), .. }) => checkpoint.clone(),
-            _ => self.options.get(&RECOVERY_PATH).ok()?,
+    /// Returns a copy of the session with the option on that the restored state needs, unless the user has set
+    /// the option.
+    pub(super) async fn with_legacy_state(
+        &self,
+        statement: &Statement,
+        command: &Command,
+        job: JobId,
+    ) -> Option<Self> {
+        let (command, upgrade) = match command {
+            Command::Explain(explain) => (explain.command.as_ref(), explain.upgrade.clone()),
+            _ if statement.kind().makes_job() => (command, None),
+            _ => return None,
         };
-        if !is_planned || checkpoint.is_empty() || self.options.0.contains_key(LEGACY_STATE.name) {
+        let mut stored = inherited_meanings(&self.options);
+        if stored.is_empty() {
+            let checkpoint =
+                upgrade.or(self.options.get(&RECOVERY_PATH).ok()).filter(|url| !url.is_empty())?;
+            // The planner reports a checkpoint that cannot be read, if the job needs it.
+            let manifest = self.connectors.checkpoint(&checkpoint).await.ok()?;
+            if manifest.version <= Manifest::LEGACY_STATE_VERSION
+                && let Some(legacy) = self.with_option_on(LEGACY_STATE.name)
+            {
+                return Some(legacy);
+            }
+            stored = manifest.meanings;
+        }
+        self.with_legacy_keys(command, job, &stored).await
+    }
+
+    /// No format version tells whether the state has its volatile keys, so both plans are tried.
+    async fn with_legacy_keys(&self, command: &Command, job: JobId, stored: &[StateMeaning]) -> Option<Self> {
+        let legacy = self.with_option_on(LEGACY_VOLATILE_KEYS.name)?;
+        let new = Box::pin(self.plan_if_volatile(command, job)).await?;
+        let old = Box::pin(legacy.plan_if_volatile(command, job)).await?;
+        let lacks_keys = match stored {
+            // All checkpoints without meanings are older than stored keys.
+            [] => old.state_meanings() != new.state_meanings(),
+            _ => fitting_states(old, stored).ok()? > fitting_states(new, stored).ok()?,
+        };
+        lacks_keys.then(|| {
+            tracing::warn!(%job, "{LEGACY_KEYS_WARNING}");
+            legacy
+        })
+    }
+
+    async fn plan_if_volatile(&self, command: &Command, job: JobId) -> Option<JobGraph> {
+        let (state, mode) = (self.state(), RuntimeMode::Streaming);
+        let roots = self.stream_roots(command, &state).await?;
+        let mut plans: Vec<_> = roots.iter().map(|root| &root.plan).collect();
+        let operators = self.binder(&state, mode).bind_operators(&plans).await.ok()?;
+        plans.extend(operators.iter().flat_map(|operator| &operator.inputs));
+        if !plans.into_iter().any(has_volatile_call) {
             return None;
         }
-        // The planner reports a checkpoint that cannot be read, if the job needs it.
-        let manifest = self.connectors.checkpoint(&checkpoint).await.ok()?;
-        (manifest.version <= Manifest::LEGACY_STATE_VERSION).then(|| {
-            let mut session = self.clone();
-            session.options.0.insert(LEGACY_STATE.name.to_owned(), true.to_string());
-            session
-        })
+        self.plan_anew(roots, "", job, &state, mode).await.ok()
+    }
+
+    /// Returns `None` if the option is set.
+    fn with_option_on(&self, name: &str) -> Option<Self> {
+        let mut session = self.clone();
+        session.options.0.insert(name.to_owned(), true.to_string()).is_none().then_some(session)
     }
 
     /// A checkpoint identifies a sink by its table's path. In legacy state, that has the former name of a

@@ -276,7 +276,7 @@ impl Session {
         command: Command,
         job: JobId,
     ) -> Result<Outcome, PlanError> {
-        let Some(mut legacy) = self.with_legacy_state(statement, &command).await else {
+        let Some(mut legacy) = Box::pin(self.with_legacy_state(statement, &command, job)).await else {
             return self.run(command, statement.text(), job).await;
         };
         let outcome = legacy.run(command, statement.text(), job).await;

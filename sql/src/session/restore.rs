@@ -66,13 +66,19 @@ impl Session {
     /// Returns `None` if the statement does not fit the session's tables.
     async fn replan(&self, manifest: &Manifest, state: &SessionState) -> Option<JobGraph> {
         let command = Self::parse(&manifest.statement).ok()?.first()?.command().ok()?;
+        let roots = self.stream_roots(&command, state).await?;
+        self.plan_anew(roots, &manifest.statement, manifest.job, state, RuntimeMode::Streaming).await.ok()
+    }
+
+    /// Binds a statement as a stream, without creating its table.
+    pub(super) async fn stream_roots(&self, command: &Command, state: &SessionState) -> Option<Vec<Root>> {
         let mode = RuntimeMode::Streaming;
-        let inserts = match &command {
+        let inserts = match command {
             Command::Insert(insert) => std::slice::from_ref(insert),
             Command::StatementSet(inserts) => inserts,
             _ => &[],
         };
-        let roots = match &command {
+        Some(match command {
             Command::Query(query) => vec![self.query_root(query, state, mode).await.ok()?],
             Command::CreateTable(create) => vec![self.sinkless_root(create.query.as_ref()?, state).await?],
             _ => match self.insert_roots(inserts, state, mode).await {
@@ -86,8 +92,7 @@ impl Session {
                     roots
                 }
             },
-        };
-        self.plan_anew(roots, &manifest.statement, manifest.job, state, mode).await.ok()
+        })
     }
 
     /// Binds the query of an `INSERT` alone. A live result, like a sink, adds no stateful operator.

@@ -2,6 +2,7 @@
 //!
 //! A table function around the join would hide the names `a` and `b`. The query is therefore bound with calls
 //! of [`GROUP_WINDOW`] in place of the window columns, and the table function is added afterwards.
+//! Sessions with a key such as `RAND_INTEGER(2)` are bound likewise, so that the key is computed once.
 
 use std::sync::Arc;
 
@@ -20,10 +21,12 @@ use thalweg_plan::{
 use super::{WindowKind, interval_ms, with_windows};
 
 /// Adds a window table function below each aggregation that groups by [`GROUP_WINDOW`].
-pub fn add_group_windows(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn add_group_windows(plan: LogicalPlan, has_legacy_keys: bool) -> Result<LogicalPlan> {
     let added = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
-        let Some(input) = windowed_input(aggregate)? else { return Ok(Transformed::no(node)) };
+        let Some(input) = windowed_input(aggregate, has_legacy_keys)? else {
+            return Ok(Transformed::no(node));
+        };
         let to_column = |expr: Expr| {
             Ok(match Marker::of(&expr) {
                 Some(marker) => Transformed::yes(ident(marker.name)),
@@ -33,14 +36,23 @@ pub fn add_group_windows(plan: LogicalPlan) -> Result<LogicalPlan> {
         let replace = |exprs: &[Expr]| {
             exprs.iter().map(|expr| expr.clone().transform_down(to_column).data()).collect::<Result<_>>()
         };
-        let (keys, calls) = (replace(&aggregate.group_expr)?, replace(&aggregate.aggr_expr)?);
+        let (keys, calls): (Vec<Expr>, _) = (replace(&aggregate.group_expr)?, replace(&aggregate.aggr_expr)?);
+        let reuse_key = |key: Expr| {
+            let name = key.schema_name().to_string();
+            Ok(match key.is_volatile() && input.schema().has_column_with_unqualified_name(&name) {
+                true => Transformed::yes(ident(name)),
+                false => Transformed::no(key),
+            })
+        };
+        let keys = keys.into_iter().map(|key| key.transform_down(reuse_key).data()).collect::<Result<_>>()?;
         Ok(Transformed::yes(LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(input), keys, calls)?)))
     });
     added.data()
 }
 
-/// Returns the aggregation's input with a column for each marker, or `None` if it groups by none.
-fn windowed_input(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
+/// Returns the aggregation's input with a column for each marker and each volatile key of a session, or `None`
+/// if it groups by no marker.
+fn windowed_input(aggregate: &Aggregate, has_legacy_keys: bool) -> Result<Option<LogicalPlan>> {
     let mut keys = grouping_set_to_exprlist(&aggregate.group_expr)?;
     let markers: Vec<Marker<'_>> = keys.iter().filter_map(|key| Marker::of(key)).collect();
     let Some(window) = markers.first() else { return Ok(None) };
@@ -59,7 +71,14 @@ fn windowed_input(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
         }
     };
     let time = flatten(window.time);
-    let kind = window.kind(keys.into_iter().map(flatten))?;
+    let mut volatile_keys = Vec::new();
+    let kind = window.kind(keys.into_iter().map(|key| {
+        let column = flatten(key);
+        if key.is_volatile() && !has_legacy_keys {
+            volatile_keys.push(Expr::Column(column.clone()).alias(key.schema_name().to_string()));
+        }
+        column
+    }))?;
     let flat = Projection::try_new(flat, Arc::clone(&aggregate.input))?;
     let windowed = with_windows(LogicalPlan::Projection(flat), time, kind)?;
 
@@ -67,7 +86,8 @@ fn windowed_input(aggregate: &Aggregate) -> Result<Option<LogicalPlan>> {
         .into_iter()
         .map(|column| ident(column.flat_name()).alias_qualified(column.relation, column.name));
     let bounds = markers.iter().map(|marker| ident(marker.column).alias(&marker.name));
-    Ok(Some(LogicalPlan::Projection(Projection::try_new(own.chain(bounds).collect(), Arc::new(windowed))?)))
+    let columns = own.chain(bounds).chain(volatile_keys).collect();
+    Ok(Some(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(windowed))?)))
 }
 
 /// A call of [`GROUP_WINDOW`].

@@ -125,6 +125,9 @@ keys! {
     /// Whether a stream is planned to fit the state in checkpoints of format 3 and older, where that differs
     /// from Flink's answers. A restore from such a checkpoint turns it on, unless it is set.
     LEGACY_STATE: bool = "table.exec.legacy-state", "false";
+    /// Whether a stream computes a key such as `RAND_INTEGER(4)` again wherever it is used, which may give
+    /// wrong rows. A restore of state that lacks such keys turns it on, unless it is set.
+    LEGACY_VOLATILE_KEYS: bool = "table.exec.legacy-volatile-keys", "false";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";

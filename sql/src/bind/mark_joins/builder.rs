@@ -41,6 +41,14 @@ pub enum JobKind {
     Stream,
     /// A stream with `table.exec.legacy-state`, whose checkpoints have no state for further joins.
     LegacyStream,
+    /// A stream with `table.exec.legacy-volatile-keys`.
+    StreamWithLegacyKeys,
+}
+
+impl JobKind {
+    pub(super) fn has_legacy_keys(self) -> bool {
+        matches!(self, JobKind::LegacyStream | JobKind::StreamWithLegacyKeys)
+    }
 }
 
 /// Adds one mark join to `rows` for each subquery that it rewrites.
@@ -100,7 +108,7 @@ impl MarkJoinBuilder<'_> {
     /// reads no column would become a filter of the subquery, and a test for NULL would draw it again.
     fn drawn_once(&mut self, value: Expr, null_is_false: bool) -> Result<Expr> {
         if !value.is_volatile()
-            || self.job == JobKind::LegacyStream
+            || self.job.has_legacy_keys()
             || value.any_column_refs() && (null_is_false || !value.nullable(self.rows.schema())?)
         {
             return Ok(value);

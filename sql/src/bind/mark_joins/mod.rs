@@ -155,7 +155,7 @@ fn needs_no_mark_join(condition: &Expr, filter: &Filter, job: JobKind) -> bool {
     match condition {
         Expr::Exists(_) => true,
         Expr::InSubquery(test)
-            if test.expr.is_volatile() && !test.expr.any_column_refs() && job != JobKind::LegacyStream =>
+            if test.expr.is_volatile() && !test.expr.any_column_refs() && !job.has_legacy_keys() =>
         {
             false
         }

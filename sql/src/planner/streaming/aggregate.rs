@@ -97,6 +97,12 @@ impl Translator<'_> {
     /// Plans a window aggregation if the query groups by a window, and an updating group aggregation
     /// otherwise.
     pub(super) fn aggregate(&mut self, input: Stream, aggregate: &Aggregate) -> Result<Stream, PlanError> {
+        // Only with `table.exec.legacy-volatile-keys` are volatile operands not columns yet.
+        let mut aggregate = aggregate.clone();
+        let mut exprs: Vec<_> = aggregate.group_expr.iter_mut().chain(&mut aggregate.aggr_expr).collect();
+        let input = self.store_volatile(input, &aggregate.input, exprs.iter_mut().map(|expr| &mut **expr))?;
+        let input = self.read_watermark(input, exprs)?;
+        let aggregate = &aggregate;
         let (input, aggregate) = match &aggregate.group_expr[..] {
             [Expr::GroupingSet(set)] => {
                 let (input, plain) = self.expand_grouping_sets(input, aggregate, set)?;

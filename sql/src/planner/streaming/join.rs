@@ -82,8 +82,11 @@ impl Translator<'_> {
         // `takes_back`: the join emits unmatched rows, and retracts them when a match arrives.
         let updating = left.updating || right.updating || kind.takes_back();
         let vertex = self.graph.vertices.len();
-        let (left_partitioning, parallelism) = self.key_partitioning(&left_keys)?;
-        let (right_partitioning, _) = self.key_partitioning(&right_keys)?;
+        // With `table.exec.legacy-volatile-keys`, an exchange and the join would compute different keys.
+        let is_keyed = !join.on.iter().any(|(left, right)| is_volatile(left) || is_volatile(right));
+        let (left_partitioning, parallelism) =
+            self.key_partitioning(if is_keyed { &left_keys } else { &[] })?;
+        let (right_partitioning, _) = self.key_partitioning(if is_keyed { &right_keys } else { &[] })?;
         let schema = Arc::clone(&join.schema);
         let stream = Stream { updating, ..Stream::new(vertex, schema) };
         let mut on = Vec::with_capacity(left_keys.len());

@@ -7,7 +7,7 @@ use datafusion::{
         Aggregate, Expr, ExprSchemable as _, LogicalPlan, SortExpr, utils::grouping_set_to_exprlist,
     },
 };
-use thalweg_graph::checkpoint::{Aspect, Aspects, StateMeaning};
+use thalweg_graph::checkpoint::{Aspect, Aspects};
 use thalweg_plan::{bare_expr::unaliased, match_recognize::MatchRecognizeNode, stream::OperatorKind};
 
 use super::{
@@ -16,7 +16,6 @@ use super::{
     translate::Translator,
     vertex::{ChainEntry, StreamVertex, VertexInput},
 };
-use crate::planner::claims::items;
 
 /// A stateful operator whose meaning is not known yet.
 struct Undescribed<'a> {
@@ -85,17 +84,6 @@ fn definition(node: &LogicalPlan, inputs: &Inputs<'_>) -> Result<Aspects> {
         LogicalPlan::Extension(_) => [(Aspect::Keys, inputs.texts(&node.expressions())?)].into(),
         _ => Aspects::new(),
     })
-}
-
-/// Returns whether one of the `stored` states has the rows of `node`'s inputs, with just their columns.
-pub(super) fn has_stored_rows(
-    node: &LogicalPlan,
-    inputs: &Inputs<'_>,
-    stored: &[StateMeaning],
-) -> Result<bool> {
-    let mut aspects = definition(node, inputs)?;
-    aspects.insert(Aspect::Columns, typed_columns(inputs));
-    Ok(stored.iter().any(|state| aspects.iter().all(|(aspect, own)| items(&state.aspects, *aspect) == own)))
 }
 
 /// Finds the vertex's operators without a meaning. A described one has at least the aspect `Steps`.

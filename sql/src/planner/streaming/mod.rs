@@ -53,7 +53,7 @@ use thalweg_graph::{
     EdgeId, Fragment, JobEdge, JobVertex, Options, RuntimeMode, VertexId, VertexOutput,
     checkpoint::StateMeaning,
     exchange::{ExchangeKind, Partitioning},
-    options::{LEGACY_STATE, NON_DETERMINISTIC_UPDATES, NonDeterministicUpdates},
+    options::{LEGACY_STATE, LEGACY_VOLATILE_KEYS, NON_DETERMINISTIC_UPDATES, NonDeterministicUpdates},
     sql_error::SqlErrorCode,
     table::TableDescriptor,
 };
@@ -93,8 +93,6 @@ pub(super) struct JobSettings {
     pub takes_checkpoints: bool,
     /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
-    /// The meanings of the state that the job restores.
-    pub restored: Option<Vec<StateMeaning>>,
 }
 
 /// A planned streaming job.
@@ -130,9 +128,10 @@ pub(super) async fn plan(
     let plans =
         optimization.optimize(inputs.chain(roots.iter().map(|root| &root.plan)).cloned().collect()).await;
     let Optimized { plans, widened_scans } = plans?;
-    let tracer = Tracer { widened_scans: &widened_scans };
-    let restored = if legacy_state { Some(Vec::new()) } else { settings.restored };
-    let plans = volatile::lower_operands(plans, tracer, restored.as_deref())?;
+    let plans = match legacy_state || options.get(&LEGACY_VOLATILE_KEYS)? {
+        true => plans,
+        false => plans.into_iter().map(super::volatile_operands::lower).collect::<Result<_, _>>()?,
+    };
     let mut shared = SharedSubplans::find(&plans, state).await?;
     let mut translator = Translator {
         state,
@@ -149,7 +148,7 @@ pub(super) async fn plan(
         is_below_watermark: false,
         consumer: volatile::Consumer::Sink,
         connectors: assigner.connectors,
-        tracer,
+        tracer: Tracer { widened_scans: &widened_scans },
         shared: &mut shared,
         operators: BTreeMap::new(),
         graph: &mut graph,

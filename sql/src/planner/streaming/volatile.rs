@@ -8,18 +8,11 @@ use datafusion::{
     },
     logical_expr::{Expr, ExprSchemable as _, LogicalPlan, ident},
 };
-use thalweg_graph::{
-    checkpoint::{Aspect, StateMeaning},
-    options::NON_DETERMINISTIC_UPDATES,
-    sql_error::SqlErrorCode,
-};
+use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_error::SqlErrorCode};
 use thalweg_plan::{exec::codec, stream::OperatorKind};
 
-use super::{lineage::Tracer, meaning::has_stored_rows, stream::Stream, translate::Translator};
-use crate::{
-    error::PlanError,
-    planner::volatile_operands::{self, is_volatile},
-};
+use super::{stream::Stream, translate::Translator};
+use crate::{error::PlanError, planner::volatile_operands::is_volatile};
 
 const NAME: &str = "VolatileValues";
 
@@ -151,29 +144,4 @@ impl Translator<'_> {
                 || matches!(self.changelog_with_metadata(plan), Ok(Some(_)))
                 || plan.inputs().into_iter().any(|input| self.is_partitioned_by_row(input)))
     }
-}
-
-/// Computes volatile keys and arguments as columns, except for an operator whose `restored` rows lack these
-/// columns, because an earlier release stored them. Without meanings, that may be any operator that stores rows.
-pub(super) fn lower_operands(
-    plans: Vec<LogicalPlan>,
-    tracer: Tracer<'_>,
-    restored: Option<&[StateMeaning]>,
-) -> datafusion::common::Result<Vec<LogicalPlan>> {
-    let is_exempt = |node: &LogicalPlan| {
-        let Some(stored) = restored.filter(|_| !matches!(node, LogicalPlan::Aggregate(_))) else {
-            return Ok(false);
-        };
-        let lacks_columns =
-            stored.is_empty() || has_stored_rows(node, &tracer.inputs(node.inputs())?, stored)?;
-        if lacks_columns {
-            tracing::warn!(
-                operator = %node.display(),
-                "the restored state lacks the values of a function such as `RAND()`, so they are computed again \
-                 and may give wrong rows: start the job without state"
-            );
-        }
-        Ok(lacks_columns)
-    };
-    plans.into_iter().map(|plan| volatile_operands::lower(plan, is_exempt)).collect()
 }

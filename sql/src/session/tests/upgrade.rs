@@ -2,7 +2,7 @@
 
 use thalweg_graph::{
     CheckpointId, SubtaskId, VertexId,
-    checkpoint::{Aspect, OperatorState, SubtaskSnapshot},
+    checkpoint::{OperatorState, SubtaskSnapshot},
 };
 
 use super::*;
@@ -311,19 +311,35 @@ async fn storing_volatile_values_keeps_the_other_state() {
 
 #[tokio::test]
 async fn rows_that_were_stored_without_their_random_key_still_fit() {
-    for (query, key) in [(JOIN, "ON s.item"), (TOP_N, "BY item"), (LIMIT, "BY num")] {
-        let query = edited(query, key, &format!("{key} + RAND_INTEGER(4)"));
-        let mut running = plan(&query).await;
-        let new = running.state_meanings();
-        let old = plan(&format!("SET 'table.exec.legacy-state' = 'true'; {query}")).await.state_meanings();
-        for (meanings, has_key) in [(new, true), (old, false)] {
-            running.set_state_meanings(&meanings);
+    let salted = [(JOIN, "ON s.item"), (TOP_N, "BY item"), (LIMIT, "BY num"), (OVER, "BY item")]
+        .map(|(query, key)| edited(query, key, &format!("{key} + RAND_INTEGER(4)")));
+    let others = [
+        "SELECT num FROM sales WHERE RAND_INTEGER(4) IN (SELECT id FROM items)",
+        "SELECT num FROM sales WHERE item + RAND_INTEGER(4) NOT IN (SELECT id FROM items)",
+        "SELECT COUNT(*) FROM sales GROUP BY SESSION(ts, INTERVAL '1' HOUR), RAND_INTEGER(4)",
+        "SELECT SUM(RAND()) FROM sales GROUP BY SESSION(ts, INTERVAL '1' HOUR), item + 1",
+    ];
+    for query in salted.iter().map(String::as_str).chain(others) {
+        for is_legacy in [false, true] {
+            let running =
+                plan(&format!("SET 'table.exec.legacy-volatile-keys' = '{is_legacy}'; {query}")).await;
             let mut session = session_after(TABLES).await;
             running.pass_on_state(&mut session.options);
-            let planned = job(&mut session, &query).await.state_meanings();
-            let mut columns =
-                planned.iter().filter_map(|state| state.aspects.get(&Aspect::Columns)).flatten();
-            assert_eq!(columns.any(|column| column.contains("rand_integer")), has_key, "{query}");
+            let planned = job(&mut session, query).await;
+            assert_eq!(planned.state_meanings(), running.state_meanings(), "{query}");
+            assert_eq!(planned.options.get(&options::LEGACY_VOLATILE_KEYS).unwrap(), is_legacy, "{query}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_join_that_computes_its_keys_again_has_one_subtask() {
+    let query = edited(JOIN, "ON s.item", "ON s.item + RAND_INTEGER(4)");
+    for (is_legacy, parallelism) in [(false, 3), (true, 1)] {
+        let set =
+            format!("SET 'parallelism.default' = '3'; SET 'table.exec.legacy-volatile-keys' = '{is_legacy}'");
+        let graph = plan(&format!("{set}; {query}")).await;
+        let join = graph.vertices.iter().find(|vertex| vertex.name.starts_with("Join")).unwrap();
+        assert_eq!(join.parallelism, parallelism);
     }
 }
