@@ -97,6 +97,49 @@ async fn workers_of_two_shapes_come_and_go_with_demand() {
 }
 
 #[tokio::test]
+async fn an_autoscaled_stream_takes_containers_for_its_backlog_and_returns_them() {
+    let (yarn, directory) = (Yarn::shared(), new_directory());
+    let gateway = gateway(yarn);
+    let options =
+        [ONE_JOB_MANAGER, "-jm", "512m", "-tm", "1024m", "-Dresourcemanager.taskmanager-timeout=2s"];
+    let session = gateway.session(&[&options[..], &["-Dheartbeat.interval=500ms"]].concat()).await.unwrap();
+    let input = new_directory();
+    let ids: Vec<String> = (100_000..160_000).map(|id| id.to_string()).collect();
+    for file in ids.chunks(1000) {
+        let path = format!("{input}/{}.csv", file[0]);
+        yarn.hdfs.client().put(&path, file.join("\n").into()).await.unwrap();
+    }
+    // The rate limit is per subtask, so it stands in for work without using any.
+    let script = format!(
+        "SET 'table.exec.source.rows-per-second' = '1000';
+         SET 'execution.checkpointing.interval' = '1 s';
+         SET 'execution.checkpointing.dir' = 'hdfs://{directory}/checkpoints';
+         SET 'job.autoscaler.enabled' = 'true';
+         SET 'job.autoscaler.vertex.max-parallelism' = '2';
+         SET 'job.autoscaler.metrics.window' = '5 s';
+         SET 'job.autoscaler.stabilization.interval' = '1 s';
+         SET 'job.autoscaler.scale-down.interval' = '2 s';
+         SET 'job.autoscaler.catch-up.duration' = '1 s';
+         CREATE TABLE ids (id BIGINT) WITH ('connector' = 'filesystem', 'format' = 'csv',
+           'path' = 'hdfs://{input}', 'source.monitor-interval' = '1 s');
+         CREATE TABLE copied (id BIGINT) WITH ('connector' = 'filesystem', 'format' = 'csv',
+           'path' = 'hdfs://{directory}/copied', 'sink.rolling-policy.rollover-interval' = '1 s');
+         INSERT INTO copied SELECT id FROM ids;"
+    );
+    gateway.write("copy.sql", script).unwrap();
+    gateway.succeed(&["run", "-d", "-yid", &session.id, "-p", "1", "copy.sql"]).await.unwrap();
+    wait_for_allocation(&session, 3, 512 + 2 * 1024).await;
+    wait_for_allocation(&session, 2, 512 + 1024).await;
+
+    let copied = format!("{directory}/copied");
+    until("all rows", async || Ok(yarn.lines(&copied).await?.len() >= ids.len())).await.unwrap();
+    assert!(yarn.lines(&copied).await.unwrap() == ids, "rows were lost or repeated");
+    let log = gateway.succeed(&["logs", "-yid", &session.id]).await.unwrap().stdout;
+    assert!(log.contains("scale from 1 to 2") && log.contains("scale from 2 to 1"), "{log}");
+    gateway.stop(&session).await.unwrap();
+}
+
+#[tokio::test]
 async fn workers_run_on_the_node_with_their_label() {
     let yarn = Yarn::exclusive().await;
     let (gateway, host) = (gateway(&yarn), yarn.host(1).unwrap());
