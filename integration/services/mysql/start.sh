@@ -110,6 +110,8 @@ if [ ! -f "$data/endpoints" ]; then
 fi
 
 if ! alive; then
+  # MySQL takes a killed server that is still a zombie for the owner of this lock.
+  rm -f "$data/db/server.sock.lock"
   # The zone is Berlin's, with daylight saving time, written so that it needs no zone files.
   # setsid lets the daemon outlive the terminal; stop.sh stops it.
   # The redirections keep it from holding this script's output open.
