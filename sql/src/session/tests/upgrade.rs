@@ -2,7 +2,7 @@
 
 use thalweg_graph::{
     CheckpointId, SubtaskId, VertexId,
-    checkpoint::{OperatorState, SubtaskSnapshot},
+    checkpoint::{Aspect, OperatorState, SubtaskSnapshot},
 };
 
 use super::*;
@@ -328,6 +328,13 @@ async fn rows_that_were_stored_without_their_random_key_still_fit() {
             let planned = job(&mut session, query).await;
             assert_eq!(planned.state_meanings(), running.state_meanings(), "{query}");
             assert_eq!(planned.options.get(&options::LEGACY_VOLATILE_KEYS).unwrap(), is_legacy, "{query}");
+            // In either plan, a session stores the key by which it is partitioned.
+            if !query.ends_with("HOUR), RAND_INTEGER(4)") {
+                let states = planned.state_meanings();
+                let mut columns =
+                    states.iter().filter_map(|state| state.aspects.get(&Aspect::Columns)).flatten();
+                assert_eq!(columns.any(|column| column.contains("rand")), !is_legacy, "{query}");
+            }
         }
     }
 }
