@@ -81,14 +81,16 @@ async fn a_recursive_query_spills_or_fails_clearly_in_the_smallest_pool() {
     let folder = tempfile::tempdir().unwrap();
     let mut client = Client::embedded(options(&[("parallelism.default", "2")])).await.unwrap();
     compressed_rows(&mut client, &folder).await;
+    // The term's batches are close to their limit, while its join holds much of the pool.
     let tree = |union| {
         format!(
             "WITH RECURSIVE r (k, s) AS (SELECT k, s FROM packed WHERE k < 40 {union} \
-             SELECT p.k, p.s || CAST(p.k AS STRING) FROM r JOIN packed p ON (p.k - MOD(p.k, 40)) = r.k * 40) \
+             SELECT p.k, REPEAT(p.s, 3) || CAST(p.k AS STRING) \
+             FROM r JOIN packed p ON (p.k - MOD(p.k, 40)) = r.k * 40) \
              SELECT COUNT(*), SUM(k), MAX(CHAR_LENGTH(s)) FROM r"
         )
     };
-    assert_eq!(text(&client.sql(&tree("UNION ALL")).await.unwrap()), "40000,800020000,1005");
+    assert_eq!(text(&client.sql(&tree("UNION ALL")).await.unwrap()), "40000,800020000,3005");
     let doubling =
         "WITH RECURSIVE r (s) AS (SELECT 'x' UNION ALL SELECT s || s FROM r) SELECT COUNT(*) FROM r";
     for (query, expected) in [(tree("UNION"), "the distinct rows of"), (doubling.to_owned(), "its long rows")]

@@ -7,6 +7,7 @@ use arrow::{
     compute::{CastOptions, cast_with_options},
     datatypes::{FieldRef, SchemaRef},
 };
+use datafusion::execution::memory_pool::MemoryLimit;
 use futures::TryStreamExt as _;
 use thalweg_graph::options::{RECURSION_MAX_ROUNDS, RECURSION_MAX_ROWS};
 use thalweg_library::{Error, Iteration, Progress, Result, Subtask};
@@ -26,8 +27,8 @@ use crate::{
 /// A subtask exchanges its rows whenever it has this many bytes of them, so that a round may exceed the
 /// memory.
 const EXCHANGE_BYTES: usize = 1 << 20;
-/// A larger batch needs free memory for this many copies. Values that double in each round thus end in an
-/// error.
+/// This many copies of a batch must fit the memory pool, so that values that double in each round end in an
+/// error. The free memory is no measure: operators that spill may hold most of the pool at any moment.
 const BATCH_COPIES: usize = 8;
 
 pub struct Rounds {
@@ -111,10 +112,13 @@ impl Rounds {
 
     fn checked_bytes(&self, batch: &RecordBatch, round: u64) -> Result<usize> {
         let bytes = batch_bytes(batch);
-        if round > 0 && bytes > EXCHANGE_BYTES && self.run.reserve().try_grow(bytes * BATCH_COPIES).is_err() {
+        if let MemoryLimit::Finite(limit) = self.run.context.memory_pool().memory_limit()
+            && round > 0
+            && bytes * BATCH_COPIES > limit
+        {
             let what =
                 format!("round {round} of the recursive query `{}`, with its long rows,", self.spec.name);
-            return Err(Error::OutOfMemory { what, bytes: bytes * BATCH_COPIES });
+            return Err(Error::OutOfMemory { what, bytes: bytes * BATCH_COPIES - limit });
         }
         Ok(bytes)
     }
