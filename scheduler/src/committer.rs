@@ -32,6 +32,12 @@ pub trait Committer: Send + Sync {
         catalogs: Arc<dyn CatalogAccess>,
     ) -> Result<(), Failure>;
 
+    /// Returns whether only its staged output shows that the sink has committed. `abort` then deletes that
+    /// output, once the quorum has recorded the success of `commit`.
+    fn records_commit_in_staged_output(&self, _sink: &SinkDescriptor) -> bool {
+        false
+    }
+
     /// Restores a sink's table after `commit` has failed for good, if the external system can do that.
     async fn undo(&self, _job: JobId, _sink: &SinkDescriptor) -> Result<(), Failure> {
         Ok(())

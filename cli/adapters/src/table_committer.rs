@@ -59,6 +59,10 @@ impl Committer for TableCommitter {
         Ok(())
     }
 
+    fn records_commit_in_staged_output(&self, sink: &SinkDescriptor) -> bool {
+        commit::is_recorded_in_staged_output(&self.connectors, sink)
+    }
+
     async fn undo(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure> {
         let undone = commit::undo(&self.connectors, job, sink).await;
         undone.map_err(|error| failure("cannot undo the commit", sink, &error))

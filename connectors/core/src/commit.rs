@@ -52,6 +52,11 @@ pub async fn check_staged(
     connectors.of(&table)?.check_staged(&connectors.env, &table, committables).await
 }
 
+/// Returns whether [`commit_all`] keeps the sink's staged output as its record, for [`abort`] to delete.
+pub fn is_recorded_in_staged_output(connectors: &ConnectorRegistry, sink: &SinkDescriptor) -> bool {
+    connectors.of(&sink.table).is_ok_and(|connector| connector.records_commit_in_staged_output())
+}
+
 /// Commits the output of all sinks at the end of a job. After a failure, call it again or call [`undo`].
 ///
 /// Sinks that cannot undo a commit, such as Kafka's, commit after the output of all others is in place.

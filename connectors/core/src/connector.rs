@@ -271,7 +271,7 @@ pub trait Connector: Debug + Send + Sync {
     }
 
     /// Fails if the final output of an insert or a mutation is gone. It is called before the first try of the
-    /// commit, for a connector whose commit takes missing output for committed.
+    /// commit, after which missing output may have been committed.
     async fn check_staged(
         &self,
         _env: &Environment,
@@ -279,6 +279,12 @@ pub trait Connector: Debug + Send + Sync {
         _committables: &[Committable],
     ) -> Result<()> {
         Ok(())
+    }
+
+    /// Returns whether only the staged output shows that a final commit has happened. The commit must then
+    /// keep that output. The abort deletes it later, when the commit can only be repeated without committables.
+    fn records_commit_in_staged_output(&self) -> bool {
+        false
     }
 
     /// Begins a final commit that can be undone, for an insert or a mutation. Checks all that can be checked,

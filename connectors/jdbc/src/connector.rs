@@ -145,6 +145,10 @@ impl Connector for JdbcConnector {
         commit::check_staged(&JdbcOptions::revealed(env, table)?, committables).await
     }
 
+    fn records_commit_in_staged_output(&self) -> bool {
+        true
+    }
+
     async fn commit(
         &self,
         env: &Environment,

@@ -11,6 +11,7 @@ use thalweg_graph::{
     Attempt, CheckpointId, JobId, SubtaskId, VertexId,
     table::{Column, Committable, SinkDescriptor, TableDescriptor, TablePath},
 };
+use thalweg_plan::mutation::Mutation;
 
 use super::database::Database;
 use crate::expect::assert_contains;
@@ -99,16 +100,46 @@ pub async fn a_repeated_commit_changes_nothing(database: &dyn Database) {
         commit::commit(connectors, job, sink, &last).await.unwrap();
         assert_eq!(stored().await, "1 2 5");
     }
+    commit::abort(connectors, job, sink).await.unwrap();
     assert_eq!(database.staging_tables_of(job).await.unwrap(), [""; 0]);
 
-    // Repeating an overwrite must not delete what others have written since.
-    let (sink, job) = (&descriptor(database, "shared_commits", true), JobId(rand::random()));
-    let last =
-        Vec::from_iter(writer(connectors, sink, (job, 0), 6).await.finish().await.unwrap().committable);
-    commit::commit(connectors, job, sink, &last).await.unwrap();
-    database.run("INSERT INTO shared_commits VALUES (7)").await;
-    commit::commit(connectors, job, sink, &last).await.unwrap();
-    assert_eq!(stored().await, "6 7");
+    // Repeating an overwrite or a truncation must not delete what others have written since.
+    for (sink, expected) in clearing_sinks(database, "shared_commits").iter().zip(["6 7", "7"]) {
+        let job = JobId(rand::random());
+        let last = finished_output(connectors, sink, job).await;
+        commit::commit(connectors, job, sink, &last).await.unwrap();
+        database.run("INSERT INTO shared_commits VALUES (7)").await;
+        commit::commit(connectors, job, sink, &last).await.unwrap();
+        commit::abort(connectors, job, sink).await.unwrap();
+        commit::commit(connectors, job, sink, &[]).await.unwrap();
+        assert_eq!(stored().await, expected);
+        assert_eq!(database.staging_tables_of(job).await.unwrap(), [""; 0]);
+    }
+
+    // A leader of an earlier release has committed, dropped the staging table and died.
+    let earlier = r#"{"table":"thalweg_ab_0_0_0_0","columns":["n"],"marker":4611686018427380000,"parts":[],
+                      "has_deletes":false,"rows":0}"#;
+    commit::commit(connectors, job, sink, &[Committable(earlier.into())]).await.unwrap();
+}
+
+/// Returns the sinks of `INSERT OVERWRITE` and of `TRUNCATE TABLE`.
+fn clearing_sinks(database: &dyn Database, name: &str) -> [SinkDescriptor; 2] {
+    let overwrite = descriptor(database, name, true);
+    [overwrite.clone(), Mutation::Truncate.sink(overwrite.table)]
+}
+
+/// Runs the only writer of a batch job. An insert writes the row 6.
+async fn finished_output(
+    connectors: &ConnectorRegistry,
+    sink: &SinkDescriptor,
+    job: JobId,
+) -> Vec<Committable> {
+    let attempt = Attempt { job, subtask: SubtaskId { vertex: VertexId(0), index: 0 }, number: 0 };
+    let mut writer = sink::open(connectors, sink, row(6).schema(), attempt, 0).await.unwrap();
+    if Mutation::of(sink).is_none() {
+        writer.write(row(6)).await.unwrap();
+    }
+    Vec::from_iter(writer.finish().await.unwrap().committable)
 }
 
 /// Drops a stream's staging table between two of its commits.
@@ -135,15 +166,20 @@ pub async fn a_staging_table_that_is_dropped_early_fails_the_commit(database: &d
 pub async fn a_batch_job_that_has_lost_all_its_staged_rows_fails(database: &dyn Database) {
     database.run("CREATE TABLE shared_lost (n BIGINT)").await;
     let connectors = &thalweg_connectors::registry(ConnectorsConfig::default()).unwrap();
-    for loss in ["DROP TABLE", "DELETE FROM"] {
-        let (sink, job) = (&descriptor(database, "shared_lost", true), JobId(rand::random()));
-        let outcome = writer(connectors, sink, (job, 0), 1).await.finish().await.unwrap();
-        let last = Vec::from_iter(outcome.committable);
-        commit::check_staged(connectors, sink, &last).await.unwrap();
-        let table = &database.staging_tables_of(job).await.unwrap()[0];
-        database.run(&format!("{loss} {table}")).await;
-        let error = commit::check_staged(connectors, sink, &last).await.unwrap_err().to_string();
-        assert_contains(&error, &[table, "run the statement again"]);
-        commit::abort(connectors, job, sink).await.unwrap();
+    let [overwrite, truncation] = clearing_sinks(database, "shared_lost");
+    for sink in &[descriptor(database, "shared_lost", false), overwrite, truncation] {
+        for loss in ["DROP TABLE", "DELETE FROM"] {
+            let job = JobId(rand::random());
+            let last = finished_output(connectors, sink, job).await;
+            commit::check_staged(connectors, sink, &last).await.unwrap();
+            let table = &database.staging_tables_of(job).await.unwrap()[0];
+            database.run(&format!("{loss} {table}")).await;
+            let error = commit::check_staged(connectors, sink, &last).await.unwrap_err().to_string();
+            assert_contains(&error, &[table, "was not changed; run the statement again"]);
+            // A retry and a new leader commit without the check.
+            let error = commit::commit(connectors, job, sink, &last).await.unwrap_err().to_string();
+            assert_contains(&error, &[table, "run the statement again"]);
+            commit::abort(connectors, job, sink).await.unwrap();
+        }
     }
 }

@@ -66,12 +66,14 @@ pub enum Effect {
     Send(SessionId, ToWorker),
     /// Close the session after flushing its queued messages.
     Close(SessionId),
-    /// Commit the job's final output, then call [`Cluster::committed`].
+    /// Commit the job's final output, then call [`Cluster::committed`] or [`Cluster::commit_applied`].
     Commit {
         job: JobId,
         sinks: Vec<SinkOutput>,
         is_repeated: bool,
     },
+    /// Delete the staged output of a commit that has succeeded, then call [`Cluster::committed`].
+    CleanUpCommit(JobId, Vec<SinkOutput>),
     /// Discard the job's staged output, then call [`Cluster::aborted`].
     Abort(JobId, Vec<SinkOutput>),
     /// Write a checkpoint's manifest (`_metadata`) to the URL, then call [`Cluster::checkpoint_stored`].
@@ -374,6 +376,7 @@ impl Cluster {
             quorum::Effect::TakeSavepoint(job, request) => {
                 self.dispatch_event(job, Event::Savepoint(request), now)
             }
+            quorum::Effect::CleanUpCommit(job, sinks) => self.effects.push(Effect::CleanUpCommit(job, sinks)),
             quorum::Effect::Commit { job, sinks, is_repeated } => {
                 self.effects.push(Effect::Commit { job, sinks, is_repeated });
             }

@@ -25,11 +25,14 @@ const TRY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a job's end waits for its staged output to be deleted. The deletion then continues in the
 /// background.
 const ABORT_WAIT: Duration = Duration::from_secs(10);
+/// The same after a commit. A backup may lock staging tables for hours.
+const CLEANUP_WAIT: Duration = Duration::from_secs(60);
 
-/// Commits the final output of all sinks, or undoes the commit of all. Reports `Input::Committed`.
+/// Commits the final output of all sinks, or undoes the commit of all. Reports `Input::Committed`, or
+/// `Input::CommitApplied` if a sink could not repeat its commit after the cleanup.
 pub(super) fn spawn_commit(
     job: JobId,
-    sinks: Vec<SinkOutput>,
+    mut sinks: Vec<SinkOutput>,
     is_repeated: bool,
     committer: Arc<dyn Committer>,
     catalogs: Arc<CatalogLink>,
@@ -48,15 +51,52 @@ pub(super) fn spawn_commit(
                 let leads = catalogs.leads().await;
                 return Err(if leads { undo(job, &sinks, &*committer, failure).await } else { failure });
             }
-            // If checkpoints already committed all of a sink's output, only its staging directories are left.
-            // Aborting deletes them.
-            for SinkOutput { sink, .. } in sinks.iter().filter(|output| output.committables.is_empty()) {
-                abort(job, sink, &*committer).await;
+            let needs_record = |output: &SinkOutput| {
+                !output.committables.is_empty() && committer.records_commit_in_staged_output(&output.sink)
+            };
+            if sinks.iter().any(needs_record) {
+                for output in sinks.iter_mut().filter(|output| needs_record(output)) {
+                    output.committables.clear();
+                }
+                return Ok(Input::CommitApplied(job, sinks));
             }
-            Ok(())
+            clean_up(job, sinks, committer).await;
+            Ok(Input::Committed(job, Ok(())))
         });
-        report(&inbox, Input::Committed(job, committing.await)).await;
+        let input = committing.await.unwrap_or_else(|failure| Input::Committed(job, Err(failure)));
+        report(&inbox, input).await;
     });
+}
+
+/// Ends a commit whose success the quorum has recorded. Reports `Input::Committed`.
+pub(super) fn spawn_clean_up(
+    job: JobId,
+    sinks: Vec<SinkOutput>,
+    committer: Arc<dyn Committer>,
+    inbox: mpsc::WeakSender<Input>,
+) {
+    tokio::spawn(async move {
+        clean_up(job, sinks, committer).await;
+        report(&inbox, Input::Committed(job, Ok(()))).await;
+    });
+}
+
+/// A sink without committables has only its staging directories or tables left. Aborting deletes them.
+async fn clean_up(job: JobId, sinks: Vec<SinkOutput>, committer: Arc<dyn Committer>) {
+    let deletion = async move {
+        for SinkOutput { sink, .. } in sinks.iter().filter(|output| output.committables.is_empty()) {
+            abort(job, sink, &*committer).await;
+        }
+    };
+    wait_for_deletion(job, CLEANUP_WAIT, deletion).await;
+}
+
+async fn wait_for_deletion(job: JobId, wait: Duration, deletion: impl Future<Output = ()> + Send + 'static) {
+    match time::timeout(wait, tokio::spawn(deletion)).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!(%job, %error, "staged output may be left behind"),
+        Err(_) => tracing::warn!(%job, "deleting staged output is slow; ending the job without waiting"),
+    }
 }
 
 /// Undoes a commit that has failed. Returns its failure, extended by what could not be undone.
@@ -164,19 +204,15 @@ pub(super) fn spawn_abort(
     inbox: mpsc::WeakSender<Input>,
 ) {
     tokio::spawn(async move {
-        let mut aborting = tokio::spawn(async move {
+        let deletion = async move {
             for SinkOutput { sink, .. } in &sinks {
                 abort(job, sink, &*committer).await;
                 if let Err(failure) = retry(job, "drop", || committer.drop_created_table(sink)).await {
                     tracing::warn!(%job, table = %sink.table.path, %failure, "an empty table is left behind");
                 }
             }
-        });
-        match time::timeout(ABORT_WAIT, &mut aborting).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%job, %error, "staged output may be left behind"),
-            Err(_) => tracing::warn!(%job, "deleting staged output is slow; ending the job without waiting"),
-        }
+        };
+        wait_for_deletion(job, ABORT_WAIT, deletion).await;
         report(&inbox, Input::Aborted(job)).await;
     });
 }

@@ -303,6 +303,7 @@ impl Driver {
                 self.outboxes.remove(&session);
                 self.cluster.session_ended(session, &worker, now);
             }
+            Input::CommitApplied(job, sinks) => self.cluster.commit_applied(job, sinks, now),
             Input::Committed(job, outcome) => self.cluster.committed(job, outcome, now),
             Input::Aborted(job) => self.cluster.aborted(job, now),
             Input::CheckpointStored(job, checkpoint, outcome) => {
@@ -510,6 +511,9 @@ impl Driver {
                 Effect::Commit { job, sinks, is_repeated } => {
                     let (committer, catalogs) = (self.committer.clone(), self.catalogs_of(job));
                     commit::spawn_commit(job, sinks, is_repeated, committer, catalogs, self.inbox.clone());
+                }
+                Effect::CleanUpCommit(job, sinks) => {
+                    commit::spawn_clean_up(job, sinks, self.committer.clone(), self.inbox.clone());
                 }
                 Effect::Abort(job, sinks) => {
                     commit::spawn_abort(job, sinks, self.committer.clone(), self.inbox.clone());

@@ -8,7 +8,9 @@ use thalweg_deploy::{
     scaler::Policy,
     system::{ContainerSystem, LeadershipLost, Report},
 };
-use thalweg_graph::{CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint};
+use thalweg_graph::{
+    CheckpointId, Failure, JobGraph, JobId, WorkerId, checkpoint::CompletedCheckpoint, table::SinkOutput,
+};
 use thalweg_rpc::{Registration, ToLeader, ToWorker};
 use tokio::sync::{mpsc, oneshot};
 
@@ -72,7 +74,9 @@ pub(crate) enum Input {
         session: SessionId,
         worker: WorkerId,
     },
-    /// The result of `Effect::Commit`.
+    /// `Effect::Commit` has succeeded, which the quorum must record before the cleanup.
+    CommitApplied(JobId, Vec<SinkOutput>),
+    /// The result of `Effect::Commit` or `Effect::CleanUpCommit`.
     Committed(JobId, Result<(), Failure>),
     /// The result of `Effect::StoreCheckpoint`.
     CheckpointStored(JobId, CheckpointId, Result<(), Failure>),

@@ -84,6 +84,8 @@ pub enum Event {
     /// The quorum recorded [`Action::DecideEnd`], so the staged output may be discarded.
     EndDecided,
     Cancel,
+    /// [`Action::Commit`] has succeeded, but its cleanup waits until the quorum has these outputs instead.
+    CommitApplied(Vec<SinkOutput>),
     /// The result of [`Action::Commit`].
     Committed(Result<(), Failure>),
     /// [`Action::Abort`] is over, successfully or not.
@@ -254,7 +256,7 @@ pub enum Action {
     RemoveCheckpoints {
         folder: String,
     },
-    /// Record the final commit in the quorum, then perform it. Answered by `Committed`.
+    /// Record the final commit in the quorum, then perform it. Answered by `Committed` or `CommitApplied`.
     Commit(Vec<SinkOutput>),
     /// Discard the staged output. Answered by `Aborted`.
     Abort(Vec<SinkOutput>),

@@ -59,6 +59,12 @@ impl JobMaster {
             .collect()
     }
 
+    pub(super) fn commit_applied(&mut self, sinks: Vec<SinkOutput>) {
+        if self.stage == Stage::Committing {
+            self.actions.push(Action::Commit(sinks));
+        }
+    }
+
     pub(super) fn committed(&mut self, outcome: Result<(), Failure>, now: Timestamp) {
         if self.stage != Stage::Committing {
             return;

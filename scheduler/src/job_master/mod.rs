@@ -287,6 +287,7 @@ impl JobMaster {
             Event::EndDecided => self.end_decided(),
             Event::Reconciled => {}
             Event::Cancel => self.cancel(now),
+            Event::CommitApplied(sinks) => self.commit_applied(sinks),
             Event::Committed(outcome) => self.committed(outcome, now),
             Event::Aborted => self.aborted(now),
             Event::Snapshot { attempt, checkpoint, snapshot } => {

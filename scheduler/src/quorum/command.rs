@@ -75,6 +75,8 @@ pub enum Command {
     },
     /// Decides to commit a job's final output. The job cannot be cancelled after this, and a new leader
     /// repeats the commit.
+    ///
+    /// Decided again without some committables, it records that the commit has succeeded.
     DecideCommit {
         job: JobId,
         sinks: Vec<SinkOutput>,

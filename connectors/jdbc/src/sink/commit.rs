@@ -12,14 +12,13 @@ use thalweg_graph::{
     table::{Committable, SinkDescriptor, TableDescriptor},
 };
 use thalweg_plan::mutation::Mutation;
-use tokio::time::timeout;
 
 use super::{
     commit_log,
     staging::{self, Staged},
 };
 use crate::{
-    driver::{Connection, DriverError, ErrorKind},
+    driver::{Connection, DriverError, DriverResult, ErrorKind},
     options::JdbcOptions,
     relation::{Relation, declared},
     schema::Target,
@@ -32,8 +31,8 @@ const ACTION: &str = "change table";
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
     Checkpoint,
-    /// The end of a job. A crash empties an unlogged table, so only its absence records a commit, and the
-    /// commit must drop it.
+    /// The end of a job. A crash empties an unlogged table, so its commit is recorded by a new name instead
+    /// of a row.
     Job {
         clears: bool,
         is_unlogged: bool,
@@ -53,13 +52,12 @@ pub async fn checkpoint(
         }
         commit.insert(&sink.table).await.map_err(|error| stuck(error, &commit.staged))?;
         commit.run(commit.staged.iter().flat_map(|staged| staged.removals()).collect()).await?;
-        commit.run(commit.staged.iter().flat_map(|staged| commit_log::record(staged)).collect()).await?;
         commit.end().await?;
     }
     Ok(outcome(&all))
 }
 
-/// Fails if a marker is gone before the commit at the end of a job, which would take itself for a repetition.
+/// Fails if a marker is gone before the commit at the end of a job, while it is certain that nothing changed.
 pub async fn check_staged(options: &JdbcOptions, committables: &[Committable]) -> Result<()> {
     let all = decoded(committables)?;
     let Some(first) = all.first() else { return Ok(()) };
@@ -67,9 +65,8 @@ pub async fn check_staged(options: &JdbcOptions, committables: &[Committable]) -
     let (prefix, failed) = (staging::sink_prefix(&first.table), options.failed(ACTION));
     let tables = staging::find(&*connection, relation.dialect, &prefix).await.map_err(failed)?;
     for staged in &all {
-        let marker = format!("SELECT part FROM {} WHERE part = {}", staged.table, staged.marker);
-        let has_marker =
-            tables.contains(&staged.table) && !connection.query(&marker).await.map_err(failed)?.is_empty();
+        let has_marker = tables.contains(&staged.table)
+            && has_part(&*connection, &staged.table, staged.marker).await.map_err(failed)?;
         // A checkpoint may have committed the last rows of a subtask.
         if !has_marker
             && !commit_log::contains(&*connection, relation.dialect, staged).await.map_err(failed)?
@@ -80,7 +77,7 @@ pub async fn check_staged(options: &JdbcOptions, committables: &[Committable]) -
     Ok(())
 }
 
-/// Commits the rows at the end of a job, and drops the sink's staging tables.
+/// Commits the rows at the end of a job. The staging tables stay, as the record of the commit.
 pub async fn last(
     options: &JdbcOptions,
     sink: &SinkDescriptor,
@@ -99,11 +96,10 @@ pub async fn last(
         commit.insert(&sink.table).await?;
         commit.end().await?;
     }
-    clean_up(options, &all).await;
     Ok(outcome(&all))
 }
 
-/// Commits a mutation, and drops its staging tables. Fails if a row is no longer as the job read it.
+/// Commits a mutation. Fails if a row is no longer as the job read it.
 pub async fn mutation(
     options: &JdbcOptions,
     table: &TableDescriptor,
@@ -111,8 +107,7 @@ pub async fn mutation(
     committables: &[Committable],
 ) -> Result<CommitOutcome> {
     let all = decoded(committables)?;
-    let dialect = options.database.dialect;
-    let is_unlogged = dialect.has_unlogged_tables();
+    let is_unlogged = options.database.dialect.has_unlogged_tables();
     let scope = Scope::Job { clears: mutation == Mutation::Truncate, is_unlogged };
     if let Some(commit) = Commit::begin(options, &all, scope).await? {
         commit.check_complete(&all)?;
@@ -125,12 +120,8 @@ pub async fn mutation(
                 return Err(Error::Internal("connector `jdbc` has no partitions".to_owned()));
             }
         }
-        if is_unlogged {
-            commit.run(all.iter().map(|staged| dialect.drop_staging(&staged.table)).collect()).await?;
-        }
         commit.end().await?;
     }
-    clean_up(options, &all).await;
     Ok(outcome(&all))
 }
 
@@ -139,7 +130,8 @@ struct Commit<'a> {
     options: &'a JdbcOptions,
     connection: Box<dyn Connection>,
     relation: Relation,
-    /// Not empty.
+    scope: Scope,
+    /// Not empty, once `begin` has returned.
     staged: Vec<&'a Staged>,
 }
 
@@ -168,7 +160,7 @@ impl<'a> Commit<'a> {
         let mut staged = Vec::new();
         for one in present {
             let deletion = async {
-                // Waiting for the marker's row would deadlock with the former leader's `DROP TABLE`.
+                // Waiting for the marker's row would deadlock with the former leader's `ALTER TABLE`.
                 if is_unlogged {
                     connection.execute(&format!("LOCK TABLE {}", one.table)).await?;
                 }
@@ -181,23 +173,43 @@ impl<'a> Commit<'a> {
                 }
                 Ok(0) => {}
                 Ok(_) => staged.push(one),
-                // The former leader has just finished. The retry will not find the table.
+                // The former leader has just finished. The retry will find the table renamed.
                 Err(error) if error.kind == ErrorKind::NoTable => {
                     return Err(failed(DriverError { kind: ErrorKind::Transient, ..error }));
                 }
                 Err(error) => return Err(failed(error)),
             }
         }
-        if staged.is_empty() {
-            return Ok(None);
-        }
-        // A job's tables are dropped only after its commit, which would have left no marker.
-        for one in missing {
-            if !commit_log::contains(&*connection, relation.dialect, one).await.map_err(failed)? {
-                return Err(rows_lost(one, &relation));
+        let commit = Self { options, connection, relation, scope, staged };
+        if scope != Scope::Checkpoint {
+            for one in all.iter().filter(|one| !commit.staged.contains(one)) {
+                commit.require_committed(one, &tables).await?;
             }
         }
-        Ok(Some(Self { options, connection, relation, staged }))
+        Ok(Some(commit).filter(|commit| !commit.staged.is_empty()))
+    }
+
+    /// Fails unless `staged`, whose marker is gone at the end of its job, was committed before. `tables` are the
+    /// sink's staging tables.
+    async fn require_committed(&self, staged: &Staged, tables: &[String]) -> Result<()> {
+        let (connection, failed) = (&*self.connection, self.options.failed(ACTION));
+        // One transaction deletes all markers, so any marker that was left rules out an earlier commit.
+        let may_be_repeated = self.staged.is_empty();
+        let is_committed = (may_be_repeated && staged.is_of_earlier_release())
+            || tables.contains(&staged.committed_name())
+            || (tables.contains(&staged.table)
+                && has_part(connection, &staged.table, -staged.marker).await.map_err(failed)?)
+            || commit_log::contains(connection, self.relation.dialect, staged).await.map_err(failed)?;
+        match (is_committed, may_be_repeated) {
+            (true, _) => Ok(()),
+            (false, false) => Err(rows_lost(staged, &self.relation)),
+            (false, true) => Err(Error::Invalid(format!(
+                "staging table `{}` was dropped or has lost rows during the commit; check whether {} has the \
+                 changes, and if not, run the statement again",
+                staged.table,
+                self.relation.described()
+            ))),
+        }
     }
 
     /// Fails unless all committables are still to be committed, as they must be if they are committed at
@@ -270,9 +282,24 @@ impl<'a> Commit<'a> {
         Ok(())
     }
 
+    /// Records the commit, and ends the transaction.
     async fn end(self) -> Result<()> {
+        for staged @ Staged { table, marker, .. } in &self.staged {
+            let record = match self.scope {
+                Scope::Checkpoint => commit_log::record(staged).to_vec(),
+                Scope::Job { is_unlogged: true, .. } => {
+                    vec![format!("ALTER TABLE {table} RENAME TO {}", staged.committed_name())]
+                }
+                Scope::Job { .. } => vec![format!("INSERT INTO {table} (part) VALUES ({})", -marker)],
+            };
+            self.run(record).await?;
+        }
         self.connection.commit().await.map_err(self.options.failed(ACTION))
     }
+}
+
+async fn has_part(connection: &dyn Connection, table: &str, part: i64) -> DriverResult<bool> {
+    Ok(!connection.query(&format!("SELECT part FROM {table} WHERE part = {part}")).await?.is_empty())
 }
 
 fn rows_lost(staged: &Staged, relation: &Relation) -> Error {
@@ -320,23 +347,4 @@ fn stuck(error: Error, staged: &[&Staged]) -> Error {
         )),
         _ => error,
     }
-}
-
-/// Drops the sink's staging tables, also those of failed attempts, but not those of the job's other sinks.
-/// Only logs a failure: the rows are visible, and running a failed statement again would double them.
-async fn clean_up(options: &JdbcOptions, committed: &[Staged]) {
-    let Some(first) = committed.first() else { return };
-    let prefix = &staging::sink_prefix(&first.table);
-    let removal = async {
-        match staging::remove(options, prefix).await {
-            Err(error) if error.kind() == FailureKind::Io => staging::remove(options, prefix).await,
-            removed => removed,
-        }
-    };
-    let cause = match timeout(options.database.retry_timeout, removal).await {
-        Ok(Ok(())) => return,
-        Ok(Err(error)) => error.chain(),
-        Err(_) => "the database did not answer in time".to_owned(),
-    };
-    tracing::warn!(table = options.table, cause, "the staging tables `{prefix}*` are left behind");
 }

@@ -5,7 +5,8 @@
 //! number, so a flush whose answer was lost leaves rows that no committable names.
 //!
 //! A committable has one more row, its marker. The transaction that deletes the marker applies the rows, so a
-//! repeated commit finds nothing to do.
+//! repeated commit finds nothing to do. At the end of a job, that transaction also inserts the negated marker,
+//! which tells committed rows from lost rows.
 
 use std::sync::Arc;
 
@@ -25,6 +26,9 @@ use crate::{
     options::JdbcOptions,
     schema::{Column, Mapped, Target, names},
 };
+
+/// Earlier releases numbered their flushes below this.
+const PART_MIN: i64 = 1 << 62;
 
 /// The committable of a staging table. Checkpoints store it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +81,16 @@ impl Staged {
     /// Returns the queries whose counts add up to `rows`.
     pub fn counts(&self) -> impl Iterator<Item = String> {
         self.ranges().map(|range| format!("SELECT COUNT(*) {range}"))
+    }
+
+    /// Returns whether an earlier release, whose last commit left no record, has staged the rows.
+    pub fn is_of_earlier_release(&self) -> bool {
+        self.marker < PART_MIN
+    }
+
+    /// Returns the name that the commit gives an unlogged table. There is room for only one more character.
+    pub fn committed_name(&self) -> String {
+        format!("{}_", self.table)
     }
 
     fn ranges(&self) -> impl Iterator<Item = String> {
@@ -136,7 +150,7 @@ impl Staging {
         };
         let keys = with_part(target.key.iter().map(|position| values[*position].clone()).collect());
         // With a random start, the committables of an earlier table of this name match no row.
-        let last_part = (Uuid::new_v4().as_u64_pair().0 >> 2) as i64;
+        let last_part = PART_MIN + (Uuid::new_v4().as_u64_pair().0 >> 3) as i64;
         Ok(Self { name, rows: with_part(values), keys, last_part, pending: None })
     }
 

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use thalweg_graph::{CheckpointId, Failure, JobGraph, JobId, checkpoint::CompletedCheckpoint};
+use thalweg_graph::{
+    CheckpointId, Failure, JobGraph, JobId, checkpoint::CompletedCheckpoint, table::SinkOutput,
+};
 
 use super::{Cluster, Effect};
 use crate::{clock::Timestamp, graph_store::StoredGraph, job_master::Event, quorum::Command};
@@ -12,6 +14,11 @@ impl Cluster {
     pub fn committed(&mut self, job: JobId, outcome: Result<(), Failure>, now: Timestamp) {
         self.dispatch_event(job, Event::Committed(outcome), now);
         self.grant_slots(now);
+    }
+
+    /// Records that [`Effect::Commit`] has succeeded. `sinks` is what a new leader may still repeat.
+    pub fn commit_applied(&mut self, job: JobId, sinks: Vec<SinkOutput>, now: Timestamp) {
+        self.dispatch_event(job, Event::CommitApplied(sinks), now);
     }
 
     /// Handles the completion of [`Effect::Abort`], which is best effort.

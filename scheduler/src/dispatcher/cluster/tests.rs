@@ -115,7 +115,7 @@ impl World {
         for effect in self.cluster.take_effects() {
             match effect {
                 Effect::Send(session, message) => self.deliver(session, message),
-                Effect::Commit { job, .. } => self.commits.push(job),
+                Effect::Commit { job, .. } | Effect::CleanUpCommit(job, _) => self.commits.push(job),
                 Effect::Abort(job, _) => self.aborts.push(job),
                 Effect::Ended(job, end) => {
                     assert!(end.status.is_terminal());
@@ -611,6 +611,39 @@ fn the_next_leader_repeats_a_recorded_commit_or_abort() {
         let expected = if cancel { JobStatus::Canceled } else { JobStatus::Finished };
         assert_eq!(world.ended[&JobId(0)], expected);
     }
+}
+
+#[test]
+fn the_cleanup_of_a_commit_waits_for_the_quorum_and_the_next_leader_omits_its_committables() {
+    let (mut world, job) = (World::new(), JobId(0));
+    let recorded = |world: &World| world.cluster.state.job(job).unwrap().commit.clone().unwrap();
+    world.register("w0");
+    world.submit(graph(0, &[1], &[], &[]));
+    let (name, attempt) = world.nth_running(0).unwrap();
+    let update = TaskUpdate::Finished {
+        metrics: TaskMetrics::default(),
+        committables: vec![thalweg_graph::table::Committable("staged".into())],
+        last: None,
+        exchanges: Default::default(),
+    };
+    world.update(&name, attempt, update);
+    world.commits.clear();
+    let mut sinks = recorded(&world);
+    assert!(sinks[0].committables.pop().is_some());
+
+    world.quorum_stalled = true;
+    world.cluster.commit_applied(job, sinks.clone(), world.now);
+    world.settle();
+    assert_eq!(world.commits, []);
+    world.quorum_stalled = false;
+    world.settle();
+    assert_eq!(world.commits, [job]);
+
+    world.elect();
+    world.register("w0");
+    assert_eq!(recorded(&world), sinks);
+    world.answer_sinks();
+    assert_eq!(world.ended[&job], JobStatus::Finished);
 }
 
 #[test]

@@ -80,6 +80,7 @@ pub(super) struct Recorder {
     pub(super) failures: Mutex<Vec<FailureKind>>,
     pub(super) committed: Mutex<Vec<(JobId, usize)>>,
     pub(super) aborted: Mutex<Vec<JobId>>,
+    pub(super) records_commit_in_staged_output: Mutex<bool>,
     /// The stored manifests, keyed by URL.
     pub(super) manifests: Mutex<BTreeMap<String, Manifest>>,
 }
@@ -97,6 +98,10 @@ impl Committer for Recorder {
         }
         self.committed.lock().extend(outputs.iter().map(|output| (job, output.committables.len())));
         Ok(())
+    }
+
+    fn records_commit_in_staged_output(&self, _: &SinkDescriptor) -> bool {
+        *self.records_commit_in_staged_output.lock()
     }
 
     async fn undo(&self, _: JobId, _: &SinkDescriptor) -> Result<(), Failure> {

@@ -126,6 +126,19 @@ async fn a_commit_is_retried_and_a_permanent_error_fails_the_job() {
 }
 
 #[tokio::test]
+async fn staged_output_that_records_its_commit_is_committed_once_and_deleted_before_the_end() {
+    let (manager, recorder) = manager(&[]).await;
+    let mut worker = FakeWorker::attach(&manager, "a", 1).await;
+    *recorder.records_commit_in_staged_output.lock() = true;
+    let job = manager.dispatcher().submit(graph(1, &[1], &[], &[])).await.unwrap();
+    let attempt = worker.deployed().await[0];
+    worker.finish(attempt).await;
+    assert_eq!(manager.dispatcher().wait(job).await.unwrap().status, JobStatus::Finished);
+    assert_eq!(*recorder.committed.lock(), [(job, 1)]);
+    assert_eq!(*recorder.aborted.lock(), [job]);
+}
+
+#[tokio::test]
 async fn the_failure_of_a_commit_says_what_could_not_be_undone() {
     let (manager, recorder) = manager(&[]).await;
     let mut worker = FakeWorker::attach(&manager, "a", 1).await;

@@ -95,8 +95,11 @@ impl State {
             Command::RescaleJob { graph } => self.rescale(graph, None),
             Command::RescaleLargeJob { topology, stored } => self.rescale(topology, Some(stored)),
             Command::DecideCommit { job, sinks } => {
-                let is_repeated = self.open_job_mut(job)?.commit.replace(sinks.clone()).is_some();
-                Ok(vec![Effect::Commit { job, sinks, is_repeated }])
+                let effect = match self.open_job_mut(job)?.commit.replace(sinks.clone()) {
+                    Some(earlier) if earlier != sinks => Effect::CleanUpCommit(job, sinks),
+                    earlier => Effect::Commit { job, sinks, is_repeated: earlier.is_some() },
+                };
+                Ok(vec![effect])
             }
             Command::DecideEnd { job, status, failure } => {
                 self.open_job_mut(job)?.ending = Some(JobEnd { status, failure });

@@ -36,6 +36,8 @@ pub enum Effect {
         sinks: Vec<SinkOutput>,
         is_repeated: bool,
     },
+    /// The success of the final commit is recorded, so its staged output may be deleted.
+    CleanUpCommit(JobId, Vec<SinkOutput>),
     /// Commit a checkpoint's output.
     CommitCheckpoint(JobId, CheckpointId, Vec<SinkOutput>),
     /// Roll back the output of a corrupt checkpoint.
