@@ -93,7 +93,8 @@ async fn a_recursive_query_spills_or_fails_clearly_in_the_smallest_pool() {
     assert_eq!(text(&client.sql(&tree("UNION ALL")).await.unwrap()), "40000,800020000,3005");
     let doubling =
         "WITH RECURSIVE r (s) AS (SELECT 'x' UNION ALL SELECT s || s FROM r) SELECT COUNT(*) FROM r";
-    for (query, expected) in [(tree("UNION"), "the distinct rows of"), (doubling.to_owned(), "its long rows")]
+    for (query, expected) in
+        [(tree("UNION"), "the distinct rows of"), (doubling.to_owned(), "long rows, and the limit is 4.0 MB")]
     {
         let error = format!("{:#}", client.sql(&query).await.unwrap_err());
         assert!(error.contains(expected), "{error}");

@@ -7,9 +7,9 @@ use arrow::{
     compute::{CastOptions, cast_with_options},
     datatypes::{FieldRef, SchemaRef},
 };
-use datafusion::execution::memory_pool::MemoryLimit;
+use datafusion::execution::memory_pool::{MemoryLimit, human_readable_size};
 use futures::TryStreamExt as _;
-use thalweg_graph::options::{RECURSION_MAX_ROUNDS, RECURSION_MAX_ROWS};
+use thalweg_graph::options::{PROCESS_MEMORY, RECURSION_MAX_ROUNDS, RECURSION_MAX_ROWS};
 use thalweg_library::{Error, Iteration, Progress, Result, Subtask};
 use thalweg_plan::{recursion::RecursionSpec, sql_type::SqlType};
 use tokio::{runtime::Handle, sync::mpsc};
@@ -116,9 +116,14 @@ impl Rounds {
             && round > 0
             && bytes * BATCH_COPIES > limit
         {
-            let what =
-                format!("round {round} of the recursive query `{}`, with its long rows,", self.spec.name);
-            return Err(Error::OutOfMemory { what, bytes: bytes * BATCH_COPIES - limit });
+            return Err(Error::Invalid(format!(
+                "round {round} of the recursive query `{}` has {} in one batch of its long rows, and the limit \
+                 is {}: end the growth of its values, join long columns after the recursion, or raise `{}`",
+                self.spec.name,
+                human_readable_size(bytes),
+                human_readable_size(limit / BATCH_COPIES),
+                PROCESS_MEMORY.name
+            )));
         }
         Ok(bytes)
     }
