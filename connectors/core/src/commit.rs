@@ -65,6 +65,7 @@ pub async fn commit_all<'a>(
     job: JobId,
     outputs: &'a [SinkOutput],
 ) -> Result<Committed<'a>, SinkError<'a>> {
+    let tables: Vec<_> = outputs.iter().map(|output| output.sink.table.path.to_string()).collect();
     // Connectors lock tables. Jobs that take the locks in the same order cannot deadlock.
     let mut outputs: Vec<_> = outputs.iter().collect();
     outputs.sort_by_cached_key(|output| {
@@ -83,6 +84,15 @@ pub async fn commit_all<'a>(
     for (sink, commit) in &undoable {
         outcomes.push((*sink, commit.apply().await.map_err(of(sink))?));
     }
+    // From here on a failure may leave some tables changed, and running the statements again would double rows.
+    let may_be_partial = tables.len() > 1 && others.iter().any(|(_, committables)| !committables.is_empty());
+    let advice = &format!(
+        "the job's sinks commit one by one, so first check each of `{}`, and repeat only the statements whose \
+         rows are missing",
+        tables.join("`, `")
+    );
+    let of =
+        |sink| move |error: Error| of(sink)(if may_be_partial { error.with_advice(advice) } else { error });
     for (sink, committables) in others {
         outcomes.push((sink, commit_for_good(connectors, job, sink, committables).await.map_err(of(sink))?));
     }

@@ -75,9 +75,12 @@ impl Database {
         let (name, server) = (name.to_owned(), self.server());
         match error.kind {
             ErrorKind::Login => self.refused(error),
-            ErrorKind::Denied => {
-                self.denied(action, name, "grant it in the database, or log in as another user", error)
-            }
+            ErrorKind::Denied => self.denied(
+                action,
+                name,
+                "grant the privilege in the database, or log in as another user",
+                error,
+            ),
             ErrorKind::Transient => JdbcError::Request { action, name, server, source: error.into() }.into(),
             ErrorKind::NoTable | ErrorKind::Permanent => {
                 Error::Invalid(format!("cannot {action} `{name}` in {server}: {error}"))

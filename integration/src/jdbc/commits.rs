@@ -9,7 +9,7 @@ use thalweg_connectors::{
 };
 use thalweg_graph::{
     Attempt, CheckpointId, JobId, SubtaskId, VertexId,
-    table::{Column, Committable, SinkDescriptor, TableDescriptor, TablePath},
+    table::{Column, Committable, SinkDescriptor, SinkOutput, TableDescriptor, TablePath},
 };
 use thalweg_plan::mutation::Mutation;
 
@@ -182,4 +182,26 @@ pub async fn a_batch_job_that_has_lost_all_its_staged_rows_fails(database: &dyn 
             commit::abort(connectors, job, sink).await.unwrap();
         }
     }
+}
+
+/// Drops the staging table of a job's second sink, and then that of a running writer.
+pub async fn the_error_for_a_lost_staging_table_says_what_to_repeat(database: &dyn Database) {
+    let connectors = &thalweg_connectors::registry(ConnectorsConfig::default()).unwrap();
+    let (jobs, mut outputs) = ([(); 2].map(|()| JobId(rand::random())), Vec::new());
+    for (job, name) in jobs.into_iter().zip(["shared_first", "shared_second"]) {
+        database.run(&format!("CREATE TABLE {name} (n BIGINT)")).await;
+        let mut sink = Box::new(descriptor(database, name, false));
+        sink.table.path = TablePath::of_files(name);
+        outputs.push(SinkOutput { committables: finished_output(connectors, &sink, job).await, sink });
+    }
+    let sink = &outputs[1].sink;
+    commit::abort(connectors, jobs[1], sink).await.unwrap();
+    let error = commit::commit_all(connectors, jobs[0], &outputs).await.err().unwrap().error.to_string();
+    assert_contains(&error, &["check each of", "shared_first", "shared_second", "repeat only"]);
+    assert_eq!(database.run("SELECT n FROM shared_first").await, "6");
+
+    let running = writer(connectors, sink, (jobs[0], 1), 1).await;
+    commit::abort(connectors, jobs[0], sink).await.unwrap();
+    let error = running.finish().await.err().unwrap().to_string();
+    assert_contains(&error, &["was dropped while the job ran"]);
 }

@@ -25,6 +25,7 @@ macro_rules! jdbc_tests {
             commits::a_repeated_commit_changes_nothing
             commits::a_staging_table_that_is_dropped_early_fails_the_commit
             commits::a_batch_job_that_has_lost_all_its_staged_rows_fails
+            commits::the_error_for_a_lost_staging_table_says_what_to_repeat
             drill::a_stream_is_exact_across_rescaling_and_savepoints
         );
     };

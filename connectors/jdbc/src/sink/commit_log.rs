@@ -9,7 +9,7 @@ use crate::{
     driver::{Connection, DriverResult},
 };
 
-const TABLE: &str = "thalweg_commits";
+pub const TABLE: &str = "thalweg_commits";
 
 /// More than the flushes of one staging table. Tables of the same name number theirs from random starts.
 const PARTS_MAX: i64 = 1 << 40;

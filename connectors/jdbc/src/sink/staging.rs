@@ -188,7 +188,14 @@ impl Staging {
     }
 
     /// Replaces `'c0'` and so on, as MySQL's errors name the staging table's columns, by the declared names.
-    pub fn renamed(&self, mut error: DriverError) -> DriverError {
+    /// Also replaces the error for a missing table, whose advice is meant for the user's own tables.
+    pub fn reworded(&self, mut error: DriverError) -> DriverError {
+        if error.kind == ErrorKind::NoTable {
+            error.message = format!(
+                "staging table `{}` was dropped while the job ran; run the statement again, or restore the stream",
+                self.name
+            );
+        }
         for Mapped { field, column, .. } in &self.rows.columns[1..] {
             let staged = format!("column '{}'", column.name);
             if error.message.contains(&staged) {

@@ -56,7 +56,7 @@ pub async fn open(options: JdbcOptions, request: OpenWriter<'_>) -> Result<Box<d
         }
         let name = format!("{}{partition}", staging::attempt_prefix(attempt));
         writer.stage(&*connection, &relation, name, false).await?;
-        writer.check_commit(&*connection, stream.is_some()).await.map_err(writer.options.failed(ACTION))?;
+        writer.check_commit(&*connection, stream.is_some()).await?;
     }
     writer.start(connection, &sink.table, (columns, key), sink.overwrite).await
 }
@@ -78,6 +78,14 @@ pub async fn open_mutation(
     // A publication of all tables would send a logged table's rows to subscribers that lack the table.
     writer.stage(&*connection, &relation, name, relation.dialect.has_unlogged_tables()).await?;
     writer.start(connection, table, (columns, Vec::new()), truncates).await
+}
+
+async fn run_and_roll_back(connection: &dyn Connection, statements: &[String]) -> DriverResult<()> {
+    connection.begin().await?;
+    for statement in statements {
+        connection.execute(statement).await?;
+    }
+    connection.rollback().await
 }
 
 struct Writer {
@@ -131,19 +139,19 @@ impl Writer {
     }
 
     /// Runs the commit's statements on no rows, so that a missing privilege or key fails no checkpoint.
-    async fn check_commit(&self, connection: &dyn Connection, is_stream: bool) -> DriverResult<()> {
+    async fn check_commit(&self, connection: &dyn Connection, is_stream: bool) -> Result<()> {
         let Some(staging) = &self.staging else { return Ok(()) };
-        let dialect = self.options.database.dialect;
-        let mut statements = staging.sample().statements(dialect, &self.target);
+        let database = &self.options.database;
+        let statements = staging.sample().statements(database.dialect, &self.target);
+        run_and_roll_back(connection, &statements).await.map_err(self.options.failed(ACTION))?;
         if is_stream {
-            commit_log::create(connection, dialect).await?;
-            statements.extend(commit_log::trial());
+            let failed = |error| {
+                database.failed("read, insert and delete the rows of table", commit_log::TABLE, error)
+            };
+            commit_log::create(connection, database.dialect).await.map_err(failed)?;
+            run_and_roll_back(connection, &commit_log::trial()).await.map_err(failed)?;
         }
-        connection.begin().await?;
-        for statement in statements {
-            connection.execute(&statement).await?;
-        }
-        connection.rollback().await
+        Ok(())
     }
 
     /// `clears` says that the commit empties the table, so that it needs a marker even without rows.
@@ -183,7 +191,7 @@ impl Writer {
         connection.begin().await?;
         if let Some(staging) = &mut self.staging {
             let (bytes, staged) =
-                staging.write(connection, changes).await.map_err(|error| staging.renamed(error))?;
+                staging.write(connection, changes).await.map_err(|error| staging.reworded(error))?;
             connection.commit().await?;
             staging.confirm(staged);
             return Ok(bytes);
