@@ -54,7 +54,8 @@ clippy_sim() { cargo_in sim clippy --all-targets -- -D warnings; }
 clippy_fuzz() { cargo_in fuzz clippy --lib --bins -- -D warnings; }
 
 rustdoc() {
-  RUSTDOCFLAGS="-D warnings --force-warn missing_docs" in_workspace doc --no-deps --message-format short 2>&1 |
+  RUSTDOCFLAGS="-D warnings --force-warn missing_docs" in_workspace doc --no-deps --keep-going \
+    --message-format short 2>&1 |
     awk -f integration/make/missing-docs.awk
 }
 

@@ -36,7 +36,7 @@ pub struct Progress {
 /// The files that one writer hands over for a commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StagedFiles {
-    /// The sink's staging directory. See [`super::staging`] for the layout.
+    /// The sink's staging directory. See `super::staging` for the layout.
     pub staging: String,
     pub files: Vec<StagedFile>,
     /// Set only in streaming jobs that write success files.
