@@ -16,6 +16,7 @@ use thalweg_graph::Options;
 use thalweg_sql::Session;
 
 use crate::{
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     tpch::{Scale, create_tables},
     tpch_check::check_rows,
@@ -91,7 +92,7 @@ pub async fn run(
             )
         };
         let total = runner.run_with_kill(job, number, &baseline, &cluster, worker, after).await;
-        let total = total.with_context(describe).with_context(|| cluster.logs())?;
+        let total = total.with_context(describe).with_logs(|| cluster.logs())?;
         let kill = Kill {
             job: job.name(),
             exchange: exchange.to_owned(),

@@ -20,6 +20,7 @@ use thalweg_graph::{JobId, Options, checkpoint::Manifest};
 use thalweg_sql::Session;
 
 use crate::{
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     stream_drill::{compare, counted},
     web_hdfs::WebHdfs,
@@ -168,7 +169,7 @@ const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s, \
 impl RunningDrill {
     async fn run(self) -> Result<Outcome> {
         let result = self.try_run().await;
-        result.with_context(|| self.cluster.logs())
+        result.with_logs(|| self.cluster.logs())
     }
 
     async fn try_run(&self) -> Result<Outcome> {

@@ -12,6 +12,7 @@ pub mod docs;
 pub mod statistics;
 pub mod comparison;
 pub mod expect;
+pub mod logs;
 pub mod nexmark;
 pub mod tpch;
 pub mod tpch_data;

@@ -10,6 +10,7 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::Value;
 
 use crate::{
+    logs::WithLogs as _,
     node::Node,
     processes::{Cluster, ClusterConfig},
     stream_drill::{self, Baseline, JobRun, SourceRows},
@@ -160,9 +161,9 @@ pub async fn run(
         };
         let result = runner.stream(&format!("disturbed{number}"), &expected, inject_faults).await;
         let JobRun { total, job, longest_gap } =
-            result.with_context(describe).with_context(|| cluster.logs())?;
+            result.with_context(describe).with_logs(|| cluster.logs())?;
         let deleted = stream_drill::wait_for_checkpoint_deletion(&checkpoints).await;
-        deleted.with_context(describe).with_context(|| cluster.logs())?;
+        deleted.with_context(describe).with_logs(|| cluster.logs())?;
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
         let outcome = JobReport {
             faults: fault_reports,

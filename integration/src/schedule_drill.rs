@@ -16,6 +16,7 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use serde_json::json;
 
 use crate::{
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     wait::until,
 };
@@ -66,7 +67,7 @@ pub async fn run(mut config: ClusterConfig, drill: ScheduleDrill) -> Result<Outc
             let ends = schedule["ends"].as_object().into_iter().flatten();
             Ok(ends.filter_map(|(_, count)| count.as_u64()).sum::<u64>() >= times.len() as u64)
         };
-        until(&format!("the runs of `{name}`"), has_ended).await.with_context(|| cluster.logs())?;
+        until(&format!("the runs of `{name}`"), has_ended).await.with_logs(|| cluster.logs())?;
         let expected: BTreeMap<_, _> = times.iter().map(|time| (*time, "1\n".to_owned())).collect();
         let found = partitions(&folder.join(name))?;
         let runs = cluster.get(&format!("/v1/schedules/{name}/runs")).await?;

@@ -20,6 +20,7 @@ use thalweg_graph::{JobId, Options};
 use thalweg_sql::Session;
 
 use crate::{
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     wait,
 };
@@ -108,7 +109,7 @@ pub async fn run(
         };
         let result = runner.stream(&format!("disturbed{number}"), &expected, kill).await;
         let JobRun { total, job, longest_gap } =
-            result.with_context(describe).with_context(|| cluster.logs())?;
+            result.with_context(describe).with_logs(|| cluster.logs())?;
         wait_for_checkpoint_deletion(&local).await.with_context(describe)?;
         let details = cluster.get(&format!("/v1/jobs/{job}")).await?;
         let outcome = JobReport {

@@ -7,6 +7,7 @@ use serde_json::json;
 use thalweg::Client;
 use thalweg_graph::Options;
 use thalweg_integration::{
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     statistics::median,
     tpch, tpch_check,
@@ -34,7 +35,7 @@ pub async fn run(config: ClusterConfig, workload: &Workload, rounds: u32) -> Res
         embedded.push(run_in_child(Engine::Thalweg, workload)?);
         eprintln!("round {}, cluster", round + 1);
         let cluster = Cluster::start(config.clone()).await?;
-        distributed.push(run_on(&cluster, workload).await.with_context(|| cluster.logs())?);
+        distributed.push(run_on(&cluster, workload).await.with_logs(|| cluster.logs())?);
         let peaks = cluster.with_workers(|workers| {
             workers.iter().filter_map(|worker| worker.memory_bytes("VmHWM")).max().unwrap_or_default()
         });

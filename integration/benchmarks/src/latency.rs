@@ -2,11 +2,12 @@
 
 use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 use thalweg::Client;
 use thalweg_graph::Options;
 use thalweg_integration::{
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     statistics::quantile,
     tpch::{Scale, create_tables},
@@ -27,7 +28,7 @@ pub async fn run(config: ClusterConfig, repetitions: u32) -> Result<Report> {
     let mut times_ms = Vec::new();
     for repetition in 0..WARM_UP + repetitions {
         let start = Instant::now();
-        let batches = client.sql("SELECT count(*) FROM nation").await.with_context(|| cluster.logs())?;
+        let batches = client.sql("SELECT count(*) FROM nation").await.with_logs(|| cluster.logs())?;
         let time_ms = start.elapsed().as_secs_f64() * 1000.0;
         ensure!(batches.iter().map(|batch| batch.num_rows()).sum::<usize>() == 1, "one row was expected");
         if repetition >= WARM_UP {

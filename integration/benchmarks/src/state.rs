@@ -9,7 +9,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
-use thalweg_integration::processes::{Cluster, ClusterConfig};
+use thalweg_integration::{
+    logs::WithLogs as _,
+    processes::{Cluster, ClusterConfig},
+};
 use thalweg_sql::Session;
 
 use crate::report::Report;
@@ -71,7 +74,7 @@ pub async fn run(mut config: ClusterConfig, workload: &Workload) -> Result<Repor
         "stored MB",
     ];
     let mut report = Report::new("State", &method, &columns);
-    let samples = watch(&cluster, job).await.with_context(|| cluster.logs())?;
+    let samples = watch(&cluster, job).await.with_logs(|| cluster.logs())?;
     for pair in samples.windows(2) {
         let (before, sample) = (&pair[0], &pair[1]);
         let rate = (sample.rows.saturating_sub(before.rows)) as f64 / (sample.after_s - before.after_s) / 1e6;

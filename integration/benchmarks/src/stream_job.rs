@@ -6,7 +6,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use thalweg::{Client, Execution};
 use thalweg_graph::{JobId, Options};
-use thalweg_integration::processes::{Cluster, ClusterConfig};
+use thalweg_integration::{
+    logs::WithLogs as _,
+    processes::{Cluster, ClusterConfig},
+};
 use thalweg_sql::Session;
 
 /// A `rows-per-second` value high enough that `datagen` never throttles.
@@ -80,7 +83,7 @@ impl StreamJob {
     ) -> Result<T> {
         let deadline = Instant::now() + timeout;
         loop {
-            if let Some(found) = poll(self).await.with_context(|| self.cluster.logs())? {
+            if let Some(found) = poll(self).await.with_logs(|| self.cluster.logs())? {
                 return Ok(found);
             }
             ensure!(

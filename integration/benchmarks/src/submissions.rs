@@ -14,7 +14,10 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-use thalweg_integration::processes::{Cluster, ClusterConfig};
+use thalweg_integration::{
+    logs::WithLogs as _,
+    processes::{Cluster, ClusterConfig},
+};
 
 use crate::report::Report;
 
@@ -95,7 +98,7 @@ pub async fn run(mut config: ClusterConfig, workload: Submissions) -> Result<Rep
         report.row([sampled.to_string(), format!("{elapsed:.1}"), rate, mb(memory), mb(folder)]);
     }
     for client in clients {
-        client.await?.with_context(|| cluster.logs())?;
+        client.await?.with_logs(|| cluster.logs())?;
     }
     let mut latencies = std::mem::take(&mut *latencies.lock());
     latencies.sort_unstable();

@@ -16,6 +16,7 @@ use thalweg::{Client, Execution};
 use thalweg_graph::Options;
 use thalweg_integration::{
     kafka::{Kafka, Topics},
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
     statistics::quantile,
 };
@@ -120,8 +121,7 @@ async fn measure(
     };
     let started = now_ms();
     produce(&topics, &events, workload).await?;
-    let latencies =
-        latencies(&topics, &counts, started + WARM_UP_MS).await.with_context(|| cluster.logs())?;
+    let latencies = latencies(&topics, &counts, started + WARM_UP_MS).await.with_logs(|| cluster.logs())?;
     client.jobs().cancel(job).await?;
     Ok(latencies)
 }

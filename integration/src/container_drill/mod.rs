@@ -10,7 +10,7 @@ pub mod kubernetes;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use chrono::Utc;
 use rand::{Rng as _, rngs::StdRng, seq::IteratorRandom as _};
 use serde_json::Value;
@@ -59,7 +59,7 @@ pub async fn run<S: System>(
     };
     match drill.await {
         Ok(rounds) => Ok(rounds),
-        Err(error) => Err(error.context(system.logs().await)),
+        Err(error) => bail!("{error:#}\n{}", system.logs().await),
     }
 }
 

@@ -23,6 +23,7 @@ pub use self::fault::Fault;
 use self::workload::{POLL_INTERVAL, REMOVAL_TIMEOUT, Workload};
 use crate::{
     kafka::Kafka,
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
 };
 
@@ -105,7 +106,7 @@ pub async fn run(
         let result = testbed.job(&name, &mut random, &faults, baseline).await;
         let outcome = result
             .with_context(|| format!("seed {}, job {number}", drill.seed))
-            .with_context(|| testbed.cluster.logs())?;
+            .with_logs(|| testbed.cluster.logs())?;
         // If the job finished early, its remaining faults carry over to the next job.
         kinds.extend(faults.drain(outcome.faults.len()..));
         injected += outcome.faults.len() as u32;

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, bail, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 use thalweg_test_mesos::{Fault, Report, TestMaster};
@@ -155,7 +155,7 @@ impl Mesos {
     pub async fn explain<T>(&self, result: Result<T>) -> Result<T> {
         match result {
             Ok(value) => Ok(value),
-            Err(error) => Err(error).context(self.logs().await),
+            Err(error) => bail!("{error:#}\n{}", self.logs().await),
         }
     }
 }

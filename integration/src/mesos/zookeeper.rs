@@ -6,12 +6,12 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::cluster::free_address;
-use crate::{checkout, node::Node, wait::until};
+use crate::{checkout, logs::WithLogs as _, node::Node, wait::until};
 
 /// A standalone server. It ends on drop, or with the test's process.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl ZooKeeper {
         let server = Node::start(command.arg(folder.join("zoo.cfg")), folder.join("log"))?;
         let zookeeper = Self { address: format!("{host}:{port}"), class_path, folder: folder.into(), server };
         let listens = async || Ok(TcpStream::connect(&zookeeper.address).await.map(|_| true)?);
-        until("ZooKeeper", listens).await.with_context(|| zookeeper.server.log_tail())?;
+        until("ZooKeeper", listens).await.with_logs(|| zookeeper.server.log_tail())?;
         Ok(zookeeper)
     }
 

@@ -34,7 +34,7 @@ use self::{
     testbed::Testbed,
     workload::{FinishedJob, Workload},
 };
-use crate::processes::ClusterConfig;
+use crate::{logs::WithLogs as _, processes::ClusterConfig};
 
 /// The minimum duration of a network partition or process pause.
 const TIME_MIN: Duration = Duration::from_millis(500);
@@ -118,7 +118,7 @@ pub async fn run(
         let disturbed = round.run(&faults, &mut random).await;
         let disturbed = disturbed
             .with_context(|| format!("seed {}, job {number}", drill.seed))
-            .with_context(|| testbed.cluster.logs())?;
+            .with_logs(|| testbed.cluster.logs())?;
         // If the job finished early, its remaining faults carry over to the next round.
         deck.extend(&faults[disturbed.hits.len()..]);
         hit += disturbed.hits.len();

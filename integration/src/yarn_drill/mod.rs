@@ -15,6 +15,7 @@ use rand::{Rng as _, rngs::StdRng};
 use workload::Batch;
 
 use crate::{
+    logs::WithLogs as _,
     wait::until,
     yarn::{Application, Gateway, items},
 };
@@ -58,7 +59,7 @@ pub async fn run(gateway: &Gateway<'_>, faults: &[Fault], random: &mut StdRng) -
         .await?;
         anyhow::Ok(rounds)
     };
-    drill.await.with_context(|| session.logs())
+    drill.await.with_logs(|| session.logs())
 }
 
 async fn round(

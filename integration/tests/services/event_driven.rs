@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use thalweg_integration::{
     binary::{binary, built},
     kafka::{Kafka, Topics},
+    logs::WithLogs as _,
     postgres::Postgres,
     processes::{Cluster, ClusterConfig},
     wait,
@@ -58,7 +59,7 @@ async fn every_order_has_one_outcome_after_fifty_kills() {
     let (kafka, postgres) = (Kafka::start(&[]).unwrap(), Postgres::start().unwrap());
     let testbed = Testbed { kafka, postgres, cluster: Cluster::start(config).await.unwrap() };
     let result = testbed.run(&mut StdRng::seed_from_u64(seed)).await;
-    result.with_context(|| testbed.cluster.logs()).unwrap();
+    result.with_logs(|| testbed.cluster.logs()).unwrap();
 }
 
 impl Testbed {

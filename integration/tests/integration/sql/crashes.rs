@@ -14,6 +14,7 @@ use thalweg::Client;
 use thalweg_graph::{JobId, Options};
 use thalweg_integration::{
     binary::binary,
+    logs::WithLogs as _,
     processes::{Cluster, ClusterConfig},
 };
 
@@ -107,7 +108,7 @@ impl RandomCrashes {
         let describe = || format!("worker {worker} was killed {delay:?} after checkpoint {count}");
         let (ended, replaced) = tokio::join!(client.wait(job), cluster.replace_worker(worker));
         replaced?;
-        ended.with_context(describe).with_context(|| cluster.logs())?;
+        ended.with_context(describe).with_logs(|| cluster.logs())?;
         let checkpoints = cluster.get(&format!("/v1/jobs/{job}/checkpoints")).await?;
         if checkpoints["counts"]["restored"].as_u64() > Some(0) {
             restored.fetch_add(1, Ordering::Relaxed);
