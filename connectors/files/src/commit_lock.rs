@@ -46,8 +46,9 @@ pub async fn release(table: &Location, job: JobId) -> Result<()> {
     // A renewal that is under way may rename the entry once more.
     while let Some(holder) = holder(table).await?.filter(|holder| holder.job == Some(job)) {
         table.file_system.delete(&holder.path).await?;
-        remove_if_empty(table).await?;
     }
+    // Also without an entry, which a former leader may have deleted just before it stopped.
+    remove_if_empty(table).await?;
     table.file_system.delete(&JobFolders::of(table, job).lock_candidate).await
 }
 

@@ -128,6 +128,13 @@ impl Staged {
         messages
     }
 
+    async fn abort(&self) -> Result<()> {
+        for SinkOutput { sink, .. } in &self.outputs {
+            commit::abort(&self.t.connectors, job(1), sink).await?;
+        }
+        Ok(())
+    }
+
     async fn run_undo_command(&self) {
         for SinkOutput { sink, .. } in &self.outputs {
             let table = self.t.connectors.file_systems().locate(&sink.table.options["path"]).unwrap();
@@ -183,9 +190,7 @@ async fn is_all_or_nothing(
             let data =
                 after.iter().filter(|(path, content)| content.is_some() && !path.ends_with("_SUCCESS"));
             assert_eq!(staged.scanned().await, Vec::from_iter(data.map(|(path, _)| path.clone())), "{case}");
-            for SinkOutput { sink, .. } in &staged.outputs {
-                commit::abort(&staged.t.connectors, job(1), sink).await.unwrap();
-            }
+            staged.abort().await.unwrap();
             assert_eq!(&staged.snapshot(), after, "{case}");
         }
         assert_eq!(&staged.visible(), after, "{case}");
@@ -194,9 +199,7 @@ async fn is_all_or_nothing(
     if left.is_empty() {
         assert_eq!(staged.visible(), staged.before, "{case}");
         assert!(staged.commit().await.is_err(), "a new leader must not report success after {case}");
-        for SinkOutput { sink, .. } in &staged.outputs {
-            commit::abort(&staged.t.connectors, job(1), sink).await.unwrap();
-        }
+        staged.abort().await.unwrap();
     } else {
         assert!(matches!(fault, Fault::RefusedForGood | Fault::Outage), "{case}");
         let old_files = if storage == Storage::Disk { "/replaced`" } else { "beside the old ones" };
@@ -220,7 +223,7 @@ async fn a_new_leader_finishes(
     drop(staged.commit().await);
     let Some(call) = staged.t.faults.heal() else { return false };
     staged.commit().await.unwrap_or_else(|error| panic!("after step {step}, {call:?}: {error}"));
-    assert_eq!(&staged.visible(), after, "after step {step}, {call:?}");
+    assert_eq!(&staged.snapshot(), after, "after step {step}, {call:?}");
     true
 }
 
@@ -302,6 +305,40 @@ async fn add_partitions(storage: Storage) {
     check(storage, |t| mutation(t, Mutation::AddPartitions, vec!["v", "w", "x"]), &files).await;
 }
 
+/// The job's last sink has failed, and the leader stops while it undoes the commit.
+async fn a_new_leader_ends_an_interrupted_undo(storage: Storage) {
+    let statement: Statement = |t| vec![(t.overwrite(), rows()), overwrite_u(t)];
+    let reference = Staged::new(storage, statement).await;
+    reference.commit().await.unwrap();
+    for step in 0.. {
+        let staged = Staged::new(storage, statement).await;
+        drop(commit::commit_all(&staged.t.connectors, job(1), &staged.outputs).await.unwrap());
+        staged.t.faults.inject(Fault::Outage, step);
+        staged.undo().await;
+        let Some(call) = staged.t.faults.heal() else { return assert!(step > 20, "only {step} calls") };
+        if staged.commit().await.is_ok() {
+            assert_eq!(staged.snapshot(), reference.snapshot(), "after step {step}, {call:?}");
+            continue;
+        }
+        assert_eq!(staged.undo().await, [""; 0], "after step {step}, {call:?}");
+        staged.abort().await.unwrap();
+        assert_eq!(staged.snapshot(), staged.before, "after step {step}, {call:?}");
+    }
+}
+
+async fn a_new_leader_ends_an_interrupted_abort(storage: Storage) {
+    for step in 0.. {
+        let staged = Staged::new(storage, |t| vec![(t.overwrite(), rows())]).await;
+        drop(commit::commit_all(&staged.t.connectors, job(1), &staged.outputs).await.unwrap());
+        staged.undo().await;
+        staged.t.faults.inject(Fault::Outage, step);
+        drop(staged.abort().await);
+        let Some(call) = staged.t.faults.heal() else { return assert!(step > 3, "only {step} calls") };
+        staged.abort().await.unwrap();
+        assert_eq!(staged.snapshot(), staged.before, "after step {step}, {call:?}");
+    }
+}
+
 async fn the_commit_and_the_rollback_of_a_checkpoint_are_finished_by_a_retry(storage: Storage) {
     for step in 0.. {
         let staged =
@@ -333,6 +370,8 @@ on_each_storage!(
     overwrite_of_partitions,
     statement_set_on_one_table,
     a_later_overwrite_in_a_statement_set_wins,
+    a_new_leader_ends_an_interrupted_undo,
+    a_new_leader_ends_an_interrupted_abort,
     the_commit_and_the_rollback_of_a_checkpoint_are_finished_by_a_retry,
 );
 on_each_storage!(
