@@ -1,7 +1,7 @@
 //! The quorum drill: injects faults into three JobManagers during a checkpointed streaming job.
 //!
 //! It kills or pauses the leader, kills other members and workers, and rescales the job. The output must hold
-//! every row exactly once, and faults that affect only JobManagers must not restart any task.
+//! every row exactly once, and faults that affect only JobManagers must not restart a deployed job.
 
 use std::time::{Duration, Instant};
 
@@ -144,9 +144,13 @@ pub async fn run(
         let steps: Vec<u32> = kinds.iter().map(|_| random.random_range(1..PARALLELISM_MAX)).collect();
         let describe = || format!("seed {}, job {number}: {kinds:?} at {moments:?}", drill.seed);
         let mut fault_reports = Vec::new();
+        // A leader that stops during the deployment leaves part of a region, which the next must restart.
+        let (mut was_deployed, mut faults_while_deploying) = (false, 0);
         let inject_faults = async |start: Instant| {
             for ((moment, fault), step) in moments.iter().zip(&kinds).zip(&steps) {
                 tokio::time::sleep_until((start + *moment).into()).await;
+                was_deployed = was_deployed || is_deployed(&cluster).await;
+                faults_while_deploying += u64::from(!was_deployed);
                 let after_ms = start.elapsed().as_millis() as u64;
                 let rescaling =
                     async { if fault.rescales() { rescale(&cluster, *step).await } else { Ok(None) } };
@@ -176,7 +180,7 @@ pub async fn run(
         };
         let may_restart = kinds.iter().any(|fault| fault.may_restart_tasks());
         ensure!(
-            may_restart || outcome.restarts == 0,
+            may_restart || outcome.restarts <= faults_while_deploying,
             "{}: {} restarts without a lost worker\n{}",
             describe(),
             outcome.restarts,
@@ -196,6 +200,15 @@ pub async fn run(
         outcomes.push(outcome);
     }
     Ok(outcomes)
+}
+
+/// Returns whether a leader reports all tasks of the current job as running or finished.
+async fn is_deployed(cluster: &Cluster) -> bool {
+    let Ok(overview) = cluster.get("/v1/jobs/overview").await else { return false };
+    overview["jobs"].as_array().into_iter().flatten().filter(|job| job["end-time"] == -1).all(|job| {
+        let count = |state: &str| job["tasks"][state].as_u64().unwrap();
+        job["state"] == "RUNNING" && count("running") + count("finished") == count("total")
+    })
 }
 
 /// Injects the fault and brings all processes back. Returns the failover time if there was an election.

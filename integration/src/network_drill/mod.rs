@@ -5,7 +5,7 @@
 //!
 //! - the cluster heals in time after each fault;
 //! - a deposed leader does not respond as leader;
-//! - no task restarts unless the fault affects a worker;
+//! - no task restarts unless the fault affects a worker or interrupts a deployment;
 //! - the output holds every row exactly once, with no leftover files.
 
 mod fault;
@@ -164,7 +164,8 @@ impl Round<'_> {
         let batch_restarts = batches.iter().map(|batch| batch.restarts).sum();
         let may_restart = hits.iter().any(|hit| hit.fault.may_restart_tasks());
         ensure!(
-            may_restart || batch_restarts == 0,
+            may_restart
+                || batches.iter().all(|batch| batch.restarts == u32::from(batch.restarted_while_deploying)),
             "{batch_restarts} batch job restarts although no worker was affected: {hits:?}"
         );
         Ok(JobReport {

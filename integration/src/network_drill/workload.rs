@@ -45,6 +45,9 @@ pub struct Workload {
 pub struct FinishedJob {
     pub time: Duration,
     pub restarts: u32,
+    /// Whether the first restart came before all tasks of a pipelined job were seen running. A leader that
+    /// stops during the deployment leaves part of a region, which the next leader must restart.
+    pub restarted_while_deploying: bool,
 }
 
 impl Workload {
@@ -80,7 +83,8 @@ impl Workload {
     ) -> Result<Vec<FinishedJob>> {
         let mut all = Vec::new();
         while all.is_empty() || !stop.load(Relaxed) {
-            let exchange = ["ALL_EXCHANGES_PIPELINED", "ALL_EXCHANGES_BLOCKING"][all.len() % 2];
+            let is_pipelined = all.len() % 2 == 0;
+            let exchange = if is_pipelined { "ALL_EXCHANGES_PIPELINED" } else { "ALL_EXCHANGES_BLOCKING" };
             let parallelism = BATCH_PARALLELISM.to_string();
             let options = [
                 ("execution.runtime-mode", "BATCH"),
@@ -91,7 +95,8 @@ impl Workload {
             let create = create_sink(&testbed.files, &table, "k BIGINT, n BIGINT, s BIGINT");
             let ended = async {
                 let job = self.start(testbed, &options, &create, &table, BATCH_QUERY).await?;
-                let ended = job.wait().await?;
+                let mut ended = job.wait().await?;
+                ended.restarted_while_deploying &= is_pipelined;
                 check(&testbed.files, &create, &table, "k, n, s", &self.batch).await?;
                 Ok::<_, anyhow::Error>(ended)
             };
@@ -143,15 +148,25 @@ impl Job {
     pub async fn wait(self) -> Result<FinishedJob> {
         let waiting = async {
             let mut progress = self.client.jobs().watch(self.job).await?;
-            let (mut restarts, mut last) = (0, None);
+            let (mut restarts, mut was_deployed, mut last) = (0, false, None);
             while let Some(now) = progress.next().await {
                 let now = now?;
                 restarts = restarts.max(now.restarts);
+                was_deployed |= restarts == 0
+                    && !now.vertices.is_empty()
+                    && now
+                        .vertices
+                        .iter()
+                        .all(|vertex| vertex.running + vertex.finished == vertex.parallelism);
                 last = Some(now);
             }
             let last = last.context("the job reported no status")?;
             ended(self.job, last.status, last.failure.clone())?;
-            Ok(FinishedJob { time: self.start.elapsed(), restarts })
+            Ok(FinishedJob {
+                time: self.start.elapsed(),
+                restarts,
+                restarted_while_deploying: !was_deployed && restarts > 0,
+            })
         };
         let waiting = tokio::time::timeout(self.time_max, waiting).await;
         waiting.with_context(|| format!("the job did not end in {} s", self.time_max.as_secs()))?
