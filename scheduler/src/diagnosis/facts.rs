@@ -33,6 +33,8 @@ pub enum Wait {
     Statement(JobId),
     /// The end of the restart strategy's delay.
     Restart(Timestamp),
+    /// The end of a new leader's wait for the known workers, before which it grants no slots.
+    Reconciliation,
     Slots(Shortfall, Supply),
 }
 

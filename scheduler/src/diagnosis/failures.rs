@@ -7,7 +7,10 @@ use super::{
     finding::{Finding, RESTARTED, RESTARTING},
     words::{clause, count, span},
 };
-use crate::{job_master::split_resume_advice, view::FailureRecord};
+use crate::{
+    job_master::{NOT_ADOPTED, split_resume_advice},
+    view::FailureRecord,
+};
 
 /// For this long, a failure still explains why a job is behind.
 const RECENT_MS: u64 = 10 * 60 * 1_000;
@@ -72,6 +75,9 @@ fn remedy(job: JobId, failure: &Failure) -> String {
             "Give the workers more memory or disk, or spread the job over more of them."
         }
         FailureKind::StateLost => "Start the job from an older checkpoint or a savepoint.",
+        FailureKind::WorkerLost if failure.message.starts_with(NOT_ADOPTED) => {
+            "The JobManagers' logs say why the leader changed, and whether a worker was lost too."
+        }
         FailureKind::WorkerLost | FailureKind::FetchFailed { .. } => {
             "The worker's own log says why it ended or lost its connection."
         }

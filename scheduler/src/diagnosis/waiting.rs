@@ -13,6 +13,11 @@ use crate::resource_manager::Shortfall;
 pub(super) fn reason(facts: &Facts) -> Option<Finding> {
     match facts.wait.as_ref()? {
         Wait::Restart(_) => None,
+        Wait::Reconciliation => {
+            let cause = "A new leader grants no slots until the known workers have reported their tasks.";
+            let advice = "Workers that do not report soon count as lost, and the job goes on without them.";
+            Some(Finding::warning("leader-change", cause).advise(advice))
+        }
         Wait::Statement(earlier) => {
             let cause = format!("The job waits for job {earlier}, which comes before it in its script.");
             let advice = format!(

@@ -37,6 +37,7 @@ impl Cluster {
             return self.earlier_open_job(job).map(Wait::Statement);
         }
         match self.resources.shortfall(job) {
+            Some(_) if self.is_reconciling() => Some(Wait::Reconciliation),
             Some(shortfall) => Some(Wait::Slots(shortfall, self.supply())),
             None => self.masters.get(&job)?.next_restart().map(Wait::Restart),
         }

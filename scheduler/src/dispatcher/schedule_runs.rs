@@ -142,7 +142,7 @@ pub(super) fn complete_end(driver: &Driver, command: &mut Command) {
     }
 }
 
-/// Returns `None` if the job wrote no files, or if its tasks ran under an earlier leader.
+/// Returns `None` if the job wrote no files, or if a leader change has lost their count.
 fn written_files(driver: &Driver, job: JobId) -> Option<WrittenFiles> {
     let outputs = driver.cluster.state.job(job)?.commit.as_ref()?;
     let paths = outputs.iter().filter_map(|output| output.sink.table.options.get("path").cloned()).collect();

@@ -115,7 +115,10 @@ impl Cluster {
                 Some("is being planned".to_owned())
             }
             JobStatus::Initializing => Some("waits for the statements before it".to_owned()),
-            _ => self.resources.shortfall(job).map(|shortfall| self.resources.explain(job, &shortfall)),
+            _ => self.resources.shortfall(job).map(|shortfall| match self.is_reconciling() {
+                true => "waits for the known workers to register with the new leader".to_owned(),
+                false => self.resources.explain(job, &shortfall),
+            }),
         }
     }
 

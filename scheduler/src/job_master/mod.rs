@@ -50,7 +50,7 @@ pub use self::{
     execution_graph::ExecutionGraph,
     region::break_cycles,
     resume::split_resume_advice,
-    take_over::RecoveredJob,
+    take_over::{NOT_ADOPTED, RecoveredJob},
 };
 use self::{
     assignment::AssignmentSettings,

@@ -35,6 +35,9 @@ use crate::{
 /// reports.
 const CHECKPOINT_ID_GAP: u64 = 16;
 
+/// The reason for a restart after a leader change.
+pub const NOT_ADOPTED: &str = "the leader changed, and the new leader could not adopt every task of the job";
+
 /// The part of a job's replicated state that a new leader needs to take the job over.
 #[derive(Debug, Clone, Default)]
 pub struct RecoveredJob {
@@ -249,6 +252,9 @@ impl JobMaster {
         self.stage = Stage::Executing;
         self.resume_checkpoint_ids(&take_over, take_over.has_ended());
         if let Some(sinks) = take_over.recovered.commit.take() {
+            if self.checkpoints.is_none() {
+                self.adopt_for_metrics(&take_over, &sinks);
+            }
             self.stop_strays(&take_over);
             self.set_status(JobStatus::Running, now);
             self.stage = Stage::Committing;
@@ -290,6 +296,22 @@ impl JobMaster {
         requests.into_iter().for_each(|request| self.request_savepoint(request, now));
         if take_over.recovered.cancel_requested {
             self.cancel(now);
+        }
+    }
+
+    /// Adopts the tasks of a batch job whose commit is `decided`, so that the job reports what it wrote.
+    fn adopt_for_metrics(&mut self, take_over: &TakeOver, decided: &[SinkOutput]) {
+        self.adopt_regions(take_over);
+        let is_complete = self.execution.output_complete() && self.sinks(true) == decided;
+        for id in self.execution.subtask_ids().collect::<Vec<_>>() {
+            if self.execution.subtask(id).is_live() {
+                self.stop_attempt(id);
+                self.execution.set_state(id, TaskState::Canceling);
+            }
+            // Clients and the reruns of schedules would take a partial count for the whole.
+            if !is_complete {
+                self.execution.subtask_mut(id).metrics.written = None;
+            }
         }
     }
 
@@ -436,8 +458,7 @@ impl JobMaster {
             }
         }
         if !broken.is_empty() {
-            let message = "the leader changed, and the new leader could not adopt every task of the job";
-            let failure = Failure::new(FailureKind::WorkerLost, message);
+            let failure = Failure::new(FailureKind::WorkerLost, NOT_ADOPTED);
             self.record_failure(&failure, now);
             self.recover(broken, failure, false, now);
         }

@@ -45,7 +45,7 @@ impl Cluster {
         !matches!(self.role, Role::Follower)
     }
 
-    pub(super) fn is_reconciling(&self) -> bool {
+    pub(crate) fn is_reconciling(&self) -> bool {
         matches!(self.role, Role::Reconciling { .. })
     }
 

@@ -433,6 +433,18 @@ fn a_killed_workers_tasks_start_elsewhere_within_its_short_grace() {
 }
 
 #[test]
+fn a_job_that_waits_for_reconciliation_does_not_ask_for_more_workers() {
+    let mut world = World::new();
+    world.register("w0");
+    world.elect();
+    world.register("w1");
+    world.submit(graph(0, &[1], &[], &[]));
+    let facts = world.cluster.facts(JobId(0), world.now).unwrap();
+    assert!(facts.job.waiting.as_ref().unwrap().ends_with("with the new leader"));
+    assert_eq!(crate::diagnosis::diagnose(&facts).findings[0].code, "leader-change");
+}
+
+#[test]
 fn a_job_goes_on_with_fewer_slots_after_it_lost_a_worker() {
     let mut world = World::new();
     world.register("w0");

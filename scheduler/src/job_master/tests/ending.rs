@@ -20,6 +20,19 @@ fn cancel_stops_tasks_and_discards_output_unless_the_commit_has_started() {
 }
 
 #[test]
+fn a_leader_that_repeats_the_commit_counts_all_written_rows_or_none() {
+    for (workers, rows) in [(&["w0", "w1"][..], &[1, 1][..]), (&["w0"], &[])] {
+        let mut world = World::start(graph(1, &[2], &[], &[]), 2);
+        world.grant();
+        (0..2).for_each(|index| world.finish(world.attempt(0, index)));
+        world.change_leader(workers);
+        assert_eq!((world.run_to_end(), world.deployed.len()), (JobStatus::Finished, 2));
+        let subtasks = world.master.execution.vertices[0].subtasks.iter();
+        assert_eq!(Vec::from_iter(subtasks.filter_map(|it| Some(it.metrics.written?.rows))), rows);
+    }
+}
+
+#[test]
 fn a_job_that_never_ran_ends_at_once() {
     let mut world = World::start(graph(1, &[2], &[], &[]), 1);
     world.send(Event::Cancel);

@@ -13,6 +13,7 @@ use thalweg_graph::{
     FailureKind, TaskDescriptor,
     exchange::{ExchangeKind::*, ResultPartitionId},
     table::{Committable, SinkOutput},
+    task::Written,
 };
 use thalweg_rpc::RunningTask;
 
@@ -192,6 +193,7 @@ impl World {
         let recovered = RecoveredJob {
             generation: self.generation,
             restarts: self.master.restarts,
+            commit: self.commits.pop(),
             ..Default::default()
         };
         self.master = JobMaster::take_over(graph, JobEpoch(0), settings, recovered, self.now);
@@ -252,10 +254,9 @@ impl World {
     fn finish(&mut self, attempt: Attempt) {
         let committables = vec![Committable(attempt.to_string().into())];
         let exchanges = self.run_task(&self.running[&attempt].1.clone());
-        self.update(
-            attempt,
-            TaskUpdate::Finished { metrics: TaskMetrics::default(), committables, last: None, exchanges },
-        );
+        let metrics =
+            TaskMetrics { written: Some(Written { rows: 1, files: 1, bytes: 1 }), ..Default::default() };
+        self.update(attempt, TaskUpdate::Finished { metrics, committables, last: None, exchanges });
     }
 
     fn fail(&mut self, attempt: Attempt, kind: FailureKind, message: &str) {

@@ -156,6 +156,30 @@ proptest! {
     }
 
     #[test]
+    fn a_new_leader_repeats_the_commit_and_deploys_nothing(
+        graph in job(),
+        order in proptest::collection::vec(any::<usize>(), 1..8),
+        workers in proptest::sample::subsequence(vec!["w0", "w1", "w2"], 0..=3),
+    ) {
+        let mut world = World::start(graph, 3);
+        for n in order.into_iter().cycle().take(1_000) {
+            if !world.committing {
+                world.grant();
+                take(&mut world, Step::Finish(n));
+            }
+        }
+        let (commits, deployed) = (world.commits.clone(), world.deployed.len());
+        world.change_leader(&workers);
+        check(&world);
+        prop_assert!(world.running.keys().eq(&world.canceling));
+        prop_assert_eq!(world.run_to_end(), JobStatus::Finished);
+        prop_assert_eq!((&world.commits, world.deployed.len(), world.slots.len()), (&commits, deployed, 0));
+        let sink = world.master.execution.vertices.last().unwrap();
+        let counted = sink.subtasks.iter().filter(|subtask| subtask.metrics.written.is_some()).count();
+        prop_assert!(counted == 0 || counted == commits[0][0].committables.len());
+    }
+
+    #[test]
     fn a_join_that_adapts_commits_each_row_once(
         width in 2..6_u32,
         volume in prop_oneof![Just("10"), Just("400")],
