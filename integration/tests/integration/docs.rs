@@ -1,4 +1,4 @@
-//! Checks the form of the manual: links lead to files, tables render, and prose is wrapped.
+//! Checks the manual's form: pages are listed, links lead to files, tables render, and prose is wrapped.
 
 use std::{fs, path::Path};
 
@@ -15,6 +15,19 @@ fn every_page_is_well_formed() {
         found.extend(problems.iter().map(|problem| format!("{}:{problem}", page.display())));
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn every_page_is_in_an_index() {
+    let mut listed = vec![checkout::root().join("README.md")];
+    for directory in ["docs", "docs/internals/decisions"].map(|name| checkout::root().join(name)) {
+        let index = directory.join("README.md");
+        let text = fs::read_to_string(&index).unwrap();
+        listed.extend(linked_files(&text).map(|target| directory.join(target)));
+        listed.push(index);
+    }
+    let missing: Vec<_> = pages().into_iter().filter(|page| !listed.contains(page)).collect();
+    assert!(missing.is_empty(), "neither docs/README.md nor the list of decisions links to {missing:?}");
 }
 
 #[test]

@@ -36,7 +36,9 @@ pub fn folder() -> PathBuf {
 
 impl Fixture {
     pub fn of(page: &Page) -> Self {
-        Self::read(folder().join(page.name.trim_start_matches("docs/")).with_extension("sh"))
+        // The index of `docs` keeps its folder, or it would get the fixture of the project's README.
+        let name = page.name.strip_prefix("docs/").filter(|name| *name != "README.md").unwrap_or(&page.name);
+        Self::read(folder().join(name).with_extension("sh"))
     }
 
     pub fn read(path: PathBuf) -> Self {
