@@ -324,7 +324,7 @@ protos: ### Regenerates the checked-in Rust code of Hadoop's messages from the .
 
 .PHONY: java-host
 java-host: ### Regenerates the checked-in jar that runs functions in Java from its sources.
-	functions/java/build.sh
+	user-code/functions/java/build.sh
 
 # ---- Downloads, which the suites otherwise start when they need them
 
@@ -363,7 +363,7 @@ gateway-tools:
 
 .PHONY: peers
 peers: ### Installs DuckDB and Polars for comparison into the cache.
-	$(call venv,$(PEERS),-r integration/bench/requirements.txt)
+	$(call venv,$(PEERS),-r integration/benchmarks/scripts/requirements.txt)
 
 .PHONY: duckdb
 duckdb: peers

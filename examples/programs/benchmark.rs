@@ -1,4 +1,4 @@
-//! The jobs of `make bench-programs`. integration/bench/programs.py chooses one, and declares its tables.
+//! The jobs of `make bench-programs`. integration/benchmarks/scripts/programs.py chooses one, and declares its tables.
 
 use std::time::Duration;
 

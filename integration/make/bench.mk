@@ -29,29 +29,29 @@ GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench wa
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
 	rm -f "$(THALWEG_CACHE)"/bench/goal-*.json
 	for name in $(GOALS); do $(MAKE) --no-print-directory bench-$$name PROFILE=$(PROFILE) ARGS=; done
-	$(PEERS_PYTHON) integration/bench/report.py
+	$(PEERS_PYTHON) integration/benchmarks/scripts/report.py
 
 .PHONY: bench-etl
 bench-etl: bins peers ## Copies between CSV, JSON and Parquet, beside DuckDB and Polars (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/etl.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/etl.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-functions
 bench-functions: bins peers ## Measures every function and cast, and some operators, beside DuckDB (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/functions.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-python-functions
 bench-python-functions: bins peers ## Measures Python functions over 10 M rows, beside pyarrow alone (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/python_functions.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/python_functions.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-tpch
 bench-tpch: bins peers ## Runs TPC-H at SCALES="1 10", beside DuckDB and Polars (ARGS=--help).
-	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
+	for scale in $(or $(SCALES),1 10); do $(PEERS_PYTHON) integration/benchmarks/scripts/tpch.py "$(THALWEG)" --scale $$scale $(ARGS); done
 
 .PHONY: bench-cluster
 bench-cluster: bins peers ## Runs TPC-H at SCALES="1 10" on two workers, pipelined and blocking, beside embedded mode (ARGS="--rounds 1").
 	mkdir -p "$(THALWEG_CACHE)/bench"
 	for scale in $(or $(SCALES),1 10); do \
-	  folder=$$($(PEERS_PYTHON) integration/bench/tpch_answers.py $$scale); \
+	  folder=$$($(PEERS_PYTHON) integration/benchmarks/scripts/tpch_answers.py $$scale); \
 	  for mode in PIPELINED BLOCKING; do \
 	    $(BENCH) cluster --scale $$scale --folder "$$folder" -D execution.batch-shuffle-mode=ALL_EXCHANGES_$$mode \
 	      --json "$(THALWEG_CACHE)/bench/cluster-$$scale-$$mode.json" $(ARGS); \
@@ -60,87 +60,87 @@ bench-cluster: bins peers ## Runs TPC-H at SCALES="1 10" on two workers, pipelin
 
 .PHONY: bench-tpcds
 bench-tpcds: bins peers ## Runs TPC-DS at SCALES="1" beside DuckDB, and compares the answers (ARGS=--help).
-	for scale in $(or $(SCALES),1); do $(PEERS_PYTHON) integration/bench/tpcds.py "$(THALWEG)" --scale $$scale $(ARGS) || exit; done
+	for scale in $(or $(SCALES),1); do $(PEERS_PYTHON) integration/benchmarks/scripts/tpcds.py "$(THALWEG)" --scale $$scale $(ARGS) || exit; done
 
 .PHONY: bench-h2o
 bench-h2o: bins peers ## Runs groupings and joins of the H2O benchmark's shapes, beside DuckDB and Polars (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/h2o.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/h2o.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-clickbench
 bench-clickbench: bins peers ## Runs 43 queries of ClickBench's shapes, beside DuckDB and Polars (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/clickbench.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/clickbench.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-warehouse
 bench-warehouse: bins peers ## Runs range joins, subqueries, moving frames and more, beside DuckDB and Polars (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/warehouse.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/warehouse.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-skew
 bench-skew: bins peers ## Times the tasks of joins in which one key has half of the rows, on four slots (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/skew.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/skew.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-growth
 bench-growth: bins peers ## Fails if an operator's time grows much faster than its rows (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/growth.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/growth.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-quick
 bench-quick: bins peers ## Prints the ratios of TPC-H at scale factor 1 and of the operators, in three minutes.
-	$(PEERS_PYTHON) integration/bench/tpch.py "$(THALWEG)"
-	$(PEERS_PYTHON) integration/bench/functions.py "$(THALWEG)" --only Operator
+	$(PEERS_PYTHON) integration/benchmarks/scripts/tpch.py "$(THALWEG)"
+	$(PEERS_PYTHON) integration/benchmarks/scripts/functions.py "$(THALWEG)" --only Operator
 
 .PHONY: bench-tpch-memory
 bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside DuckDB (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/tpch_memory.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/tpch_memory.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-flink
 bench-flink: bins peers ## Runs the public Nexmark suite, installed in NEXMARK=FOLDER, beside Flink (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
 
 .PHONY: bench-kafka
 bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/kafka.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/kafka.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-tables
 bench-tables: bins peers ## Reads one of 30,000 partitions on a real HDFS, and watches 10,000 files (ARGS=--help).
 	$(REQUIRE) java mvn curl ss
-	$(PEERS_PYTHON) integration/bench/tables.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/tables.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-hdfs
 bench-hdfs: bins peers ## Runs TPC-H and scans on a real HDFS, beside a local disk (ARGS=--help).
 	$(REQUIRE) java mvn curl ss
-	$(PEERS_PYTHON) integration/bench/hdfs.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/hdfs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-s3
 bench-s3: bins peers ## Runs TPC-H on a real MinIO, beside a local disk, and counts the requests (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/s3.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/s3.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-databases
 bench-databases: bins ## Scans and fills real databases, and writes ORC and Avro, beside other clients (ARGS=--help).
-	$(call venv,$(THALWEG_CACHE)/database-clients,-r integration/bench/database-requirements.txt)
-	"$(THALWEG_CACHE)/database-clients/bin/python" -B integration/bench/databases.py "$(THALWEG)" $(ARGS)
+	$(call venv,$(THALWEG_CACHE)/database-clients,-r integration/benchmarks/scripts/database-requirements.txt)
+	"$(THALWEG_CACHE)/database-clients/bin/python" -B integration/benchmarks/scripts/databases.py "$(THALWEG)" $(ARGS)
 
 LIBRARY_PYTHON := "$(THALWEG_CACHE)/library-peers/bin/python" -B
 
 .PHONY: library-peers
 library-peers:
-	$(call venv,$(THALWEG_CACHE)/library-peers,-r integration/bench/library-requirements.txt)
+	$(call venv,$(THALWEG_CACHE)/library-peers,-r integration/benchmarks/scripts/library-requirements.txt)
 
 .PHONY: bench-ml
 bench-ml: bins library-peers ## Trains on 10 M rows, beside scikit-learn, Spark MLlib and LightGBM (ARGS=--help).
 	$(REQUIRE) java
-	$(LIBRARY_PYTHON) integration/bench/ml.py "$(THALWEG)" $(ARGS)
+	$(LIBRARY_PYTHON) integration/benchmarks/scripts/ml.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-graphs
 bench-graphs: bins library-peers ## Runs PageRank and components on 20 M edges, beside igraph, NetworKit and GraphX (ARGS=--help).
 	$(REQUIRE) java
-	$(LIBRARY_PYTHON) integration/bench/graphs.py "$(THALWEG)" $(ARGS)
+	$(LIBRARY_PYTHON) integration/benchmarks/scripts/graphs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-state
 bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and default settings (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/state.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/state.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-programs
 bench-programs: bins peers ## Runs two programs beside the same jobs in SQL and in Flink's DataStream API (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/programs.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/programs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-web
 bench-web: bins web-tools ## Measures the web page with 5,000 workers, 10,000 jobs and 100 open pages (ARGS="WORKERS JOBS VERTICES").
@@ -149,9 +149,9 @@ bench-web: bins web-tools ## Measures the web page with 5,000 workers, 10,000 jo
 
 .PHONY: bench-gateway
 bench-gateway: bins gateway-tools ## Measures Flight SQL, and Flink's JDBC driver beside Flink's own gateway (ARGS=--help).
-	PYTHONPATH=integration/bench "$(THALWEG_CACHE)/gateway-tools/bin/python" -B integration/gateway/bench.py "$(THALWEG)" $(ARGS)
+	PYTHONPATH=integration/benchmarks/scripts "$(THALWEG_CACHE)/gateway-tools/bin/python" -B integration/gateway/bench.py "$(THALWEG)" $(ARGS)
 
-LAKES_PYTHON := PYTHONPATH="$(CURDIR)/integration/bench:$(CURDIR)/python" $(PEERS_PYTHON)
+LAKES_PYTHON := PYTHONPATH="$(CURDIR)/integration/benchmarks/scripts:$(CURDIR)/python" $(PEERS_PYTHON)
 
 .PHONY: bench-lakes
 bench-lakes: bins peers ## Runs TPC-H on Hive and Iceberg tables beside Spark, plans large tables, and compacts upserts (ARGS=--help).
@@ -164,7 +164,7 @@ bench-nexmark: bins ## Prints Nexmark's queries (ARGS="--queries q0,q5 --events 
 
 .PHONY: bench-nexmark-builds
 bench-nexmark-builds: bins peers ## Runs Nexmark's queries beside the binary EARLIER=FILE (ARGS=--help).
-	$(PEERS_PYTHON) integration/bench/nexmark_builds.py "$(THALWEG)" "$(EARLIER)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/nexmark_builds.py "$(THALWEG)" "$(EARLIER)" $(ARGS)
 
 .PHONY: bench-yarn
 bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startup scale locality"; the last needs root).
@@ -177,7 +177,7 @@ bench-yarn: bins ## Measures on a real YARN, beside Flink (PARTS="latency startu
 .PHONY: bench-yarn-spark
 bench-yarn-spark: bins peers ## Runs TPC-H at scale factor 10 on a real YARN and HDFS, beside Spark (ARGS=--help).
 	$(REQUIRE) java mvn curl ss
-	$(PEERS_PYTHON) integration/bench/yarn_spark.py "$(THALWEG)" $(ARGS)
+	$(PEERS_PYTHON) integration/benchmarks/scripts/yarn_spark.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-kubernetes
 bench-kubernetes: bins ## Measures an application's first row on a real Kubernetes, beside a bare pod (as root).

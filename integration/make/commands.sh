@@ -60,22 +60,22 @@ rustdoc() {
 }
 
 ruff() {
-  "$python_tools/ruff" format --no-cache --check integration deploy/airflow python examples functions libraries
-  "$python_tools/ruff" check --no-cache integration deploy/airflow python examples functions libraries
+  "$python_tools/ruff" format --no-cache --check integration deploy/airflow python examples user-code libraries
+  "$python_tools/ruff" check --no-cache integration deploy/airflow python examples user-code libraries
 }
 
 mypy() {
-  "$python_tools/mypy" --strict --cache-dir "$python_tools/../cache" integration/{bench,nexmark,oracle,services/alerts,services/mapreduce,services/schema-registry}
+  "$python_tools/mypy" --strict --cache-dir "$python_tools/../cache" integration/{benchmarks/scripts,nexmark,differential,services/alerts,services/mapreduce,services/schema-registry}
   # These run in the environments of their services, which have the packages that they import.
   "$python_tools/mypy" --strict --ignore-missing-imports --allow-subclassing-any --cache-dir "$python_tools/../cache" \
     integration/services/{mongodb,oracle,spark}
-  MYPYPATH=integration/bench "$python_tools/mypy" --strict --ignore-missing-imports --cache-dir "$python_tools/../cache" \
+  MYPYPATH=integration/benchmarks/scripts "$python_tools/mypy" --strict --ignore-missing-imports --cache-dir "$python_tools/../cache" \
     integration/gateway/bench.py
   # Tests need no annotations.
-  MYPYPATH=integration/bench:python "$python_tools/mypy" --strict --ignore-missing-imports --follow-imports silent \
+  MYPYPATH=integration/benchmarks/scripts:python "$python_tools/mypy" --strict --ignore-missing-imports --follow-imports silent \
     --exclude /test_ --cache-dir "$python_tools/../cache" integration/lakes
   (cd python && "$python_tools/mypy" --cache-dir "$python_tools/../cache-package" thalweg tests ../examples/*.py \
-    ../examples/functions ../functions/src/python ../integration/python_functions)
+    ../examples/functions ../user-code/functions/src/python ../integration/python_functions)
 }
 
 mypy_airflow() (
@@ -89,8 +89,8 @@ check_scripts() {
   } | xargs -P "$(getconf _NPROCESSORS_ONLN)" -n 20 shellcheck
 }
 
-check_page_types() { "$web_tools/tsc" --project cli/web; }
-lint_page() { "$web_tools/eslint" --config integration/web/eslint.config.js cli/web/page integration/web; }
+check_page_types() { "$web_tools/tsc" --project web; }
+lint_page() { "$web_tools/eslint" --config integration/web/eslint.config.js web/page integration/web; }
 
 # --- Tests
 
@@ -120,24 +120,24 @@ one_yarn_application() {
 over_ssh() { in_workspace test --test cli-tools -- "$@"; }
 released() { integration/released/check.sh "$thalweg"; }
 tpcds() {
-  "$python_tools/python" -B integration/bench/tpcds_test.py "$thalweg" "$@"
-  if [ $# = 0 ]; then "$python_tools/python" -B integration/bench/star_joins_test.py "$thalweg"; fi
+  "$python_tools/python" -B integration/benchmarks/scripts/tpcds_test.py "$thalweg" "$@"
+  if [ $# = 0 ]; then "$python_tools/python" -B integration/benchmarks/scripts/star_joins_test.py "$thalweg"; fi
 }
-flink() { "$python_tools/python" -B integration/oracle/compare.py "$thalweg" "$@"; }
+flink() { "$python_tools/python" -B integration/differential/compare.py "$thalweg" "$@"; }
 
 java_functions() {
-  functions/java/build.sh --check
-  THALWEG=$thalweg "$python_tools/python" -B integration/oracle/java_test.py "$@"
+  user-code/functions/java/build.sh --check
+  THALWEG=$thalweg "$python_tools/python" -B integration/differential/java_test.py "$@"
 }
 
 generated() {
-  "$python_tools/python" -B integration/oracle/search.py "$thalweg" "$@" \
+  "$python_tools/python" -B integration/differential/search.py "$thalweg" "$@" \
     --restore "$cargo" test --workspace --locked --quiet --test integration sql::streams_stopped_at_random_barriers
 }
 
-oracle() {
+differential() {
   flink --stored
-  "$python_tools/python" -B integration/oracle/summaries.py "$thalweg"
+  "$python_tools/python" -B integration/differential/summaries.py "$thalweg"
   generated "$@"
 }
 

@@ -10,8 +10,8 @@
 #          ../services/require.sh knows.
 # Inputs   CI runs the suite again when the content of these paths has changed. It never picks one without any.
 
-control='Cargo.toml Cargo.lock rust-toolchain.toml graph rpc scheduler worker deploy/Cargo.toml deploy/src'
-engine="$control plan sql hadoop connectors libraries cli"
+control='Cargo.toml Cargo.lock rust-toolchain.toml core scheduler worker deploy/Cargo.toml deploy/src'
+engine="$control sql hadoop connectors libraries web client server cli"
 platforms='deploy/yarn deploy/mesos deploy/kubernetes'
 harness="$engine integration/Cargo.toml integration/src integration/services integration/tests/services"
 manual='README.md docs examples bin conf integration/manual'
@@ -35,7 +35,7 @@ checkouts        | test     |  1 | integration/make/cargo_test.sh | |
 runner           | test     |  1 | integration/make/run_test.sh   | |
 
 hdfs             | services |  5 | services 3 hdfs::              | hadoop | $harness $queries
-yarn             | services | 12 | services 3 yarn::              | hadoop jq strip python-tools javac | $harness deploy/yarn $manual functions subprocess
+yarn             | services | 12 | services 3 yarn::              | hadoop jq strip python-tools javac | $harness deploy/yarn $manual user-code
 kerberos         | services |  6 | services 4 kerberos::          | hadoop hbase javac openssl kafka jq strip $kerberos | $harness deploy/yarn $manual
 hadoop-sites     | services | 15 | services 2 hadoop_sites::      | hadoop java8 strip $kerberos | $harness deploy/yarn
 mapreduce        | services |  3 | services 2 mapreduce::         | hadoop mapreduce javac python-tools | $harness $python
@@ -49,10 +49,10 @@ hbase            | services |  3 | services 3 hbase::             | hbase javac 
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
 mongodb          | services |  3 | services 3 mongodb::           | mongodb openssl | $harness
 oracle-db        | services |  3 | services 1 oracle_db::         | oracle postgres openssl | $harness
-event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness program subprocess examples/programs
+event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness program user-code examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
-python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python functions subprocess python integration/python_functions examples/functions
+python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python user-code python integration/python_functions examples/functions
 tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
 
 manual           | all      |  8 | services 2 manual::            | hive-metastore iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
@@ -61,9 +61,9 @@ root             | all      |  2 | services 2 root::              | root hadoop 
 kubernetes       | all      | 15 | services 2 kubernetes::        | root kubernetes curl jq openssl ip strip | $harness deploy/kubernetes $manual
 ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf
 released         | all      |  5 | released                       | thalweg python3 | $engine $platforms integration/released
-oracle           | all      |  5 | oracle                         | thalweg python-tools | $harness $queries $python $manual integration/oracle
-java             | all      |  6 | java_functions                 | thalweg python-tools javac mvn java8 | $engine functions subprocess integration/oracle integration/services/flink
-tpcds            | all      |  4 | tpcds                          | thalweg python-tools java mvn | $engine $python integration/bench
+differential     | all      |  5 | differential                   | thalweg python-tools | $harness $queries $python $manual integration/differential
+java             | all      |  6 | java_functions                 | thalweg python-tools javac mvn java8 | $engine user-code integration/differential integration/services/flink
+tpcds            | all      |  4 | tpcds                          | thalweg python-tools java mvn | $engine $python integration/benchmarks/scripts
 airflow          | all      |  5 | airflow                        | thalweg airflow-tools openssl | $engine deploy/airflow
 python           | all      |  5 | python_package                 | thalweg python-tools strip | $engine $python python examples docs/programs integration/sql/table_api.sql
 web              | all      |  3 | web                            | thalweg web-tools chromium openssl | $engine integration/web

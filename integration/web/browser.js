@@ -7,7 +7,7 @@ import { mkdirSync } from 'node:fs';
 import { cache, tool } from './tools.js';
 
 const SCREENSHOTS = `${cache}/web-screenshots`;
-const SOURCES = new URL('../../cli/web/page/', import.meta.url).pathname;
+const SOURCES = new URL('../../web/page/', import.meta.url).pathname;
 
 export function launch() {
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim();

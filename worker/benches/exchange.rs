@@ -245,7 +245,7 @@ fn cpu_time() -> Duration {
     Duration::from_millis(ticks * 10)
 }
 
-/// Tunes glibc as a worker does (`cli/process/src/memory.rs`). Otherwise it returns each received block's pages to the
+/// Tunes glibc as a worker does (`core/process/src/memory.rs`). Otherwise it returns each received block's pages to the
 /// kernel, which a worker never pays for.
 fn keep_freed_buffers() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]

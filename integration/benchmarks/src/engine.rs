@@ -174,7 +174,7 @@ fn own_command(engine: Engine, workload: &Workload) -> Result<Command> {
 }
 
 fn duckdb_command(workload: &Workload) -> Result<Command> {
-    let script = checkout::integration("bench/duckdb_tpch.py");
+    let script = checkout::integration("benchmarks/scripts/duckdb_tpch.py");
     let mut command = Command::new(duckdb_python());
     command.arg(script).arg(&workload.folder).arg(workload.threads.to_string());
     for &number in &workload.queries {

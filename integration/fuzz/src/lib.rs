@@ -10,38 +10,38 @@ pub mod allocation;
 pub mod decoding;
 
 // SQL parsing.
-#[path = "../../../plan/src/words.rs"]
+#[path = "../../../sql/plan/src/words.rs"]
 pub mod words;
 #[path = "../../../sql/src/file_name.rs"]
 pub mod file_name;
 #[path = "../../../sql/src/deep_stack.rs"]
 pub mod deep_stack;
-#[path = "../../../plan/src/walk.rs"]
+#[path = "../../../sql/plan/src/walk.rs"]
 pub mod walk;
-#[path = "../../../plan/src/sql_type/mod.rs"]
+#[path = "../../../sql/plan/src/sql_type/mod.rs"]
 pub mod sql_type;
 #[path = "../../../sql/src/error/syntax.rs"]
 pub mod error;
-#[path = "../../../plan/src/functions"]
+#[path = "../../../sql/plan/src/functions"]
 pub mod functions {
     //! Only the syntax rewrites of SQL functions.
     pub mod syntax;
 }
-#[path = "../../../plan/src/versions"]
+#[path = "../../../sql/plan/src/versions"]
 pub mod versions {
     //! Only the lookup hints of temporal joins.
     mod async_lookup;
     pub use self::async_lookup::{AsyncLookup, AsyncLookupHint, LookupRetry};
 }
-#[path = "../../../plan/src/mutation.rs"]
+#[path = "../../../sql/plan/src/mutation.rs"]
 pub mod mutation;
-#[path = "../../../plan/src/check.rs"]
+#[path = "../../../sql/plan/src/check.rs"]
 pub mod check;
-#[path = "../../../plan/src/table_as.rs"]
+#[path = "../../../sql/plan/src/table_as.rs"]
 pub mod table_as;
-#[path = "../../../plan/src/model.rs"]
+#[path = "../../../sql/plan/src/model.rs"]
 pub mod model;
-#[path = "../../../plan/src/partition_field.rs"]
+#[path = "../../../sql/plan/src/partition_field.rs"]
 pub mod partition_field;
 pub mod external_catalog {
     //! Only the name of the trait, which a catalog holds and the parser never calls.
@@ -70,9 +70,9 @@ pub mod exchange {
 }
 
 // The session between JobManager and worker.
-#[path = "../../../rpc/src/message.rs"]
+#[path = "../../../core/rpc/src/message.rs"]
 pub mod message;
-#[path = "../../../rpc/src/session.rs"]
+#[path = "../../../core/rpc/src/session.rs"]
 pub mod session;
 
 // The quorum's replicated state and the commands that change it.

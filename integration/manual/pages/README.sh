@@ -49,5 +49,5 @@ prints 'revenue/order_month=2025-06/'
 skip 'make run-mesos' 'It builds a second binary. The fixture of docs/deployment/mesos.md runs its script.'
 skip 'make run-kubernetes' 'The fixture of docs/deployment/kubernetes-jobs.md runs it.'
 
-take 'graph/ '
+take 'core/ '
 for directory in $(cut -d ' ' -f 1 <<<"$example"); do test -d "$repository/$directory"; done

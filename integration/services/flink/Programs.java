@@ -21,7 +21,7 @@ import org.apache.flink.streaming.api.windowing.windows.TimeWindow;
 import org.apache.flink.util.Collector;
 
 /**
- * The DataStream jobs of integration/bench/programs.py, which describes them and their input. Runs one job once
+ * The DataStream jobs of integration/benchmarks/scripts/programs.py, which describes them and their input. Runs one job once
  * for each size in this process, and prints the CPU and wall seconds of each run.
  *
  * <p>usage: Programs count|source|timers FOLDER [key=value]... ROWS,KEYS...

@@ -6,8 +6,8 @@ use datafusion::{DATAFUSION_VERSION, execution::SessionStateBuilder};
 use thalweg_graph::BUILD_ID;
 use thalweg_integration::checkout;
 
-/// The crates whose types travel between JobManagers and workers.
-const CRATES: [&str; 6] = ["graph", "plan", "sql", "rpc", "connectors", "worker"];
+/// The folders whose types travel between JobManagers and workers.
+const FOLDERS: [&str; 4] = ["core", "sql", "connectors", "worker"];
 
 /// Raise this for a change that neither a type nor a name shows, such as a new argument of a function.
 const REVISION: u32 = 1;
@@ -38,7 +38,7 @@ fn serialized_types(path: &Path, found: &mut BTreeSet<String>) {
 #[test]
 fn the_build_id_names_the_encoding() {
     let mut parts = BTreeSet::from([DATAFUSION_VERSION.to_owned(), REVISION.to_string()]);
-    for name in CRATES {
+    for name in FOLDERS {
         serialized_types(&checkout::root().join(name), &mut parts);
     }
     assert!(parts.iter().any(|part| part.starts_with("pubstructJobGraph{")));

@@ -14,18 +14,18 @@ use crate::cargo::{self, Package};
 
 /// The directory of each crate of the product, with the `thalweg-*` crates that it may depend on.
 const CRATES: &[(&str, &[&str])] = &[
-    ("graph", &[]),
+    ("core/job-graph", &[]),
     ("libraries/core", &[]),
     ("libraries/cep", &["library"]),
     ("libraries/graphs", &["library"]),
     ("libraries/ml", &["library"]),
-    ("plan", &["graph", "cep"]),
+    ("sql/plan", &["graph", "cep"]),
     ("sql", &["graph", "library", "cep", "graph-analytics", "ml", "plan"]),
-    ("rpc", &["graph"]),
+    ("core/rpc", &["graph"]),
     ("hadoop", &[]),
     ("hadoop/hbase", &["hadoop"]),
     ("hadoop/metastore", &["hadoop"]),
-    ("subprocess", &["graph"]),
+    ("user-code/subprocess", &["graph"]),
     ("connectors/core", &["graph", "plan", "hadoop"]),
     ("connectors/formats", &["graph", "plan", "connector-core"]),
     ("connectors/files", &["graph", "plan", "connector-core", "formats"]),
@@ -62,11 +62,11 @@ const CRATES: &[(&str, &[&str])] = &[
             "flume",
         ],
     ),
-    ("libraries/models", &["graph", "library", "ml", "plan", "connector-core"]),
-    ("functions", &["graph", "plan", "connector-core", "subprocess"]),
+    ("connectors/models", &["graph", "library", "ml", "plan", "connector-core"]),
+    ("user-code/functions", &["graph", "plan", "connector-core", "subprocess"]),
     ("program/table", &[]),
-    ("program/derive", &[]),
-    ("program/row", &["derive"]),
+    ("user-code/derive", &[]),
+    ("user-code/row", &["derive"]),
     (
         "worker",
         &[
@@ -92,16 +92,16 @@ const CRATES: &[(&str, &[&str])] = &[
     ("deploy/mesos", &["graph", "hadoop", "deploy"]),
     ("deploy/kubernetes", &["graph", "rpc", "deploy"]),
     ("scheduler", &["graph", "rpc", "deploy"]),
-    ("cli/process", &[]),
-    ("cli/web", &[]),
-    ("cli/schedules", &["graph", "scheduler"]),
-    ("cli/import", &["graph", "sql", "scheduler", "schedules"]),
+    ("core/process", &[]),
+    ("web", &[]),
+    ("client/schedules", &["graph", "scheduler"]),
+    ("client/import", &["graph", "sql", "scheduler", "schedules"]),
     (
-        "cli/adapters",
+        "client/adapters",
         &["graph", "plan", "sql", "connectors", "models", "subprocess", "functions", "worker", "scheduler"],
     ),
     (
-        "cli/client",
+        "client",
         &[
             "graph",
             "plan",
@@ -118,9 +118,9 @@ const CRATES: &[(&str, &[&str])] = &[
             "adapters",
         ],
     ),
-    ("cli/gateway", &["graph", "plan", "sql", "connectors", "scheduler", "adapters", "client"]),
+    ("server/gateway", &["graph", "plan", "sql", "connectors", "scheduler", "adapters", "client"]),
     (
-        "cli/server",
+        "server",
         &[
             "graph",
             "rpc",
@@ -136,7 +136,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "gateway",
         ],
     ),
-    ("cli/console", &["graph", "plan", "sql", "scheduler", "process", "client"]),
+    ("client/console", &["graph", "plan", "sql", "scheduler", "process", "client"]),
     (
         "cli",
         &[

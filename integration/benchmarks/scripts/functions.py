@@ -23,7 +23,7 @@ from engines import Engines, parser
 from function_cases import FAMILIES, INPUT, SAME, UNMEASURED, Case
 from report import Goal, print_table, record
 
-DOCS = Path(__file__).resolve().parents[2] / "docs/sql/functions.md"
+DOCS = Path(__file__).resolve().parents[3] / "docs/sql/functions.md"
 RATIO_MAX = 1.5
 SAMPLE_ROWS = 2_000
 # What DuckDB should take for a case. The start of Thalweg, which is subtracted, varies by a few milliseconds.

@@ -59,7 +59,7 @@ def record(check: str, violations: int, noun: str) -> None:
 
 def main() -> None:
     rows = some_rows()
-    print("# Written by integration/oracle/checks.py. The counts are those of SQLite's constraints.")
+    print("# Written by integration/differential/checks.py. The counts are those of SQLite's constraints.")
     print("\ncontrol substitution on")
     print(f"\nstatement ok\nCREATE TABLE target ({COLUMNS}) WITH ('connector' = 'blackhole')")
     options = "'connector' = 'filesystem', 'path' = '$__TEST_DIR__/source', 'format' = 'json'"

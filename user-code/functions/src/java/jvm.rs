@@ -1,4 +1,4 @@
-//! Starts a JVM with the classes of `functions/java`, and turns its failures into errors.
+//! Starts a JVM with the classes of `user-code/functions/java`, and turns its failures into errors.
 
 use std::{
     env, fs, io,

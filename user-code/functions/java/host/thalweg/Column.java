@@ -3,7 +3,7 @@ package thalweg;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 
-/** An array in Arrow's layout, from a request. functions/src/java/frame.rs has the order of its parts. */
+/** An array in Arrow's layout, from a request. user-code/functions/src/java/frame.rs has the order of its parts. */
 final class Column {
     final int length;
     final ByteBuffer values;

@@ -11,7 +11,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.List;
 
-/** A request or a response: parts that are taken in the order of adding. subprocess/src/frame.rs has the format. */
+/** A request or a response: parts that are taken in the order of adding. user-code/subprocess/src/frame.rs has the format. */
 final class Frame {
     private final ArrayDeque<ByteBuffer> parts = new ArrayDeque<>();
 

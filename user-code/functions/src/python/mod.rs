@@ -25,7 +25,7 @@ use crate::{
 const HOST_FILES: [(&str, &str); 3] = [
     ("host.py", include_str!("host.py")),
     ("thalweg/__init__.py", "from thalweg.functions import *\n"),
-    ("thalweg/functions.py", include_str!("../../../python/thalweg/functions.py")),
+    ("thalweg/functions.py", include_str!("../../../../python/thalweg/functions.py")),
 ];
 
 /// Functions share the copy of an archive, and the first one unpacks it.

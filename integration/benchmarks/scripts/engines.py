@@ -12,7 +12,7 @@ from pathlib import Path
 from measure import Cost, run
 from report import CACHE
 
-SERVICES = Path(__file__).resolve().parent.parent / "services"
+SERVICES = Path(__file__).resolve().parents[2] / "services"
 JAVA = ["java", *(f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "nio", "util"))]
 
 DUCKDB = """

@@ -9,7 +9,7 @@ from engines import Engines, parser
 from measure import Cost, typical, without
 from report import print_table
 
-SCRIPTS = Path(__file__).resolve().parent.parent / "nexmark"
+SCRIPTS = Path(__file__).resolve().parents[2] / "nexmark"
 QUERIES = [f"q{number}" for number in range(24)]
 # As in `bench nexmark`.
 RATE = 10_000_000

@@ -1,6 +1,6 @@
 """Writes the data sets that scikit-learn ships, and its answers for them, for the tests of libraries/ml.
 
-usage: sklearn_answers.py, in an environment with integration/bench/library-requirements.txt
+usage: sklearn_answers.py, in an environment with integration/benchmarks/scripts/library-requirements.txt
 
 Every fourth row is left out of training, and gives the score. A case has our options, and what our model's
 summary must say.

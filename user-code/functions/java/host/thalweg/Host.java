@@ -16,7 +16,7 @@ import java.util.concurrent.TimeoutException;
 
 /**
  * Runs one function for the worker that has started this JVM. Standard input is a socket, on which each request
- * gets one response. functions/src/java/mod.rs makes the requests.
+ * gets one response. user-code/functions/src/java/mod.rs makes the requests.
  */
 public final class Host {
     /** The worker waits for `close` while it frees the job's slot. */

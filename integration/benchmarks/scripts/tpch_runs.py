@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-QUERIES = Path(__file__).resolve().parent.parent / "tpch" / "queries"
+QUERIES = Path(__file__).resolve().parents[2] / "tpch" / "queries"
 ALL_QUERIES = ",".join(map(str, range(1, 23)))
 
 

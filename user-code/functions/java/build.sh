@@ -7,7 +7,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${THALWEG_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/thalweg}/ecj
 version=3.33.0
-"$here/../../integration/services/require.sh" jar mvn
+"$here/../../../integration/services/require.sh" jar mvn
 mkdir -p "$cache"
 staging=$(mktemp -d "$cache/.build-XXXXXX")
 trap 'rm -rf "$staging"' EXIT
@@ -27,7 +27,7 @@ if diff -rq classes shipped >differences; then
   exit 0
 elif [ "${1:-}" = --check ]; then
   cat differences >&2
-  echo "functions/java/host.jar does not match its sources; run \`make java-host\`" >&2
+  echo "user-code/functions/java/host.jar does not match its sources; run \`make java-host\`" >&2
   exit 1
 fi
 jar --create --no-manifest --file "$here/host.jar" -C classes .

@@ -1,6 +1,6 @@
 //! Runs Flink's functions from users' jars, each instance in a JVM of its own.
 //!
-//! The JVM's side is in `functions/java`, and its class `Host` answers the requests made here.
+//! The JVM's side is in `user-code/functions/java`, and its class `Host` answers the requests made here.
 
 mod frame;
 mod jvm;

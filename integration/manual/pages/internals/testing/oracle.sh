@@ -1,6 +1,0 @@
-skip 'make test-flink' 'It needs a real Flink. The suite `oracle` runs the same script on stored answers.'
-skip 'make test-generated' 'It builds the tests. The suite `oracle` runs the same script on fixed seeds.'
-
-export PYTHONDONTWRITEBYTECODE=1 PATH=$MANUAL_CACHE/python-tools/bin:$PATH
-run 'thalweg sql -i' <<<'SHOW TABLES;'
-prints 'table name'
