@@ -130,11 +130,10 @@ fn source(id: i64) -> VertexId {
 }
 
 #[test]
-fn the_validation_graphs_of_graphalytics_have_their_answers() {
-    for (edges, cases) in graphs(include_str!("../testdata/graphalytics.jsonl")) {
+fn simple_graphs_have_the_reference_answers() {
+    for (edges, cases) in graphs(include_str!("../testdata/simple_graphs.jsonl")) {
         for (case, parallelism) in cases.iter().flat_map(|case| [(case, 1), (case, 3)]) {
-            // The benchmark's own tolerance.
-            case.check(&Cluster::new(parallelism), &edges, &DataType::Int64, 1e-4);
+            case.check(&Cluster::new(parallelism), &edges, &DataType::Int64, 1e-6);
         }
     }
 }

@@ -1,15 +1,15 @@
 """Writes the answers that the tests expect. A line has the edges of a graph, and the answers on that graph.
 
-usage: answers.py CHECKOUT_OF_LDBC_GRAPHALYTICS
+usage: answers.py, in an environment with networkx and scipy
 
-`networkx.jsonl` has networkx's answers on random multigraphs. `graphalytics.jsonl` has the validation graphs of
-LDBC Graphalytics with their answers. They are the work of the Graphalytics authors, under the Apache License 2.0
-(https://github.com/ldbc/ldbc_graphalytics). Needs networkx and scipy.
+`networkx.jsonl` has networkx's answers on random multigraphs. `simple_graphs.jsonl` has random graphs without
+self-loops or repeated edges. It adds three algorithms that networkx lacks or defines differently, and that are
+computed here on its graphs. The tests of SQL and of `pregel` repeat its first graph with the answers.
 """
 
 import json
 import random
-import sys
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
@@ -18,8 +18,6 @@ import networkx as nx
 # Source, target and weight. A vertex without edges has no target.
 Edge = tuple[int, int | None, float]
 Case = dict[str, object]
-
-UNREACHABLE = ("9223372036854775807", "infinity")
 
 
 def case(algorithm: str, values: Mapping[int, float | None], **parameters: object) -> Case:
@@ -56,43 +54,53 @@ def networkx_cases(edges: list[Edge]) -> Iterator[Case]:
     yield case("lcc", nx.clustering(nx.Graph(graph)))
 
 
-def read_table(file: Path) -> list[list[str]]:
-    return [line.split() for line in file.read_text().splitlines() if line.strip()]
+def pagerank(graph: nx.Graph, iterations: int) -> dict[int, float]:
+    """`nx.pagerank` cannot stop before it converges."""
+    matrix = nx.google_matrix(graph, weight=None)
+    ranks = [1 / len(graph)] * len(graph)
+    for _ in range(iterations):
+        ranks = ranks @ matrix
+    return {vertex: round(float(rank), 15) for vertex, rank in zip(graph, ranks, strict=True)}
 
 
-def read_graph(base: Path, directed: bool) -> list[Edge]:
-    """Reads either files of vertices and of weighted edges, or one file with a line of neighbors for each vertex."""
-    edges: list[Edge]
-    if base.with_suffix(".e").exists():
-        vertices = read_table(base.with_suffix(".v"))
-        edges = [(int(s), int(t), float(w)) for s, t, w in read_table(base.with_suffix(".e"))]
-    else:
-        vertices = read_table(base)
-        edges = [(int(s), int(t), 1) for s, *ts in vertices for t in ts if directed or int(s) < int(t)]
-    connected = {end for edge in edges for end in edge[:2]}
-    return edges + [(int(vertex), None, 1) for vertex, *_ in vertices if int(vertex) not in connected]
+def label_propagation(graph: nx.Graph, iterations: int) -> dict[int, int]:
+    """Unlike in networkx, all vertices change at once, and the smallest label wins a tie."""
+    labels = {vertex: vertex for vertex in graph}
+    for _ in range(iterations):
+        counts = {v: Counter(labels[n] for n in nx.all_neighbors(graph, v)) for v in graph}
+        labels = {v: max(sorted(count), key=count.__getitem__) for v, count in counts.items()}
+    return labels
 
 
-def graphalytics_case(algorithm: str, answer: Path, directed: bool, iterations: int, source: int) -> Case:
-    values = {int(v): None if x.lower() in UNREACHABLE else float(x) for v, x in read_table(answer)}
-    weighted = algorithm == "sssp"
-    return case(algorithm, values, directed=directed, weighted=weighted, iterations=iterations, source=source)
+def clustering(graph: nx.Graph) -> dict[int, float]:
+    """`nx.clustering` has another definition for directed graphs."""
+    return {vertex: nx.density(graph.subgraph(nx.all_neighbors(graph, vertex))) for vertex in graph}
 
 
-def graphalytics_graphs(folder: Path) -> Iterator[tuple[list[Edge], Iterable[Case]]]:
-    """The parameters are those of the validation tests in the same repository."""
-    algorithms = ("bfs", "cdlp", "lcc", "pr", "sssp", "wcc")
-    for directed, kind, source, pagerank_iterations in ((True, "dir", 1, 14), (False, "undir", 2, 26)):
-        example = folder / "example" / f"example-{kind}ected"
-        answers = {name: Path(f"{example}-{name.upper()}") for name in algorithms}
-        yield (
-            read_graph(example, directed),
-            [graphalytics_case(*a, directed, 2, source) for a in answers.items()],
-        )
-        for name in algorithms:
-            iterations = pagerank_iterations if name == "pr" else 5
-            answer = graphalytics_case(name, folder / name / f"{kind}-output", directed, iterations, 1)
-            yield read_graph(folder / name / f"{kind}-input", directed), [answer]
+def simple_graph(
+    seed: int, vertices: int, count: int, iterations: int, directed: bool
+) -> tuple[list[Edge], list[Case]]:
+    rng = random.Random(seed)
+    ends = sorted(nx.gnm_random_graph(vertices, count, rng, directed).edges)
+    edges: list[Edge] = [(s + 1, t + 1, rng.randrange(1, 100) / 100) for s, t in ends]
+    graph = nx.DiGraph() if directed else nx.Graph()
+    graph.add_weighted_edges_from(edges)
+    source = edges[0][0]
+    unreached = dict.fromkeys(graph)
+    undirected = graph.to_undirected()
+    answers: dict[str, Mapping[int, float | None]] = {
+        "bfs": unreached | nx.single_source_shortest_path_length(graph, source),
+        "cdlp": label_propagation(graph, iterations),
+        "lcc": clustering(graph),
+        "pr": pagerank(graph, iterations),
+        "sssp": unreached | nx.single_source_dijkstra_path_length(graph, source),
+        "triangles": nx.triangles(undirected),
+        "wcc": {vertex: min(part) for part in nx.connected_components(undirected) for vertex in part},
+    }
+    return edges, [
+        case(name, values, directed=directed, weighted=name == "sssp", iterations=iterations, source=source)
+        for name, values in answers.items()
+    ]
 
 
 def write(name: str, graphs: Iterable[tuple[list[Edge], Iterable[Case]]]) -> None:
@@ -103,8 +111,11 @@ def write(name: str, graphs: Iterable[tuple[list[Edge], Iterable[Case]]]) -> Non
 def main() -> None:
     graphs = [random_edges(1, 12, 50), random_edges(2, 90, 60), random_edges(3, 150, 500)]
     write("networkx.jsonl", ((edges, networkx_cases(edges)) for edges in graphs))
-    folder = Path(sys.argv[1], "graphalytics-validation/src/main/resources/validation-graphs")
-    write("graphalytics.jsonl", graphalytics_graphs(folder))
+    shapes = ((2, 10, 18, 2), (5, 20, 14, 5), (6, 50, 150, 14))
+    write(
+        "simple_graphs.jsonl",
+        (simple_graph(*shape, directed) for directed in (True, False) for shape in shapes),
+    )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-//! `pregel`. The first graph and its answers are `example-directed` of LDBC Graphalytics.
+//! `pregel`. `EDGES` and its answers are the first line of `libraries/graphs/testdata/simple_graphs.jsonl`.
 
 use std::sync::{
     Arc,
@@ -14,21 +14,21 @@ use anyhow::{Result, ensure};
 type Edge = (i64, i64, f64);
 
 #[rustfmt::skip]
-const EDGES: [Edge; 17] = [
-    (1, 3, 0.5), (1, 5, 0.3), (2, 4, 0.1), (2, 5, 0.3), (2, 10, 0.12), (3, 1, 0.53), (3, 5, 0.62), (3, 8, 0.21),
-    (3, 10, 0.52), (5, 3, 0.69), (5, 4, 0.53), (5, 8, 0.1), (6, 3, 0.23), (6, 4, 0.39), (7, 4, 0.83), (8, 1, 0.39),
-    (9, 4, 0.69),
+const EDGES: [Edge; 18] = [
+    (1, 2, 0.66), (1, 3, 0.87), (1, 6, 0.72), (1, 10, 0.24), (2, 6, 0.58), (3, 5, 0.54),
+    (3, 7, 0.95), (3, 9, 0.68), (4, 10, 0.98), (5, 1, 0.47), (5, 10, 0.76), (6, 3, 0.46),
+    (6, 9, 0.47), (7, 9, 0.58), (8, 6, 0.21), (8, 9, 0.97), (9, 3, 0.52), (9, 6, 0.92),
 ];
 
 /// After two iterations.
 #[rustfmt::skip]
 const RANKS: [f64; 10] = [
-    0.1477629166666667, 0.04753375, 0.1550469444444444, 0.1597573611111111, 0.14624, 0.04753375, 0.04753375,
-    0.1135740277777778, 0.04753375, 0.08748375,
+    0.051670416666667, 0.04366625, 0.229214166666667, 0.02964125, 0.06640375,
+    0.185970416666667, 0.06640375, 0.02964125, 0.211718333333333, 0.085670416666667,
 ];
 
 const FAR: f64 = f64::INFINITY;
-const DISTANCES: [f64; 10] = [0.0, FAR, 0.5, 0.83, 0.3, FAR, FAR, 0.4, FAR, 1.02];
+const DISTANCES: [f64; 10] = [0.0, 0.66, 0.87, FAR, 1.41, 0.72, 1.82, FAR, 1.19, 0.24];
 
 /// Calls `before` with the superstep of vertex 1.
 #[derive(Clone)]
@@ -143,7 +143,7 @@ fn assert_fails(job: TestRun, part: &str) {
 }
 
 #[test]
-fn ranks_and_distances_are_those_of_graphalytics() {
+fn ranks_and_distances_are_those_of_networkx() {
     for parallelism in ["1", "3"] {
         assert_values(job(PageRank { before: Arc::new(|_| Ok(())) }, EDGES, parallelism), &RANKS);
         assert_values(job(Distances, EDGES, parallelism), &DISTANCES);
