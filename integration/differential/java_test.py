@@ -255,8 +255,12 @@ public class F extends org.apache.flink.table.functions.AggregateFunction<Long, 
 
 class Cluster(Case):
     def start(self, *options: str) -> None:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+        # The socket stays bound without listening, so that Linux assigns its port to nobody else.
+        reserved = socket.socket()
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        port = int(reserved.getsockname()[1])
+        reserved.detach()
         self.address = f"127.0.0.1:{port}"
         command: list[str | Path] = [BINARY, "jobmanager", "--workers=1", f"-Drest.port={port}", *options]
         log = self.enterContext((self.folder / "log").open("w"))

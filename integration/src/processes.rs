@@ -3,8 +3,8 @@
 //! Tests can kill and replace the processes and query the REST API. No process outlives the test process.
 
 use std::{
-    fs, io,
-    net::{TcpListener, TcpStream, ToSocketAddrs as _},
+    fs,
+    net::{TcpStream, ToSocketAddrs as _},
     os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::Arc,
@@ -20,6 +20,7 @@ use reqwest::{
 use serde_json::Value;
 use tempfile::TempDir;
 use thalweg_graph::{Options, options};
+use tokio::net::TcpSocket;
 
 use crate::{binary::Binary, certificates, namespaces::Namespaces, node::Node};
 
@@ -410,7 +411,7 @@ fn start_job_manager(config: &ClusterConfig, folder: &Path, index: usize, addres
 /// Picks addresses for `count` JobManagers, starting at index `first`.
 fn control_addresses(config: &ClusterConfig, first: usize, count: usize) -> Result<Vec<String>> {
     let Some(network) = &config.network else {
-        return Ok(free_ports(count)?.into_iter().map(|port| format!("127.0.0.1:{port}")).collect());
+        return Ok((0..count).map(|_| format!("127.0.0.1:{}", free_port())).collect());
     };
     let address = |index| Ok(format!("{}:{CONTROL_PORT}", network.address(&job_manager_node(index))?));
     (first..first + count).map(address).collect()
@@ -454,13 +455,17 @@ fn http_client(token: Option<&str>) -> Result<reqwest::Client> {
     Ok(builder.redirect(reqwest::redirect::Policy::none()).build()?)
 }
 
-/// Finds free ports. All are bound at the same time, so they are distinct.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
-    Ok(listeners
-        .iter()
-        .map(|listener| listener.local_addr().map(|address| address.port()))
-        .collect::<io::Result<_>>()?)
+/// Reserves a loopback port until this process ends, with a socket that is bound but does not listen. Linux
+/// then assigns the port to nobody else, but lets a server bind it with `SO_REUSEADDR`.
+pub fn free_port() -> u16 {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    port
 }
 
 fn config_text(options: &Options) -> String {

@@ -29,8 +29,12 @@ def _configuration(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
 @pytest.fixture(scope="session")
 def address(_configuration: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """Runs a JobManager with a worker."""
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        port = server.getsockname()[1]
+    # The socket stays bound without listening, so that Linux assigns its port to nobody else.
+    reserved = socket.socket()
+    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reserved.bind(("127.0.0.1", 0))
+    port = int(reserved.getsockname()[1])
+    reserved.detach()
     options = {
         "rest.port": port,
         "taskmanager.numberOfTaskSlots": 4,

@@ -3,13 +3,13 @@
 
 use std::{
     fs::{self, File},
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command},
     time::{Duration, Instant},
 };
 
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 use crate::thalweg::{Captured, binary, capture, command_of};
 
@@ -168,6 +168,15 @@ pub fn wait_until<T: std::fmt::Debug>(
     }
 }
 
+/// Reserves a loopback port until this process ends, with a socket that is bound but does not listen. Linux
+/// then assigns the port to nobody else, but lets a server bind it with `SO_REUSEADDR`.
 pub fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    port
 }

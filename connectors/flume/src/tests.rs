@@ -22,7 +22,7 @@ use thalweg_graph::{
 use thalweg_plan::{exec::ConnectorScan, sql_type};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpSocket, TcpStream},
 };
 
 use crate::{
@@ -73,6 +73,19 @@ fn environment() -> Environment {
     Environment::new(Default::default()).unwrap()
 }
 
+/// Reserves a loopback port until this process ends, with a socket that is bound but does not listen. Linux
+/// then assigns the port to nobody else, but lets a server bind it with `SO_REUSEADDR`.
+fn free_port() -> u16 {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    port
+}
+
 struct Source {
     reader: Box<dyn SourceReader>,
     port: u16,
@@ -80,7 +93,7 @@ struct Source {
 
 impl Source {
     async fn open(options: &[(&str, &str)], batch_rows: usize, restored: Option<&[SplitPosition]>) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
+        let port = free_port();
         let scan = ConnectorScan::new(table(port, options), None, None);
         let schema =
             Arc::new(sql_type::schema(&Vec::from_iter(scan.table.readable_columns().cloned())).unwrap());

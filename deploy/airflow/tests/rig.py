@@ -38,8 +38,13 @@ def eventually(look: Callable[[], T], holds: Callable[[T], object] = bool) -> T:
 
 
 def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return int(server.getsockname()[1])
+    # The socket stays bound without listening, so that Linux assigns its port to nobody else.
+    reserved = socket.socket()
+    reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reserved.bind(("127.0.0.1", 0))
+    port = int(reserved.getsockname()[1])
+    reserved.detach()
+    return port
 
 
 @contextmanager

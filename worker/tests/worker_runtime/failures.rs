@@ -97,10 +97,10 @@ async fn a_worker_that_cannot_be_reached_is_a_lost_producer() {
     let mut worker = TestWorker::start("asking").await;
     let mut location = worker.location(attempt(0, 0), EDGE);
     location.worker.0 = "gone".to_owned();
-    // Find a port on which nothing listens.
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    location.data_address = listener.local_addr().unwrap().to_string();
-    drop(listener);
+    // A socket that does not listen refuses connections, and keeps other tests from taking its port.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    location.data_address = closed.local_addr().unwrap().to_string();
     let (kind, message) = consumer_failure(&mut worker, ExchangeKind::Pipelined, location).await;
     assert_eq!(kind, lost());
     assert!(message.contains("cannot connect to its worker"), "{message}");

@@ -73,8 +73,8 @@ async fn a_user_needs_only_the_privilege_of_the_statement() {
     for product in PRODUCTS {
         let mut session = open(product, users).await;
         // Nothing listens on the first address. Without TLS, MySQL's first login takes the server's RSA key.
-        let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        let base = session.server.base_url().replace("//", &format!("//{closed},"));
+        let closed = thalweg_integration::processes::free_port();
+        let base = session.server.base_url().replace("//", &format!("//127.0.0.1:{closed},"));
         let table = |user: &str, password: &str| {
             declaration(&format!("{base}/shop?useSSL=false&user={user}&password={password}"))
         };

@@ -11,7 +11,10 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use thalweg_graph::{JobId, JobStatus, VertexId};
 use thalweg_rpc::{Security, secret::ClusterSecret};
-use tokio::{net::TcpListener, task::JoinHandle};
+use tokio::{
+    net::{TcpListener, TcpSocket},
+    task::JoinHandle,
+};
 
 use super::{
     dashboard::{Events, PAGE, call},
@@ -124,6 +127,19 @@ impl Member {
     }
 }
 
+/// Reserves a loopback port until this process ends, with a socket that is bound but does not listen. Linux
+/// then assigns the port to nobody else, but lets a server bind it with `SO_REUSEADDR`.
+fn free_port() -> u16 {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    port
+}
+
 async fn start_quorum(folder: &TempDir) -> Vec<Member> {
     start_quorum_with(folder, [security(), security(), security()], None).await
 }
@@ -135,7 +151,7 @@ async fn start_quorum_with(
 ) -> Vec<Member> {
     let mut listeners = Vec::new();
     for _ in 0..3 {
-        listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
+        listeners.push(TcpListener::bind(("127.0.0.1", free_port())).await.unwrap());
     }
     let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
     let members: Vec<_> = (1..)
@@ -487,7 +503,7 @@ async fn a_token_is_known_at_every_member_and_to_the_next_leader() {
 
 /// Starts a member on its own. Member 1 founds a quorum, and any other waits to be added.
 async fn start_single(folder: &TempDir, member: u64) -> (Member, MemberAddress) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", free_port())).await.unwrap();
     let own = MemberAddress { member, address: listener.local_addr().unwrap().to_string() };
     let config = MemberConfig {
         member,
