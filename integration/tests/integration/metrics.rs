@@ -86,6 +86,12 @@ impl Fixture {
     }
 }
 
+/// Extracts the watermark of the first vertex whose name contains `name` from an `event-time` response.
+fn vertex_watermark(response: &Value, name: &str) -> Option<i64> {
+    let vertices = response["vertices"].as_array()?;
+    vertices.iter().find(|vertex| vertex["name"].as_str().unwrap().contains(name))?["watermark"].as_i64()
+}
+
 /// Extracts a field of the metric `id` from a metrics response.
 fn metric(response: &Value, id: &str, field: &str) -> Option<f64> {
     let line = response.as_array()?.iter().find(|line| line["id"] == id)?;
@@ -104,24 +110,25 @@ async fn a_streaming_job_reports_metrics_per_subtask() {
         .wait_for(&late, |response| metric(response, "numLateRecordsDropped", "sum") >= Some(5.0))
         .await;
     assert!(response[0].get("min").is_none(), "{response}");
-    let listed = fixture.cluster.get(&path(&source, "metrics")).await.unwrap();
-    assert!(
-        listed.as_array().unwrap().iter().any(|line| line["id"] == "1.numRecordsOutPerSecond"),
-        "{listed}"
-    );
+    let lists_rate = |listed: &Value| {
+        listed.as_array().unwrap().iter().any(|line| line["id"] == "1.numRecordsOutPerSecond")
+    };
+    fixture.wait_for(&path(&source, "metrics"), lists_rate).await;
 
     let shares = path(
         &source,
         "subtasks/0/metrics?get=busyTimeMsPerSecond,idleTimeMsPerSecond,backPressuredTimeMsPerSecond,numRecordsInPerSecond",
     );
-    let response = fixture
-        .wait_for(&shares, |response| metric(response, "numRecordsInPerSecond", "value") > Some(0.0))
-        .await;
+    // 250 rows a second are little work, but a task also counts as busy while it waits for a core.
+    let is_mostly_idle = |response: &Value| {
+        metric(response, "numRecordsInPerSecond", "value") > Some(0.0)
+            && metric(response, "idleTimeMsPerSecond", "value") > Some(500.0)
+    };
+    let response = fixture.wait_for(&shares, is_mostly_idle).await;
     let share = |name: &str| metric(&response, name, "value").unwrap();
     let all =
         share("busyTimeMsPerSecond") + share("idleTimeMsPerSecond") + share("backPressuredTimeMsPerSecond");
     assert!((900.0..=1_001.0).contains(&all), "{response}");
-    assert!(share("idleTimeMsPerSecond") > 500.0, "250 rows a second are little work: {response}");
 
     let watermarks = fixture
         .wait_for(&path(&window, "watermarks"), |response| {
@@ -130,8 +137,8 @@ async fn a_streaming_job_reports_metrics_per_subtask() {
         .await;
     let first = metric(&watermarks, "0.currentInputWatermark", "value").unwrap();
     assert!((1_767_225_599_000.0..1_800_000_000_000.0).contains(&first), "{watermarks}");
-    let backpressure = fixture.cluster.get(&path(&source, "backpressure")).await.unwrap();
-    assert_eq!((&backpressure["status"], &backpressure["backpressureLevel"]), (&"ok".into(), &"ok".into()));
+    let is_ok = |response: &Value| response["status"] == "ok" && response["backpressureLevel"] == "ok";
+    fixture.wait_for(&path(&source, "backpressure"), is_ok).await;
 
     let text =
         thalweg_integration::http::get(fixture.cluster.url("/metrics")).await.unwrap().text().await.unwrap();
@@ -156,8 +163,12 @@ async fn the_source_that_holds_back_the_watermark_is_named() {
     let names_slow_source = |response: &Value| {
         let vertices = response["vertices"].as_array().unwrap();
         let sink = vertices.iter().find(|vertex| vertex["name"].as_str().unwrap().contains("Sink: "));
+        // Both sources start at the same event time, so either may be the slowest at first.
+        let slow = vertex_watermark(response, "Source: slow");
+        let is_behind = slow.is_some() && slow < vertex_watermark(response, "Source: quick");
         sink.is_some_and(|sink| {
-            sink["held-by"]["name"].as_str().is_some_and(|name| name.contains("Source: slow"))
+            is_behind
+                && sink["held-by"]["name"].as_str().is_some_and(|name| name.contains("Source: slow"))
                 && !sink["watermark"].is_null()
         })
     };
@@ -212,22 +223,18 @@ async fn an_aligned_source_waits_for_the_slowest_in_its_group() {
     let mut fixture = Fixture::start().await;
     let aligned = "'scan.watermark.alignment.group' = 'g', 'scan.watermark.alignment.max-drift' = '60 s', \
                    'scan.watermark.alignment.update-interval' = '20 ms'";
-    let tables = [table("hare", "id", 2_000, aligned), table("tortoise", "id", 20, aligned)];
+    let tables = [table("hare", "id", 400, aligned), table("tortoise", "id", 20, aligned)];
     let view = "CREATE TEMPORARY VIEW race AS (SELECT ts FROM hare UNION ALL SELECT ts FROM tortoise)";
     fixture.client.sql(&format!("{}; {}; {view}", tables[0], tables[1])).await.unwrap();
     let job = fixture.insert("TABLE race").await;
-    let watermark = |response: &Value, name: &str| {
-        let vertices = response["vertices"].as_array().unwrap();
-        let found = vertices.iter().find(|vertex| vertex["name"].as_str().unwrap().contains(name));
-        found.and_then(|vertex| vertex["watermark"].as_i64())
-    };
-    // Without alignment, the hare would be 2,000 seconds ahead by then.
-    let response = fixture
-        .wait_for(&format!("/v1/jobs/{job}/event-time"), |response| {
-            watermark(response, "Source: tortoise") >= Some(START_MS + 20_000)
+    // Without alignment, the hare would be over 1,100 seconds ahead by then, and would keep gaining. Either
+    // source may start first, so the drift can be outside the range for a while.
+    let is_aligned = |response: &Value| {
+        let hare = vertex_watermark(response, "Source: hare");
+        let tortoise = vertex_watermark(response, "Source: tortoise");
+        hare.zip(tortoise).is_some_and(|(hare, tortoise)| {
+            tortoise >= START_MS + 60_000 && (20_000..600_000).contains(&(hare - tortoise))
         })
-        .await;
-    let (hare, tortoise) = (watermark(&response, "Source: hare"), watermark(&response, "Source: tortoise"));
-    let ahead_ms = hare.unwrap() - tortoise.unwrap();
-    assert!((20_000..600_000).contains(&ahead_ms), "{ahead_ms} ms ahead: {response}");
+    };
+    fixture.wait_for(&format!("/v1/jobs/{job}/event-time"), is_aligned).await;
 }
