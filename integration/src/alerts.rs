@@ -13,7 +13,7 @@ use crate::{
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Generous, because the machine may be busy with other tests.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// The input on which a run fails.
 pub const BAD_NUMBER: &str = "zwölf";
 

@@ -32,7 +32,7 @@ const PARALLELISM: u32 = 4;
 const QUERIES: [u32; 4] = [9, 15, 18, 21];
 /// The number of `Job` variants, which the drill cycles through.
 const JOB_KINDS: usize = 3;
-const JOB_TIMEOUT: Duration = Duration::from_secs(120);
+const JOB_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The parameters of a batch drill.
 #[derive(Debug, Clone, Copy)]

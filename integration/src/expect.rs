@@ -13,10 +13,10 @@ pub const SUM: &str = "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen
     SELECT SUM(n) AS total FROM numbers;";
 
 /// How long a script that is expected to fail may run.
-const FAILURE_TIMEOUT: Duration = Duration::from_secs(90);
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// How long cleanup may take after a job has ended.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(180);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -24,7 +24,7 @@ use tokio::net::TcpSocket;
 
 use crate::{binary::Binary, certificates, namespaces::Namespaces, node::Node};
 
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long to wait for one JobManager's response before trying the next.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

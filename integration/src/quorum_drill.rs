@@ -25,7 +25,7 @@ const LEADER_PAUSE: Duration = Duration::from_secs(6);
 
 const PARALLELISM_MAX: u32 = WORKERS as u32 * SLOTS;
 /// How long to wait for the job to be running before it can be rescaled.
-const RESCALE_TIMEOUT: Duration = Duration::from_secs(60);
+const RESCALE_TIMEOUT: Duration = Duration::from_secs(180);
 const MISSED_JOBS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 

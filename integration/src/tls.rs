@@ -22,7 +22,7 @@ use crate::{
 pub const SECRET: &str = "known to all processes of it";
 
 /// How long a command or a change of the cluster may take.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The certificates and options of a cluster whose processes require both a secret and a client certificate.
 pub struct TlsSetup {

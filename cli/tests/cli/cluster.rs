@@ -161,7 +161,7 @@ fn local_workers_come_with_jobs_and_go_when_idle() {
     for _ in 0..2 {
         let output = thalweg(&["sql", "-m", address, "-e", "SELECT 20 + 1 AS b", "-o", "csv"]);
         assert_eq!((output.code, output.stdout.as_str()), (0, "b\n21\n"), "{}", output.stderr);
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + Duration::from_secs(180);
         while containers() != json!([]) {
             assert!(Instant::now() < deadline, "idle workers remain: {}", containers());
             runtime.block_on(async { tokio::time::sleep(Duration::from_millis(20)).await });

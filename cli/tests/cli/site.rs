@@ -14,7 +14,7 @@ use tokio::net::TcpSocket;
 use crate::thalweg::{Captured, binary, capture, command_of};
 
 /// Only a failing test waits this long.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct Site {

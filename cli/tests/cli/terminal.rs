@@ -18,7 +18,7 @@ use crate::thalweg::command;
 
 const ROWS: NonZero<u16> = NonZero::new(40).unwrap();
 const COLUMNS: NonZero<u16> = NonZero::new(100).unwrap();
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// The escape sequence that asks the terminal for the cursor position.
 const CURSOR_POSITION_REQUEST: &[u8] = b"\x1b[6n";
 

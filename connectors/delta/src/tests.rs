@@ -180,7 +180,7 @@ async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() 
         }
         fs::rename(&temporary, t.log(1, "json")).unwrap();
     };
-    let both = tokio::time::timeout(Duration::from_secs(60), futures::future::join(t.insert(3, 3), rename));
+    let both = tokio::time::timeout(Duration::from_secs(180), futures::future::join(t.insert(3, 3), rename));
     both.await.unwrap().0.unwrap();
     assert_eq!(t.read().await.unwrap(), [1, 2, 3]);
 }

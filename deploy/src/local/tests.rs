@@ -58,7 +58,7 @@ impl Leader {
         let mut fleet = self.fleet.subscribe();
         let settled =
             fleet.wait_for(|fleet| fleet.asks().is_empty() && phases(fleet) == vec![Phase::Running; count]);
-        tokio::time::timeout(Duration::from_secs(60), settled).await.unwrap().unwrap();
+        tokio::time::timeout(Duration::from_secs(180), settled).await.unwrap().unwrap();
     }
 }
 

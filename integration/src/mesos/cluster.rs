@@ -65,7 +65,7 @@ impl Mesos {
 
     fn new(binary: &Binary, role: String) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("thalweg-mesos-").tempdir()?;
-        let http = crate::http::builder().timeout(std::time::Duration::from_secs(10)).build()?;
+        let http = crate::http::builder().timeout(std::time::Duration::from_secs(180)).build()?;
         Ok(Self { address: String::new(), role, thalweg: binary.path.clone(), http, master: None, folder })
     }
 

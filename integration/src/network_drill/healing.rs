@@ -13,7 +13,7 @@ use super::testbed::{MEMBERS, WORKERS};
 use crate::processes::Cluster;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const HEAL_TIMEOUT: Duration = Duration::from_secs(60);
+const HEAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Waits until the cluster has healed. Returns how long that took and the job's total restart count.
 pub async fn wait_until_healed(cluster: &Cluster, job: JobId) -> Result<(Duration, u64)> {

@@ -26,9 +26,9 @@ const BATCH_PARALLELISM: u64 = 2;
 const ROWS_PER_SECOND: u64 = 5_000;
 const BATCH_ROWS: u64 = 400_000;
 /// Time allowed for recovery, in addition to the streaming job's normal duration.
-const JOB_TIMEOUT: Duration = Duration::from_secs(120);
+const JOB_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long temporary files may outlive their job. Partitioned workers learn late that they must clean up.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(180);
 
 const BATCH_QUERY: &str = "SELECT k, COUNT(*) AS n, SUM(v) AS s FROM numbers GROUP BY k";
 

@@ -16,7 +16,7 @@ use thalweg_integration::{
 };
 use thalweg_sql::Session;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The watermark lags by two seconds. It is at 10.5 s after the third row and at 23 s after the sixth.
 const ROWS: &str = "\

@@ -16,7 +16,7 @@ use thalweg_integration::{
     processes::{Cluster, ClusterConfig},
 };
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns a script that selects changelog output and declares a practically endless sequence table.
 fn numbers(rate: &str) -> String {

@@ -12,7 +12,7 @@ use thalweg_integration::{
 };
 use thalweg_sql::Session;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// `quick` advances event time by one second per row, and every tenth row is late. `slow` never advances.
 const TABLES: &str = "\

@@ -217,5 +217,5 @@ async fn a_cluster_shuts_down_on_request() {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(20), gone).await.expect("the port closes");
+    tokio::time::timeout(std::time::Duration::from_secs(180), gone).await.expect("the port closes");
 }

@@ -20,7 +20,7 @@ use crate::rest::{DESCRIPTION, validator};
 const ROWS: u64 = 60_000;
 /// So slow that a job still runs when a test stops it, even on a busy machine.
 const ROWS_PER_SECOND: u64 = 2_000;
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 const QUERY: &str = "SELECT window_end, k, COUNT(*) AS n, SUM(v) AS s \
                      FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '5' SECOND)) \

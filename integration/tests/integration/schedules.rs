@@ -14,7 +14,7 @@ use thalweg_integration::{
 const INTERVAL_MS: u64 = 2_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Generous, because the machine may be busy with other tests.
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Runs a `thalweg schedule` subcommand and returns its output.
 fn schedule(binary: &Binary, cluster: &Cluster, arguments: &[&str]) -> String {

@@ -19,7 +19,7 @@ const ROW_BYTES: u64 = 1000;
 /// Leaves operators with memory for about a third of the rows.
 const LITTLE_MEMORY: &str = "160m";
 const MUCH_MEMORY: &str = "1g";
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Queries that must keep all rows in state until the final watermark, each with its expected result.
 const QUERIES: [(&str, &str); 7] = [

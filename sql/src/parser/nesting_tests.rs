@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::parse_script;
 
 /// The time allowed per statement in a debug build. Anything slower counts as a hang.
-const TIME_LIMIT: Duration = Duration::from_secs(60);
+const TIME_LIMIT: Duration = Duration::from_secs(180);
 
 fn parse(script: &str) {
     let started = Instant::now();

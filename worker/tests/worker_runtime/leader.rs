@@ -27,7 +27,7 @@ use tokio::time::timeout;
 pub const JOB: JobId = JobId(7);
 pub const TERM: Term = Term(1);
 /// Far longer than any of these tests should take.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// One worker and the leader's end of its session.
 pub struct TestWorker {

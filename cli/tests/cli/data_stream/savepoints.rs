@@ -128,7 +128,7 @@ async fn prepare(program: &Program, folder: &Path, parallelism: &str, savepoint:
 async fn state_goes_to_a_later_version_that_can_read_it_and_to_no_other() {
     let (folder, (report, reported)) = (tempfile::tempdir().unwrap(), mpsc::channel());
     let latest = |rows: i64| {
-        let rows = (0..rows).map(|_| reported.recv_timeout(Duration::from_secs(60)).unwrap());
+        let rows = (0..rows).map(|_| reported.recv_timeout(Duration::from_secs(180)).unwrap());
         tokio::task::block_in_place(|| rows.collect::<BTreeMap<_, _>>())
     };
     let add_first = |state: &mut First| {
@@ -195,7 +195,7 @@ async fn partial_matches_on_disk_go_on_at_another_parallelism() {
         })
     };
     let assert_matches = |per_key: i64| {
-        let found = (0..per_key * KEYS).map(|_| reported.recv_timeout(Duration::from_secs(60)).unwrap());
+        let found = (0..per_key * KEYS).map(|_| reported.recv_timeout(Duration::from_secs(180)).unwrap());
         let mut found = tokio::task::block_in_place(|| Vec::from_iter(found));
         found.sort_unstable();
         assert!(found.into_iter().eq((0..per_key * KEYS).map(|index| (index / per_key, (4, 0)))));

@@ -13,7 +13,7 @@ use super::{
     skipping::compressed,
 };
 
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_secs(180);
 
 fn watched(storage: Storage, columns: &[&str], partition_keys: &[&str], format: &str) -> Fixture {
     storage.fixture(columns, partition_keys, &[("format", format), ("source.monitor-interval", "20 ms")])

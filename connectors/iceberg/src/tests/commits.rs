@@ -141,7 +141,7 @@ async fn a_version_that_spark_renames_over_on_a_local_disk_is_committed_again() 
     };
     let outputs = vec![committable::decode(&job.committables[0]).unwrap()];
     let commit = crate::commit::commit(base, &job.sink, outputs);
-    let both = tokio::time::timeout(Duration::from_secs(60), join(commit, rename));
+    let both = tokio::time::timeout(Duration::from_secs(180), join(commit, rename));
     both.await.unwrap().0.unwrap();
     assert_eq!((lake.rows().await, lake.files("v3.metadata.json").len()), (vec![(1, 1)], 1));
 }

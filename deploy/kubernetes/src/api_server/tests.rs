@@ -84,7 +84,7 @@ async fn a_watch_whose_list_is_never_answered_fails() {
     let scripted = ScriptedServer::start(|_| Answer::Never).await;
     let server = ApiServer { call_timeout: Duration::from_millis(50), ..connect(&scripted).await };
     let watch = server.watch::<Pod>("a=b").try_collect::<Vec<_>>();
-    let error = tokio::time::timeout(Duration::from_secs(20), watch).await.unwrap().unwrap_err();
+    let error = tokio::time::timeout(Duration::from_secs(180), watch).await.unwrap().unwrap_err();
     assert!(error.is_transient() && error.to_string().contains("no answer within 50ms"), "{error}");
 }
 

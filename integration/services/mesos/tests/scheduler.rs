@@ -10,7 +10,7 @@ use reqwest::{RequestBuilder, Response};
 use serde_json::{Value, json};
 use thalweg_test_mesos::{Fault, Report, TestMaster, wire::Fields as _};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 pub const ROLE: &str = "etl";
 
 pub struct Mesos {

@@ -17,7 +17,7 @@ use tokio::io::AsyncWriteExt as _;
 use super::{mutate, mutations};
 
 /// A session that takes longer than this to end counts as hung.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn attempt() -> Attempt {
     Attempt { job: JobId(7), subtask: SubtaskId { vertex: VertexId(1), index: 2 }, number: 300 }

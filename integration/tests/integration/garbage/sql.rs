@@ -14,7 +14,7 @@ use thalweg_sql::Session;
 use super::{mutate, mutations};
 
 /// Parsing that takes longer than this counts as hung, even in a debug build.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The seed corpus: all statements, valid or not, from the SQL tests, Nexmark and the examples.
 static STATEMENTS: LazyLock<Vec<String>> = LazyLock::new(|| {

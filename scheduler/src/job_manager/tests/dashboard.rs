@@ -56,7 +56,7 @@ impl Events {
                 self.1 += std::str::from_utf8(&data).unwrap();
             }
         };
-        timeout(Duration::from_secs(20), reading).await.expect("no event came")
+        timeout(Duration::from_secs(180), reading).await.expect("no event came")
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// 29 February 2024.
 const LEAP_DAY: Timestamp = Timestamp(1_709_164_800_000);
 

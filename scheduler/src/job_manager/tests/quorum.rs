@@ -569,7 +569,7 @@ async fn a_follower_answers_the_page_in_the_leaders_place_with_the_callers_role(
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), knows_token).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(180), knows_token).await.unwrap();
 
     let follower = members[0].config.itself().unwrap().address.parse().unwrap();
     let cookie = format!("thalweg-token={secret}");

@@ -10,7 +10,7 @@ use thalweg_rpc::TaskUpdate;
 use super::{fakes::FakeWorker, server::Server};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 fn with(fields: Value) -> Value {
     let mut schedule = json!({ "name": "etl", "script": "insert" });

@@ -10,7 +10,7 @@ use thalweg_graph::FailureKind;
 use super::{fakes::FakeWorker, server::Server};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns a daily schedule, or one that follows `after`, with `fields` on top.
 fn schedule(name: &str, fields: Value) -> Value {

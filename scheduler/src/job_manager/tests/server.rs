@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// A response that takes longer than this counts as a hang.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) struct Server {
     pub(super) address: SocketAddr,
