@@ -1,6 +1,6 @@
 """Kills workers, the leader and the catalog under a streaming job, while Spark writes to the job's table.
 
-THALWEG_KILLS sets the number of kills for each sink, and THALWEG_SEED repeats their order and delays.
+THALWEG_KILLS sets the number of kills for each sink, and THALWEG_SEED changes their order and delays.
 """
 
 import itertools
@@ -17,7 +17,7 @@ from waiting import wait_until
 import services
 
 KILLS = int(os.environ.get("THALWEG_KILLS") or 3)
-SEED = int(os.environ.get("THALWEG_SEED") or random.randrange(2**32))
+SEED = int(os.environ.get("THALWEG_SEED") or 1)
 CHECKPOINT_INTERVAL_S = 0.5
 ROWS_PER_FILE = 20
 # Spark's commit must get in between those of the stream, and must give up before the harness does.

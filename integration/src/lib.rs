@@ -8,6 +8,7 @@
 
 pub mod checkout;
 pub mod cache;
+pub mod random;
 pub mod docs;
 pub mod statistics;
 pub mod comparison;

@@ -85,7 +85,7 @@ impl<'a> Drill<'a> {
         ] {
             config.options.0.insert(name.to_owned(), value.to_owned());
         }
-        let seed = rand::random();
+        let seed = crate::random::seed();
         eprintln!("the seed is {seed}");
         let (cluster, folder) = (Cluster::start(config).await.unwrap(), tempfile::tempdir().unwrap());
         Self { database, cluster, random: StdRng::seed_from_u64(seed), folder }

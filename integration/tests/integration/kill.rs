@@ -4,6 +4,7 @@ use thalweg_integration::{
     batch_drill::{self, BatchDrill},
     binary::binary,
     processes::ClusterConfig,
+    random,
     tpch::Scale,
 };
 
@@ -13,7 +14,7 @@ const KILLS: u32 = 6;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_worker_changes_no_outcome() {
-    let drill = BatchDrill { scale: Scale::Hundredth, kills: KILLS, seed: rand::random() };
+    let drill = BatchDrill { scale: Scale::Hundredth, kills: KILLS, seed: random::seed() };
     // The test harness shows the seed if the test fails.
     println!("seed {}", drill.seed);
     batch_drill::run(ClusterConfig::new(binary(), batch_drill::WORKERS, batch_drill::SLOTS), drill, |kill| {

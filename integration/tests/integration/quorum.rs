@@ -7,11 +7,12 @@ use thalweg_integration::{
     node::Node,
     processes::{Cluster, ClusterConfig},
     quorum_drill::{self, Fault, JobReport, QuorumDrill},
+    random,
 };
 
 async fn drill(kinds: &[Fault], faults: u32) -> Vec<JobReport> {
     let kinds = kinds.to_vec();
-    let drill = QuorumDrill { rows: 3_000_000.into(), jobs: 1, faults, kinds, seed: rand::random() };
+    let drill = QuorumDrill { rows: 3_000_000.into(), jobs: 1, faults, kinds, seed: random::seed() };
     // The test harness shows the seed if the test fails.
     eprintln!("seed {}", drill.seed);
     let config = ClusterConfig::new(binary(), quorum_drill::WORKERS, quorum_drill::SLOTS);

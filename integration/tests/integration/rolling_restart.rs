@@ -6,12 +6,15 @@ use thalweg_integration::{
     binary::binary,
     network_drill::{self, Fault, NetworkDrill},
     processes::ClusterConfig,
+    random,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn output_is_exactly_once_under_member_restarts() {
     let kinds = vec![Fault::RestartMembers];
-    let (faults, time_max, seed) = (kinds.len(), Duration::from_secs(2), rand::random());
+    let faults = kinds.len();
+    let time_max = Duration::from_secs(2);
+    let seed = random::seed();
     let drill = NetworkDrill { faults, faults_per_job: faults, kinds, time_max, loopback: true, seed };
     // The test harness shows the seed if the test fails.
     eprintln!("seed {}", drill.seed);

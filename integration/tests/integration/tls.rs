@@ -11,6 +11,7 @@ use thalweg_integration::{
     certificates::{Authority, TlsFiles, Validity},
     processes::Cluster,
     quorum_drill::{self, Fault, QuorumDrill},
+    random,
     tls::{TIMEOUT, TlsSetup, config_file, text, thalweg, wait_for_log},
 };
 use tokio::{
@@ -28,7 +29,7 @@ async fn a_streaming_job_survives_a_leader_failover_with_tls() {
         jobs: 1,
         faults: 1,
         kinds: vec![Fault::KillLeader],
-        seed: rand::random(),
+        seed: random::seed(),
     };
     eprintln!("seed {}", drill.seed);
     let mut config = setup.config(quorum_drill::WORKERS);

@@ -12,7 +12,7 @@ use thalweg_integration::{
     logs::WithLogs as _,
     postgres::Postgres,
     processes::{Cluster, ClusterConfig},
-    wait,
+    random, wait,
 };
 use tokio::{process::Command, task::block_in_place};
 
@@ -45,7 +45,7 @@ struct Testbed {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_order_has_one_outcome_after_fifty_kills() {
-    let seed = rand::random();
+    let seed = random::seed();
     eprintln!("seed {seed}");
     let folder = tempfile::tempdir().unwrap();
     let mut config = ClusterConfig { members: 3, ..ClusterConfig::new(binary(), WORKERS, 1) };

@@ -7,6 +7,7 @@ use thalweg_integration::{
         self,
         mesos::{Fault, OnMesos, start_masters},
     },
+    random,
 };
 
 /// Among other tests, a process may not run at all for the long drill's one second.
@@ -14,7 +15,8 @@ const OFFER_DEADLINE_MS: u64 = 30_000;
 
 #[tokio::test]
 async fn faults_lose_and_double_nothing() {
-    let (mesos, seed) = (start_masters(&binary(), OFFER_DEADLINE_MS).await.unwrap(), rand::random());
+    let mesos = start_masters(&binary(), OFFER_DEADLINE_MS).await.unwrap();
+    let seed = random::seed();
     let session = OnMesos::start(&mesos).await.unwrap();
     let faults = [Fault::Master, Fault::LeaderAgent, Fault::Rescind];
     let rounds = container_drill::run(&session, &faults, &mut StdRng::seed_from_u64(seed)).await;

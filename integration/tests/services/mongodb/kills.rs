@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use mongodb::bson::doc;
-use rand::{Rng as _, seq::SliceRandom as _};
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use thalweg::{Client, Execution};
 use thalweg_graph::JobId;
 use thalweg_integration::{
     binary::binary,
     mongodb::MongoDb,
     processes::{Cluster, ClusterConfig},
-    wait,
+    random, wait,
 };
 use thalweg_sql::Session;
 use tokio::{
@@ -62,10 +62,12 @@ pub async fn run(kills: usize) {
     let first = submit(&mut client).await;
     let mut victims: Vec<_> =
         [Victim::Worker, Victim::Server, Victim::Leader].into_iter().cycle().take(kills).collect();
-    victims.shuffle(&mut rand::rng());
+    let mut rng = StdRng::seed_from_u64(random::seed());
+    victims.shuffle(&mut rng);
     for victim in victims {
         wait_for_commit(&server, &cluster).await;
-        let (delay_ms, worker) = (rand::rng().random_range(0..500), rand::rng().random_range(0..WORKERS));
+        let delay_ms = rng.random_range(0..500);
+        let worker = rng.random_range(0..WORKERS);
         sleep(Duration::from_millis(delay_ms)).await;
         eprintln!("killing {victim:?}");
         match victim {

@@ -10,7 +10,7 @@ use thalweg_integration::{
     binary::binary,
     object_stores::Minio,
     processes::{Cluster, ClusterConfig},
-    wait,
+    random, wait,
 };
 use tokio::{task::block_in_place, time::timeout};
 
@@ -32,8 +32,8 @@ enum Victim {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_lost_doubled_or_left_open() {
-    let (kills, seed) =
-        (env::var("THALWEG_KILLS").map_or(KILLS, |kills| kills.parse().unwrap()), rand::random());
+    let kills = env::var("THALWEG_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
+    let seed = random::seed();
     eprintln!("the seed is {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let mut victims =

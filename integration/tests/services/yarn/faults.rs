@@ -3,6 +3,7 @@
 use rand::{SeedableRng as _, rngs::StdRng};
 use thalweg_integration::{
     expect::SUM,
+    random,
     wait::until,
     yarn::Yarn,
     yarn_drill::{self, Fault, Stream},
@@ -11,7 +12,8 @@ use thalweg_integration::{
 use super::{ONE_JOB_MANAGER, gateway};
 
 async fn drill(faults: &[Fault]) {
-    let (yarn, seed) = (Yarn::exclusive().await, rand::random());
+    let yarn = Yarn::exclusive().await;
+    let seed = random::seed();
     let rounds = yarn_drill::run(&gateway(&yarn), faults, &mut StdRng::seed_from_u64(seed)).await;
     rounds.unwrap_or_else(|error| panic!("seed {seed}: {error:#}"));
 }
