@@ -86,5 +86,7 @@ pub async fn shared_cluster() -> Arc<Cluster> {
             Cluster::start(ClusterConfig { options, ..ClusterConfig::new(binary(), WORKERS, SLOTS) }).await;
         Arc::new(cluster.unwrap_or_else(|error| panic!("the cluster did not start: {error:#}")))
     };
-    SHARED.get_or_init(start).await.clone()
+    let cluster = SHARED.get_or_init(start).await;
+    cluster.print_log_folder();
+    Arc::clone(cluster)
 }

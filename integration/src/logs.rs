@@ -1,6 +1,27 @@
-//! Adds the logs of a test's processes to its error.
+//! Keeps the logs of a test's processes, and adds them to its error.
+
+use std::{fs, path::PathBuf, time::Duration};
 
 use anyhow::{Result, anyhow};
+
+use crate::cache;
+
+const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Creates a log directory in the cache, and removes expired ones. It outlives even a test that passes, because
+/// a cluster that is dropped on an early return cannot tell whether its test will fail.
+pub(crate) fn create_folder() -> Result<PathBuf> {
+    let root = cache::folder().join("test-logs");
+    fs::create_dir_all(&root)?;
+    for entry in fs::read_dir(&root)?.flatten() {
+        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        if modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > RETENTION)) {
+            // Another test may be removing it too.
+            let _ = fs::remove_dir_all(entry.path());
+        }
+    }
+    Ok(tempfile::Builder::new().prefix("cluster-").tempdir_in(root)?.keep())
+}
 
 /// Like [`anyhow::Context`], which would put the cause after hundreds of log lines, where CI cuts it off.
 pub trait WithLogs<T> {

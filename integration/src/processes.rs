@@ -6,7 +6,7 @@ use std::{
     fs,
     net::{TcpStream, ToSocketAddrs as _},
     os::unix::fs::PermissionsExt as _,
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use thalweg_graph::{Options, options};
 use tokio::net::TcpSocket;
 
-use crate::{binary::Binary, certificates, namespaces::Namespaces, node::Node};
+use crate::{binary::Binary, certificates, logs, namespaces::Namespaces, node::Node};
 
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long to wait for one JobManager's response before trying the next.
@@ -88,12 +88,14 @@ pub struct Cluster {
     started: Mutex<usize>,
     http: reqwest::Client,
     folder: TempDir,
+    log_folder: PathBuf,
 }
 
 impl Cluster {
     /// Starts a cluster and waits until all its workers have registered.
     pub async fn start(config: ClusterConfig) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("thalweg-cluster-").tempdir()?;
+        let log_folder = logs::create_folder()?;
         let addresses = control_addresses(&config, 0, config.members.max(1))?;
         let address = addresses.join(",");
         let mut options = config.options.clone();
@@ -117,7 +119,7 @@ impl Cluster {
         fs::write(folder.path().join("config.yaml"), config_text(&options))?;
         let job_managers = addresses.iter().enumerate();
         let job_managers = job_managers
-            .map(|(index, address)| start_job_manager(&config, folder.path(), index, address))
+            .map(|(index, address)| start_job_manager(&config, folder.path(), &log_folder, index, address))
             .collect::<Result<_>>()?;
         let token =
             config.network.as_ref().map(|_| make_token(&config, folder.path(), &address)).transpose()?;
@@ -125,8 +127,19 @@ impl Cluster {
         let hosts = config.hosts.clone();
         let (job_managers, addresses) = (Mutex::new(job_managers), Mutex::new(addresses));
         let (workers, started) = (Mutex::default(), Mutex::new(0));
-        let cluster =
-            Self { address, addresses, token, job_managers, config, workers, started, http, folder };
+        let cluster = Self {
+            address,
+            addresses,
+            token,
+            job_managers,
+            config,
+            workers,
+            started,
+            http,
+            folder,
+            log_folder,
+        };
+        cluster.print_log_folder();
         cluster.wait_for_workers(0).await?;
         for host in &hosts {
             cluster.add_worker(host)?;
@@ -167,7 +180,7 @@ impl Cluster {
             ensure!(Instant::now() < deadline, "the JobManager did not exit in time");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let node = start_job_manager(&self.config, self.folder.path(), index, &address)?;
+        let node = start_job_manager(&self.config, self.folder.path(), &self.log_folder, index, &address)?;
         self.job_managers.lock()[index] = node;
         Ok(())
     }
@@ -178,7 +191,7 @@ impl Cluster {
         let address = control_addresses(&self.config, index, 1)?.remove(0);
         let mut config = self.config.clone();
         config.options.0.insert("high-availability.raft.members".to_owned(), String::new());
-        let node = start_job_manager(&config, self.folder.path(), index, &address)?;
+        let node = start_job_manager(&config, self.folder.path(), &self.log_folder, index, &address)?;
         self.addresses.lock().push(address.clone());
         self.job_managers.lock().push(node);
         Ok(address)
@@ -248,7 +261,7 @@ impl Cluster {
         if let Some(network) = network {
             command = network.inside(host, &command)?;
         }
-        let node = Node::start(&command, self.folder.path().join(format!("worker{number}.log")))?;
+        let node = Node::start(&command, self.log_folder.join(format!("worker{number}.log")))?;
         let mut workers = self.workers.lock();
         workers.push(node);
         Ok(workers.len() - 1)
@@ -372,6 +385,11 @@ impl Cluster {
         format!("{scheme}://{}{path}", self.member_address(0))
     }
 
+    /// Prints where the logs are. The test harness shows this only if the test fails.
+    pub(crate) fn print_log_folder(&self) {
+        eprintln!("the cluster's logs are in {}", self.log_folder.display());
+    }
+
     /// Returns the tail of every process's log, for failure messages.
     pub fn logs(&self) -> String {
         let (job_managers, workers) = (self.job_managers.lock(), self.workers.lock());
@@ -380,7 +398,13 @@ impl Cluster {
     }
 }
 
-fn start_job_manager(config: &ClusterConfig, folder: &Path, index: usize, address: &str) -> Result<Node> {
+fn start_job_manager(
+    config: &ClusterConfig,
+    folder: &Path,
+    log_folder: &Path,
+    index: usize,
+    address: &str,
+) -> Result<Node> {
     let (host, port) = address.rsplit_once(':').context("expected `host:port`")?;
     let mut command = config.binary.command();
     command.arg("jobmanager").arg("--config").arg(folder.join("config.yaml"));
@@ -405,7 +429,7 @@ fn start_job_manager(config: &ClusterConfig, folder: &Path, index: usize, addres
     }
     let log =
         if config.members > 0 { format!("jobmanager{number}.log") } else { "jobmanager.log".to_owned() };
-    Node::start(&command, folder.join(log))
+    Node::start(&command, log_folder.join(log))
 }
 
 /// Picks addresses for `count` JobManagers, starting at index `first`.

@@ -39,7 +39,11 @@ impl Cluster {
 
 /// Starts a process and waits for its ready line.
 fn start(arguments: &[&str]) -> (Child, String, BufReader<ChildStdout>) {
-    let mut child = command(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = command(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let log = BufReader::new(child.stderr.take().unwrap());
+    let pid = child.id();
+    // The test harness captures `eprintln!`, unlike an inherited stderr, and shows it if the test fails.
+    std::thread::spawn(move || log.lines().map_while(Result::ok).for_each(|line| eprintln!("{pid}: {line}")));
     let mut stdout = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
     stdout.read_line(&mut line).unwrap();

@@ -110,6 +110,15 @@ impl Site {
     }
 }
 
+impl Drop for Site {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.directory.disable_cleanup(true);
+            eprintln!("the test's files and logs are in {}", self.directory.path().display());
+        }
+    }
+}
+
 /// A background process. Dropping it kills it.
 pub struct Process {
     child: Child,

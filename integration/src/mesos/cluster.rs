@@ -160,6 +160,15 @@ impl Mesos {
     }
 }
 
+impl Drop for Mesos {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.folder.disable_cleanup(true);
+            eprintln!("the Mesos sandboxes and logs are in {}", self.folder.path().display());
+        }
+    }
+}
+
 /// Returns a port on a loopback address of its own, so that nobody takes it before the server that is to.
 pub fn free_address() -> Result<SocketAddr> {
     let [high, low] = [(); 2].map(|()| rand::random_range(1..255));
