@@ -27,6 +27,7 @@ impl JobMaster {
         let needs = self.settings.needs;
         JobRequirements {
             locality_wait: if bytes < WAIT_BYTES_MIN { Duration::ZERO } else { needs.locality_wait },
+            is_batch: self.execution.graph.mode == RuntimeMode::Batch,
             iterates: self.execution.graph.edges.iter().any(|edge| edge.is_feedback()),
             fills_workers: self.is_autoscaled(),
             ..needs

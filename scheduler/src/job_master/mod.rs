@@ -102,6 +102,7 @@ impl Settings {
                 slot_memory_bytes: job.get(&options::SLOT_MEMORY)?.0,
                 locality_wait: job.get(&options::LOCALITY_WAIT)?,
                 has_default_parallelism: job.get(&options::PARALLELISM_DEFAULT)? == 0,
+                is_batch: false,
                 iterates: false,
                 fills_workers: false,
             },

@@ -12,7 +12,7 @@ use super::{
     hosts::{HostKey, match_hosts},
     job_queue::RequestNumber,
     pool::Sizes,
-    request::{GROWTH_WAIT, ITERATION_WAIT, Request},
+    request::{GROWTH_WAIT, RELEASE_WAIT, Request},
 };
 use crate::clock::Timestamp;
 
@@ -69,8 +69,8 @@ impl ResourceManager {
             let sizes = request.needs.slot_memory_bytes..=size_max;
             let (job, region, free) = (request.job, request.region, self.pool.free(&sizes));
             if self.pending.width(request, &self.pool) > free as usize {
-                if free > 0 && (self.elastic.is_some() || request.needs.iterates) {
-                    let wait = if self.elastic.is_some() { GROWTH_WAIT } else { ITERATION_WAIT };
+                if free > 0 && self.may_run_on_free_slots(request) {
+                    let wait = if self.elastic.is_some() { GROWTH_WAIT } else { RELEASE_WAIT };
                     self.pending.limit_wait(job, region, wait, self.now);
                 }
                 // Later jobs get only slots that are too small for this one, so they cannot starve it.
@@ -83,6 +83,15 @@ impl ResourceManager {
             skipped.insert(job);
         }
         None
+    }
+
+    /// Returns whether a request that holds up the line may stop waiting for the occupied slots.
+    fn may_run_on_free_slots(&self, request: &Request) -> bool {
+        if request.may_shrink && (self.elastic.is_some() || request.needs.iterates) {
+            return true;
+        }
+        // A region keeps its slots to its end, so those of other batch jobs are worth waiting for.
+        request.needs.is_batch && self.allocations.values().all(|slot| !self.pending.needs(slot.job).is_batch)
     }
 
     /// Chooses among the requests of a job whose `oldest` one could be granted. Single-slot requests may

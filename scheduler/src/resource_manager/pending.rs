@@ -307,7 +307,7 @@ impl PendingRequests {
     pub(super) fn limit_wait(&mut self, job: JobId, region: RegionId, wait: Duration, now: Timestamp) {
         let request_number = self.jobs[&job].tickets[&region];
         let request = self.requests.get_mut(&request_number).expect("a job has the tickets of its requests");
-        if request.may_shrink && !request.takes_free_slots && request.expires.is_none() {
+        if !request.takes_free_slots && request.expires.is_none() {
             let at = now.after(request.growth_wait().min(wait));
             request.expires = Some((at, Expiry::Shrink));
             self.expiring.insert((at, request_number));

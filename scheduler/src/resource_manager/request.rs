@@ -11,8 +11,8 @@ use crate::clock::Timestamp;
 /// start on a node, including the download of the binary.
 pub(super) const GROWTH_WAIT: Duration = Duration::from_secs(30);
 
-/// How long an iteration waits for occupied slots on a cluster that cannot grow.
-pub(super) const ITERATION_WAIT: Duration = Duration::from_secs(2);
+/// How long a batch job waits for slots that may never be released, on a cluster that cannot grow.
+pub(super) const RELEASE_WAIT: Duration = Duration::from_secs(2);
 
 /// What applies to all slot requests of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,7 +22,9 @@ pub(crate) struct JobRequirements {
     pub(crate) locality_wait: Duration,
     /// Whether the cluster chose the job's parallelism.
     pub(crate) has_default_parallelism: bool,
-    /// Whether the job has an iteration, which must not wait for the slots of streaming jobs.
+    /// Whether the job releases its slots by itself. It does not wait for those of streaming jobs.
+    pub(crate) is_batch: bool,
+    /// Whether the job has an iteration, which does not wait for the slots of batch jobs either.
     pub(crate) iterates: bool,
     /// Whether the job fills one worker after another, so that scaling it down leaves whole workers idle.
     pub(crate) fills_workers: bool,

@@ -102,6 +102,26 @@ fn a_wide_request_blocks_narrow_ones_unless_it_exceeds_the_cluster() {
 }
 
 #[test]
+fn a_batch_job_waits_for_the_slots_of_batch_jobs_but_not_for_those_of_streams() {
+    let mut manager = manager();
+    register(&mut manager, "a", 4);
+    for (job, width) in [(1, 1), (2, 1), (3, 4), (4, 1)] {
+        manager.set_needs(JobId(job), JobRequirements { is_batch: job > 1, ..JobRequirements::default() });
+        request(&mut manager, job, width);
+    }
+    assert_eq!(granted(&mut manager), [1, 2]);
+    manager.tick(Timestamp(3_000), &mut Vec::new());
+    assert_eq!(grants(&mut manager), []);
+
+    manager.forget_job(JobId(2));
+    assert_eq!(grants(&mut manager), []);
+    manager.tick(Timestamp(6_000), &mut Vec::new());
+    assert_eq!(grants(&mut manager), [(JobId(3), RegionId(0), vec!["a".to_owned(); 3])]);
+    manager.forget_job(JobId(3));
+    assert_eq!(granted(&mut manager), [4]);
+}
+
+#[test]
 fn a_job_with_fewer_slots_goes_before_one_with_many_requests() {
     let mut manager = manager();
     register(&mut manager, "a", 2);

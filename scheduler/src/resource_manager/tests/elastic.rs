@@ -12,6 +12,7 @@ const PLAIN: JobRequirements = JobRequirements {
     slot_memory_bytes: 0,
     locality_wait: Duration::ZERO,
     has_default_parallelism: false,
+    is_batch: false,
     iterates: false,
     fills_workers: false,
 };
