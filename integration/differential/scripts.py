@@ -15,12 +15,13 @@ MODES = ("BATCH", "STREAMING")
 # As in `integration/tests/integration/sql.rs`.
 STREAMING_FOLDERS = ("window", "updating", "join", "nested", "sets")
 # The oracle cannot read checked-in Parquet and ORC files, and its connectors cannot change stored rows. The
-# tests of DataFusion's optimizer have DuckDB's answers, and Flink has no clauses after `*`, no recursion
-# and no graph functions.
+# tests of DataFusion's optimizer have DuckDB's answers, and Flink has no clauses after `*`, no recursion,
+# no graph functions and no `GROUPING SETS` after a list of keys.
 NOT_COMPARABLE = (
     "columnar/*.slt",
     "graphs/*.slt",
     "optimizer/*.slt",
+    "query/hive_grouping_sets.slt",
     "query/recursion.slt",
     "sets/wildcard_clauses.slt",
     "table/mutations.slt",

@@ -16,6 +16,7 @@ mod row_unions;
 mod subqueries;
 mod values;
 mod call_names;
+mod named_windows;
 mod group_by;
 mod grouping_sets;
 mod group_windows;
@@ -132,6 +133,7 @@ impl<'a> Binder<'a> {
         comma_joins::expose_earlier_tables(&mut ast);
         subqueries::name_anonymous(&mut ast);
         names::name_columns(&mut ast);
+        named_windows::expand(&mut ast)?;
         group_by::expand(&mut ast)?;
         call_names::separate(&mut ast, self.state, &functions);
         let written_names = names::output_names(&ast);

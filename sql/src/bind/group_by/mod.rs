@@ -6,8 +6,8 @@ mod keys;
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, OrderBy, Query, Select, SetExpr,
-    Value, VisitMut, VisitorMut,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, GroupByWithModifier, OrderBy, Query,
+    Select, SetExpr, Value, VisitMut, VisitorMut,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
@@ -53,10 +53,19 @@ fn expand_body(body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(),
 }
 
 fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
-    let GroupByExpr::Expressions(items, _) = &mut select.group_by else { return Ok(()) };
+    let (items, trailing_sets) = match &mut select.group_by {
+        GroupByExpr::All(modifiers) if modifiers.is_empty() => return Ok(()),
+        GroupByExpr::All(_) => return Err(unsupported_modifier()),
+        GroupByExpr::Expressions(items, modifiers) => match &std::mem::take(modifiers)[..] {
+            [] => (items, None),
+            [GroupByWithModifier::GroupingSets(sets)] => (items, Some(vec![sets.clone()])),
+            _ => return Err(unsupported_modifier()),
+        },
+    };
     let distinct = items.first().and_then(|item| arguments(item, DISTINCT_SETS));
     let is_distinct = distinct.is_some();
-    *items = distinct.unwrap_or_else(|| std::mem::take(items));
+    // In Hive's `GROUP BY a, b GROUPING SETS (..)`, the list only names the keys that the sets may use.
+    *items = trailing_sets.or(distinct).unwrap_or_else(|| std::mem::take(items));
     let mut sets = product(items.iter().map(sets_of))?;
     if is_distinct {
         sets = without_repeats(sets);
@@ -84,6 +93,11 @@ fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<
         }
     }
     Ok(())
+}
+
+fn unsupported_modifier() -> PlanError {
+    let message = "this form of `GROUP BY` is not supported: write `GROUP BY GROUPING SETS (..)`";
+    PlanError::new(SqlErrorCode::Unsupported, message).about("GROUP")
 }
 
 /// Returns the sets that one item of `GROUP BY` stands for. As in Flink, a single `ROLLUP` or `CUBE`
