@@ -1,21 +1,16 @@
 //! Runs the sqllogictest files in `integration/sql`. Every way of running a file must give the same results.
 //!
-//! Each file runs in batch mode: embedded at parallelism 1 and 4, and on worker processes with pipelined and
-//! blocking exchanges. Files in `window`, `updating` and `join` also run in streaming mode, including with
-//! state on disk, with mini-batches, with restores from savepoints and with killed workers. Files in `nested`
-//! and `sets` also run as plain streams. `onlyif batch` or `onlyif streaming` limits a record to one mode.
-//!
-//! If `THALWEG_SQL_DIR` is set, every test runs the files in that directory instead. `THALWEG_SQL_FILES`
-//! limits a test to the files whose paths contain one of its words.
+//! `selection` says which files run in which configuration. `onlyif batch` or `onlyif streaming` limits a
+//! record to one mode.
 //!
 //! `$__TEST_DIR__` is a temporary directory for each file. Strings print verbatim, NULL prints as `NULL`, and
 //! an empty string as `(empty)`.
 
 mod crashes;
+mod selection;
 
 use std::{
-    env, fmt, fs,
-    path::{Path, PathBuf},
+    fmt,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -31,14 +26,17 @@ use tempfile::TempDir;
 use thalweg::{Client, Execution, output::cell::Column};
 use thalweg_graph::{JobId, Options};
 use thalweg_integration::{
-    checkout,
     deployment::{Deployment, Exchange},
+    random,
 };
 use thalweg_plan::functions::zone::Zone;
 use thalweg_sql::{Session, Statement};
 use tokio::time::{Duration, sleep};
 
-use self::crashes::{Crashes, RandomCrashes};
+use self::{
+    crashes::{Crashes, RandomCrashes},
+    selection::Configuration,
+};
 
 /// A session that sqllogictest drives.
 struct Database {
@@ -235,48 +233,58 @@ impl fmt::Display for Run {
     }
 }
 
-async fn run_all(deployment: Deployment) {
-    run_folders(&Run::Uninterrupted(deployment), &["sql"], [("execution.runtime-mode", "BATCH")]).await;
-}
-
-/// Runs files that also apply to streaming mode.
-async fn run_streams(deployment: Deployment, folders: &[&str]) {
-    run_folders(&Run::Uninterrupted(deployment), folders, [STREAMING]).await;
-}
-
-/// Runs the streaming files with state on disk and a late-rows table. The table changes the plans, because
-/// operators must then receive all columns.
-async fn run_streams_on_disk(deployment: Deployment) {
-    let options = [STREAMING, ("state.backend.type", "lsm"), ("table.exec.late-rows.table", LATE_TABLE)];
-    run_folders(&Run::Uninterrupted(deployment), STREAMING_DIRS, options).await;
-}
-
-/// Runs the streaming files with rows buffered into mini-batches before aggregation.
-async fn run_streams_in_mini_batches(deployment: Deployment) {
-    let options = [STREAMING, ("table.exec.mini-batch.enabled", "true")];
-    run_folders(&Run::Uninterrupted(deployment), STREAMING_DIRS, options).await;
-}
-
-/// Runs the streaming files, stopping and restoring each job at random times.
-async fn run_stopped_streams(deployment: Deployment) {
-    let stopped = Arc::new(AtomicUsize::new(0));
-    run_interrupted(|seed| Run::Stopped(deployment, seed, Arc::clone(&stopped)), &stopped, STOPPED_MIN).await;
-}
-
-/// Runs the streaming files, killing a worker after a random checkpoint of each job.
-async fn run_crashed_streams() {
-    let crashes = Crashes::start().await;
-    run_interrupted(|seed| Run::Crashed(Arc::clone(&crashes), seed), &crashes.restored, RESTORED_MIN).await;
+async fn run_files(configuration: Configuration) {
+    let uninterrupted = async |deployment, options: &[(&str, &str)]| {
+        run_with(&Run::Uninterrupted(deployment), configuration, options).await;
+    };
+    let pipelined = Deployment::Cluster(4, Exchange::Pipelined);
+    match configuration {
+        Configuration::Embedded => uninterrupted(Deployment::Embedded(1), &[BATCH]).await,
+        Configuration::Parallel => uninterrupted(Deployment::Embedded(4), &[BATCH]).await,
+        Configuration::Pipelined => uninterrupted(pipelined, &[BATCH]).await,
+        Configuration::Blocking => uninterrupted(Deployment::Cluster(4, Exchange::Blocking), &[BATCH]).await,
+        Configuration::EmbeddedStreams => uninterrupted(Deployment::Embedded(1), &[STREAMING]).await,
+        Configuration::ParallelStreams => uninterrupted(Deployment::Embedded(4), &[STREAMING]).await,
+        Configuration::PipelinedStreams => uninterrupted(pipelined, &[STREAMING]).await,
+        Configuration::StateOnDisk => {
+            // The late-rows table changes the plans, because operators must then receive all columns.
+            let options =
+                [STREAMING, ("state.backend.type", "lsm"), ("table.exec.late-rows.table", LATE_TABLE)];
+            uninterrupted(Deployment::Embedded(2), &options).await;
+        }
+        Configuration::MiniBatches => {
+            uninterrupted(Deployment::Embedded(3), &[STREAMING, ("table.exec.mini-batch.enabled", "true")])
+                .await;
+        }
+        Configuration::Stopped => {
+            let stopped = Arc::new(AtomicUsize::new(0));
+            let deployment = Deployment::Embedded(STOPPED_PARALLELISM_MAX);
+            let run = |seed| Run::Stopped(deployment, seed, Arc::clone(&stopped));
+            run_interrupted(configuration, run, &stopped, STOPPED_MIN).await;
+        }
+        Configuration::Crashed => {
+            let crashes = Crashes::start().await;
+            let run = |seed| Run::Crashed(Arc::clone(&crashes), seed);
+            run_interrupted(configuration, run, &crashes.restored, RESTORED_MIN).await;
+        }
+    }
 }
 
 /// Runs the streaming files until more than `min` jobs were restored. That takes several passes on a busy
 /// machine, where many jobs end before their first checkpoint.
 ///
-/// The minimum fits only the whole suite. Other sets of files run once, and their caller gets the count.
-async fn run_interrupted(run: impl Fn(u64) -> Run, restored: &AtomicUsize, min: usize) {
-    for _ in 0..PASSES_MAX {
-        run_folders(&run(rand::random()), STREAMING_DIRS, [STREAMING]).await;
-        if [SQL_DIR, SQL_FILES].iter().any(|name| env::var_os(name).is_some()) {
+/// The minimum fits only the whole matrix; a sample of it must restore some job. Files that the caller has
+/// named run once, and the caller gets the count.
+async fn run_interrupted(
+    configuration: Configuration,
+    run: impl Fn(u64) -> Run,
+    restored: &AtomicUsize,
+    min: usize,
+) {
+    let min = if selection::is_whole_matrix() { min } else { 0 };
+    for pass in 0..PASSES_MAX {
+        run_with(&run(random::seed().wrapping_add(pass)), configuration, &[STREAMING]).await;
+        if selection::names_files() {
             eprintln!("restored jobs: {restored:?}");
             return;
         }
@@ -287,27 +295,23 @@ async fn run_interrupted(run: impl Fn(u64) -> Run, restored: &AtomicUsize, min: 
     panic!("only {restored:?} jobs were restored in {PASSES_MAX} passes");
 }
 
-const SQL_DIR: &str = "THALWEG_SQL_DIR";
-const SQL_FILES: &str = "THALWEG_SQL_FILES";
-const PASSES_MAX: usize = 4;
+const PASSES_MAX: u64 = 4;
+const BATCH: (&str, &str) = ("execution.runtime-mode", "BATCH");
 const STREAMING: (&str, &str) = ("execution.runtime-mode", "STREAMING");
 const LATE_TABLE: &str = "late_rows";
 const CREATE_LATE_TABLE: &str = "CREATE TEMPORARY TABLE late_rows (operator STRING, event_time TIMESTAMP(3), \
     watermark_time TIMESTAMP(3), content STRING) WITH ('connector' = 'blackhole')";
-const STREAMING_DIRS: &[&str] = &["sql/window", "sql/updating", "sql/join"];
-/// These test how queries are planned, so the slow runs that test state leave them out.
-const PLAIN_STREAMING_DIRS: &[&str] = &["sql/nested", "sql/sets", "sql/optimizer/random.slt"];
 /// Guards against a run that passes only because most jobs finished before they could be stopped.
 const STOPPED_MIN: usize = 100;
 /// Guards against a run that passes only because few jobs had to restore from a checkpoint.
 const RESTORED_MIN: usize = 30;
 
-/// Runs every `.slt` file under `folders` in a fresh session, and reports all failures together.
-async fn run_folders<const N: usize>(run: &Run, folders: &[&str], options: [(&str, &str); N]) {
+/// Runs each file of the configuration in a fresh session, and reports all failures together.
+async fn run_with(run: &Run, configuration: Configuration, options: &[(&str, &str)]) {
     let mode = if options.contains(&STREAMING) { "streaming" } else { "batch" };
-    let options: Options = options.into_iter().collect();
+    let options: Options = options.iter().copied().collect();
     let mut failures = Vec::new();
-    for file in files(folders) {
+    for file in selection::files(configuration) {
         let mut runner = Runner::new(|| async {
             let mut database = run.database(&options).await;
             if options.0.contains_key("table.exec.late-rows.table") {
@@ -331,80 +335,57 @@ async fn run_folders<const N: usize>(run: &Run, folders: &[&str], options: [(&st
     );
 }
 
-fn files(folders: &[&str]) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    match env::var_os(SQL_DIR) {
-        Some(folder) => find(Path::new(&folder), &mut files),
-        None => folders.iter().for_each(|folder| find(&checkout::integration(folder), &mut files)),
-    }
-    if let Ok(words) = env::var(SQL_FILES) {
-        files.retain(|file| words.split_whitespace().any(|word| file.to_string_lossy().contains(word)));
-        assert!(!files.is_empty(), "no file of this test matches `{SQL_FILES}={words}`");
-    }
-    files.sort();
-    assert!(!files.is_empty(), "there are no .slt files");
-    files
-}
-
-fn find(path: &Path, files: &mut Vec<PathBuf>) {
-    if path.is_dir() {
-        fs::read_dir(path).unwrap().for_each(|entry| find(&entry.unwrap().path(), files));
-    } else if path.extension().is_some_and(|extension| extension == "slt") {
-        files.push(path.to_owned());
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn embedded_with_parallelism_1() {
-    run_all(Deployment::Embedded(1)).await;
+    run_files(Configuration::Embedded).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn embedded_with_parallelism_4() {
-    run_all(Deployment::Embedded(4)).await;
+    run_files(Configuration::Parallel).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_processes_pipelined() {
-    run_all(Deployment::Cluster(4, Exchange::Pipelined)).await;
+    run_files(Configuration::Pipelined).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_processes_blocking() {
-    run_all(Deployment::Cluster(4, Exchange::Blocking)).await;
+    run_files(Configuration::Blocking).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_embedded_with_parallelism_1() {
-    run_streams(Deployment::Embedded(1), &[STREAMING_DIRS, PLAIN_STREAMING_DIRS].concat()).await;
+    run_files(Configuration::EmbeddedStreams).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_embedded_with_parallelism_4() {
-    run_streams(Deployment::Embedded(4), &[STREAMING_DIRS, PLAIN_STREAMING_DIRS].concat()).await;
+    run_files(Configuration::ParallelStreams).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_with_state_on_disk() {
-    run_streams_on_disk(Deployment::Embedded(2)).await;
+    run_files(Configuration::StateOnDisk).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_in_mini_batches() {
-    run_streams_in_mini_batches(Deployment::Embedded(3)).await;
+    run_files(Configuration::MiniBatches).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_stopped_at_random_barriers() {
-    run_stopped_streams(Deployment::Embedded(STOPPED_PARALLELISM_MAX)).await;
+    run_files(Configuration::Stopped).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_whose_workers_are_killed() {
-    run_crashed_streams().await;
+    run_files(Configuration::Crashed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_on_processes() {
-    run_streams(Deployment::Cluster(4, Exchange::Pipelined), STREAMING_DIRS).await;
+    run_files(Configuration::PipelinedStreams).await;
 }
