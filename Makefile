@@ -44,7 +44,9 @@ FOR_CPU = $(if $(IS_BOTH),THALWEG_FALLBACK="$(FALLBACK)" $(call target_cpu,x86-6
 # `--workspace` everywhere: one set of features, hence one build of each dependency.
 CARGO_FLAGS := --workspace --locked
 # FEATURES="cli kafka" builds only these features of the crate `thalweg`. The default is all of them.
-FEATURE_FLAGS = $(if $(FEATURES),--no-default-features $(FEATURES:%=--features thalweg/%))
+# As a member, `thalweg-mongodb` would add aws-lc to rustls even if it is not built.
+NO_FEATURES := --no-default-features --exclude thalweg-mongodb
+FEATURE_FLAGS = $(if $(FEATURES),$(NO_FEATURES) $(FEATURES:%=--features thalweg/%))
 
 # Two hashes describe a main target, and three one of the others.
 MAIN := \#\#
@@ -61,16 +63,18 @@ help-more:
 
 # ---- Using it
 
-run run-cluster run-yarn run-mesos run-stream: FEATURES = cli
+run-cluster run-yarn run-mesos: FEATURES = cli
 run-kubernetes: FEATURES = kubernetes
+# The features that reuse all libraries of `make run`.
+sql tested-binary: FEATURES = $(if $(filter dev,$(PROFILE)),kafka jdbc kubernetes)
 
 .PHONY: run
-run: build ## Builds, makes sample data, runs the example ETL script in this process and shows what it wrote.
-	@examples/run.sh "$(THALWEG)"
+run: build-local ## Builds, makes sample data, runs the example ETL script in this process and shows what it wrote.
+	@examples/run.sh "$(THALWEG)-local"
 
 .PHONY: run-stream
-run-stream: build ## Counts auction bids per second until Ctrl-C.
-	@"$(THALWEG)" sql -f examples/stream.sql
+run-stream: build-local ## Counts auction bids per second until Ctrl-C.
+	@"$(THALWEG)-local" sql -f examples/stream.sql
 
 .PHONY: run-cluster
 run-cluster: build ## Starts three JobManagers and two workers, and kills the leader under a running job.
@@ -97,6 +101,12 @@ sql: build ## Opens the interactive SQL shell.
 build: fallback ### Builds the thalweg binary (PROFILE=dev|release|dist, FEATURES="cli kafka").
 	@echo "Building $(THALWEG) (profile $(PROFILE); the first build takes minutes, the next ones seconds)" >&2
 	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) $(FEATURE_FLAGS) --profile $(PROFILE) --bin thalweg
+
+# Only `thalweg sql` on files and generators. `make build` and `make test` reuse all of its libraries.
+.PHONY: build-local
+build-local:
+	@echo "Building $(THALWEG)-local (the first build takes minutes, the next ones seconds)" >&2
+	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) $(NO_FEATURES) --profile $(PROFILE) --bin thalweg-local
 
 .PHONY: fallback
 fallback:
@@ -174,7 +184,7 @@ test-yarn-application: ### Runs one application on a real YARN.
 
 .PHONY: test-manual
 test-manual: ### Runs the examples of the README and docs/ as they are written (PAGES="yarn.md joins.md").
-	@THALWEG_MANUAL_PAGES="$(PAGES)" $(RUN) $(if $(PAGES),--command "" services 2 manual --nocapture,manual manual-clusters)
+	@THALWEG_MANUAL_PAGES="$(PAGES)" $(RUN) $(if $(PAGES),--command "" all_drivers services 2 manual --nocapture,manual manual-clusters)
 
 .PHONY: test-released
 test-released: ### Checks that this build keeps the interfaces and stored formats of every release.
@@ -261,10 +271,9 @@ sim-schedules: ### Simulates two years of 1,000 schedules for SEEDS=200 (or FROM
 fuzz: ### Fuzzes the decoders and the SQL parser for TIME=60 seconds each (TARGETS="sql_scripts ...", FORMATS=1, SANITIZER=address).
 	@FORMATS=$(FORMATS) SANITIZER=$(SANITIZER) $(RUN) --command c++ fuzz $(or $(TIME),60) $(TARGETS)
 
-# Building the tests also builds the binary, so `dev` does not compile it a second time.
 .PHONY: tested-binary
-tested-binary: $(if $(filter dev,$(PROFILE)),,build)
-	$(if $(filter dev,$(PROFILE)),$(CARGO_SH) test $(CARGO_FLAGS) --test integration --no-run)
+tested-binary: build
+	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) $(FEATURE_FLAGS) --profile $(PROFILE) --bin thalweg-examples
 
 # ---- Changing it
 

@@ -4,14 +4,15 @@ use std::{env, ffi::OsString, path::PathBuf, process::ExitCode};
 
 use anyhow::Result;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use thalweg_console::{output, report, runner::StatementFailed};
 use thalweg_deploy::system::Role;
 use thalweg_graph::{Options, options};
-use thalweg_process::interrupt::{Interrupted, Terminated};
+use thalweg_local::{
+    command::{CLIENT_LOG, report, runtime, warn},
+    parameters,
+};
 use thalweg_program::Program;
 use thalweg_scheduler::LogRing;
 use thalweg_yarn::{launch::Manifest, login};
-use tokio::runtime::{Builder, Runtime};
 
 use crate::{
     config::{self, ConfigArgs},
@@ -25,7 +26,6 @@ mod address;
 mod last_session;
 mod cluster;
 mod application_flags;
-mod parameters;
 mod source;
 
 mod cancel;
@@ -250,55 +250,6 @@ impl Cli {
 /// The default log filter of servers. openraft logs errors during every healthy election, and five lines for
 /// each failed call. The quorum reports missing members and fatal errors itself.
 const SERVER_LOG: &str = "info,openraft=off,openraft::progress=warn";
-/// Clients log only errors, and the warnings that change a result or explain a wait.
-const CLIENT_LOG: &str = concat!(
-    "error",
-    // What the readers of files leave out or read as NULL.
-    ",thalweg_formats=warn,thalweg_files=warn,thalweg_connector_core::storage::hdfs::store=warn",
-    // A service that does not answer.
-    ",thalweg_connector_core::outage=warn,thalweg_hadoop::hdfs=warn,thalweg_yarn::hdfs_tokens=warn",
-    // An option of an object store that has no effect, and credentials that cannot be renewed.
-    ",thalweg_object_stores=warn",
-    // A ticket that is going to expire.
-    ",thalweg_kafka::kerberos=warn",
-    // A bounded generator that runs as a batch, and state that a restore discards.
-    ",thalweg_sql::session::mode=warn,thalweg_sql::planner::recovery=warn",
-    // A pattern that may match other rows than its author expects.
-    ",thalweg_sql::bind::match_recognize=warn",
-    // The client reports a failed job itself.
-    ",thalweg_scheduler::dispatcher::driver=off",
-);
-
-/// By shell convention, 128 plus the signal number.
-const SIGINT_CODE: u8 = 130;
-const SIGPIPE_CODE: u8 = 141;
-const SIGTERM_CODE: u8 = 143;
-
-/// Prints an error unless it needs no message, and returns its exit code.
-fn report(error: &anyhow::Error) -> u8 {
-    if output::is_closed_pipe(error) {
-        return SIGPIPE_CODE;
-    }
-    if error.is::<Interrupted>() {
-        return SIGINT_CODE;
-    }
-    if error.is::<Terminated>() {
-        return SIGTERM_CODE;
-    }
-    if !error.is::<StatementFailed>() {
-        eprintln!("error: {}", report::chain(error));
-    }
-    1
-}
-
-/// Builds the runtime for RPC, file I/O and timers. Tasks compute on the worker's own threads.
-fn runtime() -> Result<Runtime> {
-    Ok(Builder::new_multi_thread().worker_threads(2).thread_name("thalweg-io").enable_all().build()?)
-}
-
-fn warn(warnings: &[String]) {
-    warnings.iter().for_each(|warning| eprintln!("[WARNING] {warning}"));
-}
 
 #[cfg(test)]
 mod tests {

@@ -5,19 +5,19 @@
 pub use thalweg_connectors::{
     Connector, Environment,
     connector::refuse_overwrite,
-    database::{
-        ScalarValue, SendableRecordBatchStream, TableProvider,
-        buffer::{BufferedWriter, FlushOptions, FlushTarget, written_columns},
-        changes::Changes,
-        predicate::{Comparison, Predicate},
-        table::{ScanPlan, ScanPlanner, ScanRequest, provider, read_splits},
-    },
     error::{Error, Result},
     lookup::{KEYED_OPTIONS, KeyedSource},
     options::{DeclaredOptions, OptionSpec, TableOptions, ValueType, check as check_options, option},
     register,
     source::{OpenReader, OpenScan, SourceEvent, SourceReader, SplitPosition},
     writer::{CommitOutcome, OpenWriter, SinkOutcome, SinkWriter},
+};
+pub use thalweg_database::{
+    ScalarValue, SendableRecordBatchStream, TableProvider,
+    buffer::{BufferedWriter, FlushOptions, FlushTarget, written_columns},
+    changes::Changes,
+    predicate::{Comparison, Predicate},
+    table::{ScanPlan, ScanPlanner, ScanRequest, provider, read_splits},
 };
 pub use thalweg_graph::{
     CheckpointId,

@@ -24,10 +24,8 @@
 //! The `thalweg-*` crates are internal. This crate exports what a program needs of them.
 
 // Modules are listed lowest first; a module uses only those above it.
-#[cfg(feature = "cli")]
-pub mod logging;
-#[cfg(feature = "cli")]
-pub mod config;
+mod external_systems;
+pub mod yarn;
 #[cfg(feature = "cli")]
 mod hosted;
 #[cfg(feature = "cli")]
@@ -53,6 +51,8 @@ pub use thalweg_connectors::ConnectorRegistry;
 #[cfg(feature = "cli")]
 pub use thalweg_console::{output, progress, report, runner, shell, terminal};
 pub use thalweg_graph::{Failure, FailureKind, JobId, JobStatus, Options, SqlError, options};
+#[cfg(feature = "cli")]
+pub use thalweg_local::{config, logging};
 pub use thalweg_plan::functions::zone::Zone;
 pub use thalweg_process::{interrupt, large_buffers, memory, resident};
 #[doc(hidden)]
@@ -81,13 +81,6 @@ pub mod remote {
 
     /// The earlier name of [`AdminClient`].
     pub type Operator = AdminClient;
-}
-
-/// Starts YARN applications, connects to their clusters and ends them. Progress goes to stderr.
-pub mod yarn {
-    pub use thalweg_client::yarn::{Cluster, create, find, start, stop};
-    pub use thalweg_deploy::application::{FinalStatus, Outcome, Script};
-    pub use thalweg_yarn::{application::Application, id::ApplicationId};
 }
 
 /// Makes the manual's Rust example a test.

@@ -83,7 +83,7 @@ impl Client {
         Client::connect(Rest::new(address, &options)?, options).await
     }
 
-    /// Connects to the cluster behind a REST client, such as that of a [YARN session](crate::yarn::Cluster).
+    /// Connects to the cluster behind a REST client, such as that of a YARN session.
     pub async fn connect(rest: Rest, options: Options) -> Result<Client> {
         let remote = Remote::over(rest.clone()).await?;
         let session = remote.session(options)?;

@@ -225,10 +225,6 @@ mod tests {
         let with =
             |list: &str| complete(&format!("CREATE TABLE t (a DECIMAL(5, 2), `b c` INT) WITH ({list}"));
         assert_eq!(with("'"), ["connector'"]);
-        assert_eq!(with("'connector' = 'k"), ["kafka'"]);
-        assert_eq!(with("'connector' = 'kafka', 'top"), ["topic'", "topic-pattern'"]);
-        assert_eq!(with("'connector' = 'kafka', 'topic' = 't', 'top"), ["topic-pattern'"]);
-        assert_eq!(with("'connector' = 'kafka', 'scan.startup.mode' = 'e"), ["earliest-offset'"]);
         assert_eq!(with("'connector' = 'filesystem', 'format' = 'p"), ["parquet'"]);
         assert_eq!(with("'connector' = 'filesystem',\n 'format' = 'csv', 'csv.h"), ["csv.header'"]);
         assert!(with("'connector' = 'filesystem', 'format' = 'json', 'csv.").is_empty());

@@ -13,4 +13,3 @@ pub mod embedded;
 pub mod remote;
 pub mod client;
 pub mod script;
-pub mod yarn;

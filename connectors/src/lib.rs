@@ -1,20 +1,16 @@
 //! The list of Thalweg's connectors. Each has a crate in a folder here, and implements
 //! [`thalweg_connector_core::Connector`].
 //!
-//! To add a connector, write its crate and add a line to `builtin.rs`. A heavy client also gets a Cargo
-//! feature, which the crate `thalweg` forwards.
+//! This crate depends only on files and generators. The crate `thalweg` passes in the [`ExternalSystems`], so
+//! the crates between the two are compiled once for any choice of connectors.
 //!
 //! The core is re-exported, so a program needs only this crate.
 
 #![forbid(unsafe_code)]
 
-mod builtin;
+mod list;
 pub mod vocabulary;
 
-pub use builtin::{list, register, registry};
+pub use list::{ExternalSystems, list, object_stores, register, registry};
 pub use thalweg_connector_core::*;
-pub use thalweg_database as database;
 pub use thalweg_files::{awaited, count_files, undo_and_abort};
-#[cfg(feature = "kafka")]
-pub use thalweg_kafka as kafka;
-pub use thalweg_object_stores::CloudStores;

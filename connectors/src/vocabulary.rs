@@ -10,7 +10,7 @@ use thalweg_formats::{
     options::{LEGACY_ROWS, SESSION_ZONE},
 };
 
-use crate::builtin::list;
+use crate::list::list;
 
 /// Option names, each with the values that it can have if those are few.
 pub type Vocabulary = BTreeMap<String, Vec<&'static str>>;
@@ -44,36 +44,4 @@ pub fn table_options(given: &BTreeMap<String, String>, columns: &[String]) -> Vo
 /// Returns the format whose options a query may give for a path. CSV has the most to set.
 pub fn likely_format(path: &str) -> &'static str {
     detect::format_by_name(path).unwrap_or(FileFormat::Csv).name()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn of(given: &[(&str, &str)]) -> Vocabulary {
-        table_options(
-            &given.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect(),
-            &["id".to_owned()],
-        )
-    }
-
-    #[test]
-    fn every_connector_has_options() {
-        assert_eq!(of(&[]).into_keys().collect::<Vec<_>>(), ["connector"]);
-        for (connector, _) in list().included() {
-            assert!(of(&[("connector", connector)]).len() > 1, "{connector}");
-        }
-        assert_eq!(of(&[("connector", "datagen")])["fields.id.kind"], ["random", "sequence"]);
-    }
-
-    #[cfg(feature = "kafka")]
-    #[test]
-    fn the_options_of_a_format_follow_its_prefix() {
-        let upsert = of(&[("connector", "upsert-kafka"), ("key.format", "raw"), ("value.format", "json")]);
-        assert_eq!(upsert["value.json.ignore-parse-errors"], ["true", "false"]);
-        assert!(upsert.contains_key("key.raw.endianness") && upsert["key.format"].contains(&"debezium-json"));
-        for absent in ["format", "key.json.compression", "sink.buffer-flush.interval", SESSION_ZONE.name] {
-            assert!(!upsert.contains_key(absent), "{absent}");
-        }
-    }
 }

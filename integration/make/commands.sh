@@ -10,6 +10,16 @@ thalweg=$CARGO_TARGET_DIR/$PROFILE_DIR/thalweg
 # `--workspace` everywhere: one set of features, hence one build of each dependency.
 in_workspace() { "$cargo" "$1" --workspace --locked "${@:2}"; }
 
+# A feature of integration/Cargo.toml. Each suite compiles only the drivers that it needs.
+features=drivers
+all_drivers() { features=drivers,all-drivers "$@"; }
+# As a member, `thalweg-mongodb` would add aws-lc to rustls even if it is not built.
+no_features=(--no-default-features --exclude thalweg-mongodb)
+test_without_drivers() { in_workspace test "${no_features[@]}" "$@"; }
+test_with_drivers() { test_without_drivers --features "$features" "$@"; }
+
+export PROPTEST_RNG_SEED=${THALWEG_SEED:-1}
+
 # cargo_in sim|fuzz COMMAND [ARGUMENT...]: these are workspaces of their own, with other compiler flags.
 cargo_in() (
   cd "integration/$1" && "$cargo" "$2" --locked --target-dir "$CARGO_TARGET_DIR-$1" "${@:3}"
@@ -47,7 +57,7 @@ clippy() {
 }
 
 clippy_without_features() {
-  in_workspace clippy --no-default-features --features thalweg/cli --bin thalweg -- -D warnings
+  in_workspace clippy --no-default-features --lib --bins -- -D warnings
 }
 
 clippy_sim() { cargo_in sim clippy --all-targets -- -D warnings; }
@@ -94,30 +104,43 @@ lint_page() { "$web_tools/eslint" --config integration/web/eslint.config.js web/
 
 # --- Tests
 
-build_tests() { in_workspace test --no-run; }
+build_tests() { test_without_drivers --no-run; }
 
 # About half of the tests wait for processes and timers, so there are more threads than cores.
 run_tests() {
-  RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(getconf _NPROCESSORS_ONLN)))} in_workspace test --no-fail-fast "$@"
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(getconf _NPROCESSORS_ONLN)))} test_without_drivers --no-fail-fast "$@"
+}
+
+sql_matrix() { THALWEG_SQL_MATRIX=1 run_tests --test integration -- sql:: "$@"; }
+
+# unit_tests CRATE...: for the crates with a driver. `thalweg-integration` gives them the workspace's features.
+unit_tests() {
+  "$cargo" test --locked --no-default-features --features "$features" --lib --no-fail-fast \
+    --package=thalweg-integration "${@/#/--package=thalweg-}"
+}
+
+drivers() {
+  unit_tests kafka jdbc kubernetes
+  test_with_drivers --test cli -- drivers::
 }
 
 # services THREADS FILTER...
 services() {
   local tests
-  tests=$(in_workspace test --test services -- --list "${@:2}")
+  tests=$(test_with_drivers --test services -- --list "${@:2}")
   [[ $tests == *': test'* ]] || { echo "no test matches \`${*:2}\`" >&2; return 1; }
-  RUST_TEST_THREADS=${RUST_TEST_THREADS:-$1} in_workspace test --test services -- "${@:2}"
+  RUST_TEST_THREADS=${RUST_TEST_THREADS:-$1} test_with_drivers --test services -- "${@:2}"
 }
 
 python_results() {
-  THALWEG_SQL_DIR=$PWD/integration/python_functions RUST_TEST_THREADS=2 in_workspace test --test integration -- sql::
+  THALWEG_SQL_DIR=$PWD/integration/python_functions RUST_TEST_THREADS=2 test_without_drivers --test integration -- sql::
 }
 
 one_yarn_application() {
   services 1 --exact yarn::application::an_attached_script_writes_to_hdfs_and_prints_its_result
 }
 
-over_ssh() { in_workspace test --test cli-tools -- "$@"; }
+over_ssh() { test_without_drivers --test cli-tools -- "$@"; }
 released() { integration/released/check.sh "$thalweg"; }
 tpcds() {
   "$python_tools/python" -B integration/benchmarks/scripts/tpcds_test.py "$thalweg" "$@"
@@ -132,7 +155,8 @@ java_functions() {
 
 generated() {
   "$python_tools/python" -B integration/differential/search.py "$thalweg" "$@" \
-    --restore "$cargo" test --workspace --locked --quiet --test integration sql::streams_stopped_at_random_barriers
+    --restore "$cargo" test --workspace --locked "${no_features[@]}" --quiet --test integration \
+    sql::streams_stopped_at_random_barriers
 }
 
 differential() {

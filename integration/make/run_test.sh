@@ -11,7 +11,7 @@ fail() { echo "$*" >&2; exit 1; }
 
 "$here/run.sh" --list >/dev/null || fail "the table names an input that does not exist"
 diff <(sed -n 's/^mod \(.*\);/\1/p' "$here/../tests/services/main.rs" | sort) \
-  <(sed -n 's/.*| services [0-9]* \(.*\):: .*/\1/p' "$here/suites.sh" | sort) ||
+  <(sed -n 's/.* services [0-9][0-9]* \(.*\):: .*/\1/p' "$here/suites.sh" | sort) ||
   fail "the modules of tests/services (<) differ from those in the table (>)"
 # A plain `cargo test` leaves out the test targets with `test = false`.
 find "$here/../.." -name target -prune -o -name Cargo.toml -exec \

@@ -47,16 +47,19 @@ flume            | services |  3 | services 3 flume::             | flume hadoop
 postgres         | services |  3 | services 2 postgres::          | postgres openssl | $harness
 hbase            | services |  3 | services 3 hbase::             | hbase javac openssl | $harness
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
-mongodb          | services |  3 | services 3 mongodb::           | mongodb openssl | $harness
-oracle-db        | services |  3 | services 1 oracle_db::         | oracle postgres openssl | $harness
+mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers services 3 mongodb:: | mongodb openssl | $harness
+oracle-db        | services | 20 | all_drivers unit_tests jdbc ; all_drivers services 1 oracle_db:: | oracle postgres openssl | $harness
 event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness program user-code examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
 python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python user-code python integration/python_functions examples/functions
 tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
 
-manual           | all      |  8 | services 2 manual::            | hive-metastore iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
-sink-kills       | all      | 25 | services 1 sink_kills::        | minio mongodb mysql oracle postgres curl openssl |
+drivers          | all      |  8 | drivers                        | | $engine $platforms
+sql-matrix       | all      | 12 | sql_matrix                     | | $engine user-code $queries integration/src integration/tests/integration
+budget           | all      |  1 | integration/make/budget.sh     | thalweg strip |
+manual           | all      | 25 | all_drivers services 2 manual:: | hive-metastore iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
+sink-kills       | all      | 25 | all_drivers services 1 sink_kills:: | minio mongodb mysql oracle postgres curl openssl |
 root             | all      |  2 | services 2 root::              | root hadoop ip | $harness
 kubernetes       | all      | 15 | services 2 kubernetes::        | root kubernetes curl jq openssl ip strip | $harness deploy/kubernetes $manual
 ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf

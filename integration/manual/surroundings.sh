@@ -59,9 +59,10 @@ sed -i "s#/tmp/thalweg-example#$ROOT&#g" examples/*.*
 sed -i "s#\\b8081\\b#$PORT#" conf/config.yaml
 export THALWEG_CONF_DIR=$PWD/conf THALWEG_EXAMPLE_PORT=$PORT
 
-# The binary under test is where `make run` would have built it.
+# The binaries under test are where make would have built them.
 ln -s "$MANUAL_BINARY" "$built/thalweg"
-printf '#!/bin/sh\nexec %s --assume-old=build "$@"\n' "$(command -v make)" >"$tools/make"
+ln -s "$MANUAL_LOCAL_BINARY" "$built/thalweg-local"
+printf '#!/bin/sh\nexec %s --assume-old=build --assume-old=build-local "$@"\n' "$(command -v make)" >"$tools/make"
 chmod +x "$tools/make"
 export PATH=$built:$tools:$PATH
 

@@ -22,22 +22,29 @@ pub mod web_hdfs;
 pub mod namespaces;
 mod service;
 pub mod hadoop;
+#[cfg(feature = "drivers")]
 pub mod kafka;
 pub mod object_stores;
 pub mod certificates;
 pub mod receivers;
 pub mod wait;
 pub mod flume;
+#[cfg(feature = "drivers")]
 pub mod schema_registry;
 pub mod binary;
 pub mod node;
 pub mod processes;
 pub mod deployment;
 pub mod conformance;
+#[cfg(feature = "drivers")]
 pub mod jdbc;
+#[cfg(feature = "drivers")]
 pub mod postgres;
+#[cfg(feature = "drivers")]
 pub mod mysql;
+#[cfg(feature = "all-drivers")]
 pub mod oracle_db;
+#[cfg(feature = "all-drivers")]
 pub mod mongodb;
 pub mod tpch_check;
 pub mod local_tables;
@@ -56,6 +63,7 @@ pub mod quorum_drill;
 pub mod schedule_drill;
 pub mod folder_drill;
 pub mod network_drill;
+#[cfg(feature = "drivers")]
 pub mod exactly_once;
 pub mod drill_jobs;
 pub mod yarn_drill;

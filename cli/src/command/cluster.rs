@@ -6,14 +6,12 @@
 
 use anyhow::{Context as _, Result, bail};
 use clap::ValueEnum;
-use thalweg_client::{
-    remote::{AdminClient, Rest},
-    yarn,
-};
+use thalweg_client::remote::{AdminClient, Rest};
 use thalweg_graph::{Options, options};
 use thalweg_yarn::id::ApplicationId;
 
 use super::{address::AddressArgs, warn};
+use crate::yarn;
 use crate::{
     command::last_session,
     config,

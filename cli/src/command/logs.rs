@@ -3,7 +3,6 @@
 use std::io::{BufWriter, Write as _};
 
 use anyhow::{Context as _, Result, bail};
-use thalweg_client::yarn;
 use thalweg_graph::JobId;
 use thalweg_scheduler::log_ring::{LogGap, LogLine, MergedLog};
 use thalweg_yarn::{id::ContainerId, logs};
@@ -14,6 +13,7 @@ use super::{
     warn,
 };
 use crate::command::last_session;
+use crate::yarn;
 
 /// Prints the log lines about a job from all its processes, or the logs of a YARN application
 #[derive(Debug, clap::Args)]

@@ -1,27 +1,10 @@
-//! `thalweg sql`: the interactive shell, or a script from a file, an argument or a pipe.
+//! `thalweg sql`, which may also run on a cluster.
 
-use std::{
-    fs,
-    io::{self, IsTerminal as _, Read as _},
-    path::PathBuf,
-    sync::Arc,
-    time::Duration,
-};
+use anyhow::Result;
+use thalweg_local::sql::SqlArgs;
+use tokio::runtime::Runtime;
 
-use anyhow::{Context as _, Result};
-use futures::StreamExt as _;
-use thalweg_client::{backend::Jobs, client::Client};
-use thalweg_console::{
-    output::Notation,
-    runner::{Next, Runner},
-    shell,
-};
-use tokio::{runtime::Runtime, time::timeout};
-
-use super::{cluster::ClusterArgs, parameters::ParameterArgs};
-
-/// How long an ending process waits for its jobs to be cancelled. It may follow a second Ctrl-C.
-pub(super) const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
+use super::cluster::ClusterArgs;
 
 /// Runs SQL: interactively, or from -f, -e or a pipe; in this process, or on a cluster with -m or -yid
 #[derive(Debug, clap::Args)]
@@ -30,100 +13,11 @@ pub struct Args {
     cluster: ClusterArgs,
 
     #[command(flatten)]
-    parameters: ParameterArgs,
-
-    /// Script to run; `-` is the standard input
-    #[arg(short, long, value_name = "FILE", conflicts_with = "execute")]
-    file: Option<PathBuf>,
-
-    /// SQL statements to run
-    #[arg(short, long, value_name = "SQL", allow_hyphen_values = true)]
-    execute: Option<String>,
-
-    /// Script to run first, to set up tables, views and options
-    #[arg(short, long, value_name = "FILE")]
-    init: Option<PathBuf>,
-
-    /// Output format of query results
-    #[arg(long, short = 'o', value_enum, default_value = "table", value_name = "FORMAT")]
-    output: Notation,
-
-    /// File for the shell's history
-    #[arg(long, value_name = "FILE")]
-    history: Option<PathBuf>,
+    sql: SqlArgs,
 }
 
-pub fn run(runtime: &Runtime, args: Args) -> Result<()> {
-    let options = args.parameters.added_to(&args.cluster.load()?);
-    let init = args.init.as_deref().map(|path| read(&path.to_string_lossy())).transpose()?;
-    let script = match (&args.file, &args.execute) {
-        (Some(path), _) => Some(read(&path.to_string_lossy())?),
-        (None, Some(text)) => Some(text.clone()),
-        (None, None) if !io::stdin().is_terminal() => Some(read("-")?),
-        (None, None) => None,
-    };
-    let rest = runtime.block_on(args.cluster.connect_if_chosen(&options))?;
-    let is_embedded = rest.is_none();
-    let mut runner = runtime.block_on(async {
-        let mut client = match rest {
-            Some(rest) => Client::connect(rest, options).await?,
-            None => Client::embedded(options).await?,
-        };
-        client.keep_in_schedules(args.parameters.added_to(&args.cluster.defined()));
-        anyhow::Ok(Runner::in_notation(client, args.output, script.is_none())?)
-    })?;
-    let outcome = run_all(runtime, &mut runner, init, script, args.history);
-    if is_embedded {
-        let cancelling = cancel_open_jobs(runner.client_mut().jobs());
-        // The jobs end with the process in any case.
-        let _ = runtime.block_on(async { timeout(CANCEL_TIMEOUT, cancelling).await });
-    }
-    outcome
-}
-
-/// Runs `init`, and then the script or else the shell.
-fn run_all(
-    runtime: &Runtime,
-    runner: &mut Runner,
-    init: Option<String>,
-    script: Option<String>,
-    history: Option<PathBuf>,
-) -> Result<()> {
-    if let Some(init) = init
-        && runtime.block_on(runner.run_script(&init))? == Next::Quit
-    {
-        return runtime.block_on(runner.finish());
-    }
-    match script {
-        Some(script) => runtime.block_on(async {
-            runner.run_script(&script).await?;
-            runner.finish().await
-        }),
-        None => shell::run(runtime, runner, history),
-    }
-}
-
-/// Cancels the jobs that still run in the background and waits for them, so that they discard their staged
-/// output and checkpoints.
-pub(super) async fn cancel_open_jobs(jobs: Arc<dyn Jobs>) -> Result<()> {
-    let mut cancelled = Vec::new();
-    for open in jobs.list().await?.into_iter().filter(|job| !job.status.is_terminal()) {
-        // An error means that the job has ended meanwhile.
-        if jobs.cancel(open.job).await.is_ok() {
-            cancelled.push(open.job);
-        }
-    }
-    for job in cancelled {
-        jobs.watch(job).await?.count().await;
-    }
-    Ok(())
-}
-
-fn read(path: &str) -> Result<String> {
-    if path != "-" {
-        return fs::read_to_string(path).with_context(|| format!("cannot read the script `{path}`"));
-    }
-    let mut text = String::new();
-    io::stdin().read_to_string(&mut text).context("cannot read a script from the standard input")?;
-    Ok(text)
+pub fn run(runtime: &Runtime, Args { cluster, sql }: Args) -> Result<()> {
+    thalweg_local::sql::run(runtime, sql, &cluster.load()?, &cluster.defined(), &|options| {
+        runtime.block_on(cluster.connect_if_chosen(options))
+    })
 }

@@ -25,6 +25,7 @@ use thalweg_client::{
 };
 use thalweg_console::{output::changelog, report};
 use thalweg_graph::{JobId, SqlError, checkpoint::AfterBarrier};
+use thalweg_local::sql::{CANCEL_TIMEOUT, cancel_open_jobs};
 use thalweg_process::interrupt::Shutdown;
 use thalweg_sql::Session;
 use tokio::{
@@ -38,11 +39,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{
-    cluster::ClusterArgs,
-    savepoint::location,
-    sql::{CANCEL_TIMEOUT, cancel_open_jobs},
-};
+use super::{cluster::ClusterArgs, savepoint::location};
 
 #[derive(Debug, clap::Args)]
 pub struct Args {

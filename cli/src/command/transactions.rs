@@ -11,10 +11,10 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use clap::Subcommand;
 use thalweg_adapters::connectors;
-#[cfg(feature = "kafka")]
-use thalweg_connectors::kafka::sink::TransactionAdmin;
 use thalweg_connectors::{Error, checkpoint_storage, commit, undo_and_abort};
 use thalweg_graph::JobId;
+#[cfg(feature = "kafka")]
+use thalweg_kafka::sink::TransactionAdmin;
 
 use crate::config::{self, ConfigArgs};
 

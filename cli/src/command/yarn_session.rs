@@ -7,7 +7,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use thalweg_client::yarn::{self, Cluster};
 use thalweg_graph::Options;
 use thalweg_process::interrupt::{Interrupted, Shutdown, interruptible};
 use thalweg_yarn::{
@@ -18,6 +17,7 @@ use thalweg_yarn::{
 use tokio::{sync::oneshot, time::sleep};
 
 use super::{application_flags::ApplicationArgs, cluster::named_application, flink_flags, warn};
+use crate::yarn::{self, Cluster};
 use crate::{
     command::last_session,
     config::{self, Config, ConfigArgs},

@@ -1,9 +1,9 @@
-//! Tests that the messages about files and unreachable services name the cause and a remedy that works.
+//! Tests that the messages about files and queries name the cause and a remedy that works.
 
-use crate::site::{Site, free_port};
+use crate::site::Site;
 
 /// Runs statements, and returns the result as CSV and what was written to stderr.
-fn sql(site: &Site, script: &str) -> (String, String) {
+pub fn sql(site: &Site, script: &str) -> (String, String) {
     site.write("script.sql", script);
     let run = site.run(&["sql", "-D", "fs.hdfs.retry-timeout=2 s", "--output", "csv", "-f", "script.sql"]);
     (run.stdout, run.stderr)
@@ -18,7 +18,7 @@ fn read_csv(content: &str, columns: &str, options: &str) -> (String, String) {
 }
 
 #[track_caller]
-fn assert_says(output: &str, parts: &[&str]) {
+pub fn assert_says(output: &str, parts: &[&str]) {
     let mut rest = output;
     for part in parts {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` at its place in:\n{output}")).1;
@@ -69,36 +69,6 @@ fn a_null_in_a_not_null_column_names_the_parquet_file() {
         &error,
         &["/t/part-", ".parquet`, row 2: column `n` is NOT NULL", "declare it without NOT NULL"],
     );
-}
-
-#[test]
-fn a_service_that_is_down_is_named_while_the_query_waits_for_it() {
-    let address = format!("127.0.0.1:{}", free_port());
-    let hdfs = format!("'connector' = 'filesystem', 'path' = 'hdfs://{address}/t', 'format' = 'csv'");
-    let kafka = format!(
-        "'connector' = 'kafka', 'topic' = 't', 'properties.bootstrap.servers' = '{address}', 'format' = 'csv',
-         'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset',
-         'properties.default.api.timeout.ms' = '2000'"
-    );
-    let jdbc = format!(
-        "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://{address}/d', 'table-name' = 't', 'username' = 'u',
-         'connection.max-retry-timeout' = '2 s'"
-    );
-    for (service, options, option) in [
-        ("HDFS", hdfs, "fs.hdfs.retry-timeout"),
-        ("Kafka", kafka, "properties.default.api.timeout.ms"),
-        ("PostgreSQL", jdbc, "connection.max-retry-timeout"),
-    ] {
-        let script = format!(
-            "SET 'restart-strategy.type' = 'none'; CREATE TABLE t (n INT) WITH ({options}); SELECT * FROM t;"
-        );
-        let (_, said) = sql(&Site::new(), &script);
-        let waiting = format!("waiting for {service} at `");
-        assert_says(
-            &said,
-            &[&waiting, &address, "trying again", "cannot reach", &address, "is running", option],
-        );
-    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use thalweg_connectors::{
-    CloudStores, ConnectorList, ConnectorRegistry, ConnectorsConfig, Entry, keyring::Keyring,
+    ConnectorList, ConnectorRegistry, ConnectorsConfig, Entry, keyring::Keyring,
     storage::hdfs::retry::Timeouts,
 };
 use thalweg_graph::{Options, options};
@@ -44,7 +44,7 @@ fn open_with(options: &Options, config: ConnectorsConfig) -> Result<Arc<Connecto
         hdfs_timeouts,
         io_runtime: Some(Handle::current()),
         options: options.clone(),
-        object_stores: Some(Arc::new(CloudStores)),
+        object_stores: thalweg_connectors::object_stores(),
         allowed_paths: split_list(&options.get(&options::PATHS_ALLOW)?),
         state_paths: folders.into_iter().filter(|folder| !folder.is_empty()).collect(),
         keyring: Keyring::of(options),

@@ -15,9 +15,9 @@ pub struct ConnectorList(pub &'static [(&'static str, Entry)]);
 #[derive(Debug, Clone, Copy)]
 pub enum Entry {
     Included(&'static dyn Connector),
-    /// The connector was compiled out, because its Cargo feature is off.
+    /// The connector is not in this executable. The crate `thalweg` has it, if need be with this Cargo feature.
     Excluded {
-        feature: &'static str,
+        feature: Option<&'static str>,
     },
 }
 
@@ -26,9 +26,13 @@ impl ConnectorList {
     pub fn get(self, name: &str) -> Result<&'static dyn Connector> {
         match self.0.iter().find(|(listed, _)| *listed == name) {
             Some((_, Entry::Included(connector))) => Ok(*connector),
-            Some((_, Entry::Excluded { feature })) => Err(Error::Unsupported(format!(
-                "connector `{name}` is not in this build; build Thalweg with the Cargo feature `{feature}`"
-            ))),
+            Some((_, Entry::Excluded { feature })) => {
+                let feature = feature.map(|feature| format!(", with the Cargo feature `{feature}`"));
+                Err(Error::Unsupported(format!(
+                    "connector `{name}` is not in this build; `make install` builds a `thalweg` that has it{}",
+                    feature.unwrap_or_default()
+                )))
+            }
             None => Err(self.unknown(name)),
         }
     }
@@ -66,10 +70,11 @@ mod tests {
 
     #[test]
     fn a_connector_that_is_compiled_out_names_its_feature() {
-        let list = ConnectorList(&[("upsert-kafka", Entry::Excluded { feature: "kafka" })]);
+        let list = ConnectorList(&[("upsert-kafka", Entry::Excluded { feature: Some("kafka") })]);
         assert_eq!(
             list.get("upsert-kafka").unwrap_err().to_string(),
-            "connector `upsert-kafka` is not in this build; build Thalweg with the Cargo feature `kafka`"
+            "connector `upsert-kafka` is not in this build; `make install` builds a `thalweg` that has it, \
+             with the Cargo feature `kafka`"
         );
         assert_eq!(list.included().count(), 0);
     }

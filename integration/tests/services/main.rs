@@ -16,14 +16,17 @@ mod kerberos;
 mod kubernetes;
 mod manual;
 mod mapreduce;
+#[cfg(feature = "all-drivers")]
 mod mongodb;
 mod mysql;
 mod object_stores;
+#[cfg(feature = "all-drivers")]
 mod oracle_db;
 mod postgres;
 mod python_functions;
 mod root;
 mod schema_registry;
+#[cfg(feature = "all-drivers")]
 mod sink_kills;
 mod smtp;
 mod tools;

@@ -10,10 +10,7 @@ mod s3_settings;
 use std::{process::Command, sync::Arc};
 
 use thalweg::{Client, Execution};
-use thalweg_connectors::{
-    CloudStores,
-    storage::objects::bucket::{Bucket, ObjectStores as _, StorageSettings},
-};
+use thalweg_connectors::storage::objects::bucket::{Bucket, ObjectStores as _, StorageSettings};
 use thalweg_graph::{JobId, Options, options::ENVIRONMENT};
 use thalweg_integration::{
     binary::binary,
@@ -21,6 +18,7 @@ use thalweg_integration::{
     object_stores::{Minio, Store, azurite, gcs},
     processes::{Cluster, ClusterConfig},
 };
+use thalweg_object_stores::CloudStores;
 use thalweg_sql::Session;
 use tokio::sync::OnceCell;
 

@@ -8,10 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use thalweg_adapters::{catalog::Folders, connectors, job_id};
-use thalweg_client::{
-    script,
-    yarn::{self, Cluster},
-};
+use thalweg_client::script;
 use thalweg_console::output::Notation;
 use thalweg_deploy::application::Script;
 use thalweg_graph::{Options, options};
@@ -25,6 +22,7 @@ use super::{
     application::{Ending, follow},
     jobs,
 };
+use crate::yarn::{self, Cluster};
 
 /// How long the command waits for YARN to confirm the end. The script's result is known by then.
 const END_TIMEOUT: Duration = Duration::from_secs(30);

@@ -203,7 +203,9 @@ impl FileSystems {
     fn unsupported(&self, scheme: &str, text: &str) -> Error {
         let known = match self.object_stores {
             Some(_) => "`file://`, `hdfs://`, `viewfs://`, `s3://`, `gs://` or `abfs://`",
-            None => "`file://`, `hdfs://` or `viewfs://`",
+            None => {
+                "`file://`, `hdfs://` or `viewfs://`; `make install` builds a `thalweg` with object stores"
+            }
         };
         Error::Unsupported(format!("the file system `{scheme}` of `{text}` is not supported; use {known}"))
     }

@@ -10,10 +10,8 @@ use thalweg_integration::{
     hbase::HBase,
     kafka::Kafka,
     kubernetes::{Kubernetes, Namespace},
-    mongodb::MongoDb,
     mysql::{MySql, Product},
     object_stores::{Minio, azurite, gcs},
-    oracle_db::OracleStandIn,
     postgres::Postgres,
     schema_registry::SchemaRegistry,
     yarn::Yarn,
@@ -98,11 +96,14 @@ impl Fixture {
                     set("MANUAL_GCS_KEY", &gcs().options.0["gs.auth.service.account.json.keyfile"]);
                 }
                 ("postgres", "") => set("MANUAL_POSTGRES", &Postgres::shared().server),
-                ("mongodb", "") => set("MANUAL_MONGODB", &MongoDb::shared().server),
+                #[cfg(feature = "all-drivers")]
+("mongodb", "") => set("MANUAL_MONGODB", &thalweg_integration::mongodb::MongoDb::shared().server),
+                #[cfg(feature = "all-drivers")]
                 ("oracle", table) => {
+                    let oracle = thalweg_integration::oracle_db::OracleStandIn::shared();
                     let ddl = format!("CREATE TABLE {table} (id NUMBER(19) PRIMARY KEY, name VARCHAR2(99))");
-                    OracleStandIn::shared().rows(&ddl).await?;
-                    set("MANUAL_ORACLE", &OracleStandIn::shared().server);
+                    oracle.rows(&ddl).await?;
+                    set("MANUAL_ORACLE", &oracle.server);
                 }
                 ("hbase", table) => {
                     let hbase = HBase::shared().await;

@@ -71,6 +71,7 @@ impl Sandbox {
             script.env("MANUAL_IMAGE", &namespace.image).env("MANUAL_SHARED", namespace.shared());
         }
         script.env(SCRATCH_VARIABLE, scratch.path()).env("MANUAL_BINARY", stripped(&binary().path)?);
+        script.env("MANUAL_LOCAL_BINARY", built("thalweg-local"));
         script.env("MANUAL_PORT", (claim.local_addr()?.port() + 1).to_string());
         script.env("MANUAL_CACHE", cache::folder()).env("MANUAL_MESOS_MASTER", built("mesos-master"));
         script.stdin(Stdio::piped()).stdout(report.try_clone()?).stderr(report).process_group(0);

@@ -36,7 +36,10 @@ async fn functions_get_their_dependencies_from_shipped_files_and_from_hdfs() {
     pack.args(["-c", PACK]).current_dir(gateway.home());
     pack.env("PYTHON", cache::folder().join("python-tools/bin/python"));
     assert!(
-        pack.env("HOST_JAR", checkout::root().join("user-code/functions/java/host.jar")).status().unwrap().success()
+        pack.env("HOST_JAR", checkout::root().join("user-code/functions/java/host.jar"))
+            .status()
+            .unwrap()
+            .success()
     );
     for name in ["rates.zip", "data.zip", "twice.jar"] {
         let content = fs::read(gateway.home().join(name)).unwrap();

@@ -94,7 +94,8 @@ pub struct ConfigArgs {
 
 impl ConfigArgs {
     /// Returns the value that `-D` gives an option.
-    pub(crate) fn value_of(&self, name: &str) -> Option<&str> {
+    #[doc(hidden)]
+    pub fn value_of(&self, name: &str) -> Option<&str> {
         self.define.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 }
@@ -106,7 +107,8 @@ pub struct Config {
     pub warnings: Vec<String>,
 }
 
-pub(crate) fn key_and_value(text: &str) -> Result<(String, String), String> {
+#[doc(hidden)]
+pub fn key_and_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.trim().to_owned())),
         _ => Err(format!("`{text}` is not `key=value`")),
@@ -142,7 +144,8 @@ fn parse_environment(text: &str) -> Result<Vec<(String, String)>> {
 }
 
 /// Finds the configuration file. A location named by a flag or variable must exist; the default one need not.
-pub(crate) fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
+#[doc(hidden)]
+pub fn find(named: Option<&Path>) -> Result<Option<PathBuf>> {
     if let Some(path) = named {
         return match in_folder(path) {
             Some(file) => Ok(Some(file)),

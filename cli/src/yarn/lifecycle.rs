@@ -1,6 +1,7 @@
 //! Creates, finds, starts and stops applications.
 
 use anyhow::{Context as _, Result};
+use thalweg_client::script;
 use thalweg_graph::Options;
 use thalweg_process::interrupt::{Interrupted, Shutdown, interruptible};
 use thalweg_yarn::{
@@ -11,7 +12,6 @@ use thalweg_yarn::{
 };
 
 use super::cluster::{Cluster, progress};
-use crate::script;
 
 /// Obtains the id for a new application.
 pub async fn create(options: &Options) -> Result<Application> {

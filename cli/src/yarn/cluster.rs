@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
 use async_trait::async_trait;
+use thalweg_client::remote::{Ended, Registry, Rest};
 use thalweg_graph::{Options, options};
 use thalweg_rpc::{Security, Tcp, Tls};
 use thalweg_yarn::{
@@ -11,8 +12,6 @@ use thalweg_yarn::{
     calls::{self, Outcome},
 };
 use tokio::time::timeout;
-
-use crate::remote::{Ended, Registry, Rest};
 
 /// Each of the ResourceManager and the NameNode must be heard even if the other is down.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);

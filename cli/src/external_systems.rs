@@ -1,0 +1,27 @@
+//! Passes the connectors of other systems to the engine, as far as their Cargo features are on.
+
+use std::sync::Arc;
+
+use thalweg_connectors::ExternalSystems;
+
+inventory::submit! {
+    ExternalSystems {
+        connectors: &[
+            ("delta", &thalweg_delta::DeltaConnector),
+            ("hive", &thalweg_hive::HiveConnector),
+            #[cfg(feature = "kafka")]
+            ("kafka", &thalweg_kafka::KafkaConnector),
+            #[cfg(feature = "kafka")]
+            ("upsert-kafka", &thalweg_kafka::KafkaConnector),
+            #[cfg(feature = "jdbc")]
+            ("jdbc", &thalweg_jdbc::JdbcConnector),
+            #[cfg(feature = "mongodb")]
+            ("mongodb", &thalweg_mongodb::MongoDbConnector),
+            ("hbase-2.2", &thalweg_hbase::HBaseConnector),
+            ("hbase-2.6", &thalweg_hbase::HBaseConnector),
+            ("iceberg", &thalweg_iceberg::IcebergConnector),
+            ("flume", &thalweg_flume::FlumeConnector),
+        ],
+        object_stores: || Arc::new(thalweg_object_stores::CloudStores),
+    }
+}
