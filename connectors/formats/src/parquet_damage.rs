@@ -9,7 +9,7 @@ use std::{
 
 use arrow::{datatypes::Schema, error::ArrowError};
 use datafusion::{
-    common::tree_node::{TreeNode, TreeNodeRecursion},
+    common::tree_node::TreeNodeRecursion,
     datasource::{
         listing::PartitionedFile,
         physical_plan::{FileScanConfig, parquet::ParquetFileReaderFactory as _},
@@ -28,6 +28,7 @@ use datafusion::{
 };
 use futures::{FutureExt as _, TryStreamExt};
 use thalweg_connector_core::error::{Cause, Error};
+use thalweg_plan::tree::Tree as _;
 
 use crate::{
     parquet::{

@@ -8,10 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use datafusion::{
-    common::{
-        Result,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{Result, tree_node::TreeNodeRecursion},
     physical_expr_common::physical_expr::is_volatile,
     physical_plan::{
         ExecutionPlan,
@@ -23,7 +20,7 @@ use datafusion::{
 
 use crate::{
     exec::codec, match_recognize::MatchRecognizeExec, program::ProgramExec, recursion::RecursionExec,
-    table_function::TableFunctionExec,
+    table_function::TableFunctionExec, tree::Tree as _,
 };
 
 /// Returns a key that is equal for identical plans, or `None` if the plan should not be shared:

@@ -12,6 +12,7 @@ pub mod lanes;
 pub mod unchecked;
 pub mod words;
 pub mod walk;
+pub mod tree;
 pub mod bare_expr;
 pub mod canonical_floats;
 pub mod sql_type;

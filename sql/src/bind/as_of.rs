@@ -14,7 +14,7 @@ use datafusion::{
     catalog::{TableProvider, view::ViewTable},
     common::{
         Column, JoinType, Result, TableReference,
-        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     datasource::provider_as_source,
     logical_expr::{Expr, Extension, Join, LogicalPlan, LogicalPlanBuilder, SubqueryAlias},
@@ -25,6 +25,7 @@ use thalweg_plan::{
     bare_expr::unaliased,
     functions::temporal::PROCTIME,
     stream::ChangelogNormalizeNode,
+    tree::{LogicalTree as _, Tree as _},
     versions::{self, AsOf, AsOfTime, Dimension},
 };
 
@@ -120,7 +121,7 @@ fn with_query_as_of(
 
 /// Resolves the time column of every `AsOf` node. Fails if one is not the right side of a join.
 pub fn resolve_times(plan: LogicalPlan, with_queries: &[HintedTable]) -> Result<LogicalPlan, PlanError> {
-    let joined = plan.transform_up_with_subqueries(|node| match &node {
+    let joined = plan.rewrite_plans_up(|node| match &node {
         LogicalPlan::Projection(projection) => {
             let as_of =
                 with_query_as_of(&projection.input, with_queries).map_err(PlanError::into_datafusion)?;
@@ -137,7 +138,7 @@ pub fn resolve_times(plan: LogicalPlan, with_queries: &[HintedTable]) -> Result<
     });
     let plan = joined?.data;
     let mut unjoined = None;
-    let searched = plan.apply_with_subqueries(|node| {
+    let searched = plan.visit_plans(|node| {
         if let LogicalPlan::Extension(Extension { node }) = node
             && let Some(AsOf { time: AsOfTime::Named(_), dimension, .. }) = node.as_any().downcast_ref()
         {

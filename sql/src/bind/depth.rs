@@ -4,14 +4,14 @@
 use arrow::datatypes::DataType;
 use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
-use thalweg_plan::sql_type::TYPE_DEPTH_MAX;
+use thalweg_plan::{sql_type::TYPE_DEPTH_MAX, tree::LogicalTree as _};
 
 const OPERATORS_MAX: usize = 50_000;
 
 /// Rejects a plan with too many operators, or with a column whose type nests too deep.
 pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     let mut operators = 0;
-    let counted = plan.apply_with_subqueries(|_| {
+    let counted = plan.visit_plans(|_| {
         operators += 1;
         Ok(if operators > OPERATORS_MAX { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });

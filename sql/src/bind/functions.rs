@@ -6,7 +6,7 @@ use std::{collections::HashMap, mem::take, ops::ControlFlow, sync::Arc};
 
 use arrow::datatypes::{Field, Schema};
 use datafusion::{
-    common::{DFSchema, tree_node::TreeNode as _},
+    common::DFSchema,
     logical_expr::{self, AggregateUDF, EmptyRelation, LogicalPlan, Projection, ScalarUDF},
 };
 use sqlparser::ast::{
@@ -21,6 +21,7 @@ use thalweg_graph::{
 use thalweg_plan::{
     functions::user::{ExternalFunction, Overloads, SqlFunction},
     sql_type::SqlType,
+    tree::Tree as _,
     walk,
     words::NOT_YET,
 };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     functions_aggregate::expr_fn::count,
@@ -14,7 +14,10 @@ use datafusion::{
         lit,
     },
 };
-use thalweg_plan::functions::conversion::CastRewrite;
+use thalweg_plan::{
+    functions::conversion::CastRewrite,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use super::{column, columns_of};
 
@@ -23,7 +26,7 @@ const GROUP_SIZE: &str = "__group_size";
 
 /// Drops the grand total that DataFusion's batch operator gives for no rows. A stream has none, nor has Flink.
 pub fn drop_empty_totals(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| match node {
+    let rewritten = plan.rewrite_plans_up(|node| match node {
         LogicalPlan::Aggregate(aggregate) if can_have_empty_total(&aggregate) => {
             let calls = aggregate.aggr_expr.into_iter().chain([count(lit(true)).alias(GROUP_SIZE)]);
             LogicalPlanBuilder::new_from_arc(aggregate.input)
@@ -48,7 +51,7 @@ fn can_have_empty_total(aggregate: &Aggregate) -> bool {
 
 /// Rewrites the grouping sets that have expressions as keys, or no keys at all.
 pub fn rewrite(plan: LogicalPlan, config: &ConfigOptions, legacy_state: bool) -> Result<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
         let [Expr::GroupingSet(set @ GroupingSet::GroupingSets(sets))] = &aggregate.group_expr[..] else {
             return Ok(Transformed::no(node));

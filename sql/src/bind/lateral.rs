@@ -9,7 +9,7 @@ use datafusion::{
     common::{
         Column, Result,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     execution::SessionState,
     logical_expr::{
@@ -24,6 +24,7 @@ use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::{
     bare_expr::unaliased,
     functions::{aggregate::min_max, window::row_number},
+    tree::{LogicalTree as _, Tree as _},
     words::NOT_YET,
 };
 
@@ -35,9 +36,9 @@ const KEY_PREFIX: &str = "__compared";
 /// Rewrites the plan's correlated subqueries so that DataFusion can turn them into joins.
 pub fn rewrite(plan: LogicalPlan, state: &SessionState) -> std::result::Result<LogicalPlan, PlanError> {
     let names = &state.execution_props().alias_generator;
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_plans_up(|node| {
         node.map_children(|input| rewrite_lateral(input, names))?.transform_data(|node| {
-            node.map_expressions(|expr| expr.transform_up(|expr| rewrite_subquery_expr(expr, names)))
+            node.rewrite_expressions(|expr| expr.transform_up(|expr| rewrite_subquery_expr(expr, names)))
         })
     });
     rewritten.data().map_err(PlanError::from)
@@ -138,7 +139,7 @@ pub fn is_correlated(plan: &LogicalPlan) -> bool {
 /// Like `is_correlated`, but also searches nested subqueries.
 fn is_correlated_deep(plan: &LogicalPlan) -> bool {
     let mut found = false;
-    let searched = plan.apply_with_subqueries(|node| {
+    let searched = plan.visit_plans(|node| {
         found |= node.contains_outer_reference();
         Ok(if found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });

@@ -16,6 +16,7 @@ use thalweg_graph::{
 use thalweg_plan::{
     program::{self, OperatorDefinition, OperatorInput, ProgramNode, fits},
     sql_type::SqlType,
+    tree::LogicalTree as _,
 };
 
 use super::{Binder, type_name};
@@ -105,7 +106,7 @@ pub(super) fn parse_query(text: &str) -> Result<Query, PlanError> {
 }
 
 fn note_operators(plan: &LogicalPlan, found: &mut BTreeMap<u32, BoundOperator>) -> Result<(), PlanError> {
-    plan.apply_with_subqueries(|plan| {
+    plan.visit_plans(|plan| {
         if let Some(node) = ProgramNode::of(plan) {
             let new = || BoundOperator { node: node.clone(), inputs: Vec::new(), uses: 0 };
             found.entry(node.definition.id).or_insert_with(new).uses += 1;

@@ -19,6 +19,7 @@ use sqlparser::{
 use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 use thalweg_plan::{
     hinted::{HintedNode, JoinStrategy, JoinStrategyHint, RelationHint},
+    tree::LogicalTree as _,
     walk,
 };
 
@@ -61,7 +62,7 @@ pub fn insert_hint_nodes(
     if relation_hints.is_empty() {
         return Ok(plan);
     }
-    let rewritten = plan.transform_up_with_subqueries(|node| {
+    let rewritten = plan.rewrite_plans_up(|node| {
         let relation_hint = match &node {
             LogicalPlan::SubqueryAlias(alias) => alias.alias.table().strip_prefix(ALIAS_PREFIX),
             _ => None,

@@ -8,7 +8,7 @@ use std::{ops::ControlFlow, sync::Arc};
 use datafusion::{
     common::{
         Column, DFSchema, ExprSchema as _, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, binary_expr, exists,
@@ -23,7 +23,11 @@ use sqlparser::{
     ast::{self, Query, SelectItem, SetExpr, TableFactor},
     parser::Parser,
 };
-use thalweg_plan::{functions::syntax::row_fields, walk};
+use thalweg_plan::{
+    functions::syntax::row_fields,
+    tree::{LogicalTree as _, Tree as _},
+    walk,
+};
 
 use crate::{error::PlanError, parser::dialect::FlinkDialect};
 
@@ -70,10 +74,10 @@ fn packed(members: &Query, width: usize) -> Option<Box<Query>> {
 
 /// Replaces each `IN` that [`pack`] prepared.
 pub fn unpack(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-    let unpacked = plan.transform_up_with_subqueries(|node| {
+    let unpacked = plan.rewrite_plans_up(|node| {
         let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
         let is_condition = matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_));
-        node.map_expressions(|expr| {
+        node.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             Ok(replace(expr, &schema, is_condition)?.update_data(|expr| name.restore(expr)))
         })

@@ -6,17 +6,20 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         DFSchema, NullEquality, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder},
 };
-use thalweg_plan::functions::collection::with_names_of;
+use thalweg_plan::{
+    functions::collection::with_names_of,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use crate::error::PlanError;
 
 /// Gives the rows of each input of a set operation the field names of its first input.
 pub fn align(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-    let aligned = plan.transform_up_with_subqueries(|node| {
+    let aligned = plan.rewrite_plans_up(|node| {
         let first = match &node {
             LogicalPlan::Union(union) => Arc::clone(&union.schema),
             LogicalPlan::RecursiveQuery(query) => Arc::clone(query.static_term.schema()),

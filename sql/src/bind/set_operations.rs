@@ -13,7 +13,7 @@ use datafusion::{
     functions_nested::expr_fn::range,
     logical_expr::{Expr, Join, LogicalPlan, LogicalPlanBuilder, lit, when},
 };
-use thalweg_plan::functions::relational::opaque;
+use thalweg_plan::{functions::relational::opaque, tree::LogicalTree as _};
 
 use super::{column, columns_of};
 
@@ -23,7 +23,7 @@ const COPIES: &str = "__copies";
 
 /// Rewrites the joins that stand for `EXCEPT ALL` and `INTERSECT ALL`. Runs before the analyzer.
 pub fn rewrite(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let rewritten = plan.transform_up_with_subqueries(|node| match &node {
+    let rewritten = plan.rewrite_plans_up(|node| match &node {
         LogicalPlan::Join(join) if is_set_operation(join) => match *join.left {
             // Without `ALL`, the left side is distinct.
             LogicalPlan::Distinct(_) => Ok(Transformed::no(node)),

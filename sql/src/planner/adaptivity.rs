@@ -4,10 +4,7 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{
-        JoinType, Result,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{JoinType, Result, tree_node::TreeNodeRecursion},
     logical_expr::{AggregateUDF, LogicalPlan},
     physical_expr::window::SlidingAggregateWindowExpr,
     physical_plan::{
@@ -36,6 +33,7 @@ use thalweg_plan::{
     program::ProgramExec,
     rules::emits_unmatched_build_rows,
     table_function::TableFunctionExec,
+    tree::{LogicalTree as _, Tree as _},
 };
 
 use super::{PlanRequest, determinism::is_deterministic, fragmenter::Fragmenter};
@@ -208,7 +206,7 @@ fn aggregate_of(window: &dyn WindowExpr) -> Option<&AggregateUDF> {
 
 fn has_join_hint(plan: &LogicalPlan) -> Result<bool> {
     let mut found = false;
-    plan.apply_with_subqueries(|node| {
+    plan.visit_plans(|node| {
         if let LogicalPlan::Extension(extension) = node {
             let hinted = extension.node.as_any().downcast_ref::<HintedNode>();
             found |= hinted.is_some_and(|hinted| matches!(hinted.hint, RelationHint::Join(_)));

@@ -6,17 +6,20 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Column, JoinType, NullEquality, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         BinaryExpr, Expr, Join, LogicalPlan, LogicalPlanBuilder, Operator, lit, utils::split_conjunction,
     },
 };
-use thalweg_plan::bare_expr::uncast;
+use thalweg_plan::{
+    bare_expr::uncast,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// Rewrites an optimized plan, in which each filter is as close to its join as it can be.
 pub(super) fn lower(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
         let nulls =
             split_conjunction(&filter.predicate).into_iter().filter_map(|condition| match condition {

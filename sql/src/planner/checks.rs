@@ -10,14 +10,12 @@
 
 use std::sync::Arc;
 
-use datafusion::{
-    common::{Result, tree_node::TreeNode as _},
-    physical_plan::ExecutionPlan,
-};
+use datafusion::{common::Result, physical_plan::ExecutionPlan};
 use thalweg_graph::{VertexId, VertexOutput};
 use thalweg_plan::{
     check::Check,
     exec::{VerdictExec, ViolationsExec},
+    tree::Tree as _,
 };
 
 use super::fragmenter::{Fragmenter, Need};

@@ -10,7 +10,6 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::tree_node::TreeNode as _,
     error::Result,
     physical_plan::{
         ExecutionPlan,
@@ -22,6 +21,7 @@ use thalweg_plan::{
     fingerprint::has_volatile,
     functions::user::ExternalFunction,
     table_function::{Library, TableFunctionExec},
+    tree::Tree as _,
 };
 
 /// The DataFusion aggregates whose result depends on row order. `functions/aggregate` lowers `LISTAGG`,

@@ -21,7 +21,7 @@ use datafusion::{
         when,
     },
 };
-use thalweg_plan::{bare_expr::unaliased, functions::aggregate::SAFE_PRECISION};
+use thalweg_plan::{bare_expr::unaliased, functions::aggregate::SAFE_PRECISION, tree::LogicalTree as _};
 
 /// Each argument repeats the rows and widens them, so the work grows with the square of their number. An
 /// aggregate with keys gets only one: it can spill by key, and was three times slower with two.
@@ -29,7 +29,7 @@ const ARGUMENTS_MAX: usize = 4;
 
 /// Rewrites the aggregates of an optimized plan.
 pub(super) fn lower(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
         let lowered = TwoAggregates::of(aggregate, state).map(TwoAggregates::plan).transpose()?;
         Ok(lowered.map_or(Transformed::no(node), Transformed::yes))

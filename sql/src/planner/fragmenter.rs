@@ -22,7 +22,7 @@ use bytes::Bytes;
 use datafusion::{
     common::{
         Result, internal_err,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     physical_expr::{EquivalenceProperties, Partitioning as Distribution},
     physical_plan::{
@@ -46,6 +46,7 @@ use thalweg_plan::{
     rules::emits_unmatched_build_rows,
     table_function::TableFunctionExec,
     target::Target,
+    tree::Tree as _,
 };
 
 /// Collects the vertices and edges of a batch job, before splits are assigned and fragments are encoded.

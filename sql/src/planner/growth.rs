@@ -7,13 +7,11 @@
 use std::collections::HashMap;
 
 use datafusion::{
-    common::{
-        Column,
-        tree_node::{TreeNode, TreeNodeRecursion},
-    },
+    common::{Column, tree_node::TreeNodeRecursion},
     logical_expr::{Expr, LogicalPlan},
 };
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_plan::tree::Tree as _;
 
 /// The number of expression nodes that pushdown may add to filters. This many take a few seconds to plan.
 const GROWTH_MAX: usize = 3000;

@@ -2,6 +2,7 @@
 
 use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
+use thalweg_plan::tree::LogicalTree as _;
 
 /// This many joins take a few seconds to plan.
 const JOINS_MAX: usize = 200;
@@ -9,7 +10,7 @@ const JOINS_MAX: usize = 200;
 /// Rejects a plan with too many joins. Runs before the optimizer.
 pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     let mut joins = 0;
-    let counted = plan.apply_with_subqueries(|node| {
+    let counted = plan.visit_plans(|node| {
         joins += usize::from(matches!(node, LogicalPlan::Join(_)));
         Ok(TreeNodeRecursion::Continue)
     });

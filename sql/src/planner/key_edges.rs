@@ -10,7 +10,7 @@ use datafusion::{
     common::{
         JoinType, NullEquality, Result,
         stats::Precision,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     physical_plan::{
         ExecutionPlan, ExecutionPlanProperties as _, Partitioning as Distribution,
@@ -27,9 +27,12 @@ use thalweg_graph::{
     EdgeId, JobEdge, VertexId,
     exchange::{ExchangeKind, Partitioning},
 };
-use thalweg_plan::exec::{
-    ExchangeSourceExec,
-    key_filter::{JoinKeys, KeyFilterExec, column_index, trace},
+use thalweg_plan::{
+    exec::{
+        ExchangeSourceExec,
+        key_filter::{JoinKeys, KeyFilterExec, column_index, trace},
+    },
+    tree::Tree as _,
 };
 
 use super::fragmenter::{DraftEdge, Fragmenter, Need};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use datafusion::{
     common::{
         DFSchemaRef, Result, internal_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     execution::SessionState,
     logical_expr::{
@@ -21,6 +21,7 @@ use thalweg_plan::{
     functions::temporal::for_each_batch,
     match_recognize::{MatchRecognizeNode, MatchRecognizeSpec},
     rules::logical_rules,
+    tree::Tree as _,
 };
 
 /// The optimizer's rules that expressions need to be right, and that leave a projection whole.

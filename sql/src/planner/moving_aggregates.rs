@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         Expr, LogicalPlan, Projection, Window, WindowFunctionDefinition,
@@ -17,12 +17,13 @@ use datafusion::{
 use thalweg_plan::{
     bare_expr::unaliased,
     functions::aggregate::{moving_multiset, moving_percentile},
+    tree::{LogicalTree as _, Tree as _},
 };
 
 /// Rewrites an analyzed plan, in which a projection that finishes its calls still follows each window. The
 /// optimizer then drops the unused arrays.
 pub(super) fn lower(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
         let LogicalPlan::Window(window) = projection.input.as_ref() else { return Ok(Transformed::no(node)) };
         let mut calls = window.window_expr.clone();

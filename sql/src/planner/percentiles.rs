@@ -11,7 +11,7 @@ use datafusion::{
     },
     common::{
         DFSchema, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     execution::{FunctionRegistry as _, SessionState},
     logical_expr::{Aggregate, Expr, LogicalPlan, Projection, expr::AggregateFunction, ident, lit},
@@ -19,12 +19,13 @@ use datafusion::{
 use thalweg_plan::{
     bare_expr::unaliased,
     functions::aggregate::{PICKED_PERCENTILE, percentiles},
+    tree::{LogicalTree as _, Tree as _},
 };
 
 /// Rewrites an analyzed plan, in which a projection that finishes its calls still follows each aggregate. The
 /// optimizer then drops the unused arrays.
 pub(super) fn lower(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
         let LogicalPlan::Aggregate(aggregate) = projection.input.as_ref() else {
             return Ok(Transformed::no(node));

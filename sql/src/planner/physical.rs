@@ -23,6 +23,7 @@ use thalweg_plan::{
     table_function::{
         Execution, Library, TableFunctionCall, TableFunctionExec, TableFunctionNode, TableFunctionSpec,
     },
+    tree::LogicalTree as _,
     versions,
 };
 
@@ -76,7 +77,7 @@ impl BatchPlanner {
         if self.inlined.is_empty() {
             return Ok(plan);
         }
-        let inlined = plan.transform_up_with_subqueries(|plan| {
+        let inlined = plan.rewrite_plans_up(|plan| {
             let node = ProgramNode::of(&plan).and_then(|node| self.inlined.get(&node.definition.id));
             Ok(node.map_or(Transformed::no(plan), |node| Transformed::yes(node.clone().into_plan())))
         });

@@ -11,14 +11,18 @@ use datafusion::{
     catalog::{ScanArgs, ScanResult, Session, TableProvider},
     common::{
         DFSchema, Result, Statistics, internal_err,
-        tree_node::{Transformed, TreeNode, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     datasource::{TableType, provider_as_source, source_as_provider},
     functions::core::getfield::GetFieldFunc,
     logical_expr::{Expr, Extension, LogicalPlan, TableProviderFilterPushDown, UserDefinedLogicalNode},
     physical_plan::ExecutionPlan,
 };
-use thalweg_plan::{exec::ConnectorSourceExec, stream::WatermarkNode};
+use thalweg_plan::{
+    exec::ConnectorSourceExec,
+    stream::WatermarkNode,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// The nested fields of one column that are read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -155,7 +159,7 @@ fn with_input(plan: LogicalPlan, below: &[Read]) -> Result<LogicalPlan> {
 /// A correlated subquery may read any field of the outer row.
 fn has_subquery(plan: &LogicalPlan) -> Result<bool> {
     let mut found = false;
-    plan.apply_expressions(|expr| {
+    plan.visit_expressions(|expr| {
         found |= expr.exists(|node| {
             Ok(matches!(
                 node,

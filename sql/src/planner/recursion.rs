@@ -8,7 +8,7 @@ use datafusion::{
     catalog::Session,
     common::{
         DFSchema, DFSchemaRef, DataFusionError, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{
         Expr, Extension, LogicalPlan, LogicalPlanBuilder, RecursiveQuery, UserDefinedLogicalNode,
@@ -23,12 +23,13 @@ use thalweg_plan::{
     recursion::{RecursionExec, RecursionSpec, WORK_TABLE, is_work_table, reads_work_table},
     session_config::planning_state,
     target::Target,
+    tree::{LogicalTree as _, Tree as _},
 };
 
 /// Returns the name of a recursive query in the plan, if it has one.
 pub(super) fn find(plan: &LogicalPlan) -> Result<Option<String>> {
     let mut name = None;
-    plan.apply_with_subqueries(|node| {
+    plan.visit_plans(|node| {
         let LogicalPlan::RecursiveQuery(query) = node else { return Ok(TreeNodeRecursion::Continue) };
         name = Some(query.name.clone());
         Ok(TreeNodeRecursion::Stop)
@@ -38,7 +39,7 @@ pub(super) fn find(plan: &LogicalPlan) -> Result<Option<String>> {
 
 /// Replaces each recursive query with a node for [`RecursionPlanner`]. No optimizer rule may follow.
 pub(super) fn lower(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_plans_up(|node| {
         let LogicalPlan::RecursiveQuery(query) = node else { return Ok(Transformed::no(node)) };
         let RecursiveQuery { name, static_term, recursive_term, is_distinct, schema } = query;
         let mut inputs = vec![Arc::unwrap_or_clone(static_term)];

@@ -7,20 +7,21 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{Expr, LogicalPlan, Projection, Volatility, expr_rewriter::NamePreserver, ident},
 };
 use thalweg_plan::{
     bare_expr::unaliased,
     functions::{aggregate::PACKED_TUPLE, temporal::PROCTIME},
+    tree::{LogicalTree as _, Tree as _},
 };
 
 const COLUMN_PREFIX: &str = "__operand_";
 
 /// Rewrites an optimized plan.
 pub(super) fn lower(plan: LogicalPlan) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| match node {
+    let lowered = plan.rewrite_plans_up(|node| match node {
         LogicalPlan::Projection(projection) => Ok(merge_projections(projection)),
         _ if has_volatile_operand(&node) => with_columns(node).map(Transformed::yes),
         _ => Ok(Transformed::no(node)),
@@ -39,7 +40,7 @@ pub(super) fn is_volatile(expr: &Expr) -> bool {
 
 /// Returns whether the plan or one of its subqueries calls a function such as `RAND()`.
 pub fn has_volatile_call(plan: &LogicalPlan) -> bool {
-    let search = plan.apply_with_subqueries(|node| match node.expressions().iter().any(Expr::is_volatile) {
+    let search = plan.visit_plans(|node| match node.expressions().iter().any(Expr::is_volatile) {
         true => Ok(TreeNodeRecursion::Stop),
         false => Ok(TreeNodeRecursion::Continue),
     });
@@ -70,7 +71,7 @@ fn with_columns(mut node: LogicalPlan) -> Result<LogicalPlan> {
             let name = names.save(&expr);
             Ok(Transformed::yes(name.restore(inputs[0].replace(expr)?)))
         };
-        let replaced = node.map_expressions(|expr| match expr {
+        let replaced = node.rewrite_expressions(|expr| match expr {
             Expr::GroupingSet(_) => expr.map_children(&mut replace),
             _ => replace(expr),
         });

@@ -10,6 +10,7 @@ use thalweg_graph::{sql_error::SqlErrorCode, table::TableDescriptor};
 use thalweg_plan::{
     model::Provider,
     table_function::{Library, TableFunctionNode, TableFunctionSpec},
+    tree::LogicalTree as _,
 };
 
 use super::Session;
@@ -20,7 +21,7 @@ impl Session {
     pub(super) async fn pin_model_versions(&self, plans: Vec<&mut LogicalPlan>) -> Result<(), PlanError> {
         let mut pinned = BTreeMap::new();
         for plan in &plans {
-            plan.apply_with_subqueries(|node| {
+            plan.visit_plans(|node| {
                 pinned.extend(
                     prediction(node).map(|node| (node.spec.parameters.clone(), Arc::clone(&node.spec))),
                 );
@@ -43,7 +44,7 @@ impl Session {
             }
         }
         for plan in plans {
-            let changed = std::mem::take(plan).transform_up_with_subqueries(|node| {
+            let changed = std::mem::take(plan).rewrite_plans_up(|node| {
                 let Some(call) = prediction(&node) else { return Ok(Transformed::no(node)) };
                 let spec = Arc::clone(&pinned[&call.spec.parameters]);
                 let node = Arc::new(TableFunctionNode { spec, ..call.clone() });

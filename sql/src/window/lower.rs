@@ -11,13 +11,14 @@ use datafusion::{
 use thalweg_plan::{
     functions::window::{SESSION_END, SESSION_START},
     panes::{Panes, WindowShape},
+    tree::LogicalTree as _,
 };
 
 use super::{WindowKind, WindowTableFunction};
 
 /// Replaces each window table function in the plan with standard DataFusion nodes.
 pub fn lower(plan: LogicalPlan, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
-    let lowered = plan.transform_up_with_subqueries(|node| {
+    let lowered = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Extension(extension) = &node else { return Ok(Transformed::no(node)) };
         match extension.node.as_any().downcast_ref::<WindowTableFunction>() {
             Some(function) => Ok(Transformed::yes(lower_function(function, functions)?)),

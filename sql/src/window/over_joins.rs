@@ -9,20 +9,21 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Column, Result, plan_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{Aggregate, Expr, LogicalPlan, Projection, ident, utils::grouping_set_to_exprlist},
 };
 use thalweg_plan::{
     functions::window::time_attributes::GROUP_WINDOW,
     panes::{Panes, WindowShape},
+    tree::{LogicalTree as _, Tree as _},
 };
 
 use super::{WindowKind, interval_ms, with_windows};
 
 /// Adds a window table function below each aggregation that groups by [`GROUP_WINDOW`].
 pub fn add_group_windows(plan: LogicalPlan, has_legacy_keys: bool) -> Result<LogicalPlan> {
-    let added = plan.transform_up_with_subqueries(|node| {
+    let added = plan.rewrite_plans_up(|node| {
         let LogicalPlan::Aggregate(aggregate) = &node else { return Ok(Transformed::no(node)) };
         let Some(input) = windowed_input(aggregate, has_legacy_keys)? else {
             return Ok(Transformed::no(node));

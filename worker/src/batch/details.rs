@@ -7,7 +7,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         JoinSide,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     datasource::{
         physical_plan::{FileScanConfig, FileSource as _},
@@ -32,7 +32,10 @@ use datafusion::{
 use thalweg_files::filtered_scan::parquet_and_conditions;
 use thalweg_formats::parquet::scan::table_name;
 use thalweg_graph::escape;
-use thalweg_plan::exec::{ExchangeSourceExec, RuntimeFilteredScanExec, splits};
+use thalweg_plan::{
+    exec::{ExchangeSourceExec, RuntimeFilteredScanExec, splits},
+    tree::Tree as _,
+};
 
 use super::{
     expression_text::expression_text,

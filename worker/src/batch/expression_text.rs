@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use arrow::{datatypes::DataType, util::display::array_value_to_string};
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
         expressions::{Column, DynamicFilterPhysicalExpr, Literal, UnKnownColumn},
     },
     physical_expr_common::physical_expr::fmt_sql,
 };
+use thalweg_plan::tree::Tree as _;
 
 /// Returns the text of an expression.
 pub fn expression_text(expression: &PhysicalExprRef) -> String {

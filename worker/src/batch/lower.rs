@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     error::Result,
     physical_plan::{
         aggregates::AggregateExec, joins::HashJoinExec, projection::ProjectionExec, sorts::sort::SortExec,
@@ -11,7 +11,7 @@ use datafusion::{
 };
 use thalweg_plan::{
     exec::key_filter::KeyFilterExec, match_recognize::MatchRecognizeExec, recursion::RecursionExec,
-    table_function::TableFunctionExec,
+    table_function::TableFunctionExec, tree::Tree as _,
 };
 
 use super::{

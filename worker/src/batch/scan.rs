@@ -1,7 +1,7 @@
 //! Moves the conditions of filters and joins into Parquet scans, which then decode only the rows that pass.
 
 use datafusion::{
-    common::tree_node::{Transformed, TreeNode as _},
+    common::tree_node::Transformed,
     error::Result,
     logical_expr::Operator,
     physical_expr::{
@@ -15,7 +15,7 @@ use datafusion::{
     physical_plan::{ExecutionPlan as _, execution_plan::replace_children_if_necessary, filter::FilterExec},
 };
 use thalweg_files::filtered_scan::{Condition, FilteredScan};
-use thalweg_plan::exec::RuntimeFilteredScanExec;
+use thalweg_plan::{exec::RuntimeFilteredScanExec, tree::Tree as _};
 
 use super::{
     node::{BatchOperator, OperatorExec, Plan, coalesced, open},

@@ -8,7 +8,7 @@ use std::{
 use datafusion::{
     common::{
         runtime::SpawnedTask,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     error::{DataFusionError, Result},
     physical_plan::ExecutionPlanProperties as _,
@@ -18,7 +18,7 @@ use futures::{
     future::{self, BoxFuture},
     stream,
 };
-use thalweg_plan::exec::SharedExec;
+use thalweg_plan::{exec::SharedExec, tree::Tree as _};
 
 use super::{
     held::BufferedBatches,

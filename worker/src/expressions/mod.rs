@@ -12,10 +12,11 @@ mod pick;
 
 use arrow::datatypes::Schema;
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     error::Result,
     physical_expr::PhysicalExprRef,
 };
+use thalweg_plan::tree::Tree as _;
 
 pub use self::path::is_path;
 use self::{

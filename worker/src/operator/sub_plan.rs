@@ -11,7 +11,7 @@ use arrow::{
     datatypes::SchemaRef,
 };
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     datasource::memory::MemorySourceConfig,
     error::{DataFusionError, Result},
     execution::{
@@ -23,6 +23,7 @@ use datafusion::{
         ExecutionPlan, collect, empty::EmptyExec, execution_plan::reset_plan_states, joins::HashJoinExec,
     },
 };
+use thalweg_plan::tree::Tree as _;
 
 use crate::{own_bytes::compacted, with_schema::with_schema};
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     error::Result,
     physical_plan::{
         ExecutionPlan,
@@ -13,7 +13,7 @@ use datafusion::{
     },
 };
 use thalweg_graph::exchange::InputGate;
-use thalweg_plan::exec::ExchangeSourceExec;
+use thalweg_plan::{exec::ExchangeSourceExec, tree::Tree as _};
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -11,10 +11,7 @@ use arrow::{
     buffer::OffsetBuffer,
     datatypes::{DataType, Field, Schema},
 };
-use datafusion::{
-    common::tree_node::{Transformed, TreeNode as _},
-    physical_plan::collect,
-};
+use datafusion::{common::tree_node::Transformed, physical_plan::collect};
 use parquet::{
     arrow::{ARROW_SCHEMA_META_KEY, ArrowWriter, arrow_writer::ArrowWriterOptions, encode_arrow_schema},
     basic::Encoding,
@@ -29,6 +26,7 @@ use parquet::{
 };
 use thalweg_connector_core::options::TableOptions;
 use thalweg_formats::{FileFormat, encode::encoder, parquet_damage};
+use thalweg_plan::tree::Tree as _;
 
 use super::harness::{Fixture, fixture, rows};
 use crate::filtered_scan::FilteredScan;

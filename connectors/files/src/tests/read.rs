@@ -4,11 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, Int64Array, RecordBatch, StringArray};
 use datafusion::{
-    common::{
-        Statistics,
-        stats::Precision,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Statistics, stats::Precision, tree_node::Transformed},
     datasource::{
         file_format::file_compression_type::FileCompressionType, physical_plan::FileScanConfig,
         source::DataSourceExec,
@@ -20,7 +16,7 @@ use datafusion::{
     },
 };
 use futures::{StreamExt, TryStreamExt};
-use thalweg_plan::{Connectors, exec::OpenSource as _};
+use thalweg_plan::{Connectors, exec::OpenSource as _, tree::Tree as _};
 
 use super::harness::{fixture, rows};
 
@@ -122,7 +118,7 @@ async fn a_scan_of_many_files_keeps_few_metrics() {
     let planned = t.plan("SELECT sum(a + p) AS s FROM t WHERE a >= 1000").await.unwrap();
     // A worker completes the scan like this.
     let mut scan = None;
-    let plan = planned.transform(|node| {
+    let plan = planned.transform_up(|node| {
         let source = node.downcast_ref::<DataSourceExec>().map(DataSourceExec::data_source);
         let Some(config) = source.and_then(|source| source.downcast_ref::<FileScanConfig>()) else {
             return Ok(Transformed::no(node));

@@ -15,10 +15,7 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef, TimeUnit},
 };
 use datafusion::{
-    common::{
-        DataFusionError, Result, ScalarValue,
-        tree_node::{Transformed, TreeNode},
-    },
+    common::{DataFusionError, Result, ScalarValue, tree_node::Transformed},
     logical_expr::ColumnarValue,
     physical_expr::{
         PhysicalExpr,
@@ -28,7 +25,7 @@ use datafusion::{
 };
 use parquet::file::metadata::KeyValue;
 use thalweg_connector_core::error::Error;
-use thalweg_plan::functions::zone::Zone;
+use thalweg_plan::{functions::zone::Zone, tree::Tree as _};
 
 use super::{delta_strings::DeltaStrings, time::FileTime};
 use crate::schema;

@@ -10,10 +10,7 @@ use arrow::{
     datatypes::{DataType, Schema},
 };
 use datafusion::{
-    common::{
-        Result,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Result, tree_node::Transformed},
     logical_expr::{ColumnarValue, Operator, Volatility, create_udf},
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
@@ -25,6 +22,7 @@ use parquet::{
     errors::ParquetError,
     file::metadata::{ColumnChunkMetaData, KeyValue, ParquetMetaData},
 };
+use thalweg_plan::tree::Tree as _;
 
 const DELTA_COLUMNS: &str = "thalweg.delta-columns";
 const CHECK: &str = "checked_utf8";

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, str::FromStr, sync::Arc};
 use datafusion::{
     common::{
         DataFusionError, Result, internal_err,
-        tree_node::{Transformed, TreeNode, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     datasource::{
         file_format::file_compression_type::FileCompressionType,
@@ -21,6 +21,7 @@ use prost::Message;
 use thalweg_graph::task::TaskSplits;
 
 use super::{ConnectorReader, ConnectorSourceExec, codec};
+use crate::tree::Tree as _;
 
 /// Fills the scans of a decoded fragment with a task's splits. Partitions that belong to other tasks stay
 /// empty and must not be executed.

@@ -9,6 +9,8 @@ use datafusion::{
     logical_expr::{LogicalPlan, LogicalPlanBuilder},
 };
 
+use crate::tree::LogicalTree as _;
+
 /// Returns the work table of the query `name`. It has the columns of the anchor, without their constraints.
 pub fn work_table(name: &str, anchor: &Schema) -> Result<LogicalPlan> {
     let source = provider_as_source(Arc::new(CteWorkTable::new(name, nullable(anchor))));
@@ -24,7 +26,7 @@ pub fn is_work_table(node: &LogicalPlan, name: &str) -> bool {
 
 /// Returns whether a part of the recursive term of `name` reads the work table, also in a subquery.
 pub fn reads_work_table(plan: &LogicalPlan, name: &str) -> bool {
-    let searched = plan.apply_with_subqueries(|node| {
+    let searched = plan.visit_plans(|node| {
         Ok(match node {
             // A view may have a recursive query of the same name.
             LogicalPlan::RecursiveQuery(query) if query.name == name => TreeNodeRecursion::Jump,

@@ -7,17 +7,14 @@ use std::collections::HashMap;
 
 use datafusion::{
     arrow::datatypes::DataType,
-    common::{
-        Column, Result, ScalarValue,
-        tree_node::{Transformed, TreeNode},
-    },
+    common::{Column, Result, ScalarValue, tree_node::Transformed},
     logical_expr::{
         BinaryExpr, Case, Expr, LogicalPlan, Operator, TableProviderFilterPushDown, utils::split_conjunction,
     },
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
 };
 
-use crate::bare_expr::unaliased;
+use crate::{bare_expr::unaliased, tree::Tree as _};
 
 /// Replaces columns with the constants that a filter equates them to. Runs before expression simplification
 /// and column pruning.
@@ -96,7 +93,7 @@ fn collect(predicate: &Expr, constants: &mut HashMap<Column, ScalarValue>) {
 /// Substitutes the constants in an expression, keeping its output name.
 fn replaced(expr: Expr, constants: &HashMap<Column, ScalarValue>) -> Result<Transformed<Expr>> {
     let name = expr.qualified_name();
-    let replaced = expr.transform(|node| match &node {
+    let replaced = expr.transform_up(|node| match &node {
         Expr::Column(column) => match constants.get(column) {
             Some(value) => Ok(Transformed::yes(Expr::Literal(value.clone(), None))),
             None => Ok(Transformed::no(node)),

@@ -13,7 +13,7 @@ use datafusion::{
     },
     common::{
         JoinSide, JoinType, NullEquality, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     physical_expr::{
@@ -29,7 +29,10 @@ use datafusion::{
     },
 };
 
-use crate::exec::key_filter::{column_index, join_columns, trace};
+use crate::{
+    exec::key_filter::{column_index, join_columns, trace},
+    tree::Tree as _,
+};
 
 type Plan = Arc<dyn ExecutionPlan>;
 

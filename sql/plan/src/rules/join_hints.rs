@@ -9,7 +9,7 @@ use datafusion::{
     arrow::{compute::SortOptions, datatypes::Schema},
     common::{
         JoinSide, JoinType, NullEquality, Result,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
     logical_expr::Operator,
@@ -27,7 +27,10 @@ use datafusion::{
 };
 
 use super::{guards::hide_properties, unmatched_build_rows::emits_unmatched_build_rows};
-use crate::hinted::{HintedExec, JoinStrategy, JoinStrategyHint};
+use crate::{
+    hinted::{HintedExec, JoinStrategy, JoinStrategyHint},
+    tree::Tree as _,
+};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -203,7 +206,7 @@ fn nested_loop(join: &HashJoinExec) -> Result<NestedLoopJoinExec> {
 
 /// Maps each column index in `expr` through `to`.
 fn remap_columns(expr: &Arc<dyn PhysicalExpr>, to: impl Fn(usize) -> usize) -> Result<Arc<dyn PhysicalExpr>> {
-    let remapped = Arc::clone(expr).transform(|expr| match expr.downcast_ref::<Column>() {
+    let remapped = Arc::clone(expr).transform_up(|expr| match expr.downcast_ref::<Column>() {
         Some(column) => Ok(Transformed::yes(Arc::new(Column::new(column.name(), to(column.index()))) as _)),
         None => Ok(Transformed::no(expr)),
     });

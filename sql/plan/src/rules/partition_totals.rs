@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use datafusion::{
     common::{
         JoinType, NullEquality, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     datasource::{physical_plan::FileScanConfig, source::DataSourceExec},
@@ -31,6 +31,7 @@ use datafusion::{
 use super::cardinality::Estimator;
 use crate::{
     canonical_floats::has_several_forms, fingerprint::has_volatile, functions::user::calls_user_function,
+    tree::Tree as _,
 };
 
 type Plan = Arc<dyn ExecutionPlan>;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{ExecutionPlan, union::UnionExec},
 };
 
-use crate::exec::PartitionwiseUnionExec;
+use crate::{exec::PartitionwiseUnionExec, tree::Tree as _};
 
 /// Replaces `UnionExec` with [`PartitionwiseUnionExec`]. Runs before sorts are enforced, because the
 /// replacement preserves no ordering.

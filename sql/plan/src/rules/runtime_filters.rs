@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult, TreeNodeRecursion},
     },
     config::ConfigOptions,
     physical_expr::expressions::DynamicFilterPhysicalExpr,
@@ -15,7 +15,7 @@ use datafusion::{
 };
 
 use super::guards::GuardedFilterPushdown;
-use crate::exec::RuntimeFilteredScanExec;
+use crate::{exec::RuntimeFilteredScanExec, tree::Tree as _};
 
 /// Adds runtime filters to a plan whose partitions all run in this process.
 ///

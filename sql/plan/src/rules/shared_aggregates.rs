@@ -5,10 +5,7 @@ use std::{cmp::Reverse, sync::Arc};
 
 use bytes::Bytes;
 use datafusion::{
-    common::{
-        JoinType, Result,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{JoinType, Result, tree_node::TreeNodeRecursion},
     config::ConfigOptions,
     physical_expr::{PhysicalExprRef, scalar_subquery::ScalarSubqueryExpr},
     physical_optimizer::PhysicalOptimizerRule,
@@ -28,6 +25,7 @@ use crate::{
         key_filter::{column_index, trace_all, trace_equal_keys},
     },
     fingerprint::fingerprint,
+    tree::Tree as _,
 };
 
 type Plan = Arc<dyn ExecutionPlan>;

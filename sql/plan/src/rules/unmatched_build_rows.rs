@@ -8,7 +8,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         JoinType, Result,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
     physical_optimizer::PhysicalOptimizerRule,
@@ -17,6 +17,8 @@ use datafusion::{
         joins::{HashJoinExec, PartitionMode},
     },
 };
+
+use crate::tree::Tree as _;
 
 /// Switches joins that emit unmatched build rows from `CollectLeft` to `Partitioned` mode.
 ///

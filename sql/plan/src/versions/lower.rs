@@ -15,20 +15,21 @@ use datafusion::{
 };
 
 use super::{AsOf, AsOfTime, times_of};
+use crate::tree::LogicalTree as _;
 
 /// The column with a version's end time, which is NULL for the latest version.
 const END: &str = "__version_end";
 
 /// Rewrites all lookup and temporal joins in the plan to ordinary joins.
 pub fn lower(plan: LogicalPlan, functions: &dyn FunctionRegistry) -> Result<LogicalPlan> {
-    let joined = plan.transform_up_with_subqueries(|node| match &node {
+    let joined = plan.rewrite_plans_up(|node| match &node {
         LogicalPlan::Join(join) => match lower_temporal_join(join, functions)? {
             Some(plan) => Ok(Transformed::yes(plan)),
             None => Ok(Transformed::no(node)),
         },
         _ => Ok(Transformed::no(node)),
     });
-    let plain = joined?.data.transform_up_with_subqueries(|node| match as_of(&node) {
+    let plain = joined?.data.rewrite_plans_up(|node| match as_of(&node) {
         Some(as_of) => Ok(Transformed::yes(as_of.input.clone())),
         None => Ok(Transformed::no(node)),
     });

@@ -11,7 +11,7 @@ use datafusion::{
     common::{
         Result, ScalarValue,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{
         Aggregate, BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, SortExpr,
@@ -21,7 +21,10 @@ use datafusion::{
     optimizer::simplify_expressions::ExprSimplifier,
     physical_planner::is_window_frame_bound_valid,
 };
-use thalweg_plan::functions::date_time::per_second;
+use thalweg_plan::{
+    functions::date_time::per_second,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use super::{
     correlation::{Comparison, Correlation, below, earlier_rows, is_decomposable, is_ordered, over},
@@ -146,7 +149,7 @@ impl Windows {
 fn are_same_rows(one: &LogicalPlan, other: &LogicalPlan) -> bool {
     let tables = |plan: &LogicalPlan| {
         let mut tables = Vec::new();
-        let visited = plan.apply_with_subqueries(|node| {
+        let visited = plan.visit_plans(|node| {
             if let LogicalPlan::TableScan(scan) = node {
                 tables.push(Arc::as_ptr(&scan.source).cast::<()>());
             }

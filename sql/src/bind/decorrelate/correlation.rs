@@ -4,7 +4,7 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         Between, BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
@@ -16,7 +16,7 @@ use datafusion::{
     },
     scalar::ScalarValue,
 };
-use thalweg_plan::bare_expr::unaliased;
+use thalweg_plan::{bare_expr::unaliased, tree::Tree as _};
 
 use super::{outer_references, pull_up::has_subquery};
 

@@ -9,7 +9,7 @@ use datafusion::{
     common::{
         Column, JoinType, NullEquality, Result,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     execution::SessionState,
     functions_aggregate::expr_fn::count,
@@ -19,7 +19,9 @@ use datafusion::{
     },
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::{bare_expr::unaliased, functions::user::ExternalFunction, words::NOT_YET};
+use thalweg_plan::{
+    bare_expr::unaliased, functions::user::ExternalFunction, tree::Tree as _, words::NOT_YET,
+};
 
 use super::{correlation::below, outer_references, pull_up::empty_result, running::Running};
 use crate::{

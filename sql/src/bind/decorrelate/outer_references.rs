@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{
-        Column, DFSchemaRef, Result,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Column, DFSchemaRef, Result, tree_node::Transformed},
     logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
 };
+use thalweg_plan::tree::{LogicalTree as _, Tree as _};
 
 type Rename<'a> = dyn FnMut(&Column) -> Option<Column> + 'a;
 
@@ -53,7 +51,7 @@ fn rename_unbound(
         visible.push(schema);
         input
     })?;
-    let mut plan = plan.data.map_subqueries(|subquery| rename_unbound(subquery, &visible, rename))?.data;
+    let mut plan = plan.data.rewrite_subqueries(|subquery| rename_unbound(subquery, &visible, rename))?.data;
     if let LogicalPlan::Subquery(subquery) = &mut plan {
         subquery.outer_ref_columns = subquery.subquery.all_out_ref_exprs();
     }
@@ -75,7 +73,7 @@ pub fn map_expressions(
 ) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&node);
     let has_names = !matches!(node, LogicalPlan::Sort(_));
-    node.map_expressions(|expr| {
+    node.rewrite_expressions(|expr| {
         let name = names.save(&expr);
         let expr = expr.transform_up(&mut rewrite)?;
         Ok(if expr.transformed && has_names { expr.update_data(|expr| name.restore(expr)) } else { expr })

@@ -10,9 +10,12 @@ use datafusion::{
     optimizer::{OptimizerRule as _, rewrite_set_comparison::RewriteSetComparison},
 };
 use thalweg_graph::RuntimeMode;
-use thalweg_plan::functions::{
-    relational::{opaque, single_value},
-    window::row_number,
+use thalweg_plan::{
+    functions::{
+        relational::{opaque, single_value},
+        window::row_number,
+    },
+    tree::LogicalTree as _,
 };
 
 use super::outer_references::{self, map_expressions};
@@ -28,7 +31,7 @@ pub fn prepare(
     mode: RuntimeMode,
 ) -> Result<Transformed<LogicalPlan>> {
     let names = &state.execution_props().alias_generator;
-    let prepared = plan.transform_up_with_subqueries(|node| {
+    let prepared = plan.rewrite_plans_up(|node| {
         map_expressions(node, |expr| match expr {
             // In `t.a > ALL (SELECT t.a FROM t)`, DataFusion would compare the inner column with itself.
             Expr::SetComparison(mut test) => {

@@ -7,7 +7,7 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         Column, DFSchema, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{
         Aggregate, Distinct, Expr, ExprSchemable as _, Filter, LogicalPlan, Projection, lit,
@@ -15,7 +15,10 @@ use datafusion::{
     },
     optimizer::simplify_expressions::ExprSimplifier,
 };
-use thalweg_plan::bare_expr::unaliased;
+use thalweg_plan::{
+    bare_expr::unaliased,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use super::outer_references;
 use crate::bind::lateral;
@@ -59,7 +62,7 @@ pub fn is_sound(subquery: &LogicalPlan, usage: Usage) -> Result<bool> {
 fn has_entangled_subquery(plan: &LogicalPlan) -> Result<bool> {
     plan.exists(|node| {
         let mut found = false;
-        node.apply_subqueries(|nested| {
+        node.visit_subqueries(|nested| {
             let inputs = node.inputs();
             let is_local = |column: &Column| {
                 inputs.iter().any(|input| input.schema().has_column(column) && !lateral::is_correlated(input))

@@ -6,7 +6,7 @@ use datafusion::{
     common::{
         Column, ExprSchema as _, JoinType, Result,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     execution::SessionState,
     functions_aggregate::expr_fn::count,
@@ -18,7 +18,10 @@ use datafusion::{
     },
 };
 use thalweg_graph::RuntimeMode;
-use thalweg_plan::functions::{aggregate::min_max, relational::single_value};
+use thalweg_plan::{
+    functions::{aggregate::min_max, relational::single_value},
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use super::{
     as_window,
@@ -48,7 +51,7 @@ pub fn rewrite(
         is_one_process: state.config_options().optimizer.enable_physical_uncorrelated_scalar_subquery,
     };
     // Top-down, so that by its turn a nested subquery reads only the rows directly around it.
-    plan.transform_down_with_subqueries(|node| {
+    plan.rewrite_plans_down(|node| {
         let node = match node {
             LogicalPlan::Join(join) => {
                 rewriter.lateral(join)?.transform_data(|node| lift_subqueries(node, has_subquery))?
@@ -255,7 +258,7 @@ fn expose_sort_inputs(sort: Sort) -> Result<Transformed<LogicalPlan>> {
     let node = LogicalPlan::Sort(sort.clone());
     let LogicalPlan::Projection(select) = &*sort.input else { return Ok(Transformed::no(node)) };
     let mut missing = BTreeSet::new();
-    node.apply_subqueries(|subquery| {
+    node.visit_subqueries(|subquery| {
         missing.extend(outer_references::of(subquery)?);
         Ok(TreeNodeRecursion::Continue)
     })?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use datafusion::{
     arrow::datatypes::DataType,
-    common::{JoinType, Result, tree_node::TreeNode as _},
+    common::{JoinType, Result},
     execution::{FunctionRegistry as _, SessionState},
     functions::math::expr_fn::isnan,
     logical_expr::{
@@ -19,6 +19,7 @@ use datafusion::{
 use thalweg_plan::{
     bare_expr::uncast,
     functions::aggregate::{SAFE_PRECISION, min_max},
+    tree::Tree as _,
 };
 
 use super::correlation::{Comparison, Correlation, earlier_rows, is_decomposable, is_ordered, over};

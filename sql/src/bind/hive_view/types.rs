@@ -2,10 +2,7 @@
 
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{
-        DFSchema,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{DFSchema, tree_node::TreeNodeRecursion},
     logical_expr::{Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, utils::merge_schema},
 };
 use thalweg_graph::sql_error::SqlErrorCode;
@@ -15,6 +12,7 @@ use thalweg_plan::{
         operators::COMPARISON_CAST,
     },
     sql_type::SqlType,
+    tree::{LogicalTree as _, Tree as _},
 };
 
 use super::differs;
@@ -77,9 +75,9 @@ fn holds_same_values(found: &DataType, wanted: &DataType, listed: &SqlType) -> b
 
 fn check_conversions(plan: &LogicalPlan) -> Result<(), PlanError> {
     let mut refused = None;
-    plan.apply_with_subqueries(|node| {
+    plan.visit_plans(|node| {
         let schema = merge_schema(&node.inputs());
-        node.apply_expressions(|expr| {
+        node.visit_expressions(|expr| {
             expr.apply(|expr| {
                 refused = differing_conversion(expr, &schema);
                 Ok(if refused.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })

@@ -6,7 +6,7 @@ use datafusion::{
     common::{
         Column, DataFusionError, JoinType, Result, ScalarValue,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     functions_aggregate::expr_fn::count,
     logical_expr::{
@@ -20,7 +20,7 @@ use datafusion::{
     optimizer::decorrelate::PullUpCorrelatedExpr,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::words::NOT_YET;
+use thalweg_plan::{tree::Tree as _, words::NOT_YET};
 
 use crate::{
     bind::{column, decorrelate::outer_columns},
@@ -170,7 +170,7 @@ impl MarkJoinBuilder<'_> {
         };
         let right = LogicalPlanBuilder::from(subquery.clone()).project([member.alias(MEMBER)])?.build()?;
         let mut pull_up = PullUpCorrelatedExpr::new().with_exists_sub_query(value.is_none());
-        let right = right.rewrite(&mut pull_up)?.data;
+        let right = datafusion::common::tree_node::TreeNode::rewrite(right, &mut pull_up)?.data;
         if !pull_up.can_pull_up {
             return Err(unsupported("is correlated outside its `WHERE`"));
         }

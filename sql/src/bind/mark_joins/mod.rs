@@ -12,7 +12,7 @@ use datafusion::{
     common::{
         JoinType, Result,
         alias::AliasGenerator,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     execution::SessionState,
     logical_expr::{
@@ -22,6 +22,7 @@ use datafusion::{
         utils::{conjunction, split_conjunction_owned},
     },
 };
+use thalweg_plan::tree::{LogicalTree as _, Tree as _};
 
 pub use self::builder::JobKind;
 use self::builder::{MarkJoinBuilder, unsupported};
@@ -32,7 +33,7 @@ use crate::error::PlanError;
 pub fn rewrite(plan: LogicalPlan, state: &SessionState, job: JobKind) -> Result<LogicalPlan, PlanError> {
     let names = &state.execution_props().alias_generator;
     let mut is_changed = false;
-    let marked = plan.transform_up_with_subqueries(|node| {
+    let marked = plan.rewrite_plans_up(|node| {
         // A rewritten `IN` can be nullable, and the schemas above must reflect that.
         let node = if is_changed { node.recompute_schema()? } else { node };
         let marked =

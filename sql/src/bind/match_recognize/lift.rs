@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{
         Column, DFSchema, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{Expr, ExprSchemable as _, Extension, LogicalPlan, Projection, cast, ident, lit},
 };
@@ -14,6 +14,7 @@ use thalweg_plan::{
     canonical_floats::{Canonical, has_several_forms},
     functions::{canonical::canonical, declared::DeclaredTypes, relational::match_key},
     match_recognize::{AnalyzedMatch, KEY, MatchRecognizeNode},
+    tree::{LogicalTree as _, Tree as _},
 };
 
 use super::{relation::invalid, syntax::CONDITION};
@@ -21,7 +22,7 @@ use crate::bind::type_name;
 
 /// Gives each match in the plan its final node.
 pub fn lift(plan: LogicalPlan, declared: &DeclaredTypes) -> Result<LogicalPlan> {
-    let lifted = plan.transform_up_with_subqueries(|plan| {
+    let lifted = plan.rewrite_plans_up(|plan| {
         if let LogicalPlan::Projection(projection) = &plan
             && let LogicalPlan::Extension(Extension { node }) = projection.input.as_ref()
             && let Some(analyzed) = node.as_any().downcast_ref()

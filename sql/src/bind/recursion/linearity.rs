@@ -6,7 +6,10 @@ use datafusion::{
     logical_expr::{Join, LogicalPlan},
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::recursion::{is_work_table, reads_work_table};
+use thalweg_plan::{
+    recursion::{is_work_table, reads_work_table},
+    tree::LogicalTree as _,
+};
 
 use crate::error::PlanError;
 
@@ -27,7 +30,7 @@ pub fn check(term: &LogicalPlan, name: &str) -> Result<(), PlanError> {
 /// Says why a node above the work table is not linear, and what to do.
 fn refused_place(node: &LogicalPlan, name: &str) -> Option<&'static str> {
     let reads = |plan: &LogicalPlan| reads_work_table(plan, name);
-    let searched = node.apply_subqueries(|subquery| {
+    let searched = node.visit_subqueries(|subquery| {
         Ok(if reads(subquery) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
     Some(match node {

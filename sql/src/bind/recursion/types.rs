@@ -5,12 +5,15 @@ use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     logical_expr::{LogicalPlan, RecursiveQuery},
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::recursion::{is_work_table, reads_work_table, work_table};
+use thalweg_plan::{
+    recursion::{is_work_table, reads_work_table, work_table},
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use crate::{
     bind::{Binder, decorrelate::outer_columns, type_name},
@@ -21,7 +24,7 @@ impl Binder<'_> {
     /// Gives each work table the types that its anchor will have after the analyzer. Unlike a subquery, a
     /// scan does not follow when those change, as they do for `1E0` or a `CASE`.
     pub(in crate::bind) fn type_work_tables(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-        let typed = plan.transform_up_with_subqueries(|node| {
+        let typed = plan.rewrite_plans_up(|node| {
             let LogicalPlan::RecursiveQuery(mut query) = node else { return Ok(Transformed::no(node)) };
             let anchor = self.rewrite_types(LogicalPlan::clone(&query.static_term));
             let anchor =
@@ -46,7 +49,7 @@ fn retyped(plan: LogicalPlan, name: &str, anchor: &Schema) -> Result<Transformed
 
 /// Checks the recursive queries of an analyzed plan.
 pub fn check(plan: &LogicalPlan) -> Result<(), PlanError> {
-    plan.apply_with_subqueries(|node| {
+    plan.visit_plans(|node| {
         if let LogicalPlan::RecursiveQuery(query) = node {
             check_columns(node, query).map_err(PlanError::into_datafusion)?;
         }

@@ -11,7 +11,7 @@ use std::{
 use datafusion::{
     common::{
         Column, DFSchema, JoinType, NullHandling, Result, UnnestOptions,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     functions_nested::expr_fn::array_filter,
     logical_expr::{
@@ -20,7 +20,10 @@ use datafusion::{
     optimizer::{AnalyzerRule as _, analyzer::type_coercion::TypeCoercion},
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::words::NOT_YET;
+use thalweg_plan::{
+    tree::{LogicalTree as _, Tree as _},
+    words::NOT_YET,
+};
 
 use crate::error::PlanError;
 
@@ -29,7 +32,7 @@ const ITEM: &str = "__item";
 
 /// Replaces each join whose right side is an `UNNEST` of left-side columns with an `Unnest` node.
 pub fn flatten(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-    let flat = plan.transform_up_with_subqueries(|node| {
+    let flat = plan.rewrite_plans_up(|node| {
         if let LogicalPlan::Join(join) = &node
             && matches!(join.join_type, JoinType::Inner | JoinType::Left)
             && let Some(lateral) = Lateral::of(&join.right, join)?

@@ -7,7 +7,7 @@ use datafusion::{
     arrow::compute::SortOptions,
     common::{
         DFSchema, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         Expr, LogicalPlan, SortExpr, Window, WindowFrame, WindowFrameBound, WindowFrameUnits,
@@ -19,6 +19,7 @@ use datafusion::{
 use thalweg_plan::{
     bare_expr::unaliased,
     functions::window::{has_offset, rank_without_peers, time_attributes::arrival},
+    tree::Tree as _,
 };
 
 use super::{stream::Stream, translate::Translator, within_windows::placeholder};

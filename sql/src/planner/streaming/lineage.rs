@@ -9,7 +9,7 @@ use datafusion::{
     arrow::{datatypes::DataType, util::display::array_value_to_string},
     common::{
         Column, DFSchema, NullEquality, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         Aggregate, Expr, Join, LogicalPlan, SortExpr, TableScan, Unnest,
@@ -25,6 +25,7 @@ use thalweg_plan::{
     match_recognize::MatchRecognizeNode,
     sql_type::SqlType,
     table_function::TableFunctionNode,
+    tree::Tree as _,
     versions::AsOf,
 };
 

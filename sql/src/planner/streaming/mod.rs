@@ -48,7 +48,7 @@ mod within_windows;
 
 use std::collections::BTreeMap;
 
-use datafusion::{common::tree_node::TreeNode as _, execution::SessionState, logical_expr::LogicalPlan};
+use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
 use thalweg_graph::{
     EdgeId, Fragment, JobEdge, JobVertex, Options, RuntimeMode, VertexId, VertexOutput,
     checkpoint::StateMeaning,
@@ -72,6 +72,7 @@ use crate::{bind::BoundOperator, error::PlanError};
 use thalweg_plan::{
     changelog_mode::ChangelogMode,
     connect::Connectors,
+    tree::Tree as _,
     versions::{AsOf, AsyncLookup},
 };
 

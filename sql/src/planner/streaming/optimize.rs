@@ -4,7 +4,7 @@
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
@@ -14,6 +14,7 @@ use thalweg_graph::{Options, options};
 use thalweg_plan::{
     functions::{operators::exact_comparisons, temporal::for_each_batch},
     rules,
+    tree::{LogicalTree as _, Tree as _},
 };
 
 use super::source_reuse::SharedSources;
@@ -105,9 +106,9 @@ fn read_clock_for_each_batch(plan: LogicalPlan) -> Result<LogicalPlan> {
             None => Transformed::no(expr),
         })
     };
-    let made = plan.transform_up_with_subqueries(|node| {
+    let made = plan.rewrite_plans_up(|node| {
         let names = NamePreserver::new(&node);
-        node.map_expressions(|expr| {
+        node.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             Ok(expr.transform_up(replace)?.update_data(|expr| name.restore(expr)))
         })

@@ -12,6 +12,7 @@ use thalweg_plan::{
         Distribution, KEY_COLUMN, OperatorDefinition, OperatorInput, ProgramNode, ProgramSpec, TIME_COLUMN,
     },
     stream::{OperatorKind, OperatorSpec, TwoInputKind},
+    tree::LogicalTree as _,
 };
 
 use super::{
@@ -122,7 +123,7 @@ impl Translator<'_> {
 pub(super) fn is_shared(operator: &BoundOperator, plans: &[LogicalPlan]) -> Result<bool, PlanError> {
     let mut uses = 0;
     for plan in plans {
-        plan.apply_with_subqueries(|plan| {
+        plan.visit_plans(|plan| {
             uses += usize::from(
                 ProgramNode::of(plan).is_some_and(|node| node.definition == operator.node.definition),
             );

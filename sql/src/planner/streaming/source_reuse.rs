@@ -13,7 +13,7 @@ use bytes::Bytes;
 use datafusion::{
     common::{
         Column, DFSchemaRef, Result, internal_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     execution::SessionState,
     logical_expr::{
@@ -24,6 +24,7 @@ use datafusion::{
 use thalweg_plan::{
     exec::codec,
     stream::{ChangelogNormalizeNode, WatermarkNode},
+    tree::{LogicalTree as _, Tree as _},
     versions::AsOf,
 };
 
@@ -169,7 +170,7 @@ impl Demand {
 
 /// Wraps every table in a `TableNode` that holds its index in `found`.
 fn marked(plan: LogicalPlan, found: &mut Vec<LogicalPlan>) -> Result<LogicalPlan> {
-    let marked = plan.transform_down_with_subqueries(|node| match kind(&node) {
+    let marked = plan.rewrite_plans_down(|node| match kind(&node) {
         Kind::Table => {
             let number = found.len();
             found.push(node.clone());
@@ -213,7 +214,7 @@ fn kind(node: &LogicalPlan) -> Kind {
 fn is_deterministic(table: &LogicalPlan) -> bool {
     let mut deterministic = true;
     let searched = table.apply(|node| {
-        node.apply_expressions(|expr| {
+        node.visit_expressions(|expr| {
             deterministic &= !has_volatile(expr);
             Ok(TreeNodeRecursion::Continue)
         })
@@ -254,7 +255,7 @@ fn collect(plan: &LogicalPlan, filter: Option<&Expr>, demand: &mut [Demand]) {
 
 /// Removes a filter that all consumers of a table share, because the merged scan applies it.
 fn without_common_filters(plan: LogicalPlan, demand: &[Demand]) -> Result<LogicalPlan> {
-    let without = plan.transform_down_with_subqueries(|node| {
+    let without = plan.rewrite_plans_down(|node| {
         let LogicalPlan::Filter(filter) = &node else { return Ok(Transformed::no(node)) };
         let is_common = table_node(&filter.input).is_some_and(|table| {
             let filters = &demand[table.number].filters;
@@ -274,7 +275,7 @@ fn table_node(plan: &LogicalPlan) -> Option<&TableNode> {
 
 /// Replaces each `TableNode` with the result of `make`.
 fn replace(plan: LogicalPlan, mut make: impl FnMut(TableNode) -> Result<LogicalPlan>) -> Result<LogicalPlan> {
-    let made = plan.transform_down_with_subqueries(|node| match table_node(&node) {
+    let made = plan.rewrite_plans_down(|node| match table_node(&node) {
         Some(table) => Ok(Transformed::new(make(table.clone())?, true, TreeNodeRecursion::Jump)),
         None => Ok(Transformed::no(node)),
     });

@@ -11,13 +11,17 @@ use std::{
 
 use bytes::Bytes;
 use datafusion::{
-    common::tree_node::{TreeNode as _, TreeNodeRecursion},
+    common::tree_node::TreeNodeRecursion,
     execution::SessionState,
     logical_expr::{Expr, LogicalPlan, Volatility},
     physical_plan::ExecutionPlan,
 };
 use thalweg_graph::{EdgeId, VertexId, VertexOutput, exchange::Partitioning};
-use thalweg_plan::{exec::codec, stream::WatermarkNode};
+use thalweg_plan::{
+    exec::codec,
+    stream::WatermarkNode,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 use super::{
     GraphBuilder,
@@ -125,7 +129,7 @@ impl SharedSubplans {
             if let Some(plan) = self.scans.get(&address(node)) {
                 scans.push(codec::encode(plan)?);
             }
-            node.apply_expressions(|expr| {
+            node.visit_expressions(|expr| {
                 deterministic &= !has_volatile(expr);
                 Ok(TreeNodeRecursion::Continue)
             })

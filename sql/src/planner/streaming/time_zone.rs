@@ -2,10 +2,10 @@
 
 use datafusion::{
     arrow::datatypes::DataType,
-    common::{DFSchema, Result, config::ConfigOptions, tree_node::TreeNode as _},
+    common::{DFSchema, Result, config::ConfigOptions},
     logical_expr::{Expr, ExprSchemable as _, LogicalPlan, utils::merge_schema},
 };
-use thalweg_plan::functions::zone::Zone;
+use thalweg_plan::{functions::zone::Zone, tree::Tree as _};
 
 /// The functions that use the zone although they take no TIMESTAMP_LTZ.
 const EPOCH_FUNCTIONS: &[&str] = &["from_unixtime", "unix_timestamp"];

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     logical_expr::{Expr, Extension, LogicalPlan, TableScan, utils::conjunction},
 };
-use thalweg_plan::{bare_expr::unaliased, stream::WatermarkNode, versions::AsOf};
+use thalweg_plan::{bare_expr::unaliased, stream::WatermarkNode, tree::Tree as _, versions::AsOf};
 
 use super::{translate::internal, within_windows::placeholder};
 use crate::error::PlanError;

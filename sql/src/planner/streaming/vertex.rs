@@ -6,10 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use datafusion::{
     arrow::datatypes::SchemaRef,
-    common::{
-        DFSchema, Result,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{DFSchema, Result, tree_node::TreeNodeRecursion},
     physical_plan::{ExecutionPlan, displayable, empty::EmptyExec},
 };
 use thalweg_graph::{
@@ -20,6 +17,7 @@ use thalweg_graph::{
 use thalweg_plan::{
     exec::{ConnectorSourceExec, codec},
     stream::{ChainInput, OperatorKind, OperatorSpec, StreamFragment, TwoInputKind, TwoInputSide},
+    tree::Tree as _,
 };
 
 /// A streaming vertex under construction.

@@ -2,14 +2,11 @@
 //! operator that stores rows would not find that row, and a filter might drop only one of the two.
 
 use datafusion::{
-    common::{
-        Column,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Column, tree_node::Transformed},
     logical_expr::{Expr, ExprSchemable as _, LogicalPlan, ident},
 };
 use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_error::SqlErrorCode};
-use thalweg_plan::{exec::codec, stream::OperatorKind};
+use thalweg_plan::{exec::codec, stream::OperatorKind, tree::Tree as _};
 
 use super::{stream::Stream, translate::Translator};
 use crate::{error::PlanError, planner::volatile_operands::is_volatile};

@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use datafusion::{
     arrow::datatypes::Field,
-    common::{
-        Column, ScalarValue,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Column, ScalarValue, tree_node::Transformed},
     logical_expr::{Expr, ExprSchemable as _, ident, lit},
 };
 use thalweg_graph::sql_error::SqlErrorCode;
@@ -16,6 +13,7 @@ use thalweg_plan::{
     exec::codec,
     functions::window::time_attributes::{CURRENT_WATERMARK, SOURCE_WATERMARK},
     stream::{OperatorKind, WatermarkNode},
+    tree::Tree as _,
 };
 
 use super::{GraphBuilder, stream::Stream, translate::Translator, vertex::ChainEntry};

@@ -7,10 +7,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::{
-    common::{
-        JoinSide, ScalarValue,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{JoinSide, ScalarValue, tree_node::Transformed},
     logical_expr::Operator,
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
@@ -21,6 +18,7 @@ use datafusion::{
     physical_expr_common::physical_expr::is_volatile,
     physical_plan::joins::utils::JoinFilter,
 };
+use thalweg_plan::tree::Tree as _;
 
 use super::{
     disjuncts::{binary, disjuncts, literal, without_truth_test},

@@ -9,7 +9,7 @@ use arrow::datatypes::SchemaRef;
 use datafusion::{
     common::{
         JoinSide,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     error::Result,
     physical_plan::{
@@ -21,6 +21,7 @@ use futures::{StreamExt as _, stream};
 use thalweg_plan::{
     exec::{SharedExec, codec, term_input_index},
     recursion::WORK_TABLE,
+    tree::Tree as _,
 };
 
 use super::kept_rows::KeptRows;

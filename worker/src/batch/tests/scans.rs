@@ -1,6 +1,6 @@
 use arrow::{compute::cast, datatypes::DataType};
 use datafusion::{
-    common::tree_node::{Transformed, TreeNode as _},
+    common::tree_node::Transformed,
     datasource::{physical_plan::FileScanConfig, source::DataSourceExec},
     parquet::{
         arrow::ArrowWriter,
@@ -9,7 +9,7 @@ use datafusion::{
 };
 use thalweg_connector_core::{ConnectorList, ConnectorRegistry, Entry};
 use thalweg_files::{FilesystemConnector, filtered_scan::DROPPED_ROWS};
-use thalweg_plan::exec::OpenSource as _;
+use thalweg_plan::{exec::OpenSource as _, tree::Tree as _};
 
 use super::*;
 

@@ -1,7 +1,5 @@
-use datafusion::{
-    common::tree_node::TreeNode as _, config::ConfigOptions, physical_optimizer::PhysicalOptimizerRule as _,
-};
-use thalweg_plan::{exec::SharedExec, rules::SharedAggregates};
+use datafusion::{config::ConfigOptions, physical_optimizer::PhysicalOptimizerRule as _};
+use thalweg_plan::{exec::SharedExec, rules::SharedAggregates, tree::Tree as _};
 
 use super::*;
 

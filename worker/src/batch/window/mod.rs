@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+    common::tree_node::{Transformed, TransformedResult as _},
     error::Result,
     execution::async_try_stream,
     physical_plan::{
@@ -33,6 +33,7 @@ use datafusion::{
     },
 };
 use futures::{StreamExt as _, TryStreamExt as _};
+use thalweg_plan::tree::Tree as _;
 
 pub use self::top_rows::TopRows;
 use self::{bound::Bound, calls::Calls, evaluator::Evaluator};

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::tree_node::TreeNode as _,
     error::Result,
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
@@ -13,6 +12,7 @@ use datafusion::{
     },
     physical_expr_common::physical_expr::is_volatile,
 };
+use thalweg_plan::tree::Tree as _;
 
 use super::step::{Projection, Step, replaced};
 use crate::expressions::is_path;

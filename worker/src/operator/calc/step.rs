@@ -8,10 +8,11 @@ use arrow::{
     datatypes::{Field, Schema, SchemaRef},
 };
 use datafusion::{
-    common::tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+    common::tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     error::Result,
     physical_expr::{PhysicalExprRef, expressions::Column},
 };
+use thalweg_plan::tree::Tree as _;
 
 use crate::{evaluate::predicate::mask, expressions::lower};
 

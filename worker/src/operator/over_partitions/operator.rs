@@ -12,10 +12,10 @@ use arrow::{
     datatypes::SchemaRef,
 };
 use datafusion::{
-    common::tree_node::TreeNode as _, error::Result, execution::memory_pool::MemoryReservation,
-    physical_expr::PhysicalExpr, physical_plan::sorts::sort::SortExec,
+    error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExpr,
+    physical_plan::sorts::sort::SortExec,
 };
-use thalweg_plan::stream::changelog::without_weight;
+use thalweg_plan::{stream::changelog::without_weight, tree::Tree as _};
 
 use super::partitions::Partitions;
 use crate::{

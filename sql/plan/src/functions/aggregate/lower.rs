@@ -7,7 +7,7 @@ use datafusion::{
     common::{
         Column, Result,
         config::ConfigOptions,
-        tree_node::{Transformed, TreeNode, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     logical_expr::{Aggregate, Expr, LogicalPlan, Projection, Window, expr::Alias},
     optimizer::AnalyzerRule,
@@ -17,6 +17,7 @@ use super::{
     forms::{self, Call},
     over_filter,
 };
+use crate::tree::{LogicalTree as _, Tree as _};
 
 /// Rewrites aggregate functions in terms of primitive ones. The rule runs after type coercion, so it inserts
 /// all the casts that its output needs.
@@ -30,7 +31,7 @@ impl AnalyzerRule for LowerAggregates {
 
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
         let mut changed = false;
-        let lowered = plan.transform_up_with_subqueries(|plan| {
+        let lowered = plan.rewrite_plans_up(|plan| {
             // Lowering can make a column nullable, which changes the schemas of the nodes above.
             let plan = if changed { plan.recompute_schema()? } else { plan };
             let lowered = match plan {

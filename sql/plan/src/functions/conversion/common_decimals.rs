@@ -11,7 +11,7 @@ use datafusion::{
         DFSchema, Result,
         config::ConfigOptions,
         exec_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         Expr, ExprSchemable as _, LogicalPlan, expr_rewriter::NamePreserver, lit, utils::merge_schema,
@@ -24,7 +24,10 @@ use super::{
     nested::map_children,
     rewrite::{cast_call, needs_own},
 };
-use crate::functions::argument::type_name;
+use crate::{
+    functions::argument::type_name,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// The analyzer rule that guards the casts which type coercion has just added.
 #[derive(Debug)]
@@ -36,11 +39,11 @@ impl AnalyzerRule for CommonDecimals {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let guarded = plan.transform_up_with_subqueries(|plan| {
+        let guarded = plan.rewrite_plans_up(|plan| {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
             // The inputs of a `UNION` have their casts in a projection.
             let is_projection = matches!(plan, LogicalPlan::Projection(_));
-            plan.map_expressions(|expr| {
+            plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
                 let expr = expr.transform_up(|expr| match returns_operand(&expr) {
                     true => expr.map_children(|operand| guard(operand, &schema)),

@@ -5,10 +5,7 @@
 //! names are fixed, `CastRewrite` turns a call back into a cast if DataFusion's cast behaves the same.
 
 use datafusion::{
-    common::{
-        Result,
-        tree_node::{Transformed, TreeNode},
-    },
+    common::{Result, tree_node::Transformed},
     logical_expr::{
         Expr, SortExpr,
         expr::{Cast, TryCast},
@@ -17,6 +14,7 @@ use datafusion::{
 };
 
 use super::rewrite::cast_call;
+use crate::tree::Tree as _;
 
 /// Replaces casts inside aggregate and window calls with `cast_to`, then passes the call on to the next
 /// planner.

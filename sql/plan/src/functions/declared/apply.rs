@@ -4,10 +4,7 @@ use std::cell::LazyCell;
 
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{
-        Column, Result, ScalarValue,
-        tree_node::{Transformed, TreeNode},
-    },
+    common::{Column, Result, ScalarValue, tree_node::Transformed},
     logical_expr::{Expr, LogicalPlan, cast, expr_rewriter::NamePreserver, lit},
 };
 
@@ -15,6 +12,7 @@ use super::{calls::TypedCall, infer::DeclaredTypes};
 use crate::{
     functions::conversion::{cast_call, cast_parts},
     sql_type::SqlType,
+    tree::{LogicalTree as _, Tree as _},
 };
 
 impl DeclaredTypes {
@@ -35,10 +33,11 @@ impl DeclaredTypes {
             true => self.apply_within(input, &scope.visible()),
             false => self.apply_within(input, outer),
         })?;
-        let plan = plan
-            .transform_data(|plan| plan.map_subqueries(|query| self.apply_within(query, &scope.visible())))?;
+        let plan = plan.transform_data(|plan| {
+            plan.rewrite_subqueries(|query| self.apply_within(query, &scope.visible()))
+        })?;
         plan.transform_data(|plan| {
-            plan.map_expressions(|expr| {
+            plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
                 let expr = expr.transform_up(|expr| {
                     let rewritten = rewrite(&expr, |operand| scope.type_of(operand));

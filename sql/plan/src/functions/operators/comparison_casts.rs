@@ -14,7 +14,7 @@ use datafusion::{
         DFSchema, Result, ScalarValue,
         config::ConfigOptions,
         exec_err, plan_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{
         Expr, LogicalPlan, expr::ScalarFunction, expr_rewriter::NamePreserver, lit, utils::merge_schema,
@@ -23,11 +23,14 @@ use datafusion::{
 };
 
 use super::{comparisons::ANY_DECIMAL, floats::type_of};
-use crate::functions::{
-    argument::{Call, Kind, type_name},
-    builtin::Builtin,
-    conversion::{Session, cast, needs_own},
-    zone::Zone,
+use crate::{
+    functions::{
+        argument::{Call, Kind, type_name},
+        builtin::Builtin,
+        conversion::{Session, cast, needs_own},
+        zone::Zone,
+    },
+    tree::{LogicalTree as _, Tree as _},
 };
 
 /// `comparison_cast(value, NULL of the common type [, NULL of a wider type])`. The common type is that of a bare
@@ -84,11 +87,11 @@ impl AnalyzerRule for CheckedComparisons {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let checked = plan.transform_up_with_subqueries(|plan| {
+        let checked = plan.rewrite_plans_up(|plan| {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
             let (is_join, is_projection) =
                 (matches!(plan, LogicalPlan::Join(_)), matches!(plan, LogicalPlan::Projection(_)));
-            plan.map_expressions(|expr| {
+            plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
                 let mut expr = expr.transform_up(|mut part| {
                     let operands = match &mut part {
@@ -170,8 +173,8 @@ impl OptimizerRule for ExactComparisons {
 /// Compares in a type that holds all digits, wherever an operand has a checked cast. Join keys keep their type.
 pub fn exact_comparisons(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut has_any = false;
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
+    plan.visit_plans(|node| {
+        node.visit_expressions(|expr| {
             has_any = has_any || expr.exists(|part| Ok(is_checked_cast(part)))?;
             Ok(TreeNodeRecursion::Continue)
         })
@@ -180,7 +183,7 @@ pub fn exact_comparisons(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
         return Ok(Transformed::no(plan));
     }
     let mut is_retyped = false;
-    plan.transform_up_with_subqueries(|plan| {
+    plan.rewrite_plans_up(|plan| {
         let schema = match &plan {
             LogicalPlan::TableScan(scan) => {
                 DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())?
@@ -188,7 +191,7 @@ pub fn exact_comparisons(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> 
             other => merge_schema(&other.inputs()),
         };
         let names = NamePreserver::new(&plan);
-        let plan = plan.map_expressions(|expr| {
+        let plan = plan.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             let expr = expr.transform_up(|mut part| {
                 let changed = match &mut part {

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
-        DFSchema, DFSchemaRef, ExprSchema as _, JoinType, NullEquality, Result,
-        tree_node::{Transformed, TreeNode},
+        DFSchema, DFSchemaRef, ExprSchema as _, JoinType, NullEquality, Result, tree_node::Transformed,
     },
     logical_expr::{
         Expr, Join, LogicalPlan, LogicalPlanBuilder, Union, expr_rewriter::NamePreserver,
@@ -19,6 +18,7 @@ use datafusion::{
 };
 
 use super::floats::{FloatRules, cast_columns, type_of, unify, widened_type};
+use crate::tree::{LogicalTree as _, Tree as _};
 
 impl FloatRules {
     /// Rewrites a plan that has not been analyzed yet.
@@ -37,7 +37,7 @@ impl FloatRules {
             Ok(input)
         })?;
         let plan =
-            plan.transform_data(|plan| plan.map_subqueries(|subquery| self.plan(subquery, &visible)))?;
+            plan.transform_data(|plan| plan.rewrite_subqueries(|subquery| self.plan(subquery, &visible)))?;
         let plan = plan.transform_data(|plan| self.expressions(plan, outer))?;
         let plan = if self.retypes { plan.transform_data(unify_columns)? } else { plan };
         if plan.transformed { plan.map_data(LogicalPlan::recompute_schema) } else { Ok(plan) }
@@ -45,7 +45,7 @@ impl FloatRules {
 
     fn expressions(self, plan: LogicalPlan, outer: &[DFSchemaRef]) -> Result<Transformed<LogicalPlan>> {
         let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
-        plan.map_expressions(|expr| {
+        plan.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             let expr = expr.transform_up(|part| Ok(retype_outer_reference(part, outer)))?;
             let expr = expr.transform_data(|expr| self.rewrite(expr, &schema))?;

@@ -8,10 +8,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{
-        DFSchema, Result, ScalarValue,
-        tree_node::{Transformed, TreeNode},
-    },
+    common::{DFSchema, Result, ScalarValue, tree_node::Transformed},
     functions::math::expr_fn::isnan,
     logical_expr::{
         Between, BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Projection, binary_expr, cast, lit,
@@ -26,6 +23,7 @@ use crate::{
         conversion::guarded_cast,
         date_time::common_time,
     },
+    tree::Tree as _,
 };
 
 /// The functions that return one of their numeric arguments.

@@ -5,18 +5,16 @@ use std::ops::BitOr;
 
 use arrow::datatypes::DataType;
 use datafusion::{
-    common::{
-        Result, ScalarValue,
-        config::ConfigOptions,
-        plan_err,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{Result, ScalarValue, config::ConfigOptions, plan_err, tree_node::TreeNodeRecursion},
     logical_expr::{Expr, LogicalPlan, utils::merge_schema},
     optimizer::AnalyzerRule,
 };
 
 use super::floats::type_of;
-use crate::match_recognize::AnalyzedMatch;
+use crate::{
+    match_recognize::AnalyzedMatch,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// The functions whose result depends on the order of their arguments' values.
 const ORDERING: [&str; 4] = ["min", "max", "greatest", "least"];
@@ -31,7 +29,7 @@ impl AnalyzerRule for IntervalOrder {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.apply_with_subqueries(|node| {
+        plan.visit_plans(|node| {
             let check = |values: &[&Expr]| match union(values.iter().map(|value| of_expr(value, node))) {
                 Units { has_months: true, has_days: true } => plan_err!(
                     "an interval of months or years cannot be compared with one of days or less; add the \
@@ -39,7 +37,7 @@ impl AnalyzerRule for IntervalOrder {
                 ),
                 _ => Ok(TreeNodeRecursion::Continue),
             };
-            node.apply_expressions(|expr| {
+            node.visit_expressions(|expr| {
                 if let LogicalPlan::Sort(_) = node {
                     check(&[expr])?;
                 }

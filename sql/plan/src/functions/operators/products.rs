@@ -7,7 +7,7 @@ use datafusion::{
         DFSchema, Result,
         config::ConfigOptions,
         plan_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         BinaryExpr, Expr, LogicalPlan, Operator, expr_rewriter::NamePreserver, utils::merge_schema,
@@ -16,7 +16,10 @@ use datafusion::{
 };
 
 use super::{decimal, floats::type_of};
-use crate::functions::{argument::Kind, builtin::Builtin};
+use crate::{
+    functions::{argument::Kind, builtin::Builtin},
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// The name of the function that replaces the operator. Unlike `decimal_multiply`, it keeps all of the scale.
 pub const CHECKED_MULTIPLY: &str = "checked_multiply";
@@ -43,9 +46,9 @@ impl AnalyzerRule for CheckedProducts {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut is_changed = false;
-        let checked = plan.transform_up_with_subqueries(|plan| {
+        let checked = plan.rewrite_plans_up(|plan| {
             let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
-            let plan = plan.map_expressions(|expr| {
+            let plan = plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
                 Ok(expr.transform_up(|expr| Ok(check(expr, &schema)))?.update_data(|expr| name.restore(expr)))
             })?;

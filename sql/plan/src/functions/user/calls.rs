@@ -10,7 +10,7 @@ use datafusion::{
         Column, DFSchema, Result,
         config::ConfigOptions,
         plan_err,
-        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     logical_expr::{
         Expr, ExprSchemable as _, LogicalPlan, Projection, WindowFunctionDefinition,
@@ -20,7 +20,10 @@ use datafusion::{
 };
 
 use super::{external::ExternalFunction, overloads::Overloads, sql::SqlFunction};
-use crate::functions::{conversion::cast_expr, declared::TypedCall};
+use crate::{
+    functions::{conversion::cast_expr, declared::TypedCall},
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// The most terms that one call in a query may produce, counted at each level of functions that call others.
 const TERMS_MAX: usize = 20_000;
@@ -38,7 +41,7 @@ impl AnalyzerRule for UserCalls {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut is_changed = false;
-        let plan = plan.transform_up_with_subqueries(|node| {
+        let plan = plan.rewrite_plans_up(|node| {
             // An inlined expression may be NOT NULL where the call was not.
             let node = rewrite_node(if is_changed { node.recompute_schema()? } else { node })?;
             is_changed |= node.transformed;
@@ -50,7 +53,7 @@ impl AnalyzerRule for UserCalls {
 
 fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut has_call = false;
-    node.apply_expressions(|expr| {
+    node.visit_expressions(|expr| {
         has_call |= expr.exists(|part| Ok(overloads_of(part).is_some()))?;
         Ok(TreeNodeRecursion::Continue)
     })?;
@@ -63,7 +66,7 @@ fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut rewriter =
         Rewriter { schema: merge_schema(&node.inputs()), can_compute_below, below: Vec::new(), terms: 0 };
     let (names, columns) = (NamePreserver::new(&node), node.schema().columns());
-    let node = node.map_expressions(|expr| {
+    let node = node.rewrite_expressions(|expr| {
         let name = names.save(&expr);
         let rewritten = expr.transform_up(|part| {
             rewriter.terms = 0;

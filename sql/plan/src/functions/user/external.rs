@@ -11,10 +11,7 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef, Fields},
 };
 use datafusion::{
-    common::{
-        Result, ScalarValue, exec_datafusion_err, plan_datafusion_err,
-        tree_node::{TreeNode as _, TreeNodeRecursion},
-    },
+    common::{Result, ScalarValue, exec_datafusion_err, plan_datafusion_err, tree_node::TreeNodeRecursion},
     logical_expr::{
         Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, Expr, GroupsAccumulator,
         ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
@@ -28,6 +25,7 @@ use datafusion::{
 use thalweg_graph::function::{Code, Description, Kind};
 
 use super::overloads::Overloads;
+use crate::tree::Tree as _;
 
 /// Calls the code of users' functions for one task.
 pub trait Runner: fmt::Debug + Send + Sync {

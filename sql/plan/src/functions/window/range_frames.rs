@@ -8,7 +8,7 @@ use datafusion::{
         Result, ScalarValue,
         config::ConfigOptions,
         plan_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         Expr, ExprSchemable as _, LogicalPlan, WindowFrame, WindowFrameBound, WindowFrameUnits, cast,
@@ -18,7 +18,10 @@ use datafusion::{
 };
 
 use super::time_attributes::on_first_day;
-use crate::bare_expr::unaliased;
+use crate::{
+    bare_expr::unaliased,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// Rewrites the `RANGE` frames that type coercion would reject, so it must run before that.
 #[derive(Debug)]
@@ -30,7 +33,7 @@ impl AnalyzerRule for RangeFrames {
     }
 
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.transform_up_with_subqueries(rewrite).data()
+        plan.rewrite_plans_up(rewrite).data()
     }
 }
 
@@ -111,7 +114,7 @@ fn change_calls(
     change: impl Fn(&mut WindowFunctionParams),
 ) -> Result<Transformed<LogicalPlan>> {
     let names = NamePreserver::new(&plan);
-    plan.map_expressions(|expr| {
+    plan.rewrite_expressions(|expr| {
         let name = names.save(&expr);
         let changed = expr.transform_up(|expr| match expr {
             Expr::WindowFunction(mut call) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use datafusion::{
     arrow::datatypes::{DataType, Schema},
-    common::{Result, ScalarValue, internal_datafusion_err, tree_node::TreeNode as _},
+    common::{Result, ScalarValue, internal_datafusion_err},
     logical_expr::Operator,
     physical_expr::{
         PhysicalExprRef, ScalarFunctionExpr,
@@ -17,7 +17,10 @@ use datafusion::{
     physical_plan::aggregates::AggregateExec,
 };
 
-use crate::functions::{operators::CHECKED_MULTIPLY, user::ExternalFunction};
+use crate::{
+    functions::{operators::CHECKED_MULTIPLY, user::ExternalFunction},
+    tree::Tree as _,
+};
 
 /// Their states are small, cannot fail, and may be merged in any order and any number of times.
 const FUNCTIONS: [&str; 4] = ["count", "sum", "min", "max"];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         JoinSide, JoinType, Result, internal_datafusion_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     physical_expr::{PhysicalExprRef, expressions::Column},
     physical_expr_common::physical_expr::is_volatile,
@@ -21,7 +21,7 @@ use datafusion::{
 };
 
 use super::calls::{Calls, columns_of};
-use crate::exec::key_filter::join_columns;
+use crate::{exec::key_filter::join_columns, tree::Tree as _};
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -14,7 +14,7 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{
         JoinSide, JoinType, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     physical_expr::expressions::lit,
@@ -32,7 +32,10 @@ use self::{
     level::{Level, named},
 };
 use super::cardinality::{Estimator, combinations};
-use crate::exec::key_filter::{column_index, join_columns};
+use crate::{
+    exec::key_filter::{column_index, join_columns},
+    tree::Tree as _,
+};
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -10,7 +10,7 @@ use datafusion::{
     arrow::datatypes::Schema,
     common::{
         JoinType, Result, internal_err,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     config::ConfigOptions,
     execution::{SendableRecordBatchStream, TaskContext},
@@ -26,6 +26,8 @@ use datafusion::{
         union::UnionExec,
     },
 };
+
+use crate::tree::Tree as _;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

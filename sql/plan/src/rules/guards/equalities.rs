@@ -8,7 +8,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     logical_expr::Operator,
@@ -22,6 +22,8 @@ use datafusion::{
         filter::{FilterExec, FilterExecBuilder},
     },
 };
+
+use crate::tree::Tree as _;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -3,16 +3,15 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{
-        Result, ScalarValue,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Result, ScalarValue, tree_node::Transformed},
     logical_expr::{
         BinaryExpr, Expr, Filter, LogicalPlan, Operator, binary_expr, lit,
         utils::{conjunction, split_conjunction},
     },
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule, push_down_filter::PushDownFilter},
 };
+
+use crate::tree::{LogicalTree as _, Tree as _};
 
 /// Takes the place of DataFusion's `push_down_filter`.
 #[derive(Debug, Default)]
@@ -83,7 +82,7 @@ fn separate_random_conditions(plan: LogicalPlan) -> Result<Transformed<LogicalPl
 fn normalize_filters(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Filter(_) => {
-            plan.map_expressions(normalize)?.transform_data(|plan| plan.map_children(normalize_filters))
+            plan.rewrite_expressions(normalize)?.transform_data(|plan| plan.map_children(normalize_filters))
         }
         other => Ok(Transformed::no(other)),
     }

@@ -4,7 +4,7 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{
         DFSchema, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         BinaryExpr, Expr, ExprSchemable as _, GroupingSet, LogicalPlan, Operator, SortExpr,
@@ -16,6 +16,7 @@ use datafusion::{
 use crate::{
     canonical_floats::{Canonical, has_several_forms},
     functions::canonical::{canonical, canonical_argument},
+    tree::{LogicalTree as _, Tree as _},
 };
 
 /// What the rule converts.
@@ -61,7 +62,7 @@ fn convert(plan: LogicalPlan, scope: CanonicalFloats) -> Result<Transformed<Logi
         other => merge_schema(&other.inputs()),
     };
     let (names, mut converter) = (NamePreserver::new(&plan), Converter { schema, scope, is_changed: false });
-    let plan = plan.map_expressions(|expr| {
+    let plan = plan.rewrite_expressions(|expr| {
         let name = names.save(&expr);
         let expr = expr.transform_up(|mut part| {
             converter.operands(&mut part);

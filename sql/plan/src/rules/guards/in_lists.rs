@@ -6,17 +6,17 @@
 //! It also takes an item for a constant if an empty batch gives it one value, as happens with `CASE`.
 
 use datafusion::{
-    common::{
-        Result,
-        tree_node::{Transformed, TreeNode as _},
-    },
+    common::{Result, tree_node::Transformed},
     logical_expr::{
         BinaryExpr, Expr, LogicalPlan, Operator, expr::InList, expr_rewriter::NamePreserver, lit,
     },
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
 };
 
-use crate::functions::relational::opaque;
+use crate::{
+    functions::relational::opaque,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// Hides the second of two such lists, and turns the items that read columns into comparisons. Must run right
 /// before `simplify_expressions`.
@@ -34,7 +34,7 @@ impl OptimizerRule for SeparateInLists {
 
     fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         let names = NamePreserver::new(&plan);
-        plan.map_expressions(|expr| {
+        plan.rewrite_expressions(|expr| {
             if !expr.exists(|part| {
                 Ok(merges_wrongly(part) || matches!(part, Expr::InList(test) if reads_columns(test)))
             })? {

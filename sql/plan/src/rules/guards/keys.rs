@@ -12,8 +12,7 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{
         Column, DFSchemaRef, Dependency, FunctionalDependence, FunctionalDependencies, Result,
-        get_target_functional_dependencies,
-        tree_node::{Transformed, TreeNode as _},
+        get_target_functional_dependencies, tree_node::Transformed,
     },
     logical_expr::{
         Aggregate, Cast, Expr, LogicalPlan, Projection, TryCast, utils::grouping_set_to_exprlist,
@@ -21,7 +20,10 @@ use datafusion::{
     optimizer::{OptimizerConfig, OptimizerRule},
 };
 
-use crate::bare_expr::unaliased;
+use crate::{
+    bare_expr::unaliased,
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// Runs before each rule that reads keys, because any rule that rebuilds a node restores the false ones.
 #[derive(Debug)]
@@ -40,7 +42,7 @@ impl OptimizerRule for RemoveFalseKeys {
 /// Corrects the functional dependencies in the schemas of the whole plan.
 pub fn remove_false_keys(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let mut is_changed = false;
-    plan.transform_up_with_subqueries(|node| {
+    plan.rewrite_plans_up(|node| {
         let mut node = if is_changed { node.recompute_schema()? } else { node };
         if merges_values_of_a_key(&node) {
             node = node

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     logical_expr::{WindowFrameBound, WindowFrameUnits},
@@ -18,6 +18,8 @@ use datafusion::{
         windows::{BoundedWindowAggExec, WindowAggExec, WindowExpr},
     },
 };
+
+use crate::tree::Tree as _;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

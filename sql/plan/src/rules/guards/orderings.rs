@@ -6,7 +6,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         JoinType, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     config::ConfigOptions,
     logical_expr::Operator,
@@ -23,6 +23,7 @@ use datafusion::{
 };
 
 use super::padded_columns::{has_constant, hide_properties};
+use crate::tree::Tree as _;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         JoinType, Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     physical_expr::utils::collect_columns,
@@ -21,7 +21,7 @@ use datafusion::{
     },
 };
 
-use crate::exec::PartitionwiseUnionExec;
+use crate::{exec::PartitionwiseUnionExec, tree::Tree as _};
 
 /// Must run before `EnsureRequirements`.
 #[derive(Debug)]

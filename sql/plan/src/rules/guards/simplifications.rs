@@ -6,7 +6,7 @@ use datafusion::{
     arrow::datatypes::DataType,
     common::{
         DFSchema, Result,
-        tree_node::{Transformed, TreeNode as _, TreeNodeRecursion},
+        tree_node::{Transformed, TreeNodeRecursion},
     },
     logical_expr::{
         Between, BinaryExpr, Case, Expr, ExprSchemable as _, LogicalPlan, Operator, Projection, binary_expr,
@@ -15,7 +15,10 @@ use datafusion::{
     optimizer::{OptimizerConfig, OptimizerRule},
 };
 
-use crate::functions::relational::{between_once, coalesce_once, opaque};
+use crate::{
+    functions::relational::{between_once, coalesce_once, opaque},
+    tree::{LogicalTree as _, Tree as _},
+};
 
 /// Must run before `simplify_expressions`.
 #[derive(Debug)]
@@ -37,7 +40,7 @@ impl OptimizerRule for SoundSimplifications {
 
     fn rewrite(&self, plan: LogicalPlan, _: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         let mut is_changed = false;
-        plan.transform_up_with_subqueries(|node| {
+        plan.rewrite_plans_up(|node| {
             let node = self.rewrite_node(node)?;
             is_changed |= node.transformed;
             // A column may have become nullable.
@@ -49,7 +52,7 @@ impl OptimizerRule for SoundSimplifications {
 impl SoundSimplifications {
     fn rewrite_node(&self, node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         let mut has_candidate = false;
-        node.apply_expressions(|expr| {
+        node.visit_expressions(|expr| {
             has_candidate |= expr.exists(|part| Ok(is_candidate(part)))?;
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -57,7 +60,7 @@ impl SoundSimplifications {
             return Ok(Transformed::no(node));
         }
         let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
-        node.map_expressions(|expr| {
+        node.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             let rewritten = expr.transform_up(|part| {
                 Ok(match self {

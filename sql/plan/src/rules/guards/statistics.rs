@@ -8,7 +8,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     config::ConfigOptions,
     physical_expr::expressions::Column,
@@ -20,6 +20,8 @@ use datafusion::{
         union::UnionExec,
     },
 };
+
+use crate::tree::Tree as _;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

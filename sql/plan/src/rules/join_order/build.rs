@@ -6,7 +6,7 @@ use datafusion::{
     arrow::datatypes::SchemaRef,
     common::{
         JoinType, NullEquality, Result, internal_datafusion_err,
-        tree_node::{Transformed, TransformedResult, TreeNode},
+        tree_node::{Transformed, TransformedResult},
     },
     config::ConfigOptions,
     physical_expr::{PhysicalExpr, expressions::Column},
@@ -22,6 +22,7 @@ use super::{
     join_graph::{ColumnRef, Condition, JoinGraph},
     order::Tree,
 };
+use crate::tree::Tree as _;
 
 /// Assumed size of one value when estimating a build side.
 const COLUMN_BYTES: f64 = 16.0;

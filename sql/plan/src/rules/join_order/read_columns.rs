@@ -6,13 +6,14 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNode as _},
+        tree_node::{Transformed, TransformedResult as _},
     },
     physical_expr::{PhysicalExprRef, expressions::Column, utils::collect_columns},
     physical_plan::{ExecutionPlan, projection::ProjectionExec},
 };
 
 use super::join_graph::JoinGraph;
+use crate::tree::Tree as _;
 
 /// If `plan` computes columns from some of a join tree's, puts a selection of those below it.
 pub fn narrowed(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {

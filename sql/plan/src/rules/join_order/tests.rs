@@ -5,7 +5,7 @@ use datafusion::{
         array::{ArrayRef, Int64Array, RecordBatch},
         util::pretty::pretty_format_batches,
     },
-    common::tree_node::{TreeNode, TreeNodeRecursion},
+    common::tree_node::TreeNodeRecursion,
     datasource::MemTable,
     execution::SessionStateBuilder,
     physical_plan::{joins::HashJoinExec, projection::ProjectionExec},
@@ -14,7 +14,7 @@ use datafusion::{
 use thalweg_graph::Options;
 
 use super::*;
-use crate::{session_config::planning_state, target::Target};
+use crate::{session_config::planning_state, target::Target, tree::Tree as _};
 
 /// Creates a table with a sequential `_key` column and a `_ref` column of `references` distinct values.
 fn table(prefix: &str, rows: i64, references: i64) -> Arc<MemTable> {
