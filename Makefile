@@ -178,6 +178,14 @@ suites: ### Lists the suites with their tiers, minutes and needs, and whether th
 test-changed: ### Runs the heavier suites whose inputs have changed since they passed, as far as they fit in MINUTES=600.
 	@$(RUN) --changed $$((60 * $(or $(MINUTES),600))) $$((60 * $(or $(LONGEST),$(MINUTES),600)))
 
+.PHONY: test-engine
+test-engine: ### Runs the drivers' unit tests and the SQL files in all configurations, if the engine has changed.
+	@$(RUN) --if-changed drivers sql-matrix
+
+.PHONY: test-budget
+test-budget: ### Prints the binary's size and the numbers of crates, and checks their budget (PROFILE=release).
+	@$(RUN) budget
+
 .PHONY: test-yarn-application
 test-yarn-application: ### Runs one application on a real YARN.
 	@$(RUN) yarn-application

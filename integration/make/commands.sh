@@ -124,6 +124,33 @@ drivers() {
   test_with_drivers --test cli -- drivers::
 }
 
+# Counts the libraries that a Cargo command needs, whether or not they are built already.
+count_crates() {
+  in_workspace "$@" "${no_features[@]}" --message-format json-render-diagnostics |
+    grep -o '"reason":"compiler-artifact","package_id":"[^"]*"' | sort -u | wc -l
+}
+
+# within_budget NAME VALUE LIMIT
+within_budget() {
+  echo "$1: $2 (budget: $3)"
+  [ "$2" -le "$3" ] || { echo "over budget: see docs/internals/decisions/0026-build-profiles.md" >&2; return 1; }
+}
+
+# The sizes are for x86-64. CI has no time for an optimised build, so it watches the size of the tested one.
+budget() {
+  local megabytes_max=160 bytes run_crates test_crates
+  [ "$PROFILE_DIR" != debug ] || megabytes_max=999
+  strip -o "$thalweg.size" "$thalweg"
+  bytes=$(wc -c <"$thalweg.size")
+  rm "$thalweg.size"
+  run_crates=$(count_crates build --bin thalweg-local)
+  test_crates=$(count_crates test --no-run)
+  within_budget "MB of the stripped $PROFILE_DIR binary" $((bytes / 1000000)) $megabytes_max
+  within_budget 'Crates of make run' "$run_crates" 999
+  within_budget 'Crates of make test' "$test_crates" 999
+  within_budget 'Crates in Cargo.lock' "$(grep -c '^name = ' Cargo.lock)" 999
+}
+
 # services THREADS FILTER...
 services() {
   local tests

@@ -5,6 +5,7 @@
 # usage: run.sh SUITE|TIER...               runs these; `all` is every tier
 #        run.sh --changed SECONDS LONGEST   runs the suites that have not passed with the present inputs, as
 #                                           far as they fit in SECONDS; one overdue suite may use LONGEST
+#        run.sh --if-changed SUITE...       runs those that have not passed with the present inputs
 #        run.sh --provide SUITE|TIER...     only fetches what these need
 #        run.sh --list                      prints the suites, and whether they have passed
 #        run.sh --command 'NEED...' COMMAND...    runs one command of commands.sh
@@ -193,6 +194,12 @@ case ${1:?usage: run.sh SUITE...} in
     mapfile -t wanted < <(printf '%s\n' "${wanted[@]}" | sort -u)
     provide "${wanted[@]}"
     exit
+    ;;
+  --if-changed)
+    select_suites "${@:2}"
+    for name in "${selected[@]}"; do
+      if has_passed "$name"; then report "$name" - 'unchanged since it passed'; else run "$name"; fi
+    done
     ;;
   --list) list; exit ;;
   --changed) run_changed "$2" "$3" ;;

@@ -57,7 +57,7 @@ tools            | services |  1 | services 4 tools::             | curl openssl
 
 drivers          | all      |  8 | drivers                        | | $engine $platforms
 sql-matrix       | all      | 12 | sql_matrix                     | | $engine user-code $queries integration/src integration/tests/integration
-budget           | all      |  1 | integration/make/budget.sh     | thalweg strip |
+budget           | all      |  1 | budget                         | thalweg strip |
 manual           | all      | 25 | all_drivers services 2 manual:: | hive-metastore iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
 sink-kills       | all      | 25 | all_drivers services 1 sink_kills:: | minio mongodb mysql oracle postgres curl openssl |
 root             | all      |  2 | services 2 root::              | root hadoop ip | $harness

@@ -13,9 +13,6 @@ const EXCEPTIONS: &[&str] = &[
     "email_address/default",
     "email_address/serde",
     "email_address/serde_support",
-    // Colours and the terminal's width, which Arrow's tables do not use.
-    "comfy-table/default",
-    "comfy-table/tty",
 ];
 
 /// One compilation of a crate. A crate that build scripts also use has a second one.
@@ -44,6 +41,17 @@ fn the_installed_product_has_the_tested_features() {
     assert!(unexpected.is_empty(), "only the tests have {unexpected:?}; enable them in the root Cargo.toml");
     let stale = Vec::from_iter(exceptions.difference(&differences));
     assert!(stale.is_empty(), "the exceptions {stale:?} are not needed");
+}
+
+#[test]
+fn tests_reuse_the_dependencies_of_make_run() {
+    let without_drivers = ["--workspace", "--no-default-features", "--exclude=thalweg-mongodb"];
+    let built = builds(&[&without_drivers[..], &["--edges=normal,build"]].concat());
+    assert!(!built.iter().any(|build| build.package.starts_with("aws-lc")), "some crate turns aws-lc on");
+    let tested =
+        builds(&[&without_drivers[..], &["--edges=normal,build,dev", "--features=drivers"]].concat());
+    let changed = Vec::from_iter(built.difference(&tested));
+    assert!(changed.is_empty(), "the tests compile {changed:?} again, with other features");
 }
 
 /// Returns the builds of the third-party crates in a dependency tree.

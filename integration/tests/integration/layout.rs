@@ -12,6 +12,10 @@ use thalweg_integration::{checkout::root, docs};
 
 use crate::cargo::{self, Package};
 
+/// The top-level folders with crates. Each depends only on those before it.
+const FOLDERS: &str = "core libraries hadoop sql connectors user-code worker program deploy scheduler web client \
+    server cli examples integration";
+
 /// The directory of each crate of the product, with the `thalweg-*` crates that it may depend on.
 const CRATES: &[(&str, &[&str])] = &[
     ("core/job-graph", &[]),
@@ -43,25 +47,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("connectors/mongodb", &["graph", "plan", "connector-core", "database"]),
     ("connectors/hbase", &["graph", "plan", "hadoop", "hbase-client", "connector-core", "database"]),
     ("connectors/flume", &["graph", "plan", "connector-core", "formats", "database"]),
-    (
-        "connectors",
-        &[
-            "connector-core",
-            "formats",
-            "files",
-            "delta",
-            "hive",
-            "synthetic",
-            "kafka",
-            "object-stores",
-            "database",
-            "iceberg",
-            "jdbc",
-            "mongodb",
-            "hbase",
-            "flume",
-        ],
-    ),
+    ("connectors", &["connector-core", "formats", "files", "synthetic"]),
     ("connectors/models", &["graph", "library", "ml", "plan", "connector-core"]),
     ("user-code/functions", &["graph", "plan", "connector-core", "subprocess"]),
     ("program/table", &[]),
@@ -110,7 +96,6 @@ const CRATES: &[(&str, &[&str])] = &[
             "connectors",
             "worker",
             "deploy",
-            "yarn",
             "scheduler",
             "process",
             "web",
@@ -137,6 +122,7 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("client/console", &["graph", "plan", "sql", "scheduler", "process", "client"]),
+    ("cli/local", &["graph", "connectors", "deploy", "scheduler", "process", "client", "console"]),
     (
         "cli",
         &[
@@ -145,6 +131,16 @@ const CRATES: &[(&str, &[&str])] = &[
             "sql",
             "rpc",
             "connectors",
+            "database",
+            "object-stores",
+            "delta",
+            "hive",
+            "iceberg",
+            "hbase",
+            "flume",
+            "kafka",
+            "jdbc",
+            "mongodb",
             "table",
             "row",
             "program",
@@ -162,6 +158,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "client",
             "server",
             "console",
+            "local",
         ],
     ),
 ];
@@ -187,6 +184,26 @@ fn crates_depend_downwards_only() {
     }
     let scheduler = fs::read_to_string(root().join("scheduler/Cargo.toml")).unwrap();
     assert!(!scheduler.contains("datafusion"), "the control plane does not wait for DataFusion");
+}
+
+#[test]
+fn folders_depend_downwards_only() {
+    let members = cargo::members();
+    let level = |package: &Package| {
+        FOLDERS.split(' ').position(|folder| package.folder().starts_with(folder)).expect(&package.name)
+    };
+    for package in &members {
+        for used in
+            members.iter().filter(|member| package.dependencies.iter().any(|it| it.name == member.name))
+        {
+            assert!(
+                level(used) <= level(package),
+                "{:?} may not depend on {:?}",
+                package.folder(),
+                used.folder()
+            );
+        }
+    }
 }
 
 #[test]

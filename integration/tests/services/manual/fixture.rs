@@ -97,7 +97,9 @@ impl Fixture {
                 }
                 ("postgres", "") => set("MANUAL_POSTGRES", &Postgres::shared().server),
                 #[cfg(feature = "all-drivers")]
-("mongodb", "") => set("MANUAL_MONGODB", &thalweg_integration::mongodb::MongoDb::shared().server),
+                ("mongodb", "") => {
+                    set("MANUAL_MONGODB", &thalweg_integration::mongodb::MongoDb::shared().server)
+                }
                 #[cfg(feature = "all-drivers")]
                 ("oracle", table) => {
                     let oracle = thalweg_integration::oracle_db::OracleStandIn::shared();
