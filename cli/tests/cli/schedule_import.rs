@@ -52,7 +52,7 @@ fn an_edited_file_is_only_replaced_by_force() {
 #[test]
 fn a_coordinator_finds_its_properties_and_bad_input_writes_nothing() {
     let site = Site::new();
-    let examples = in_package("import/tests/oozie/aggregator");
+    let examples = in_package("../client/import/tests/oozie");
     let example = |file: &str| examples.join(file).display().to_string();
     site.write("broken.xml", "<coordinator-app>\n<action></coordinator-app>");
     site.write("bare.xml", "<coordinator-app start='${start}'/>");
@@ -60,7 +60,7 @@ fn a_coordinator_finds_its_properties_and_bad_input_writes_nothing() {
         ("absent".to_owned(), "cannot read `absent`"),
         ("broken.xml".to_owned(), "`broken.xml` is not valid XML"),
         ("bare.xml".to_owned(), "bare.xml:1: the property `start` has no value"),
-        (example("workflow.xml"), "import its coordinator"),
+        (example("workflows/sales/workflow.xml"), "import its coordinator"),
         (example("job.properties"), "with `--properties`"),
     ] {
         let refused = site.run(&["schedule", "import", &file, "-o", "etl"]);
@@ -68,10 +68,10 @@ fn a_coordinator_finds_its_properties_and_bad_input_writes_nothing() {
     }
     assert!(!site.path("etl").exists());
 
-    let coordinator = example("coordinator.xml");
+    let coordinator = example("sales.xml");
     let report =
         site.stdout(&["schedule", "import", &coordinator, "-o", "etl", "--property", "user.name=joe"]);
     assert!(report.contains("would never run") && report.contains("`<map-reduce>`"), "{report}");
-    let file = fs::read_to_string(site.path("etl/_todo/aggregator-coord.sql")).unwrap();
-    assert_eq!(file.matches("@when-exists hdfs://localhost:8020/user/joe/").count(), 3, "{file}");
+    let file = fs::read_to_string(site.path("etl/_todo/sales.sql")).unwrap();
+    assert_eq!(file.matches("@when-exists hdfs://namenode.example.com:8020/user/joe/").count(), 4, "{file}");
 }

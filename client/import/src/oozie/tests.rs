@@ -1,4 +1,4 @@
-//! Imports Apache Oozie's own examples (see `tests/oozie`), and coordinators for what those do not have.
+//! Imports a shop's Oozie applications (see `tests/oozie`), and coordinators for what those do not have.
 
 use std::{fs, path::Path};
 
@@ -13,7 +13,7 @@ use super::{
     *,
 };
 
-/// A time in December 2009, before Oozie's examples start.
+/// A time in December 2009, before the coordinators start.
 const NOW: Timestamp = Timestamp(1_260_000_000_000);
 
 fn read(path: &str) -> Source {
@@ -22,11 +22,10 @@ fn read(path: &str) -> Source {
 }
 
 fn example(coordinator: &str, workflow: Option<&str>) -> Imported {
-    let (folder, _) = coordinator.split_once('/').unwrap();
     let job = Job {
-        properties: Some(read(&format!("{folder}/job.properties"))),
+        properties: Some(read("job.properties")),
         overrides: vec![("user.name".to_owned(), "joe".to_owned())],
-        workflow: workflow.map(|path| read(path).path),
+        workflow: workflow.map(|name| read(&format!("workflows/{name}/workflow.xml")).path),
     };
     import(&read(coordinator), &job, NOW).unwrap().remove(0)
 }
@@ -58,19 +57,18 @@ fn first_awaited(imported: &Imported) -> Vec<String> {
 }
 
 #[test]
-fn the_aggregator_waits_for_the_same_three_folders_by_current_and_by_offset() {
-    let expected = ["01/00", "00/40", "00/20"].map(|time| {
-        format!("hdfs://localhost:8020/user/joe/examples/input-data/rawLogs/2010/01/01/{time}/_SUCCESS")
-    });
-    for coordinator in ["aggregator/coordinator.xml", "aggregator/coordinator-with-offset.xml"] {
+fn a_coordinator_waits_for_the_same_folders_by_current_and_by_offset() {
+    let expected = ["03-01/00/00", "02-28/22/30", "02-28/21/00", "02-28/19/30"]
+        .map(|time| format!("hdfs://namenode.example.com:8020/user/joe/receipts/2010-{time}/_SUCCESS"));
+    for coordinator in ["sales.xml", "sales-by-offset.xml"] {
         let imported = example(coordinator, None);
         assert_eq!(first_awaited(&imported), expected);
         assert_has(
             &imported,
-            &["@every 1 h", "@end 2010-01-01 02:59", "@overlap queue", "@wait-at-most 2 h"],
+            &["@every 6 h", "@end 2010-05-31 23:59", "@overlap queue", "@wait-at-most 2 h"],
         );
         let left_out =
-            "the action `aggregator` was left out: a schedule runs SQL, and has nothing like `<map-reduce>`";
+            "the action `sum-shift` was left out: a schedule runs SQL, and has nothing like `<map-reduce>`";
         assert_eq!(todos(&imported), [left_out]);
     }
 }
@@ -78,29 +76,21 @@ fn the_aggregator_waits_for_the_same_three_folders_by_current_and_by_offset() {
 #[test]
 fn the_other_examples_keep_what_has_a_counterpart_and_name_the_rest() {
     for (coordinator, workflow, expected) in [
-        ("cron/coordinator.xml", None, &["@every 10 min", "nothing here writes to a table"][..]),
-        ("cron-schedule/coordinator.xml", None, &["@cron 0-59/10 * * * *"]),
+        ("stock.xml", None, &["@every 15 min", "nothing here writes to a table"][..]),
+        ("prices.xml", None, &["@cron 5-59/20 1-4 * * *"]),
         (
-            "sla/coordinator.xml",
+            "invoices.xml",
             None,
-            &["@late-after 10 min", "@on-late mailto:alert@oozie.com", "max-duration"],
+            &["@late-after 45 min", "@on-late mailto:accounting@example.com", "max-duration"],
         ),
+        ("refunds.xml", None, &["@when-partition `shop`.`returns` dt=${scheduled.date}/branch=north"]),
+        ("suppliers.xml", None, &["`<input-logic>` has no counterpart"]),
+        ("stock.xml", Some("reorder"), &["one after another", "cannot decide", "`<pig>`"]),
+        ("stock.xml", Some("late-receipts"), &["sales/workflow.xml:", "`<map-reduce>`"]),
         (
-            "hcatalog/coordinator.xml",
-            None,
-            &["@when-partition `default`.`invites` ds=${scheduled.date}/region=usa"],
-        ),
-        ("coord-input-logic/coordinator.xml", None, &["`<input-logic>` has no counterpart"]),
-        (
-            "cron/coordinator.xml",
-            Some("demo/workflow.xml"),
-            &["one after another", "cannot decide", "`<pig>`"],
-        ),
-        ("cron/coordinator.xml", Some("subwf/workflow.xml"), &["map-reduce/workflow.xml:", "`<map-reduce>`"]),
-        (
-            "cron/coordinator.xml",
-            Some("hive2/workflow.xml"),
-            &["LOCATION '/user/joe/examples/input-data/table'", "script.q:19: rewrite this in Flink SQL"],
+            "stock.xml",
+            Some("suppliers"),
+            &["LOCATION '/user/joe/supplier-lists'", "articles.hql:2: rewrite this in Flink SQL"],
         ),
     ] {
         let imported = example(coordinator, workflow);
@@ -108,10 +98,13 @@ fn the_other_examples_keep_what_has_a_counterpart_and_name_the_rest() {
         assert!(!imported.is_ready());
         schedule(&imported).check(NOW).unwrap();
     }
-    let overrides = ["user.name", "userName"].map(|name| (name.to_owned(), "joe".to_owned())).into();
-    let job = Job { properties: Some(read("aggregator/job.properties")), overrides, workflow: None };
-    let bundled = import(&read("bundle/bundle.xml"), &job, NOW).unwrap().remove(0);
-    assert_eq!((bundled.name.as_str(), first_awaited(&bundled).len()), ("coord-1", 3));
+    let overrides = [("user.name", "joe"), ("saleEnd", "2010-03-15T00:00Z")]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .into();
+    let job = Job { properties: Some(read("job.properties")), overrides, workflow: None };
+    let bundled = import(&read("bundle.xml"), &job, NOW).unwrap().remove(0);
+    assert_eq!((bundled.name.as_str(), first_awaited(&bundled).len()), ("spring-sale", 4));
+    assert_has(&bundled, &["@end 2010-03-14 23:59"]);
 }
 
 const DAILY: &str = "frequency='${coord:days(1)}' start='2010-01-01T01:30Z' timezone='Europe/Berlin'";

@@ -6,6 +6,6 @@ run 'thalweg schedule import crontab'
 shown 'etl/revenue.sql'
 grep -qF "dt = '\${scheduled-1d.date}'" etl/revenue.sql
 
-cp -r "$repository/client/import/tests/oozie/aggregator" .
-run 'thalweg schedule import aggregator'
-grep -q '@when-exists' etl/_todo/aggregator-coord.sql
+cp -r "$repository/client/import/tests/oozie" shop
+run 'thalweg schedule import shop'
+grep -q '@when-exists' etl/_todo/sales.sql
