@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Result, bail};
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use chrono::DateTime;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, future::BoxFuture};
 use thalweg_adapters::job_id;
 use thalweg_graph::{Failure, JobId, JobStatus, Options};
 use thalweg_plan::session_config::session_zone;
@@ -84,15 +84,17 @@ impl Client {
     }
 
     /// Connects to the cluster behind a REST client, such as that of a YARN session.
-    pub async fn connect(rest: Rest, options: Options) -> Result<Client> {
-        let remote = Remote::over(rest.clone()).await?;
-        let session = remote.session(options)?;
-        Ok(Client {
-            session,
-            backend: Box::new(remote),
-            cluster: Some(rest),
-            defined: Options::default(),
-            pending_table: None,
+    pub fn connect(rest: Rest, options: Options) -> BoxFuture<'static, Result<Client>> {
+        Box::pin(async move {
+            let remote = Remote::over(rest.clone()).await?;
+            let session = remote.session(options)?;
+            Ok(Client {
+                session,
+                backend: Box::new(remote),
+                cluster: Some(rest),
+                defined: Options::default(),
+                pending_table: None,
+            })
         })
     }
 
@@ -110,36 +112,38 @@ impl Client {
 
     /// Runs one statement. If it starts a job, this returns without waiting for the job. After a
     /// `CREATE TABLE AS` of a bounded query, the next statement waits for that job.
-    pub async fn execute(&mut self, statement: &Statement) -> Result<Execution> {
-        self.settle_pending_table().await;
-        if statement.kind() == StatementKind::CreateTableAs {
-            return self.create_table_as(statement).await;
-        }
-        if statement.kind().makes_job() {
-            let is_query = statement.kind() == StatementKind::Query;
-            let started = self.backend.start(&mut self.session, statement).await?;
-            return Ok(started.map_or(Execution::Done(None), |job| Execution::Job { job, is_query }));
-        }
-        if let Some(analysis) = self.session.fresh_analysis(statement).await? {
-            return self.analyze(statement, &analysis).await;
-        }
-        let outcome = self.session.execute(statement, job_id::random()).await?;
-        Ok(match outcome {
-            Outcome::Ok { message } => {
-                for replayed in self.session.replay_of(statement)? {
-                    self.backend.remember(&replayed);
-                }
-                Execution::Done(message)
+    pub fn execute<'a>(&'a mut self, statement: &'a Statement) -> BoxFuture<'a, Result<Execution>> {
+        Box::pin(async move {
+            self.settle_pending_table().await;
+            if statement.kind() == StatementKind::CreateTableAs {
+                return self.create_table_as(statement).await;
             }
-            Outcome::Rows { schema, batches } => Execution::Listing { schema, batches },
-            Outcome::ShowJobs => self.show_jobs().await?,
-            Outcome::StopJob(job, mode) => self.stop_job(job, mode).await?,
-            Outcome::ExplainWatermark(job) => self.explain_watermark(job).await?,
-            Outcome::Schedule(command) => self.run_schedule_command(command).await?,
-            Outcome::Quit => Execution::Quit,
-            Outcome::Clear => Execution::Clear,
-            Outcome::Help(text) => Execution::Help(text),
-            Outcome::Job(graph) => bail!("`{}` unexpectedly produced a job", graph.statement),
+            if statement.kind().makes_job() {
+                let is_query = statement.kind() == StatementKind::Query;
+                let started = self.backend.start(&mut self.session, statement).await?;
+                return Ok(started.map_or(Execution::Done(None), |job| Execution::Job { job, is_query }));
+            }
+            if let Some(analysis) = self.session.fresh_analysis(statement).await? {
+                return self.analyze(statement, &analysis).await;
+            }
+            let outcome = self.session.execute(statement, job_id::random()).await?;
+            Ok(match outcome {
+                Outcome::Ok { message } => {
+                    for replayed in self.session.replay_of(statement)? {
+                        self.backend.remember(&replayed);
+                    }
+                    Execution::Done(message)
+                }
+                Outcome::Rows { schema, batches } => Execution::Listing { schema, batches },
+                Outcome::ShowJobs => self.show_jobs().await?,
+                Outcome::StopJob(job, mode) => self.stop_job(job, mode).await?,
+                Outcome::ExplainWatermark(job) => self.explain_watermark(job).await?,
+                Outcome::Schedule(command) => self.run_schedule_command(command).await?,
+                Outcome::Quit => Execution::Quit,
+                Outcome::Clear => Execution::Clear,
+                Outcome::Help(text) => Execution::Help(text),
+                Outcome::Job(graph) => bail!("`{}` unexpectedly produced a job", graph.statement),
+            })
         })
     }
 
@@ -215,18 +219,20 @@ impl Client {
     }
 
     /// Runs a script, waiting for each job in turn. Returns the rows of the last statement that has a result.
-    pub async fn sql(&mut self, script: &str) -> Result<Vec<RecordBatch>> {
-        let mut rows = Vec::new();
-        for statement in Session::parse_with(script, self.session.options())? {
-            match self.execute(&statement).await? {
-                Execution::Listing { batches, .. } => rows = batches,
-                Execution::Job { job, is_query: true } => rows = self.all_rows(job).await?,
-                Execution::Job { job, is_query: false } => self.wait(job).await?,
-                Execution::Quit => break,
-                Execution::Done(_) | Execution::Clear | Execution::Help(_) => {}
+    pub fn sql<'a>(&'a mut self, script: &'a str) -> BoxFuture<'a, Result<Vec<RecordBatch>>> {
+        Box::pin(async move {
+            let mut rows = Vec::new();
+            for statement in Session::parse_with(script, self.session.options())? {
+                match self.execute(&statement).await? {
+                    Execution::Listing { batches, .. } => rows = batches,
+                    Execution::Job { job, is_query: true } => rows = self.all_rows(job).await?,
+                    Execution::Job { job, is_query: false } => self.wait(job).await?,
+                    Execution::Quit => break,
+                    Execution::Done(_) | Execution::Clear | Execution::Help(_) => {}
+                }
             }
-        }
-        Ok(rows)
+            Ok(rows)
+        })
     }
 
     /// Collects all rows of a query. A changelog has its weights in the last column.

@@ -8,7 +8,7 @@ use std::{sync::Arc, thread, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, future::BoxFuture};
 use thalweg_adapters::{
     catalog::Folders, checkpoint_files::CheckpointFiles, connectors, job_id, script_planner::ScriptPlanner,
     session, table_committer::TableCommitter,
@@ -54,42 +54,44 @@ pub struct Embedded {
 
 impl Embedded {
     /// Starts the JobManager and the worker. By default they use all cores and half of the memory.
-    pub async fn start(options: &Options) -> Result<Embedded> {
-        let threads = threads(options)?;
-        let catalogs = Arc::new(Folders::of(options)?);
-        let config = WorkerConfig {
-            id: Some(WorkerId(format!("{HOST}:{}", std::process::id()))),
-            host: HOST.to_owned(),
-            bind: None,
-            data_port: 0,
-            // The session may raise its parallelism later.
-            slots: threads.max(cores()).max(options.get(&options::TASK_SLOTS)?),
-            memory_bytes: memory_bytes(options)?,
-            ..WorkerConfig::from_options(&without_peers(options), HOST)?
-        };
-        resident::limit_to(config.memory_bytes);
-        let connectors = connectors::open_for(&connectors::with_user_code(options), &config)?;
-        let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
-        let committer = Arc::new(TableCommitter::new(connectors.clone()));
-        let storage = Arc::new(CheckpointFiles::new(connectors.clone()));
-        let page = PageFiles(thalweg_web::FILES);
-        let manager_config =
-            JobManagerConfig { options: options.clone(), page, ..JobManagerConfig::default() };
-        let job_manager = JobManager::start(manager_config, planner, committer, storage)
-            .await
-            .context("cannot start the JobManager")?;
-        let (to_worker, to_leader) = RpcSession::pair();
-        job_manager.attach_worker(to_worker);
-        let worker = Worker::start(config, connectors.clone(), LeaderLink::InProcess(to_leader)).await?;
-        let tmp_dir = options.tmp_dirs()?.into_iter().next().unwrap_or_else(std::env::temp_dir);
-        Ok(Embedded {
-            page: WebPage::serve(&job_manager, options).await?,
-            job_manager,
-            worker,
-            connectors,
-            catalogs,
-            threads,
-            checkpoints: ScratchCheckpoints::under(&tmp_dir),
+    pub fn start(options: &Options) -> BoxFuture<'_, Result<Embedded>> {
+        Box::pin(async move {
+            let threads = threads(options)?;
+            let catalogs = Arc::new(Folders::of(options)?);
+            let config = WorkerConfig {
+                id: Some(WorkerId(format!("{HOST}:{}", std::process::id()))),
+                host: HOST.to_owned(),
+                bind: None,
+                data_port: 0,
+                // The session may raise its parallelism later.
+                slots: threads.max(cores()).max(options.get(&options::TASK_SLOTS)?),
+                memory_bytes: memory_bytes(options)?,
+                ..WorkerConfig::from_options(&without_peers(options), HOST)?
+            };
+            resident::limit_to(config.memory_bytes);
+            let connectors = connectors::open_for(&connectors::with_user_code(options), &config)?;
+            let planner = Arc::new(ScriptPlanner::new(connectors.clone()));
+            let committer = Arc::new(TableCommitter::new(connectors.clone()));
+            let storage = Arc::new(CheckpointFiles::new(connectors.clone()));
+            let page = PageFiles(thalweg_web::FILES);
+            let manager_config =
+                JobManagerConfig { options: options.clone(), page, ..JobManagerConfig::default() };
+            let job_manager = JobManager::start(manager_config, planner, committer, storage)
+                .await
+                .context("cannot start the JobManager")?;
+            let (to_worker, to_leader) = RpcSession::pair();
+            job_manager.attach_worker(to_worker);
+            let worker = Worker::start(config, connectors.clone(), LeaderLink::InProcess(to_leader)).await?;
+            let tmp_dir = options.tmp_dirs()?.into_iter().next().unwrap_or_else(std::env::temp_dir);
+            Ok(Embedded {
+                page: WebPage::serve(&job_manager, options).await?,
+                job_manager,
+                worker,
+                connectors,
+                catalogs,
+                threads,
+                checkpoints: ScratchCheckpoints::under(&tmp_dir),
+            })
         })
     }
 

@@ -4,6 +4,7 @@
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use thalweg_graph::{
     Options,
@@ -135,25 +136,27 @@ pub struct JobManager {
 
 impl JobManager {
     /// Starts a JobManager. Must be called inside a tokio runtime.
-    pub async fn start(
+    pub fn start(
         config: JobManagerConfig,
         planner: Arc<dyn Planner>,
         committer: Arc<dyn Committer>,
         storage: Arc<dyn CheckpointStorage>,
-    ) -> Result<JobManager, Error> {
-        let is_alone = config.quorum.is_none();
-        Self::assemble(config, is_alone, planner, committer, storage).await
+    ) -> BoxFuture<'static, Result<JobManager, Error>> {
+        Box::pin(async move {
+            let is_alone = config.quorum.is_none();
+            Self::assemble(config, is_alone, planner, committer, storage).await
+        })
     }
 
     /// Like [`start`](Self::start), for a JobManager whose quorum of one only serves to outlive a restart.
     /// Its local workers end with it, and other workers keep the address that they were given for it.
-    pub async fn start_alone(
+    pub fn start_alone(
         config: JobManagerConfig,
         planner: Arc<dyn Planner>,
         committer: Arc<dyn Committer>,
         storage: Arc<dyn CheckpointStorage>,
-    ) -> Result<JobManager, Error> {
-        Self::assemble(config, true, planner, committer, storage).await
+    ) -> BoxFuture<'static, Result<JobManager, Error>> {
+        Box::pin(async move { Self::assemble(config, true, planner, committer, storage).await })
     }
 
     async fn assemble(

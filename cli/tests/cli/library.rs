@@ -103,7 +103,7 @@ fn no_crate_of_the_workspace_switches_a_heavy_client_on() {
 /// Lists the packages that a build compiles, one on each line.
 fn cargo_tree(flags: &str) -> String {
     let mut cargo = Command::new(env::var_os("CARGO").expect("`cargo test` sets it"));
-    cargo.args(["tree", "--frozen", "--color=never", "--edges=no-dev", "--prefix=none"]);
+    cargo.args(["tree", "--locked", "--color=never", "--edges=no-dev", "--prefix=none"]);
     let output = cargo.args(flags.split_whitespace()).current_dir(in_package(".")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()

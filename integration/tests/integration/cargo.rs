@@ -40,10 +40,10 @@ pub fn members() -> Vec<Package> {
     serde_json::from_str::<Metadata>(&metadata).unwrap().packages
 }
 
-/// Runs a Cargo command that builds and downloads nothing, and returns its output.
+/// Runs a Cargo command that builds nothing, and returns its output.
 pub fn run(arguments: &[&str]) -> String {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
-    let output = cargo.args(arguments).arg("--frozen").current_dir(checkout::root()).output().unwrap();
+    let output = cargo.args(arguments).arg("--locked").current_dir(checkout::root()).output().unwrap();
     assert!(output.status.success(), "cargo {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }

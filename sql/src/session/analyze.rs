@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::future::BoxFuture;
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::TablePath};
 
 use super::{Outcome, Session};
@@ -68,12 +69,18 @@ impl Session {
     }
 
     /// Like [`analysis`](Self::analysis), but finds a table that a lasting catalog has gained meanwhile.
-    pub async fn fresh_analysis(&mut self, statement: &Statement) -> Result<Option<Analysis>, SqlError> {
-        let analyze = || statement.command().ok().filter(|command| matches!(command, Command::Analyze(_)));
-        let Some(command) = deep_stack::call(analyze) else { return Ok(None) };
-        self.refresh_catalogs().await?;
-        self.read_external_catalogs(&command).await;
-        self.analysis(statement)
+    pub fn fresh_analysis<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+    ) -> BoxFuture<'a, Result<Option<Analysis>, SqlError>> {
+        Box::pin(async move {
+            let analyze =
+                || statement.command().ok().filter(|command| matches!(command, Command::Analyze(_)));
+            let Some(command) = deep_stack::call(analyze) else { return Ok(None) };
+            self.refresh_catalogs().await?;
+            self.read_external_catalogs(&command).await;
+            self.analysis(statement)
+        })
     }
 
     /// Only checks the statement, for a caller that runs no counting job.

@@ -2,6 +2,7 @@
 //! any of its statements has run.
 
 use datafusion::execution::SessionState;
+use futures::future::BoxFuture;
 use thalweg_graph::{
     JobId, RuntimeMode, SqlError,
     options::{self, ExecutionMode},
@@ -83,39 +84,48 @@ impl Session {
     /// Like [`verify_checks`](Self::verify_checks), for a script that stops before the index `unreached`, as one on
     /// a cluster does after its last job. Also returns the error that a statement from there on would have had.
     #[doc(hidden)]
-    pub async fn verify(&self, statements: &[Statement], unreached: usize) -> Result<(), SqlError> {
-        let last_unreached = (unreached..statements.len()).next_back();
-        let last = last_unreached.or_else(|| statements.iter().rposition(Statement::has_checks));
-        let Some(last) = last else { return Ok(()) };
-        let mut session = self.clone();
-        session.rehearse();
-        let mut knows_all_tables = true;
-        for (index, statement) in statements[..=last].iter().enumerate() {
-            // A rehearsal creates no external table.
-            knows_all_tables &= !session.changes_external_catalog(statement);
-            let followed = match deep_stack::call(|| statement.command().map(|command| Step::of(&command)))? {
-                Step::Skip => continue,
-                Step::Stop => return Ok(()),
-                Step::Infer => {
-                    knows_all_tables = false;
-                    continue;
+    pub fn verify<'a>(
+        &'a self,
+        statements: &'a [Statement],
+        unreached: usize,
+    ) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            let last_unreached = (unreached..statements.len()).next_back();
+            let last = last_unreached.or_else(|| statements.iter().rposition(Statement::has_checks));
+            let Some(last) = last else { return Ok(()) };
+            let mut session = self.clone();
+            session.rehearse();
+            let mut knows_all_tables = true;
+            for (index, statement) in statements[..=last].iter().enumerate() {
+                // A rehearsal creates no external table.
+                knows_all_tables &= !session.changes_external_catalog(statement);
+                let followed =
+                    match deep_stack::call(|| statement.command().map(|command| Step::of(&command)))? {
+                        Step::Skip => continue,
+                        Step::Stop => return Ok(()),
+                        Step::Infer => {
+                            knows_all_tables = false;
+                            continue;
+                        }
+                        Step::Execute => session.execute(statement, JobId(0)).await.map(drop),
+                        Step::Prepare => session.prepare(statement).await.map(drop),
+                    };
+                match followed {
+                    Ok(()) => {}
+                    Err(error) if error.code == SqlErrorCode::UnknownTable && !knows_all_tables => {}
+                    Err(error) if PlanError::is_in_check(&error) && error.code != SqlErrorCode::Io => {
+                        return if session.has_check_of_paths(statement) { Ok(()) } else { Err(error) };
+                    }
+                    Err(error)
+                        if index >= unreached && knows_all_tables && error.code != SqlErrorCode::Io =>
+                    {
+                        return Err(error);
+                    }
+                    Err(_) => return Ok(()),
                 }
-                Step::Execute => session.execute(statement, JobId(0)).await.map(drop),
-                Step::Prepare => session.prepare(statement).await.map(drop),
-            };
-            match followed {
-                Ok(()) => {}
-                Err(error) if error.code == SqlErrorCode::UnknownTable && !knows_all_tables => {}
-                Err(error) if PlanError::is_in_check(&error) && error.code != SqlErrorCode::Io => {
-                    return if session.has_check_of_paths(statement) { Ok(()) } else { Err(error) };
-                }
-                Err(error) if index >= unreached && knows_all_tables && error.code != SqlErrorCode::Io => {
-                    return Err(error);
-                }
-                Err(_) => return Ok(()),
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Returns whether a check of the statement reads files by their path. They may change before it runs.

@@ -1,5 +1,6 @@
 //! Tells a client the columns of a table or a query, as database drivers need them before anything runs.
 
+use futures::future::BoxFuture;
 use thalweg_graph::{
     RuntimeMode, SqlError,
     table::{Column, TablePath},
@@ -28,18 +29,23 @@ impl Session {
     }
 
     /// Returns the columns of a query's result without planning its job, or `None` for any other statement.
-    pub async fn query_columns(&mut self, statement: &Statement) -> Result<Option<Vec<Column>>, SqlError> {
-        let columns = deep_stack::run(async {
-            let command = statement.command()?;
-            let Command::Query(query) = &command else { return Ok(None) };
-            self.refresh_catalogs().await?;
-            self.read_external_catalogs(&command).await;
-            let state = self.state();
-            let mode = self.mode(&[query], &state)?;
-            let plan = self.binder(&state, mode).bind_query(query).await?;
-            Ok::<_, PlanError>(Some(self.binder(&state, mode).declared_columns(&plan)?))
-        });
-        let columns = columns.await;
-        self.reported(columns, statement).await
+    pub fn query_columns<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+    ) -> BoxFuture<'a, Result<Option<Vec<Column>>, SqlError>> {
+        Box::pin(async move {
+            let columns = deep_stack::run(async {
+                let command = statement.command()?;
+                let Command::Query(query) = &command else { return Ok(None) };
+                self.refresh_catalogs().await?;
+                self.read_external_catalogs(&command).await;
+                let state = self.state();
+                let mode = self.mode(&[query], &state)?;
+                let plan = self.binder(&state, mode).bind_query(query).await?;
+                Ok::<_, PlanError>(Some(self.binder(&state, mode).declared_columns(&plan)?))
+            });
+            let columns = columns.await;
+            self.reported(columns, statement).await
+        })
     }
 }

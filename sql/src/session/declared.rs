@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures::future::BoxFuture;
 use thalweg_graph::{JobId, SqlError, sql_error::SqlErrorCode, table::TableDescriptor};
 
 use super::Session;
@@ -15,26 +16,28 @@ use crate::{
 impl Session {
     /// Returns the table called `name` as it is at the first job of `script` that can use it. Only
     /// declarations are executed, and no data is read.
-    pub async fn declared_table(
+    pub fn declared_table<'a>(
         mut self,
-        script: &[Statement],
-        name: &str,
-    ) -> Result<TableDescriptor, SqlError> {
-        let name = parse_name(name)?;
-        self.rehearse();
-        self.refresh_catalogs().await?;
-        // A declaration that fails matters only if the table is missing in the end.
-        let mut first_error = None;
-        for statement in script {
-            if !statement.kind().makes_job() {
-                first_error = first_error.or(self.declare(statement).await.err());
-            } else if let Ok(table) = self.descriptor_of(&name).await {
-                return Ok(table);
+        script: &'a [Statement],
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<TableDescriptor, SqlError>> {
+        Box::pin(async move {
+            let name = parse_name(name)?;
+            self.rehearse();
+            self.refresh_catalogs().await?;
+            // A declaration that fails matters only if the table is missing in the end.
+            let mut first_error = None;
+            for statement in script {
+                if !statement.kind().makes_job() {
+                    first_error = first_error.or(self.declare(statement).await.err());
+                } else if let Ok(table) = self.descriptor_of(&name).await {
+                    return Ok(table);
+                }
             }
-        }
-        self.descriptor_of(&name)
-            .await
-            .map_err(|unknown| first_error.unwrap_or(SqlError { position: None, ..unknown }))
+            self.descriptor_of(&name)
+                .await
+                .map_err(|unknown| first_error.unwrap_or(SqlError { position: None, ..unknown }))
+        })
     }
 
     async fn descriptor_of(&mut self, name: &Name) -> Result<TableDescriptor, SqlError> {

@@ -35,6 +35,7 @@ mod train;
 use std::{collections::BTreeSet, sync::Arc};
 
 use datafusion::execution::SessionState;
+use futures::future::BoxFuture;
 use thalweg_graph::{JobGraph, JobId, Options, RuntimeMode, SqlError, options, parameters::Parameters};
 use thalweg_plan::{connect::Connectors, exec::TOO_DEEP, session_config::planning_state, target::Target};
 
@@ -160,21 +161,28 @@ impl Session {
     }
 
     /// Executes one statement. If it produces a job, the job gets the id `job`.
-    pub async fn execute(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, SqlError> {
-        let outcome = deep_stack::run(async {
-            // The window functions of subqueries can nest too deep where their slower joins do not.
-            self.joins_subqueries = false;
-            loop {
-                let outcome = self.execute_once(statement, job).await;
-                let is_too_deep = outcome.as_ref().is_err_and(|error| error.sql.message.contains(TOO_DEEP));
-                self.joins_subqueries = is_too_deep && !self.joins_subqueries;
-                if !self.joins_subqueries {
-                    return outcome;
+    pub fn execute<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+        job: JobId,
+    ) -> BoxFuture<'a, Result<Outcome, SqlError>> {
+        Box::pin(async move {
+            let outcome = deep_stack::run(async {
+                // The window functions of subqueries can nest too deep where their slower joins do not.
+                self.joins_subqueries = false;
+                loop {
+                    let outcome = self.execute_once(statement, job).await;
+                    let is_too_deep =
+                        outcome.as_ref().is_err_and(|error| error.sql.message.contains(TOO_DEEP));
+                    self.joins_subqueries = is_too_deep && !self.joins_subqueries;
+                    if !self.joins_subqueries {
+                        return outcome;
+                    }
                 }
-            }
-        });
-        let outcome = outcome.await;
-        self.reported(outcome, statement).await
+            });
+            let outcome = outcome.await;
+            self.reported(outcome, statement).await
+        })
     }
 
     async fn execute_once(&mut self, statement: &Statement, job: JobId) -> Result<Outcome, PlanError> {
@@ -197,52 +205,55 @@ impl Session {
     /// Checks a statement's names and types without planning its job, and declares the table of a
     /// `CREATE TABLE AS` or the model of a `CREATE MODEL AS`. Used by clients whose jobs are planned
     /// remotely.
-    pub async fn prepare(&mut self, statement: &Statement) -> Result<Prepared, SqlError> {
-        let prepared = deep_stack::run(async {
-            self.check_options()?;
-            self.refresh_catalogs().await?;
-            let command = statement.command()?;
-            self.read_external_catalogs(&command).await;
-            let (addressed, external) = (self.addressed_catalog(&command), self.addressed_external(&command));
-            self.lasting.took_last = addressed.is_some() || external.is_some();
-            let inserts = match command {
-                Command::Explain(explain) if explain.is_analyze => {
-                    return self.prepare_analysis(&explain.command);
-                }
-                command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job),
-                Command::Query(query) => {
-                    let state = self.state();
-                    let mode = self.mode(&[&query], &state)?;
-                    self.query_root(&query, &state, mode).await?;
-                    self.late_root(&state, mode)?;
-                    return Ok(Prepared::Job);
-                }
-                Command::Insert(insert) => vec![insert],
-                Command::StatementSet(inserts) => inserts,
-                Command::CreateTable(create) if let Some(catalog) = &addressed => {
-                    return Box::pin(self.prepare_lasting(catalog, *create)).await;
-                }
-                Command::CreateTable(create) if let Some(catalog) = &external => {
-                    return Box::pin(self.prepare_external_table_as(catalog, &create)).await;
-                }
-                Command::Model(_) if external.is_some() => return Ok(Prepared::Job),
-                Command::Call(call) => return self.procedure(&call.name).map(|_| Prepared::Job),
-                Command::CreateTable(create) => return self.prepare_table_as(*create).await,
-                Command::Model(ddl) if let Some(catalog) = &addressed => {
-                    return Box::pin(self.prepare_lasting_model(catalog, &ddl)).await;
-                }
-                Command::Model(ddl) => return Box::pin(self.prepare_training(&ddl)).await,
-                Command::Mutate(mutate) => return self.prepare_mutation(&mutate),
-                _ => return Ok(Prepared::Nothing),
-            };
-            let state = self.state();
-            let mode = self.insert_mode(&inserts, &state)?;
-            self.insert_roots(&inserts, &state, mode).await?;
-            self.late_root(&state, mode)?;
-            Ok(Prepared::Job)
-        });
-        let prepared = prepared.await;
-        self.reported(prepared, statement).await
+    pub fn prepare<'a>(&'a mut self, statement: &'a Statement) -> BoxFuture<'a, Result<Prepared, SqlError>> {
+        Box::pin(async move {
+            let prepared = deep_stack::run(async {
+                self.check_options()?;
+                self.refresh_catalogs().await?;
+                let command = statement.command()?;
+                self.read_external_catalogs(&command).await;
+                let (addressed, external) =
+                    (self.addressed_catalog(&command), self.addressed_external(&command));
+                self.lasting.took_last = addressed.is_some() || external.is_some();
+                let inserts = match command {
+                    Command::Explain(explain) if explain.is_analyze => {
+                        return self.prepare_analysis(&explain.command);
+                    }
+                    command if self.is_left_to_cluster(&command) => return Ok(Prepared::Job),
+                    Command::Query(query) => {
+                        let state = self.state();
+                        let mode = self.mode(&[&query], &state)?;
+                        self.query_root(&query, &state, mode).await?;
+                        self.late_root(&state, mode)?;
+                        return Ok(Prepared::Job);
+                    }
+                    Command::Insert(insert) => vec![insert],
+                    Command::StatementSet(inserts) => inserts,
+                    Command::CreateTable(create) if let Some(catalog) = &addressed => {
+                        return Box::pin(self.prepare_lasting(catalog, *create)).await;
+                    }
+                    Command::CreateTable(create) if let Some(catalog) = &external => {
+                        return Box::pin(self.prepare_external_table_as(catalog, &create)).await;
+                    }
+                    Command::Model(_) if external.is_some() => return Ok(Prepared::Job),
+                    Command::Call(call) => return self.procedure(&call.name).map(|_| Prepared::Job),
+                    Command::CreateTable(create) => return self.prepare_table_as(*create).await,
+                    Command::Model(ddl) if let Some(catalog) = &addressed => {
+                        return Box::pin(self.prepare_lasting_model(catalog, &ddl)).await;
+                    }
+                    Command::Model(ddl) => return Box::pin(self.prepare_training(&ddl)).await,
+                    Command::Mutate(mutate) => return self.prepare_mutation(&mutate),
+                    _ => return Ok(Prepared::Nothing),
+                };
+                let state = self.state();
+                let mode = self.insert_mode(&inserts, &state)?;
+                self.insert_roots(&inserts, &state, mode).await?;
+                self.late_root(&state, mode)?;
+                Ok(Prepared::Job)
+            });
+            let prepared = prepared.await;
+            self.reported(prepared, statement).await
+        })
     }
 
     /// Completes the error of a statement for its author.

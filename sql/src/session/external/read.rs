@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, mem, sync::Arc};
 
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, future::BoxFuture, stream};
 use thalweg_graph::{
     SqlError, options,
     sql_error::SqlErrorCode,
@@ -26,13 +26,18 @@ const LOOKUPS_MAX: usize = 8;
 impl Session {
     /// Reads the lasting and external catalogs as [`execute`](Self::execute) would for the statement.
     #[doc(hidden)]
-    pub async fn refresh_catalogs_for(&mut self, statement: &Statement) -> Result<(), SqlError> {
-        let refreshed = deep_stack::run(async {
-            self.refresh_catalogs().await?;
-            self.read_external_catalogs(&statement.command()?).await;
-            Ok::<_, PlanError>(())
-        });
-        refreshed.await.map_err(|error| with_position(error, statement.source()))
+    pub fn refresh_catalogs_for<'a>(
+        &'a mut self,
+        statement: &'a Statement,
+    ) -> BoxFuture<'a, Result<(), SqlError>> {
+        Box::pin(async move {
+            let refreshed = deep_stack::run(async {
+                self.refresh_catalogs().await?;
+                self.read_external_catalogs(&statement.command()?).await;
+                Ok::<_, PlanError>(())
+            });
+            refreshed.await.map_err(|error| with_position(error, statement.source()))
+        })
     }
 
     /// Looks up the names in a statement. A failed lookup is reported only if the binder uses that name.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures::future::BoxFuture;
 use thalweg_graph::{
     SqlError,
     catalog::{self, Contents, LASTING},
@@ -56,15 +57,17 @@ impl Session {
 
     /// Reads the lasting catalogs again. [`execute`](Self::execute) and [`prepare`](Self::prepare) do that
     /// themselves.
-    pub async fn refresh_catalogs(&mut self) -> Result<(), SqlError> {
-        // `DROP CATALOG` only takes the catalog out of the session.
-        self.lasting.attached.retain(|name, _| self.catalogs.is_lasting(name));
-        for (name, attached) in self.lasting.attached.clone() {
-            if !attached.has_diverged {
-                self.load(&name, attached.store.read().await?);
+    pub fn refresh_catalogs(&mut self) -> BoxFuture<'_, Result<(), SqlError>> {
+        Box::pin(async move {
+            // `DROP CATALOG` only takes the catalog out of the session.
+            self.lasting.attached.retain(|name, _| self.catalogs.is_lasting(name));
+            for (name, attached) in self.lasting.attached.clone() {
+                if !attached.has_diverged {
+                    self.load(&name, attached.store.read().await?);
+                }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// Runs `CREATE CATALOG` for the type `thalweg`. What the catalog holds may exist already.
