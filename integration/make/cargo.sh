@@ -13,6 +13,9 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${THALWEG_CACHE:-${XDG_CACHE_HOME:-$
 # The rest needs /proc and GNU's tools. On other systems, the Makefile gives each checkout its own target folder.
 [ "$(uname)" = Linux ] || exec cargo "$@"
 
+# Huge pages for rustc's allocator save about 5 % of a build.
+export MALLOC_CONF=${MALLOC_CONF:-thp:always,metadata_thp:always}
+
 mkdir -p "$CARGO_TARGET_DIR/checkouts/users"
 CARGO_TARGET_DIR=$(cd "$CARGO_TARGET_DIR" && pwd)
 state=$CARGO_TARGET_DIR/checkouts

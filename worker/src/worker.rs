@@ -9,6 +9,7 @@ use std::{
 };
 
 use datafusion::error::DataFusionError;
+use futures::future::BoxFuture;
 use thalweg_connector_core::ConnectorRegistry;
 use thalweg_graph::{JobId, WorkerId};
 use thalweg_plan::connect::Connectors as _;
@@ -61,72 +62,84 @@ pub enum Error {
 impl Worker {
     /// Opens the data port, starts the compute threads and registers in the background. Must be called inside
     /// a tokio runtime, which then handles heartbeats and sockets.
-    pub async fn start(
+    pub fn start(
         config: WorkerConfig,
         connectors: Arc<ConnectorRegistry>,
         link: LeaderLink,
-    ) -> Result<Worker, Error> {
-        panic::note_locations();
-        crate::program::note_worker_memory(config.memory_bytes);
-        let tmp_dirs = TmpDirs::create(&config.tmp_dirs)?;
-        connectors.user_code().set_tmp_dir(tmp_dirs.paths().swap_remove(0));
-        let compute = ComputeRuntime::start(config.slots)
-            .map_err(|source| Error::Threads { slots: config.slots, source })?;
-        let base = connectors.runtime_env();
-        let pool = memory::shared_pool(&base, config.memory_bytes);
-        let runtime_env =
-            memory::runtime_env(&base, Arc::clone(&pool), tmp_dirs.paths()).map_err(Error::Environment)?;
-        let reservation = exchange::reservation(&pool);
-        let store = Arc::new(PartitionStore::default());
-        let (server, data_address) = match config.bind {
-            None => (None, None),
-            Some(bind) => {
-                let (listener, address) = listen(bind, config.data_port).await?;
-                let server = DataServer::start(
-                    listener,
-                    Arc::clone(&store),
-                    compute.handle().clone(),
-                    config.security.clone(),
-                );
-                (Some(server), Some(address))
-            }
-        };
-        let port = data_address.map_or(0, |address| address.port());
-        let id = config.id.unwrap_or_else(|| config::new_id(&config.host, port));
-        let exchange = Arc::new(Exchange {
-            worker: id.clone(),
-            store,
-            client: DataClient::new(Handle::current(), reservation.new_empty(), config.security.clone()),
-            shuffle_dirs: tmp_dirs.paths(),
-            memory: reservation,
-            queued_bytes: exchange::queued_bytes(&pool),
-        });
-        let tasks = Arc::new(TaskTable::new(
-            exchange,
-            connectors,
-            runtime_env,
-            compute.handle().clone(),
-            config.slots,
-        ));
-        let advertised =
-            data_address.map_or(String::new(), |address| advertised_address(&config.host, address));
-        let registration =
-            leader_link::introduction(id.clone(), config.host, advertised, config.slots, config.memory_bytes);
-        let ending = ShutdownSignals::default();
-        let resources = (server, compute, tmp_dirs);
-        let running = tokio::spawn({
-            let (tasks, ending) = (Arc::clone(&tasks), ending.clone());
-            async move {
-                let stopped =
-                    leader_link::run_until(link, config.security, registration, Arc::clone(&tasks), ending)
-                        .await;
-                tasks.stop(STOP_TIMEOUT).await;
-                // Drop the data server, threads and directories only after the tasks have stopped.
-                drop(resources);
-                stopped
-            }
-        });
-        Ok(Worker { id, ending, tasks, data_address, running })
+    ) -> BoxFuture<'static, Result<Worker, Error>> {
+        Box::pin(async move {
+            panic::note_locations();
+            crate::program::note_worker_memory(config.memory_bytes);
+            let tmp_dirs = TmpDirs::create(&config.tmp_dirs)?;
+            connectors.user_code().set_tmp_dir(tmp_dirs.paths().swap_remove(0));
+            let compute = ComputeRuntime::start(config.slots)
+                .map_err(|source| Error::Threads { slots: config.slots, source })?;
+            let base = connectors.runtime_env();
+            let pool = memory::shared_pool(&base, config.memory_bytes);
+            let runtime_env = memory::runtime_env(&base, Arc::clone(&pool), tmp_dirs.paths())
+                .map_err(Error::Environment)?;
+            let reservation = exchange::reservation(&pool);
+            let store = Arc::new(PartitionStore::default());
+            let (server, data_address) = match config.bind {
+                None => (None, None),
+                Some(bind) => {
+                    let (listener, address) = listen(bind, config.data_port).await?;
+                    let server = DataServer::start(
+                        listener,
+                        Arc::clone(&store),
+                        compute.handle().clone(),
+                        config.security.clone(),
+                    );
+                    (Some(server), Some(address))
+                }
+            };
+            let port = data_address.map_or(0, |address| address.port());
+            let id = config.id.unwrap_or_else(|| config::new_id(&config.host, port));
+            let exchange = Arc::new(Exchange {
+                worker: id.clone(),
+                store,
+                client: DataClient::new(Handle::current(), reservation.new_empty(), config.security.clone()),
+                shuffle_dirs: tmp_dirs.paths(),
+                memory: reservation,
+                queued_bytes: exchange::queued_bytes(&pool),
+            });
+            let tasks = Arc::new(TaskTable::new(
+                exchange,
+                connectors,
+                runtime_env,
+                compute.handle().clone(),
+                config.slots,
+            ));
+            let advertised =
+                data_address.map_or(String::new(), |address| advertised_address(&config.host, address));
+            let registration = leader_link::introduction(
+                id.clone(),
+                config.host,
+                advertised,
+                config.slots,
+                config.memory_bytes,
+            );
+            let ending = ShutdownSignals::default();
+            let resources = (server, compute, tmp_dirs);
+            let running = tokio::spawn({
+                let (tasks, ending) = (Arc::clone(&tasks), ending.clone());
+                async move {
+                    let stopped = leader_link::run_until(
+                        link,
+                        config.security,
+                        registration,
+                        Arc::clone(&tasks),
+                        ending,
+                    )
+                    .await;
+                    tasks.stop(STOP_TIMEOUT).await;
+                    // Drop the data server, threads and directories only after the tasks have stopped.
+                    drop(resources);
+                    stopped
+                }
+            });
+            Ok(Worker { id, ending, tasks, data_address, running })
+        })
     }
 
     /// Lets the leader read the process's log lines about a job. Only the first call has an effect.

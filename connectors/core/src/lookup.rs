@@ -8,8 +8,8 @@ use std::{sync::Arc, time::Duration};
 use arrow::array::{ArrayRef, RecordBatch};
 use async_trait::async_trait;
 use datafusion::{
-    catalog::TableProvider,
-    execution::{SessionState, TaskContext},
+    catalog::{Session, TableProvider},
+    execution::TaskContext,
     physical_plan::collect,
 };
 use thalweg_graph::table::TableDescriptor;
@@ -103,7 +103,7 @@ pub struct WholeTable {
     /// The indices of the columns to load.
     pub projection: Vec<usize>,
     /// The session that plans each scan.
-    pub session: SessionState,
+    pub session: Box<dyn Session>,
     /// The context that runs each scan.
     pub context: Arc<TaskContext>,
 }
@@ -111,7 +111,7 @@ pub struct WholeTable {
 #[async_trait]
 impl LookupSource for WholeTable {
     async fn rows(&self) -> Result<Vec<RecordBatch>> {
-        let plan = self.provider.scan(&self.session, Some(&self.projection), &[], None).await?;
+        let plan = self.provider.scan(self.session.as_ref(), Some(&self.projection), &[], None).await?;
         Ok(collect(plan, Arc::clone(&self.context)).await?)
     }
 }

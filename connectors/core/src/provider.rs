@@ -3,7 +3,6 @@
 use std::{fmt::Debug, sync::Arc};
 
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use datafusion::{
     catalog::{Session, TableProvider},
     datasource::TableType,
@@ -11,12 +10,12 @@ use datafusion::{
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::ExecutionPlan,
 };
+use futures::TryFutureExt as _;
 use thalweg_graph::SqlError;
 
 use crate::error::Result;
 
 /// A table whose scans a connector plans.
-#[async_trait]
 pub trait PlanScan: Debug + Send + Sync + 'static {
     /// Returns the readable columns.
     fn schema(&self) -> SchemaRef;
@@ -25,20 +24,19 @@ pub trait PlanScan: Debug + Send + Sync + 'static {
     fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown;
 
     /// Plans a scan. The arguments are those of [`TableProvider::scan`].
-    async fn plan(
+    fn plan(
         &self,
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
         limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>>;
+    ) -> impl Future<Output = Result<Arc<dyn ExecutionPlan>>> + Send;
 }
 
 /// The provider of a table. It reports an error of planning as an error of the statement.
 #[derive(Debug)]
 pub struct Provider<T>(pub T);
 
-#[async_trait]
 impl<T: PlanScan> TableProvider for Provider<T> {
     fn schema(&self) -> SchemaRef {
         self.0.schema()
@@ -55,14 +53,8 @@ impl<T: PlanScan> TableProvider for Provider<T> {
         Ok(filters.iter().map(|filter| self.0.pushdown(filter)).collect())
     }
 
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>, DataFusionError> {
-        let plan = self.0.plan(session, projection, filters, limit).await;
+    thalweg_plan::scan_method!(|table, session, projection, filters, limit| {
+        let plan = table.0.plan(session, projection, filters, limit);
         plan.map_err(|error| DataFusionError::External(Box::new(SqlError::from(error))))
-    }
+    });
 }

@@ -117,7 +117,7 @@ impl ConnectorRegistry {
             .build();
         let provider = self.table_provider(table, readable_schema(table)?, &session).await;
         let provider = provider.map_err(|error| Error::Invalid(error.message))?;
-        Ok((Box::new(WholeTable { provider, projection, session, context }), cache))
+        Ok((Box::new(WholeTable { provider, projection, session: Box::new(session), context }), cache))
     }
 
     /// Opens a table for a lookup join that queries by key. Returns the source and its lookup settings.

@@ -107,7 +107,6 @@ struct DatabaseTable {
     planner: Box<dyn ScanPlanner>,
 }
 
-#[async_trait]
 impl PlanScan for DatabaseTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
     logical_expr::{Expr, TableProviderFilterPushDown},
@@ -94,7 +93,6 @@ impl DeltaTable {
     }
 }
 
-#[async_trait]
 impl PlanScan for DeltaTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.declared)

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::{
-    catalog::TableProvider,
+    catalog::{Session, TableProvider},
     config::ConfigOptions,
     datasource::physical_plan::FileScanConfig,
-    execution::{SendableRecordBatchStream, SessionState, SessionStateBuilder, runtime_env::RuntimeEnv},
+    execution::{SendableRecordBatchStream, SessionStateBuilder, runtime_env::RuntimeEnv},
 };
 use thalweg_connector_core::{
     Connector, Environment,
@@ -79,11 +79,11 @@ impl Connector for FilesystemConnector {
     async fn infer_schema(&self, env: &Environment, table: &TableDescriptor) -> Result<Schema> {
         let options = FilesystemOptions::of(table)?;
         let location = env.file_systems.locate(&options.path)?;
-        table::infer_schema(&session(env), &location, &options, table).await
+        table::infer_schema(session(env).as_ref(), &location, &options, table).await
     }
 
     async fn discover(&self, env: &Environment, table: &mut TableDescriptor) -> Result<Schema> {
-        discover::complete(&session(env), &env.file_systems, table).await
+        discover::complete(session(env).as_ref(), &env.file_systems, table).await
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -272,8 +272,9 @@ fn locate(env: &Environment, table: &TableDescriptor) -> Result<Location> {
     env.file_systems.locate(TableOptions(&table.options).required(table.connector(), "path")?)
 }
 
-fn session(env: &Environment) -> SessionState {
-    SessionStateBuilder::new().with_runtime_env(Arc::clone(&env.runtime)).build()
+/// A trait object, because rustc takes seconds to prove in an `#[async_trait]` that a `SessionState` is `Send`.
+fn session(env: &Environment) -> Box<dyn Session> {
+    Box::new(SessionStateBuilder::new().with_runtime_env(Arc::clone(&env.runtime)).build())
 }
 
 fn is_watched(table: &TableDescriptor) -> bool {

@@ -7,7 +7,6 @@
 use std::{ops::Range, sync::Arc};
 
 use arrow::datatypes::{DataType, Field, Fields, Schema, SchemaRef};
-use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
     common::{ScalarValue, project_schema},
@@ -238,7 +237,6 @@ impl FilesystemTable {
     }
 }
 
-#[async_trait]
 impl PlanScan for FilesystemTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
     common::{Statistics, project_schema, stats::Precision},
@@ -39,7 +38,6 @@ pub struct HiveTable {
     pub schema: SchemaRef,
 }
 
-#[async_trait]
 impl PlanScan for HiveTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)

@@ -13,6 +13,7 @@ pub mod unchecked;
 pub mod words;
 pub mod walk;
 pub mod tree;
+mod scan_method;
 pub mod bare_expr;
 pub mod canonical_floats;
 pub mod sql_type;

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
-use async_trait::async_trait;
 use datafusion::{
-    catalog::{Session, TableProvider},
+    catalog::TableProvider,
     common::{ColumnStatistics, Result, Statistics, stats::Precision},
     logical_expr::{Expr, TableProviderFilterPushDown, TableType},
     physical_plan::ExecutionPlan,
@@ -45,7 +44,6 @@ impl AnalyzedTable {
     }
 }
 
-#[async_trait]
 impl TableProvider for AnalyzedTable {
     fn schema(&self) -> SchemaRef {
         self.inner.schema()
@@ -59,21 +57,19 @@ impl TableProvider for AnalyzedTable {
         self.inner.supports_filters_pushdown(filters)
     }
 
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let plan = self.inner.scan(session, projection, filters, limit).await?;
-        let pushed = self.supports_filters_pushdown(&filters.iter().collect::<Vec<_>>())?;
-        let reads_all = !pushed.contains(&TableProviderFilterPushDown::Exact);
-        Ok(match plan.downcast_ref::<ConnectorSourceExec>() {
-            Some(source) if reads_all => {
-                Arc::new(source.clone().with_statistics(self.estimates(&plan.schema())))
-            }
-            _ => plan,
-        })
-    }
+    thalweg_plan::scan_method!(|table, session, projection, filters, limit| {
+        let plan = table.inner.scan(session, projection, filters, limit);
+        let pushed = table.supports_filters_pushdown(&filters.iter().collect::<Vec<_>>());
+        async move {
+            let plan = plan.await?;
+            let reads_all = !pushed?.contains(&TableProviderFilterPushDown::Exact);
+            Ok(match plan.downcast_ref::<ConnectorSourceExec>() {
+                Some(source) if reads_all => {
+                    Arc::new(source.clone().with_statistics(table.estimates(&plan.schema())))
+                        as Arc<dyn ExecutionPlan>
+                }
+                _ => plan,
+            })
+        }
+    });
 }

@@ -5,10 +5,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use async_trait::async_trait;
 use datafusion::{
     arrow::datatypes::{DataType, SchemaRef},
-    catalog::{ScanArgs, ScanResult, Session, TableProvider},
+    catalog::TableProvider,
     common::{
         DFSchema, Result, Statistics, internal_err,
         tree_node::{Transformed, TreeNodeRecursion},
@@ -249,7 +248,6 @@ struct NarrowedProvider {
     fields: Vec<Option<Vec<String>>>,
 }
 
-#[async_trait]
 impl TableProvider for NarrowedProvider {
     fn schema(&self) -> SchemaRef {
         self.inner.schema()
@@ -267,20 +265,10 @@ impl TableProvider for NarrowedProvider {
         self.inner.supports_filters_pushdown(filters)
     }
 
-    async fn scan(
-        &self,
-        session: &dyn Session,
-        projection: Option<&Vec<usize>>,
-        filters: &[Expr],
-        limit: Option<usize>,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(self.narrowed(self.inner.scan(session, projection, filters, limit).await?))
-    }
-
-    async fn scan_with_args<'a>(&self, session: &dyn Session, args: ScanArgs<'a>) -> Result<ScanResult> {
-        let plan = self.inner.scan_with_args(session, args).await?.into_inner();
-        Ok(self.narrowed(plan).into())
-    }
+    thalweg_plan::scan_method!(|table, session, projection, filters, limit| {
+        let plan = table.inner.scan(session, projection, filters, limit);
+        async move { Ok(table.narrowed(plan.await?)) }
+    });
 }
 
 impl NarrowedProvider {

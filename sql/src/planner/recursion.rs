@@ -95,8 +95,10 @@ impl ExtensionPlanner for RecursionPlanner {
             (limit(&options::RECURSION_MAX_ROUNDS)?, limit(&options::RECURSION_MAX_ROWS)?);
         // A plan for a cluster has no runtime filters, which would keep the keys of an earlier round.
         let one_subtask = Target::Cluster { parallelism: 1, max_slots: 1 };
-        let state = planning_state(&given, Arc::clone(session.runtime_env()), one_subtask);
-        let term = codec::encode(&planner.create_physical_plan(term, &state).await?)?.to_vec();
+        // A trait object, because rustc takes seconds to prove here that a `SessionState` is `Send`.
+        let state: Box<dyn Session> =
+            Box::new(planning_state(&given, Arc::clone(session.runtime_env()), one_subtask));
+        let term = codec::encode(&planner.create_physical_plan(term, state.as_ref()).await?)?.to_vec();
         let spec = Arc::new(RecursionSpec { name, is_distinct, term, rounds_max, rows_max });
         let parallelism = Some(session.config().target_partitions());
         Ok(Some(Arc::new(RecursionExec::try_new(spec, inputs.to_vec(), parallelism, schema.as_arrow())?)))

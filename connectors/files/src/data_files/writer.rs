@@ -17,6 +17,7 @@ use datafusion::{
         runtime_env::RuntimeEnv,
     },
 };
+use futures::future::BoxFuture;
 use thalweg_connector_core::{
     error::{Error, Result},
     storage::Location,
@@ -87,38 +88,48 @@ impl DataFileWriter {
 
     /// Writes rows. `partition` has a column for each partition field, or none if the table has no
     /// partitions.
-    pub async fn write(&mut self, rows: &RecordBatch, partition: &[ArrayRef]) -> Result<()> {
-        let numbers = self.numbers(partition, rows.num_rows())?;
-        let mut groups = vec![Vec::new(); OPEN_FILES_MAX as usize + 1];
-        (0..).zip(&numbers).for_each(|(row, number)| groups[OPEN_FILES_MAX.min(*number) as usize].push(row));
-        for (number, group) in (0..).zip(groups).filter(|(_, group)| !group.is_empty()) {
-            let group = UInt32Array::from(group);
-            let rows = match group.len() == rows.num_rows() {
-                true => rows.clone(),
-                false => take_record_batch(rows, &group).map_err(|error| Error::Rows(error.into()))?,
-            };
-            if number < OPEN_FILES_MAX {
-                self.append(number, &rows).await?;
-                continue;
+    pub fn write<'a>(
+        &'a mut self,
+        rows: &'a RecordBatch,
+        partition: &'a [ArrayRef],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let numbers = self.numbers(partition, rows.num_rows())?;
+            let mut groups = vec![Vec::new(); OPEN_FILES_MAX as usize + 1];
+            (0..)
+                .zip(&numbers)
+                .for_each(|(row, number)| groups[OPEN_FILES_MAX.min(*number) as usize].push(row));
+            for (number, group) in (0..).zip(groups).filter(|(_, group)| !group.is_empty()) {
+                let group = UInt32Array::from(group);
+                let rows = match group.len() == rows.num_rows() {
+                    true => rows.clone(),
+                    false => take_record_batch(rows, &group).map_err(|error| Error::Rows(error.into()))?,
+                };
+                if number < OPEN_FILES_MAX {
+                    self.append(number, &rows).await?;
+                    continue;
+                }
+                let numbers =
+                    UInt32Array::from_iter_values(group.values().iter().map(|row| numbers[*row as usize]));
+                let backlog = self
+                    .backlog
+                    .get_or_insert_with(|| Backlog::new(Arc::clone(&self.runtime), rows.schema_ref()));
+                backlog.push(numbers, &rows)?;
             }
-            let numbers =
-                UInt32Array::from_iter_values(group.values().iter().map(|row| numbers[*row as usize]));
-            let backlog = self
-                .backlog
-                .get_or_insert_with(|| Backlog::new(Arc::clone(&self.runtime), rows.schema_ref()));
-            backlog.push(numbers, &rows)?;
-        }
-        if self.backlog.as_ref().is_some_and(Backlog::is_full) {
-            self.close_all().await?;
-        }
-        self.reserve_memory(0).await
+            if self.backlog.as_ref().is_some_and(Backlog::is_full) {
+                self.close_all().await?;
+            }
+            self.reserve_memory(0).await
+        })
     }
 
     /// Closes all files, and returns the files written since the last call. More rows may follow.
-    pub async fn flush(&mut self) -> Result<Vec<WrittenFile>> {
-        self.close_all().await?;
-        self.unreturned.clear();
-        Ok(std::mem::take(&mut self.closed))
+    pub fn flush(&mut self) -> BoxFuture<'_, Result<Vec<WrittenFile>>> {
+        Box::pin(async move {
+            self.close_all().await?;
+            self.unreturned.clear();
+            Ok(std::mem::take(&mut self.closed))
+        })
     }
 
     /// Deletes the files that [`flush`](Self::flush) has not returned.

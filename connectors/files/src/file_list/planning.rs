@@ -11,6 +11,7 @@ use datafusion::{
     logical_expr::Expr,
     physical_plan::{ExecutionPlan, empty::EmptyExec, union::UnionExec},
 };
+use futures::future::BoxFuture;
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
@@ -61,15 +62,19 @@ struct FileGroup {
     files: Vec<(String, DataFile)>,
 }
 
-impl FileScan<'_> {
+impl<'a> FileScan<'a> {
     /// Plans the scan of `files`, whose paths it checks against the allowlist.
-    pub async fn plan(self, session: &dyn Session, files: Vec<DataFile>) -> Result<Plan> {
-        self.plan_groups(session, files, false).await
+    pub fn plan(self, session: &'a dyn Session, files: Vec<DataFile>) -> BoxFuture<'a, Result<Plan>> {
+        Box::pin(self.plan_groups(session, files, false))
     }
 
     /// Like [`plan`](Self::plan), but the rows of Parquet files pass through the connector's `open_scan` too.
-    pub async fn plan_as_splits(self, session: &dyn Session, files: Vec<DataFile>) -> Result<Plan> {
-        self.plan_groups(session, files, true).await
+    pub fn plan_as_splits(
+        self,
+        session: &'a dyn Session,
+        files: Vec<DataFile>,
+    ) -> BoxFuture<'a, Result<Plan>> {
+        Box::pin(self.plan_groups(session, files, true))
     }
 
     async fn plan_groups(

@@ -3,7 +3,6 @@
 use std::{fmt, sync::Arc};
 
 use arrow::datatypes::SchemaRef;
-use async_trait::async_trait;
 use datafusion::{
     catalog::Session,
     common::project_schema,
@@ -79,7 +78,6 @@ impl IcebergTable {
     }
 }
 
-#[async_trait]
 impl PlanScan for IcebergTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)

@@ -30,6 +30,7 @@ use thalweg_connector_core::{
     Connector, Environment,
     error::{Error, Result},
     options::{DeclaredOptions, TableOptions},
+    provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
 };
 use thalweg_graph::table::TableDescriptor;
@@ -77,7 +78,7 @@ impl Connector for NexmarkConnector {
         table: &TableDescriptor,
         schema: SchemaRef,
     ) -> Result<Arc<dyn TableProvider>> {
-        Ok(Arc::new(NexmarkTable::new(table.clone(), schema)?))
+        Ok(Arc::new(Provider(NexmarkTable::new(table.clone(), schema)?)))
     }
 
     fn open_scan(&self, _env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {

@@ -6,16 +6,17 @@ use arrow::{
     array::{AsArray as _, Int32Array, RecordBatch},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
-use async_trait::async_trait;
 use datafusion::{
-    catalog::{Session, TableProvider},
+    catalog::Session,
     common::{ColumnStatistics, DFSchema, Statistics, project_schema, stats::Precision},
-    datasource::TableType,
     error::Result as DataFusionResult,
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::ExecutionPlan,
 };
-use thalweg_connector_core::error::{Error, Result};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    provider::PlanScan,
+};
 use thalweg_graph::table::TableDescriptor;
 use thalweg_plan::exec::{ConnectorScan, ConnectorSourceExec};
 
@@ -107,34 +108,25 @@ impl NexmarkTable {
     }
 }
 
-#[async_trait]
-impl TableProvider for NexmarkTable {
+impl PlanScan for NexmarkTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
 
-    fn table_type(&self) -> TableType {
-        TableType::Base
-    }
-
-    fn supports_filters_pushdown(
-        &self,
-        filters: &[&Expr],
-    ) -> DataFusionResult<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match self.is_on_event_type(filter) {
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        match self.is_on_event_type(filter) {
             true => TableProviderFilterPushDown::Exact,
             false => TableProviderFilterPushDown::Unsupported,
-        };
-        Ok(filters.iter().map(support).collect())
+        }
     }
 
-    async fn scan(
+    async fn plan(
         &self,
         session: &dyn Session,
         projection: Option<&Vec<usize>>,
         filters: &[Expr],
         limit: Option<usize>,
-    ) -> DataFusionResult<Arc<dyn ExecutionPlan>> {
+    ) -> Result<Arc<dyn ExecutionPlan>> {
         let wanted = self.wanted(session, filters)?;
         let schema = project_schema(&self.schema, projection)?;
         let statistics = Statistics {
