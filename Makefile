@@ -32,6 +32,13 @@ PROFILE ?= dev
 export PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 THALWEG = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/thalweg
 
+# THALWEG_DEBUG=yes gives our crates backtraces and quick rebuilds, for a longer first build and more disk.
+ifdef THALWEG_DEBUG
+export CARGO_PROFILE_DEV_INCREMENTAL := true
+export CARGO_PROFILE_DEV_DEBUG := line-tables-only
+export CARGO_PROFILE_DEV_STRIP := none
+endif
+
 # CPU=x86-64 builds for all such processors, and CPU=x86-64-v3 for those with AVX2. CPU=both puts the first
 # build inside the second. An optimised build is for this machine unless it is to be shipped.
 HAS_AVX2 := $(shell grep -qsw avx2 /proc/cpuinfo && echo yes)

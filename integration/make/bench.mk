@@ -140,6 +140,9 @@ bench-state: bins peers ## Counts 60 million keys in a stream with 1 GB and defa
 
 .PHONY: bench-programs
 bench-programs: bins peers ## Runs two programs beside the same jobs in SQL and in Flink's DataStream API (ARGS=--help).
+	@# The programs belong to the package `thalweg`, which is optimised for size. A user's own package is not.
+	$(FOR_CPU) $(CARGO_SH) build $(CARGO_FLAGS) --profile $(PROFILE) --bin thalweg-examples \
+	  --config profile.release.package.thalweg.opt-level=3
 	$(PEERS_PYTHON) integration/benchmarks/scripts/programs.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-web
