@@ -87,6 +87,10 @@ pub async fn shared_cluster() -> Arc<Cluster> {
         Arc::new(cluster.unwrap_or_else(|error| panic!("the cluster did not start: {error:#}")))
     };
     let cluster = SHARED.get_or_init(start).await;
-    cluster.print_log_folder();
+    // Each test has a thread of its own, and may open hundreds of sessions.
+    thread_local!(static IS_PRINTED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) });
+    if !IS_PRINTED.replace(true) {
+        cluster.print_log_folder();
+    }
     Arc::clone(cluster)
 }

@@ -1,6 +1,8 @@
 //! Lasting catalogs: in a folder, on a cluster that restarts, and in a quorum whose leader dies.
 
 mod embedded;
+#[cfg(feature = "jdbc")]
+mod drivers;
 mod cluster;
 mod functions;
 mod models;

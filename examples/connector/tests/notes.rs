@@ -5,8 +5,12 @@ use std::{fs, path::Path, process::Command};
 /// Returns whether the script succeeded, and all that it printed.
 fn run(folder: &Path, script: &str) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_thalweg-with-notes"));
-    let output =
-        command.args(["sql", "-e", script]).current_dir(folder).env("HOME", folder).output().unwrap();
+    let output = command
+        .args(["sql", "-Drestart-strategy.type=none", "-e", script])
+        .current_dir(folder)
+        .env("HOME", folder)
+        .output()
+        .unwrap();
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 

@@ -7,7 +7,7 @@
 //! an empty string as `(empty)`.
 
 mod crashes;
-mod selection;
+pub mod selection;
 
 use std::{
     fmt,

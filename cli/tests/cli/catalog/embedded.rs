@@ -2,18 +2,18 @@
 
 use std::fs;
 
-use super::{PASSWORD, Shell, assert_hidden_in, files, with_password, write_key};
+use super::{Shell, files};
 use crate::site::Site;
 
 const FILE: &str = "catalogs/thalweg/catalog.json";
 
-fn site() -> Site {
+pub(super) fn site() -> Site {
     let site = Site::new();
     site.configure("table.catalog.dir: $SITE/catalogs");
     site
 }
 
-fn shell(site: &Site) -> Shell<'_> {
+pub(super) fn shell(site: &Site) -> Shell<'_> {
     Shell { site, flags: Vec::new() }
 }
 
@@ -126,41 +126,4 @@ fn a_file_that_cannot_be_read_is_never_overwritten() {
         shell.refuses("CREATE DATABASE thalweg.e", reason);
         assert_eq!(fs::read_to_string(site.path(FILE)).unwrap(), text);
     }
-}
-
-#[test]
-fn a_secret_is_encrypted_and_stays_with_its_address() {
-    let site = site();
-    let shell = shell(&site);
-    let create = format!("USE CATALOG thalweg; {}", with_password("db"));
-    shell.refuses(&create, "there is no key to encrypt it");
-    site.configure("security.catalog.key-file: $SITE/key");
-    write_key(&site, "the first key of this site");
-    shell.rows(&create);
-    shell.rows(
-        "USE CATALOG thalweg; ALTER TABLE db SET ('scan.fetch-size' = '5'); CREATE TABLE same LIKE db;",
-    );
-    let shown = shell.rows("SHOW CREATE TABLE same").concat();
-    assert!(shown.contains("'password' = '******'") && !shown.contains(PASSWORD), "{shown}");
-    assert_hidden_in(&site.path("catalogs"));
-
-    let other = "'url' = 'jdbc:postgresql://127.0.0.1:2/shop'";
-    for script in [
-        format!("USE CATALOG thalweg; ALTER TABLE db SET ({other})"),
-        format!("USE CATALOG thalweg; CREATE TABLE copy WITH ({other}) LIKE db"),
-        format!("CREATE TABLE copy WITH ({other}) LIKE db; SELECT * FROM copy"),
-        format!("SELECT * FROM db /*+ OPTIONS({other}) */"),
-        format!("INSERT INTO db /*+ OPTIONS({other}) */ VALUES (1)"),
-        format!("DELETE FROM db /*+ OPTIONS({other}) */"),
-    ] {
-        shell.refuses(&script, "was given for another address");
-    }
-    shell.rows(&format!("USE CATALOG thalweg; ALTER TABLE same SET ({other}, 'password' = 'another')"));
-    let hinted = "CREATE VIEW v AS SELECT * FROM db /*+ OPTIONS('password' = 'x') */ WHERE id > 0";
-    shell.refuses(&format!("USE CATALOG thalweg; {hinted}"), "only a table's own options are encrypted");
-    let filled = with_password("filled").replace(");", ") AS SELECT 1 AS id");
-    shell.refuses(&format!("USE CATALOG thalweg; {filled}"), "would show it");
-
-    write_key(&site, "another key of this site");
-    shell.refuses("SELECT * FROM db", "encrypted with another key");
 }

@@ -80,7 +80,9 @@ async fn many_clustered_or_unique_keys_pass_the_partial_aggregate() {
             "SELECT {key} AS k, sum(value) AS s, count(*) AS n FROM generate_series(1, 400000) GROUP BY k"
         );
         let sql = format!("SELECT count(*), sum(k * n), sum(s % 1000) FROM ({groups})");
-        let planned = async || plan(&sql, config().with_target_partitions(2), &[]).await;
+        // Unoptimised, DataFusion's COUNT visits all of its groups after each batch.
+        let planned =
+            async || plan(&sql, config().with_target_partitions(2).with_batch_size(8192), &[]).await;
         assert_eq!(actual(planned().await, PLENTY_BYTES).await.rows, expected(planned().await).await.rows);
     }
 }
