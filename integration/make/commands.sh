@@ -139,16 +139,16 @@ within_budget() {
 # The sizes are for x86-64. CI has no time for an optimised build, so it watches the size of the tested one.
 budget() {
   local megabytes_max=160 bytes run_crates test_crates
-  [ "$PROFILE_DIR" != debug ] || megabytes_max=999
+  [ "$PROFILE_DIR" != debug ] || megabytes_max=405
   strip -o "$thalweg.size" "$thalweg"
   bytes=$(wc -c <"$thalweg.size")
   rm "$thalweg.size"
   run_crates=$(count_crates build --bin thalweg-local)
   test_crates=$(count_crates test --no-run)
   within_budget "MB of the stripped $PROFILE_DIR binary" $((bytes / 1000000)) $megabytes_max
-  within_budget 'Crates of make run' "$run_crates" 999
-  within_budget 'Crates of make test' "$test_crates" 999
-  within_budget 'Crates in Cargo.lock' "$(grep -c '^name = ' Cargo.lock)" 999
+  within_budget 'Crates of make run' "$run_crates" 470
+  within_budget 'Crates of make test' "$test_crates" 550
+  within_budget 'Crates in Cargo.lock' "$(grep -c '^name = ' Cargo.lock)" 810
 }
 
 # services THREADS FILTER...

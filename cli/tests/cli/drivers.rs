@@ -92,7 +92,9 @@ fn a_versioned_view_of_a_changelog_has_no_random_filter() {
           FROM changes WHERE rate > RAND()) WHERE n = 1)
         SELECT id, rate FROM orders AS o
         JOIN versions FOR SYSTEM_TIME AS OF o.at AS r ON o.currency = r.currency;";
-    let (_, said) = sql(&Site::new(), script);
+    let site = Site::new();
+    site.write("orders", "1,EUR,2024-01-01 00:00:00\n");
+    let (_, said) = sql(&site, script);
     assert_says(&said, &["the filter of a versioned view calls a function such as `RAND()`"]);
 }
 
