@@ -76,12 +76,9 @@ impl FileSystems {
     pub fn restricted(self, tables: &[String], state: &[String]) -> Result<Self> {
         let prefixes =
             |texts: &[String]| texts.iter().map(|text| self.prefix(text)).collect::<Result<Vec<_>>>();
-        let allowed = Arc::new(Allowed {
-            tables: prefixes(tables)?,
-            state: prefixes(state)?,
-            origin: Origin::Configuration,
-        });
-        Ok(Self { local: Arc::new(Local::within(Arc::clone(&allowed))), allowed: Some(allowed), ..self })
+        let allowed =
+            Allowed { tables: prefixes(tables)?, state: prefixes(state)?, origin: Origin::Configuration };
+        Ok(self.within(allowed))
     }
 
     /// Adds the host allowlist of the process's options. The NameNodes of `configured_urls` need no entry.
@@ -94,35 +91,42 @@ impl FileSystems {
 
     /// Returns a registry that acts for `user` on HDFS, and shares no client with this one.
     pub(crate) fn for_user(&self, user: ProxyUser) -> Self {
-        let mut own = Self {
+        let own = Self { user: Some(user), ..self.without_clients() };
+        // Local files are read as the process's user, and its keytab is among them.
+        if self.allowed.is_none() && self.hdfs_credentials == Credentials::Cluster {
+            let tables =
+                REMOTE_SCHEMES.iter().filter_map(|scheme| Prefix::of_scheme(&format!("{scheme}://")));
+            return own.within(self.allowing(tables.collect(), Origin::Impersonation));
+        }
+        own
+    }
+
+    fn without_clients(&self) -> Self {
+        Self {
+            wider: None,
             local: Arc::clone(&self.local),
             allowed: self.allowed.clone(),
             hosts: Arc::clone(&self.hosts),
-            user: Some(user),
-            wider: None,
+            user: self.user.clone(),
             name_nodes: self.name_nodes.clone(),
             hdfs_credentials: self.hdfs_credentials,
             remote_by_root: Mutex::default(),
             registered_stores: Mutex::default(),
             settings: Arc::clone(&self.settings),
             object_stores: self.object_stores.clone(),
-        };
-        // Local files are read as the process's user, and its keytab is among them.
-        if self.allowed.is_none() && self.hdfs_credentials == Credentials::Cluster {
-            let tables =
-                REMOTE_SCHEMES.iter().filter_map(|scheme| Prefix::of_scheme(&format!("{scheme}://")));
-            let folders =
-                [CHECKPOINT_DIR.name, SAVEPOINT_DIR.name].map(|name| self.settings.options.0.get(name));
-            let state = folders.into_iter().filter_map(|folder| self.prefix(folder?).ok());
-            let allowed = Arc::new(Allowed {
-                tables: tables.collect(),
-                state: state.collect(),
-                origin: Origin::Impersonation,
-            });
-            own.local = Arc::new(Local::within(Arc::clone(&allowed)));
-            own.allowed = Some(allowed);
         }
-        own
+    }
+
+    /// Returns an allowlist of `tables` and the default directories for state.
+    fn allowing(&self, tables: Vec<Prefix>, origin: Origin) -> Allowed {
+        let folders = [CHECKPOINT_DIR.name, SAVEPOINT_DIR.name].map(|name| self.settings.options.0.get(name));
+        let state = folders.into_iter().filter_map(|folder| self.prefix(folder?).ok()).collect();
+        Allowed { tables, state, origin }
+    }
+
+    fn within(self, allowed: Allowed) -> Self {
+        let allowed = Arc::new(allowed);
+        Self { local: Arc::new(Local::within(Arc::clone(&allowed))), allowed: Some(allowed), ..self }
     }
 
     /// Returns the impersonated user, for whom every client of a Hadoop service must act.
@@ -133,32 +137,11 @@ impl FileSystems {
     /// Returns a registry that allows only what is also in an owner's lists, which have commas between their
     /// entries. An entry that this process cannot resolve allows nothing.
     pub(crate) fn narrowed(self: &Arc<Self>, paths: Option<&str>, hosts: Option<&str>) -> Self {
-        let allowed = paths.map(|paths| {
-            let state =
-                [CHECKPOINT_DIR.name, SAVEPOINT_DIR.name].map(|name| self.settings.options.0.get(name));
-            Arc::new(Allowed {
-                tables: paths.split(',').filter_map(|text| self.prefix(text).ok()).collect(),
-                state: state.into_iter().filter_map(|text| self.prefix(text?).ok()).collect(),
-                origin: Origin::Rules,
-            })
-        });
-        let local: Arc<dyn FileSystem> = match &allowed {
-            Some(allowed) => Arc::new(Local::within(Arc::clone(allowed))),
-            None => Arc::clone(&self.local),
-        };
-        Self {
-            wider: Some(Arc::clone(self)),
-            local,
-            hosts: Arc::new(self.hosts.narrowed(hosts, allowed.is_some())),
-            user: self.user.clone(),
-            allowed: allowed.or_else(|| self.allowed.clone()),
-            name_nodes: self.name_nodes.clone(),
-            hdfs_credentials: self.hdfs_credentials,
-            remote_by_root: Mutex::default(),
-            registered_stores: Mutex::default(),
-            settings: Arc::clone(&self.settings),
-            object_stores: self.object_stores.clone(),
-        }
+        let hosts = Arc::new(self.hosts.narrowed(hosts, paths.is_some()));
+        let own = Self { wider: Some(Arc::clone(self)), hosts, ..self.without_clients() };
+        let Some(paths) = paths else { return own };
+        let tables = paths.split(',').filter_map(|text| self.prefix(text).ok());
+        own.within(self.allowing(tables.collect(), Origin::Rules))
     }
 
     /// Fails if an entry for an allowlist of paths or hosts is malformed.
