@@ -4,6 +4,9 @@
 //! The loop awaits only its inbox and the next deadline. Anything slow runs in a separate task, which sends
 //! its result back as another input.
 
+mod effects;
+mod requests;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     num::NonZeroUsize,
@@ -12,7 +15,7 @@ use std::{
 };
 
 use thalweg_deploy::{fleet::Change, system::LeadershipLost};
-use thalweg_graph::{JobId, JobStatus, Options, Term};
+use thalweg_graph::{JobId, Options, Term};
 use thalweg_scheduler_core::{
     access::{Tokens, groups::GroupCache},
     audit::AuditLog,
@@ -22,7 +25,7 @@ use thalweg_scheduler_core::{
     graph_store::GraphStore,
     history::History,
     planner::Planner,
-    view::{JobEnd, JobProgress},
+    view::JobProgress,
 };
 use thalweg_scheduler_quorum::quorum::{
     Command, Leadership, MemberId, ProposalCallback, ProposalError, Quorum, ToState, backup::Journal,
@@ -36,19 +39,13 @@ use tokio::{
 use super::{
     Error,
     caller::AccessState,
-    cluster::{Cluster, Effect, SessionId},
-    commit,
+    cluster::{Cluster, SessionId},
     deliveries::Deliveries,
     input::{Input, Outbox},
-    large_graphs, looks,
+    large_graphs,
     plan_memory::PlanMemory,
-    recover,
-    request::Request,
-    rescale, rollback, schedule_runs,
-    script::{
-        self,
-        resumption::{self, Plannings},
-    },
+    rescale, schedule_runs,
+    script::{self, resumption::Plannings},
     system_task::SystemTask,
     write_ahead::WriteAhead,
 };
@@ -430,107 +427,6 @@ impl Driver {
         self.propose(Command::CancelJob { job }, Box::new(|_| {}), now);
     }
 
-    /// Handles a request. The reply is dropped if the caller has stopped waiting.
-    fn handle_request(&mut self, request: Request, now: Timestamp) {
-        match request {
-            Request::Submit(graph, reply) => {
-                let job = graph.job;
-                match self.cluster.submission(*graph, now) {
-                    Ok(command) => {
-                        let decided = move |outcome: Result<(), ProposalError>| {
-                            drop(reply.send(outcome.map(|()| job).map_err(Error::from)));
-                        };
-                        self.propose(command, Box::new(decided), now);
-                    }
-                    Err(error) => drop(reply.send(Err(error))),
-                }
-            }
-            Request::Script(request, reply) => script::open(self, request, reply),
-            Request::JobsOfKey(key, reply) => drop(reply.send(Ok(script::jobs_of_key(self, &key)))),
-            Request::Capacity(reply) => drop(reply.send(Ok(script::capacity(self)))),
-            Request::Cancel(job, reply) => {
-                let decided =
-                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                // From the last to the first, so that none starts, or fails as not run, in between.
-                let mut jobs = self.cluster.state.cancelled_with(job);
-                let first = jobs.remove(0);
-                for job in jobs.into_iter().rev() {
-                    self.propose(Command::CancelJob { job }, Box::new(|_| {}), now);
-                }
-                self.propose(Command::CancelJob { job: first }, Box::new(decided), now);
-            }
-            Request::NotePlannings(job, count, reply) => resumption::note(self, job, count, reply, now),
-            Request::WithdrawPlannings(reply) => resumption::withdraw(self, reply, now),
-            Request::Savepoint(job, savepoint, reply) => match self.cluster.savepoint_command(job, savepoint)
-            {
-                Ok(command) => {
-                    let decided = |outcome: Result<(), ProposalError>| {
-                        drop(reply.send(outcome.map_err(Error::for_running_job)))
-                    };
-                    self.propose(command, Box::new(decided), now);
-                }
-                Err(error) => drop(reply.send(Err(error))),
-            },
-            Request::Rescale(job, parallelism, reply) => rescale::start(self, job, parallelism, reply),
-            Request::CreateToken(token, reply) => {
-                let decided =
-                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                self.propose(Command::CreateToken { token }, Box::new(decided), now);
-            }
-            Request::RevokeToken(name, reply) => {
-                let decided =
-                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                self.propose(Command::RevokeToken { name }, Box::new(decided), now);
-            }
-            Request::ChangeSchedule(command, reply) => {
-                let decided =
-                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                let extension = self.cluster.state.schedules().extension_for(&command);
-                if let Some(extension) = extension {
-                    self.propose(Command::Schedule(extension), Box::new(|_| {}), now);
-                }
-                self.propose(Command::Schedule(command), Box::new(decided), now);
-            }
-            Request::SetRules(rules, reply) => {
-                let decided =
-                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                self.propose(Command::SetRules(rules), Box::new(decided), now);
-            }
-            Request::CheckQueue(options, reply) => drop(reply.send(self.cluster.check_queue(&options))),
-            Request::Owner(job, reply) => {
-                let owner =
-                    self.cluster.state.job(job).map(|record| self.cluster.state.ownership(record).owner);
-                drop(reply.send(owner.ok_or(Error::UnknownJob(job))));
-            }
-            Request::ReadSchedules(read) => read(Ok(self.cluster.state.schedules())),
-            Request::SavepointStatus(job, trigger, reply) => {
-                drop(reply.send(self.cluster.savepoint_status(job, &trigger)));
-            }
-            Request::RestorePoint(job, reply) => drop(reply.send(self.cluster.restore_point(job))),
-            Request::UserOf(text, reply) => drop(reply.send(Ok(self.cluster.state.user_of(&text)))),
-            Request::Jobs(reply) => drop(reply.send(Ok(self.cluster.jobs()))),
-            Request::Job(job, reply) => drop(reply.send(self.cluster.job(job))),
-            Request::Status(job, reply) => {
-                drop(reply.send(self.cluster.job_status(job).ok_or(Error::UnknownJob(job))));
-            }
-            Request::Vertex(job, vertex, reply) => drop(reply.send(self.cluster.vertex(job, vertex))),
-            Request::EventTime(job, reply) => drop(reply.send(self.cluster.event_time(job))),
-            Request::Facts(job, reply) => drop(reply.send(self.write_ahead.facts(&self.cluster, job, now))),
-            Request::Loads(jobs, reply) => drop(reply.send(Ok(self.cluster.loads(jobs)))),
-            Request::Watch(job, reply) => drop(reply.send(self.watch(job, now))),
-            Request::Overview(reply) => drop(reply.send(Ok(self.cluster.overview()))),
-            Request::Workers(reply) => drop(reply.send(Ok(self.cluster.workers()))),
-            Request::Queues(reply) => drop(reply.send(Ok(self.cluster.resources.queues()))),
-            Request::Containers(reply) => drop(reply.send(Ok(self.cluster.container_overview()))),
-            Request::Catalogs(look) => look(Ok(self.cluster.state.catalogs())),
-            Request::ChangeCatalog(command, reply) => {
-                let decided =
-                    |outcome: Result<(), ProposalError>| drop(reply.send(outcome.map_err(Error::from)));
-                self.propose(Command::Catalog(*command), Box::new(decided), now);
-            }
-        }
-    }
-
     /// Handles a change of Raft leadership.
     ///
     /// A newly elected member proposes `Lead` and acts as the leader only when that command is applied. By
@@ -580,147 +476,6 @@ impl Driver {
         Ok(receiver)
     }
 
-    fn perform_effects(&mut self) {
-        for effect in self.write_ahead.admit(&mut self.cluster) {
-            match effect {
-                Effect::Send(session, message) => {
-                    let lease = self.write_ahead.lease_after(&message);
-                    self.send(session, message);
-                    if let Some(lease) = lease {
-                        self.send(session, lease);
-                    }
-                }
-                Effect::Close(session) => drop(self.outboxes.remove(&session)),
-                Effect::Commit { job, sinks, is_repeated } => {
-                    let Some(committer) = self.committer_of(job) else { continue };
-                    let catalogs = self.catalogs_of(job);
-                    commit::spawn_commit(job, sinks, is_repeated, committer, catalogs, self.inbox.clone());
-                }
-                Effect::CleanUpCommit(job, sinks) => {
-                    let Some(committer) = self.committer_of(job) else { continue };
-                    commit::spawn_clean_up(job, sinks, committer, self.inbox.clone());
-                }
-                Effect::Abort(job, sinks) => {
-                    let Some(committer) = self.committer_of(job) else { continue };
-                    commit::spawn_abort(job, sinks, committer, self.inbox.clone());
-                }
-                Effect::StoreCheckpoint(job, url, manifest) => {
-                    let Some(storage) = self.storage_of(job) else { continue };
-                    commit::spawn_store(job, url, manifest, storage, self.inbox.clone());
-                }
-                Effect::CommitCheckpoint(job, checkpoint, sinks) => {
-                    let Some(committer) = self.committer_of(job) else { continue };
-                    let Some(storage) = self.storage_of(job) else { continue };
-                    let inbox = self.inbox.clone();
-                    let savepoint = self.cluster.savepoint_folder(job, checkpoint);
-                    let folder = self.cluster.state.job(job).and_then(|record| record.checkpoint_folder());
-                    commit::spawn_commit_checkpoint(
-                        job, checkpoint, savepoint, folder, sinks, committer, storage, inbox,
-                    );
-                }
-                Effect::RollBackOutput(job, damaged) => {
-                    let Some(committer) = self.committer_of(job) else { continue };
-                    let Some(storage) = self.storage_of(job) else { continue };
-                    let record = self.cluster.state.job(job);
-                    let known = record.filter(|record| record.committed.contains_key(&damaged.checkpoint));
-                    let output = known.map(|record| record.output_since_checkpoint());
-                    rollback::spawn(job, damaged, output, committer, storage, self.inbox.clone());
-                }
-                Effect::RecoverOutput(job, manifest, sinks, running) => {
-                    let Some(committer) = self.committer_of(job) else { continue };
-                    let Some(storage) = self.storage_of(job) else { continue };
-                    let recovery = recover::Recovery { job, manifest, sinks, running };
-                    recover::spawn(recovery, committer, storage, self.inbox.clone());
-                }
-                Effect::LoadGraph(job, stored) => {
-                    large_graphs::spawn_load(self.graphs.clone(), job, stored, self.inbox.clone());
-                }
-                Effect::DropGraph(job, stored) => {
-                    if let Some(graphs) = self.graphs.clone() {
-                        large_graphs::spawn_removal(graphs, job, stored);
-                    }
-                }
-                Effect::RemoveCheckpoint(job, manifest, kept) => {
-                    let removal = commit::Removal::Checkpoint { manifest, kept };
-                    let Some(storage) = self.storage_of(job) else { continue };
-                    commit::spawn_removal(job, removal, storage);
-                }
-                Effect::RemoveCheckpoints(job, folder) => {
-                    let Some(storage) = self.storage_of(job) else { continue };
-                    commit::spawn_removal(job, commit::Removal::Folder(folder), storage);
-                }
-                Effect::ExpectResult(job) => self.results.expect(job),
-                Effect::ExpectLiveResult(job) => self.results.expect_live(job),
-                Effect::ClientDisconnected(job) => self.results.disconnected(job),
-                Effect::PublishResult(attempt) => self.results.publish(attempt),
-                Effect::PublishProfiles(graph, ended, adaptations) => {
-                    self.results.publish_profiles(&graph, &ended.subtasks, &adaptations)
-                }
-                Effect::DropResult(attempt) => self.results.drop_attempt(attempt),
-                Effect::Changed(job) => drop(self.changed.insert(job)),
-                Effect::Ended(job, end) => {
-                    log_end(job, &end);
-                    self.results.job_ended(job, &end);
-                    self.changed.remove(&job);
-                    if let (Some(watcher), Ok(progress)) =
-                        (self.watchers.remove(&job), self.cluster.progress(job))
-                    {
-                        watcher.progress.send_replace(Arc::new(progress));
-                    }
-                }
-                Effect::Forgotten(job) => self.results.forget(job),
-                Effect::Archive(job) => {
-                    if let Some(history) = &self.history {
-                        history.keep(job);
-                    }
-                }
-                Effect::Leads(ended) => {
-                    tracing::info!("this JobManager leads");
-                    if let Some(history) = self.history.as_ref().filter(|_| !ended.is_empty()) {
-                        history.keep_unknown(ended);
-                    }
-                    if let Some(graphs) = self.graphs.clone() {
-                        let jobs = self.cluster.state.jobs().map(|(job, record)| (job, record.stored));
-                        large_graphs::spawn_cleanup(graphs, jobs.collect(), self.cluster.state.term());
-                    }
-                }
-                Effect::Rescale(job, parallelism) => rescale::start_for_autoscaler(self, job, parallelism),
-                Effect::ResumeScript(accepted) => script::resume(self, *accepted),
-                Effect::StartRun(start) => schedule_runs::open(self, start),
-                Effect::Look(look) => {
-                    let Some(runner) = script::runner(self) else { continue };
-                    looks::spawn(look, (self.wall_clock)(), self.sensing.clone(), runner.dispatcher)
-                }
-                Effect::AwaitBackup(job) => {
-                    let inbox = self.inbox.clone();
-                    tokio::spawn(async move { commit::report(&inbox, Input::JobBackedUp(job)).await });
-                }
-                Effect::Deliver(delivery) => self.deliveries.start(delivery, self.inbox.clone()),
-            }
-        }
-    }
-
-    /// Returns the committer that acts for a job's owner, unless that is no longer known.
-    fn committer_of(&self, job: JobId) -> Option<Arc<dyn Committer>> {
-        let owned = self.cluster.acting_user(job)?.and_then(|owner| self.committer.for_owner(&owner));
-        Some(owned.unwrap_or_else(|| self.committer.clone()))
-    }
-
-    fn storage_of(&self, job: JobId) -> Option<Arc<dyn CheckpointStorage>> {
-        let owned = self.cluster.acting_user(job)?.and_then(|owner| self.storage.for_owner(&owner));
-        Some(owned.unwrap_or_else(|| self.storage.clone()))
-    }
-
-    fn send(&mut self, session: SessionId, message: thalweg_rpc::ToWorker) {
-        let Some(outbox) = self.outboxes.get(&session) else { return };
-        if let Err(error) = outbox.messages.try_send(message) {
-            // The outbox is full because the worker reads too slowly, or it is already closed. Either way,
-            // dropping it ends the session.
-            tracing::warn!(%error, "cannot queue a message for a worker; closing its session");
-            self.outboxes.remove(&session);
-        }
-    }
-
     /// Notifies the watchers of changed jobs: immediately for a new status, otherwise at most once per
     /// `PROGRESS_INTERVAL`.
     fn publish_progress(&mut self, now: Timestamp) {
@@ -739,13 +494,6 @@ impl Driver {
             }
             false
         });
-    }
-}
-
-fn log_end(job: JobId, end: &JobEnd) {
-    match end.failure.as_ref().filter(|_| end.status == JobStatus::Failed) {
-        Some(failure) => tracing::error!(%job, kind = failure.kind.code(), reason = %failure, "job failed"),
-        None => tracing::info!(%job, status = %end.status, "job ended"),
     }
 }
 
