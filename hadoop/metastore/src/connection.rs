@@ -41,7 +41,7 @@ impl Connection {
                 let answer = connection.call("set_ugi", &arguments, settings.connect_timeout).await?;
                 // After an exception the server acts as itself. Hive's client ignores that.
                 let has_thrown = answer.kind == EXCEPTION || answer.body.0.keys().any(|id| *id > 0);
-                if has_thrown && settings.user.is_some() {
+                if settings.user.is_some() && (has_thrown || connection.ignores_ugi(settings).await?) {
                     let advice = "set `hive.metastore.execute.setugi` on the server";
                     return Err(Fault::Authentication(format!("it does not act as `{name}`; {advice}")));
                 }
@@ -49,6 +49,13 @@ impl Connection {
             Ok(connection)
         })
         .await
+    }
+
+    /// A server without this setting still answers `set_ugi` with success.
+    async fn ignores_ugi(&mut self, settings: &Settings) -> Result<bool, Fault> {
+        let arguments = Struct::new().with(1, "hive.metastore.execute.setugi").with(2, "true");
+        let answer = self.call("get_config_value", &arguments, settings.connect_timeout).await?;
+        Ok(answer.body.into_field::<String>(0).trim().eq_ignore_ascii_case("false"))
     }
 
     /// Prepares an idle connection for another call, or closes it if it may be broken.

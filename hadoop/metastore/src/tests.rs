@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use thalweg_hadoop::impersonation::ProxyUser;
 use tokio::net::TcpListener;
 
 use crate::{
@@ -90,6 +91,22 @@ async fn a_framed_connection_starts_with_the_user() {
         [("metastore.thrift.framed.transport.enabled", "true"), ("metastore.execute.setugi", "true")];
     assert_eq!(client(&uri, &properties).databases().await.unwrap(), ["default"]);
     assert_eq!(methods(&calls), ["set_ugi", "get_all_databases"]);
+}
+
+#[tokio::test]
+async fn an_impersonated_user_is_refused_a_server_that_would_act_as_itself() {
+    for sets_ugi in ["true", "false"] {
+        let answer = move |call: &Message| match call.method.as_str() {
+            "get_config_value" => reply(call, &Struct::new().with(0, sets_ugi)),
+            _ => names(call),
+        };
+        let (uri, calls) = serve(false, answer).await;
+        let site = [("hive.metastore.uris", uri.as_str()), ("hive.metastore.connect.retries", "1")];
+        let mut settings = Settings::from_conf(&site.into_iter().collect()).unwrap();
+        settings.user = Some(ProxyUser { name: "ada".to_owned(), tokens: None });
+        assert_eq!(Metastore::new(settings).databases().await.is_ok(), sets_ugi == "true");
+        assert_eq!(methods(&calls).contains(&"get_all_databases".to_owned()), sets_ugi == "true");
+    }
 }
 
 #[tokio::test]

@@ -112,6 +112,11 @@ impl DispatcherHandle {
     /// Names the owner in a stored script's options. The script may be older than impersonation, or from a
     /// release that kept whatever owner the client gave.
     pub async fn readmit_script(&self, options: &mut Options) -> Result<(), Error> {
+        if self.caller.is_none() && self.access_state().await?.impersonates {
+            let text = "an earlier release accepted this script without recording its user, and \
+                        `security.impersonation.enabled` needs one; submit the rest of it again";
+            return Err(Denied(text.to_owned()).into());
+        }
         let permissions = self.permissions(|_| true).await?;
         options.set_or_remove(OWNER, permissions.user.as_deref());
         if permissions.impersonates {

@@ -183,6 +183,33 @@ async fn a_group_gets_its_queue_and_limits_whatever_a_graph_says() {
 }
 
 #[tokio::test]
+async fn the_run_of_an_owner_who_no_longer_exists_fails_and_says_why() {
+    let site = Site::start(&[], json!({ "users": [{ "who": " analysts" }, { "who": "*" }] })).await;
+    let dispatcher = site.server.manager.dispatcher();
+    let schedule = serde_json::from_value(schedule()).unwrap();
+    let by = site.as_user("gone").caller.unwrap();
+    let create = crate::schedules::Command::Create {
+        schedule,
+        by,
+        paused: false,
+        at: crate::clock::Timestamp::wall(),
+    };
+    dispatcher.change_schedule(create).await.unwrap();
+    assert_eq!(site.send("root", "post", "/schedules/nightly/trigger", json!({})).await.0, 202);
+    let failure = async {
+        loop {
+            let record = dispatcher.schedule("nightly").await.unwrap();
+            if let Some(failure) = record.runs.values().find_map(|run| run.failure.clone()) {
+                return failure;
+            }
+        }
+    };
+    let failure = tokio::time::timeout(std::time::Duration::from_secs(60), failure).await.unwrap();
+    assert!(failure.contains("does not know `gone`"), "{failure}");
+    site.as_user("ada").submit(query(1)).await.unwrap();
+}
+
+#[tokio::test]
 async fn queues_change_while_jobs_wait_in_them() {
     let site = Site::start(&[("scheduler.queues", "etl: jobs=1")], json!({})).await;
     let mut worker = FakeWorker::attach(&site.server.manager, "a", 4).await;
@@ -273,6 +300,8 @@ async fn neither_a_stored_script_nor_a_new_token_acts_as_the_cluster() {
     let mut stored = Options::from_iter([(OWNER, "admin-token")]);
     site.as_user("ada").readmit_script(&mut stored).await.unwrap();
     assert_eq!(stored, Options::from_iter([(OWNER, "ada"), (OWNER_NO_USER_CODE, "true")]));
+    let without_caller = DispatcherHandle { caller: None, ..site.as_user("ada") };
+    assert_eq!(without_caller.readmit_script(&mut stored).await.unwrap_err().code(), "access-denied");
     let token = json!({ "role": "submit", "name": "admin-token" });
     assert_eq!(site.send("root", "post", "/tokens", token).await.0, 400);
 }

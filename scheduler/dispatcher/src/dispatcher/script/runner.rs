@@ -120,10 +120,13 @@ impl Runner {
         let ScriptRecord { text, name, mut options, mut skipped, kept } = *record;
         let opened = match opened {
             Some(script) => Ok(script),
-            None => {
-                self.dispatcher.readmit_script(&mut options).await.map_err(|_| Abandoned)?;
-                open(self.planner.clone(), text, options, self.slots).await
-            }
+            None => match self.dispatcher.readmit_script(&mut options).await {
+                Ok(()) => open(self.planner.clone(), text, options, self.slots).await,
+                Err(Error::Denied(denied)) => {
+                    Err(SqlError::new(SqlErrorCode::Unsupported, denied.to_string()))
+                }
+                Err(_) => return Err(Abandoned),
+            },
         };
         let mut script = match opened {
             Ok(script) => script,
