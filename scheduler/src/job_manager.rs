@@ -29,6 +29,7 @@ use crate::{
         Access, Login,
         groups::{GroupCache, GroupMapping},
         kerberos::Kerberos,
+        revocations::Revocations,
     },
     artifact_store::{
         ArtifactStore, SharedArtifacts,
@@ -44,7 +45,7 @@ use crate::{
         driver::{self, Driver},
         input::Input,
         plan_memory::PlanMemory,
-        restored_streams,
+        restored_state,
     },
     environment::Environment,
     graph_store::GraphStore,
@@ -107,6 +108,8 @@ pub struct JobManagerConfig {
     pub graphs: Option<Arc<GraphStore>>,
     /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
+    /// Quorum only: keeps revoked tokens out of a restored copy of its directory.
+    pub revocations: Option<Revocations>,
     /// Quorum only: the online backup, from which a new quorum continues.
     pub backup: Option<backup::Store>,
     /// Stores uploaded executables where every leader and worker can read them.
@@ -195,6 +198,7 @@ impl JobManager {
             log,
             history,
             graphs,
+            revocations,
             artifacts,
             backup,
             executables,
@@ -230,6 +234,9 @@ impl JobManager {
             }
         };
         let (to_access, tokens) = watch::channel(Arc::default());
+        if let Some(revocations) = revocations.clone() {
+            tokio::spawn(revocations.record(tokens.clone()));
+        }
         let settings = driver::Settings {
             kerberos_admins: kerberos.as_ref().map(|it| it.admins.clone()).unwrap_or_default(),
             options: options.clone(),
@@ -269,6 +276,7 @@ impl JobManager {
                     proposals,
                     inputs.clone(),
                     storage.clone(),
+                    revocations,
                     journal,
                 )
                 .await?,
@@ -501,6 +509,7 @@ async fn join_quorum(
     proposals: Proposals,
     inputs: mpsc::Sender<Input>,
     storage: Arc<dyn CheckpointStorage>,
+    revocations: Option<Revocations>,
     journal: Option<Arc<Journal>>,
 ) -> Result<QuorumMember, quorum::member::Error> {
     let (to_state, mut from_quorum) = mpsc::channel(1);
@@ -530,7 +539,8 @@ async fn join_quorum(
                             || BackupWriter::start(&own, seen.term, journal.clone(), to_state.clone());
                         writer.get_or_insert_with(start).ready().await;
                     }
-                    restored_streams::update(&own, &inputs, &*storage, wall_clock()).await;
+                    restored_state::update(&own, &inputs, &*storage, revocations.as_ref(), wall_clock())
+                        .await;
                 };
                 tokio::select! {
                     biased;

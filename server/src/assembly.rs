@@ -57,6 +57,9 @@ async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManage
     if config.quorum.is_some() && !is_alone {
         (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();
     }
+    if config.quorum.is_some() {
+        config.revocations = shared_files::revocations(&config.options, &connectors);
+    }
     let lone = is_alone.then(|| LoneJobManager {
         host: host::name(),
         state_dir: config.quorum.as_ref().map(|quorum| quorum.folder.clone()),

@@ -57,6 +57,13 @@ fn listed_job(site: &Site) -> String {
     wait_until("an open job", find, Option::is_some).unwrap()
 }
 
+fn copy_directory(site: &Site) {
+    fs::create_dir(site.path("copy")).unwrap();
+    for file in entries(&site.path("first")).into_iter().filter(|entry| entry.is_file()) {
+        fs::copy(&file, site.path("copy").join(file.file_name().unwrap())).unwrap();
+    }
+}
+
 fn assert_fails(process: Process, reason: &str) {
     let (code, output) = process.wait();
     assert!(code == Some(1) && output.contains(reason), "{output}");
@@ -228,17 +235,63 @@ fn an_old_copy_lists_its_tokens_and_does_not_replace_the_backup() {
     let first = start(&site, "first", &[]);
     site.stdout(&["token", "create", "--role", "read", "--name", "leaked"]);
     drop(first);
-    fs::create_dir(site.path("copy")).unwrap();
-    for file in entries(&site.path("first")).into_iter().filter(|entry| entry.is_file()) {
-        fs::copy(&file, site.path("copy").join(file.file_name().unwrap())).unwrap();
-    }
+    copy_directory(&site);
     let folder = format!("-Dhigh-availability.raft.dir={}", site.path("first").display());
     let again = site.start("again", &["jobmanager", &folder]);
     again.wait_for_output(" ready ");
     site.stdout(&["token", "revoke", "leaked"]);
     drop(again);
-    assert!(site.stdout(&["quorum", "restore", "copy", "--yes"]).contains("will be valid: leaked"));
+    assert!(site.stdout(&["quorum", "restore", "copy", "--yes"]).contains("these tokens: leaked"));
     assert_fails(launch(&site, "copy", &[]), "is newer than this quorum's own state");
+}
+
+#[test]
+fn a_directory_that_is_replaced_by_its_old_copy_repeats_no_job_and_revives_no_token() {
+    let site = Site::for_cluster();
+    site.write("run.sql", &RUN.replace("${scheduled.time}", "1"));
+    let first = start(&site, "first", &[]);
+    for name in ["kept", "leaked"] {
+        site.stdout(&["token", "create", "--role", "read", "--name", name]);
+    }
+    site.stdout(&["run", "-d", "run.sql"]);
+    drop(first);
+    copy_directory(&site);
+
+    let cluster = start_cluster(&site, "first");
+    wait_for_row(&site, "1");
+    site.stdout(&["token", "revoke", "leaked"]);
+    let revoked = || entries(&site.path("checkpoints/quorum/revoked"));
+    wait_until("the record", revoked, |files| files.iter().any(|file| file.file_name().unwrap().len() == 64));
+    drop(cluster);
+    fs::remove_dir_all(site.path("first")).unwrap();
+    fs::rename(site.path("copy"), site.path("first")).unwrap();
+
+    let cluster = start_cluster(&site, "first");
+    cluster[0].wait_for_output("may have committed since");
+    let tokens = site.stdout(&["token", "list"]);
+    assert!(tokens.contains("kept") && !tokens.contains("leaked"), "{tokens}");
+    assert_eq!(rows(&site), ["1"]);
+}
+
+#[test]
+fn a_run_that_may_have_delivered_rows_pauses_its_schedule_and_is_not_retried() {
+    let site = site();
+    let endless = "SET 'execution.runtime-mode' = 'batch';
+        CREATE TABLE g (n INT) WITH ('connector' = 'datagen', 'number-of-rows' = '1000000000000');
+        CREATE TABLE p (n INT) WITH ('connector' = 'print');
+        INSERT INTO p SELECT MAX(n) FROM g;";
+    site.write("run.sql", endless);
+    let first = start_cluster(&site, "first");
+    site.stdout(&["schedule", "add", "tick", "run.sql", "--every", "1 s", "--retries", "3"]);
+    wait_until("the run", || site.stdout(&["list"]), |jobs| jobs.contains("RUNNING"));
+    // This returns once the backup has all that came before.
+    site.stdout(&["token", "create", "--role", "read"]);
+    drop(first);
+
+    let _second = start_cluster(&site, "second");
+    let runs = || site.stdout(&["schedule", "runs", "tick"]);
+    let runs = wait_until("the failure", runs, |runs| runs.contains("FAILED"));
+    assert!(runs.contains("paused, because") && !runs.contains("RUNNING"), "{runs}");
 }
 
 #[test]

@@ -13,7 +13,9 @@ use thalweg_graph::{
     Failure, Options,
     options::{self, Key},
 };
-use thalweg_scheduler::{GraphStore, History, SharedArtifacts, SharedFolder};
+use thalweg_scheduler::{
+    GraphStore, History, SharedArtifacts, SharedFolder, access::revocations::Revocations,
+};
 
 /// Prefix of files that are still being written.
 const IN_PROGRESS_PREFIX: &str = ".";
@@ -43,6 +45,13 @@ pub fn of_quorum(
     };
     let graphs = GraphStore::new(open("a job's graph", "graphs")?);
     Ok(Some((Arc::new(graphs), SharedArtifacts::new(open("an artifact", "artifacts")?))))
+}
+
+/// Opens a quorum's record of revoked tokens, if it has a usable shared directory.
+pub fn revocations(options: &Options, connectors: &Arc<ConnectorRegistry>) -> Option<Revocations> {
+    let (folder, key) = quorum_folder(options).ok()??;
+    let files = SharedFiles::open("a revocation", format!("{folder}/revoked"), key, connectors).ok()?;
+    Some(Revocations(Arc::new(files)))
 }
 
 /// Returns the quorum's shared directory and the option it came from.

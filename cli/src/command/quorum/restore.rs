@@ -50,8 +50,11 @@ pub async fn run(args: Args) -> Result<()> {
     writeln!(out, "`{folder}` has the log of {members} up to {index}. None of them answers.")?;
     let tokens = backup.valid_tokens()?.join(", ");
     if !tokens.is_empty() {
-        writeln!(out, "These tokens will be valid: {}", escape::line(&tokens))?;
-        writeln!(out, "Run `thalweg token revoke` again for those that were revoked after the copy.")?;
+        writeln!(out, "It has these tokens: {}", escape::line(&tokens))?;
+        writeln!(
+            out,
+            "Later revocations hold if the quorum's shared directory has them. Check `thalweg token list`."
+        )?;
     }
     if !args.yes {
         bail!(

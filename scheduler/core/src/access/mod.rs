@@ -5,6 +5,7 @@
 
 pub mod role;
 pub mod token;
+pub mod revocations;
 pub mod login;
 pub mod kerberos;
 pub mod groups;

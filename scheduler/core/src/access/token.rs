@@ -74,6 +74,10 @@ impl TokenDigest {
         Self(Digest::of(token.as_bytes()))
     }
 
+    pub(super) fn to_hex(&self) -> String {
+        self.0.to_string()
+    }
+
     /// Returns the token with this digest. The comparison need not take constant time, because a matching
     /// prefix of a digest reveals nothing about the token.
     pub fn find(self, tokens: &Tokens) -> Option<&TokenRecord> {

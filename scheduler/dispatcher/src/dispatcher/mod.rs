@@ -20,7 +20,7 @@ mod system_task;
 mod commit;
 mod large_graphs;
 mod recover;
-pub mod restored_streams;
+pub mod restored_state;
 mod rollback;
 mod rescale;
 mod script;

@@ -5,18 +5,19 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_graph::{Failure, FailureKind, JobGraph};
+use thalweg_graph::{Failure, FailureKind, JobGraph, RuntimeMode};
 use thalweg_scheduler_core::clock::Timestamp;
 
 use super::{JobMaster, Stage, region::Phase, restart_strategy::RestartStrategy};
 
-/// Returns whether a job that may have run in another cluster, with so many restarts, may run in this one.
+/// Returns whether a job that may have run in another cluster, with so many restarts, may run in this one. A
+/// stream without checkpoints repeats rows at each restart, so its restart strategy decides.
 pub fn may_start_again(graph: &JobGraph, restarts: u32, now: Timestamp) -> bool {
-    !may_deliver_rows(graph)
-        || RestartStrategy::read(&graph.options).is_ok_and(|mut strategy| {
-            strategy.resume_after(restarts);
-            strategy.on_failure(now).is_some()
-        })
+    let may_restart = |mut strategy: RestartStrategy| {
+        strategy.resume_after(restarts);
+        graph.mode == RuntimeMode::Streaming && strategy.on_failure(now).is_some()
+    };
+    !may_deliver_rows(graph) || RestartStrategy::read(&graph.options).is_ok_and(may_restart)
 }
 
 /// Returns whether the job writes, and its cancelled tasks may leave rows behind.

@@ -190,7 +190,11 @@ fn count_start(log: &LogStore, folder: &Path, disk: &dyn Disk, is_same_log: bool
     let unusable = |source| log_store::Error::Folder { folder: folder.to_owned(), source };
     let known = log.meta::<Starts>(STARTS)?.unwrap_or_default();
     let stored = disk.read(&path).map_err(unusable)?;
-    let count = stored.and_then(|bytes| encoding::decode::<u64>(&bytes).ok()).unwrap_or(0);
+    // This second count outlives a directory that is replaced as a whole. Its parent need not be writable.
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let outer = folder.with_file_name(format!(".{name}.{STARTS}"));
+    let stored = [stored, disk.read(&outer).unwrap_or_default()].into_iter().flatten();
+    let count = stored.filter_map(|bytes| encoding::decode::<u64>(&bytes).ok()).max().unwrap_or(0);
     let is_replaced = known.file.zip(disk.file_id(&path)).is_some_and(|(known, found)| known != found);
     if log.last_log_id()?.is_some() && (count > known.count || (is_same_log && is_replaced)) {
         log.set_meta(ROLLED_BACK_IN_TERM, &log.term()?)?;
@@ -199,8 +203,9 @@ fn count_start(log: &LogStore, folder: &Path, disk: &dyn Disk, is_same_log: bool
     let count = count.max(known.count) + 1;
     // The log comes first, so that a crash in between is not taken for a copy.
     log.set_meta(STARTS, &Starts { count, file: None })?;
-    let bytes = encoding::encode(&count).map_err(io::Error::other);
-    bytes.and_then(|bytes| disk.replace(&path, &bytes)).map_err(unusable)?;
+    let bytes = encoding::encode(&count).map_err(io::Error::other).map_err(unusable)?;
+    disk.replace(&path, &bytes).map_err(unusable)?;
+    let _ = disk.replace(&outer, &bytes);
     Ok(log.set_meta(STARTS, &Starts { count, file: disk.file_id(&path) })?)
 }
 

@@ -33,7 +33,14 @@ pub enum Command {
     Pause { schedule: String },
     /// Pauses a schedule that may have had runs of which a restored quorum does not know. Its open runs fail,
     /// and the `left_out` times up to `at` get no run.
-    Suspend { schedule: String, left_out: u64, at: Timestamp },
+    Suspend {
+        schedule: String,
+        left_out: u64,
+        /// Set if all runs are known, and only this one's output is not. Nothing else fails or is left out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        only_run: Option<u64>,
+        at: Timestamp,
+    },
     /// Ends a pause. The times during the pause count as missed.
     Resume { schedule: String, at: Timestamp },
     /// Settles one time that is due, with a compare-and-set on `settled`.

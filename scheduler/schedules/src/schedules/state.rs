@@ -111,8 +111,8 @@ impl Schedules {
             Command::Remove { schedule } => self.remove(schedule),
             Command::Apply { save, remove, by, paused, at } => self.define(save, remove, &by, paused, at),
             Command::Pause { schedule } => self.change(&schedule, TIMELESS, |record, _| record.paused = true),
-            Command::Suspend { schedule, left_out, at } => {
-                self.change(&schedule, at, |record, step| record.suspend(left_out, step))
+            Command::Suspend { schedule, left_out, only_run, at } => {
+                self.change(&schedule, at, |record, step| record.suspend(left_out, only_run, step))
             }
             Command::Resume { schedule, at } => self.change(&schedule, at, |record, step| {
                 record.suspended = false;

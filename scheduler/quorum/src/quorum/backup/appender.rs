@@ -58,13 +58,16 @@ impl Appender {
         self.last = Some(header);
         journal.renew(started + header.lease);
         journal.confirm(batch.waiters);
-        if header.number == header.snapshot {
-            tokio::spawn(async move {
-                if let Err(error) = store.remove_before(header.number).await {
-                    tracing::warn!(%error, "cannot delete old files of the backup");
-                }
-            });
-        }
+        tokio::spawn(async move {
+            if let Err(error) = store.mark_written(header.number).await {
+                tracing::warn!(%error, "cannot mark the newest file of the backup");
+            }
+            if header.number == header.snapshot
+                && let Err(error) = store.remove_before(header.number).await
+            {
+                tracing::warn!(%error, "cannot delete old files of the backup");
+            }
+        });
         Ok(batch.releases)
     }
 

@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A backup's directory, and the operator's keys for its files.
 #[async_trait]
 pub trait BackupFolder: Debug + Send + Sync {
-    /// Returns the names of all complete files.
+    /// Returns the names of all complete files, except those that begin with a dot.
     async fn list(&self) -> Result<Vec<String>, Failure>;
 
     /// Returns `None` if the file does not exist.
@@ -161,9 +161,16 @@ impl Store {
         missing.map_or(Ok(()), |number| Err(damaged(number, "is missing")))
     }
 
+    /// Leaves an empty, hidden file, by which a restore notices that the newest files are missing.
+    pub(in crate::quorum) async fn mark_written(&self, number: u64) -> Result<(), Error> {
+        self.folder.create(&marker_of(number), Bytes::new()).await?;
+        Ok(())
+    }
+
     /// Deletes the files that the snapshot with this number replaces.
     pub(in crate::quorum) async fn remove_before(&self, snapshot: u64) -> Result<(), Error> {
         for number in self.numbers().await?.into_iter().filter(|number| *number < snapshot) {
+            self.folder.remove(&marker_of(number)).await?;
             self.folder.remove(&name_of(number)).await?;
         }
         Ok(())
@@ -196,6 +203,9 @@ impl Store {
     }
 
     async fn replay(&self, newest: Header) -> Result<State, Error> {
+        if self.folder.read(&marker_of(newest.number + 1)).await?.is_some() {
+            return Err(damaged(newest.number + 1, "is missing"));
+        }
         let mut state = State::default();
         for number in newest.snapshot..=newest.number {
             let (header, content) = self.read(number).await?;
@@ -268,6 +278,10 @@ fn renewal_interval(lease: Duration) -> Duration {
 
 fn name_of(number: u64) -> String {
     format!("{number:020}")
+}
+
+fn marker_of(number: u64) -> String {
+    format!(".{}.written", name_of(number))
 }
 
 fn damaged(number: u64, problem: &'static str) -> Error {

@@ -30,7 +30,7 @@ pub(super) struct Folder(Mutex<Files>);
 #[async_trait]
 impl BackupFolder for Folder {
     async fn list(&self) -> Result<Vec<String>, Failure> {
-        Ok(self.0.lock().keys().cloned().collect())
+        Ok(self.0.lock().keys().filter(|name| !name.starts_with('.')).cloned().collect())
     }
 
     async fn read(&self, name: &str) -> Result<Option<Bytes>, Failure> {
@@ -140,6 +140,24 @@ async fn a_damaged_or_newer_backup_is_refused_and_left_alone() {
             assert_eq!(*folder.0.lock(), files);
         }
     }
+}
+
+#[tokio::test]
+async fn a_backup_without_its_newest_file_is_refused() {
+    let folder = Arc::new(Folder::default());
+    let journal = Journal::new(store_in(folder.clone()));
+    let state = journal.store.take_over(1).await.unwrap();
+    journal.open();
+    let mut appender = Appender::new(1, 0);
+    for _ in 0..2 {
+        appender.write(&journal, async { Ok(state.clone()) }).await.unwrap();
+    }
+    while !folder.0.lock().keys().any(|name| name.ends_with("3.written")) {
+        tokio::task::yield_now().await;
+    }
+    folder.0.lock().pop_last();
+    let error = journal.store.take_over(2).await.unwrap_err().to_string();
+    assert!(error.contains("3` is missing"), "{error}");
 }
 
 #[test]

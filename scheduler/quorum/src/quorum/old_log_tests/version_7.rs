@@ -33,7 +33,12 @@ fn new_commands() -> Vec<Command> {
         Command::SetRules(Arc::new(from_value(rules).unwrap())),
         Command::CreateToken { token: from_value(token).unwrap() },
         Command::JobStarted { job: JobId(7), at },
-        Command::Schedule(schedules::Command::Suspend { schedule: "etl".to_owned(), left_out: 3, at }),
+        Command::Schedule(schedules::Command::Suspend {
+            schedule: "etl".to_owned(),
+            left_out: 3,
+            only_run: None,
+            at,
+        }),
         Command::Backup(BackupStep::Enable { holder: 9 }),
         // A state that has had a leader ignores these two.
         Command::Backup(BackupStep::Part { index: 0, bytes: Bytes::from_static(b"\x00part") }),

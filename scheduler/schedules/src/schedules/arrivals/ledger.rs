@@ -16,7 +16,7 @@ pub const MATCHES_MAX: usize = 50_000;
 /// What a schedule remembers of its arrivals.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrivals {
-    /// When the schedule got its present source.
+    /// When the schedule got its present source, or was restored from a copy.
     pub(super) since: Timestamp,
     /// Number of reports that were admitted.
     pub(super) round: u64,
@@ -93,6 +93,12 @@ impl Arrivals {
     /// Forgets everything, because the schedule has got another source at `at`.
     pub fn restart(&mut self, at: Timestamp) {
         *self = Self { since: at, round: self.round + 1, newest: self.newest, ..Self::default() };
+    }
+
+    /// Makes the next listing start no run for the matches that are older than `at`.
+    pub fn skip_before(&mut self, at: Timestamp) {
+        self.since = at;
+        self.has_baseline = false;
     }
 
     /// Returns a report that changes only the problem.

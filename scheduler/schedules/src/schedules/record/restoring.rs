@@ -1,13 +1,15 @@
-//! Pauses a schedule whose record is from an old copy of the quorum, if it may have had runs since.
+//! Pauses a schedule if a restored quorum cannot know what its runs have written.
 
+use thalweg_graph::JobId;
 use thalweg_scheduler_core::clock::Timestamp;
 
 use super::{ScheduleRecord, Step};
 use crate::schedules::{command::Command, run::RunStatus};
 
-const PROBLEM: &str = "paused, because the quorum was restored from a copy that lacks this schedule's latest runs. \
-    Check its output, backfill the times that are missing or move away the arrivals that were read, and resume it";
-const FAILURE: &str = "the quorum was restored from a copy, and this run may have committed since";
+const PROBLEM: &str = "paused, because the quorum was restored and cannot know what this schedule's latest runs \
+    have written. Check its output and resume it. Then rerun or backfill the times that are missing, and deliver \
+    unread arrivals again under new names";
+const FAILURE: &str = "the quorum was restored, and this run may have written rows before that";
 
 impl ScheduleRecord {
     /// Returns the command that pauses the schedule, if a run was open or queued, or may have become due.
@@ -18,7 +20,19 @@ impl ScheduleRecord {
         (was_busy || left_out > 0 || self.schedule.runs_on_arrival()).then_some(Command::Suspend {
             schedule,
             left_out,
+            only_run: None,
             at: now,
+        })
+    }
+
+    /// Returns the command that pauses the schedule and fails the run of `job`, if it has one.
+    pub fn suspension_for(&self, job: JobId, at: Timestamp) -> Option<Command> {
+        let (number, _) = self.open_runs().find(|(_, run)| run.jobs.iter().any(|(own, _)| *own == job))?;
+        Some(Command::Suspend {
+            schedule: self.schedule.name.clone(),
+            left_out: 0,
+            only_run: Some(number),
+            at,
         })
     }
 
@@ -27,21 +41,33 @@ impl ScheduleRecord {
         if self.suspended { Some(PROBLEM) } else { self.arrivals.problem() }
     }
 
-    /// Settles the past times too, so that resuming does not catch them up.
-    pub(in crate::schedules) fn suspend(&mut self, left_out: u64, step: &mut Step) {
+    pub(in crate::schedules) fn suspend(&mut self, left_out: u64, only_run: Option<u64>, step: &mut Step) {
         self.paused = true;
         self.suspended = true;
-        self.settled = self.settled.max(step.at);
-        self.history.utc_offset_s = None;
-        self.missed_count += left_out;
-        self.backfill = None;
-        self.drop_queued();
-        let open: Vec<_> = self.open_runs().map(|(number, _)| number).collect();
+        let open = match only_run {
+            Some(number) => vec![number],
+            None => {
+                self.skip_past(left_out, step.at);
+                self.open_runs().map(|(number, _)| number).collect()
+            }
+        };
         for number in open {
             self.stop(number, FAILURE, RunStatus::Failed, step);
         }
         // The restore ends batch jobs without touching their output, and lets streams go on.
         step.cancel.clear();
+    }
+
+    /// Keeps a resumed schedule from running the times and arrivals before `at`.
+    fn skip_past(&mut self, left_out: u64, at: Timestamp) {
+        self.settled = self.settled.max(at);
+        self.history.utc_offset_s = None;
+        self.missed_count += left_out;
+        self.backfill = None;
+        self.drop_queued();
+        if self.schedule.runs_on_arrival() {
+            self.arrivals.skip_before(at);
+        }
     }
 }
 

@@ -11,7 +11,9 @@ use thalweg_graph::{
     Failure, FailureKind, JobId, JobStatus,
     checkpoint::{AfterBarrier, CompletedCheckpoint, Manifest},
 };
-use thalweg_scheduler_core::{checkpoint_storage::CheckpointStorage, clock::Timestamp, view::JobEnd};
+use thalweg_scheduler_core::{
+    access::revocations::Revocations, checkpoint_storage::CheckpointStorage, clock::Timestamp, view::JobEnd,
+};
 use thalweg_scheduler_jobs::job_master::may_start_again;
 use thalweg_scheduler_quorum::quorum::{
     Command, GENERATIONS_SKIPPED, JobRecord, QuorumMember, ToState, restore::TERMS_SKIPPED,
@@ -38,12 +40,13 @@ pub async fn update(
     member: &QuorumMember,
     inputs: &mpsc::Sender<Input>,
     storage: &dyn CheckpointStorage,
+    revocations: Option<&Revocations>,
     now: Timestamp,
 ) {
     if member.copied_in_term().is_none() && member.status().backup.is_none() {
         return;
     }
-    while try_update(member, inputs, storage, now).await.is_none() {
+    while try_update(member, inputs, storage, revocations, now).await.is_none() {
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
@@ -53,6 +56,7 @@ async fn try_update(
     member: &QuorumMember,
     inputs: &mpsc::Sender<Input>,
     storage: &dyn CheckpointStorage,
+    revocations: Option<&Revocations>,
     now: Timestamp,
 ) -> Option<()> {
     member.ensure_leads().await.ok()?;
@@ -67,12 +71,25 @@ async fn try_update(
     };
     let mut commands = Vec::new();
     if origin == Origin::OnlineBackup {
-        commands.extend(state.jobs().filter_map(|(job, record)| fail_unless_restartable(job, record, now)));
+        for (job, record) in state.jobs() {
+            let Some(failing) = fail_unless_restartable(job, record, now) else { continue };
+            let suspension = state.schedules().iter().find_map(|(_, it)| it.suspension_for(job, now));
+            commands.extend(suspension.map(Command::Schedule));
+            commands.push(failing);
+        }
+    } else {
+        let revoked = match revocations {
+            Some(revocations) => revocations.among(state.tokens()).await,
+            None => None,
+        };
+        if revoked.is_none() && origin == Origin::OutdatedCopy {
+            for token in state.tokens().keys() {
+                tracing::warn!(?token, "a token of the copy is valid, even if it was revoked since");
+            }
+        }
+        commands.extend(revoked.into_iter().flatten().map(|name| Command::RevokeToken { name }));
     }
     if origin == Origin::OutdatedCopy {
-        for token in state.tokens().keys() {
-            tracing::warn!(?token, "a token of the copy is valid, even if it was revoked since");
-        }
         // Schedules come first, so that they do not retry the jobs that fail.
         for (schedule, record) in state.schedules().iter() {
             let Some(suspension) = record.suspension(now) else { continue };
@@ -99,16 +116,16 @@ async fn try_update(
     Some(())
 }
 
-/// Fails a job without checkpoints that may have delivered rows, if a lost worker would fail it too. A job
-/// whose graph is not in the backup has delivered none.
+/// Fails a job without checkpoints that may have delivered rows. A job whose graph is not in the backup has
+/// delivered none.
 fn fail_unless_restartable(job: JobId, record: &JobRecord, now: Timestamp) -> Option<Command> {
     let graph = record.graph.as_ref()?;
     let is_ending = record.cancel_requested || record.ending.is_some() || record.commit.is_some();
     if is_ending || record.checkpoint_folder().is_some() || may_start_again(graph, record.restarts, now) {
         return None;
     }
-    let why = "the quorum was restored from a backup. This job may have written some of its rows, and its \
-               restart strategy allows no restart. Check its output before you run it again";
+    let why = "the quorum was restored from a backup, and this job may have written some of its rows. \
+               Check its output before you run it again";
     tracing::warn!(%job, why, "failing a job");
     let failure = Some(Failure::new(FailureKind::StateLost, why));
     Some(Command::DecideEnd { job, status: JobStatus::Failed, failure })
@@ -231,16 +248,17 @@ fn advance(job: JobId, record: &JobRecord, newer: Vec<(CompletedCheckpoint, Mani
 mod tests {
     use std::sync::Arc;
 
-    use thalweg_graph::{Term, adaptivity::Adaptivity};
+    use thalweg_graph::{RuntimeMode, Term, adaptivity::Adaptivity};
     use thalweg_scheduler_core::testing::graph;
     use thalweg_scheduler_quorum::quorum::State;
 
     use super::*;
 
     #[test]
-    fn a_job_that_may_have_delivered_rows_needs_a_restart_attempt() {
-        let fails = |strategy: &str, restarts: u32, may_repeat: bool| {
+    fn after_delivering_rows_only_a_stream_with_a_restart_attempt_starts_again() {
+        let fails = |mode, strategy: &str, restarts: u32, may_repeat: bool| {
             let mut graph = graph(1, &[1], &[], &[("restart-strategy.type", strategy)]);
+            graph.mode = mode;
             graph.set_adaptivity(&[Adaptivity { may_repeat, ..Adaptivity::default() }]);
             let mut state = State::default();
             state.apply(Command::SubmitJob { graph: Arc::new(graph), at: Timestamp(0) }, Term(1)).unwrap();
@@ -248,9 +266,10 @@ mod tests {
             record.restarts = restarts;
             fail_unless_restartable(JobId(1), &record, Timestamp(0)).is_some()
         };
-        assert!(fails("none", 0, false));
-        assert!(fails("fixed-delay", 3, false));
-        assert!(!fails("fixed-delay", 2, false));
-        assert!(!fails("none", 0, true));
+        assert!(fails(RuntimeMode::Streaming, "none", 0, false));
+        assert!(fails(RuntimeMode::Streaming, "fixed-delay", 3, false));
+        assert!(!fails(RuntimeMode::Streaming, "fixed-delay", 2, false));
+        assert!(fails(RuntimeMode::Batch, "fixed-delay", 0, false));
+        assert!(!fails(RuntimeMode::Batch, "none", 0, true));
     }
 }

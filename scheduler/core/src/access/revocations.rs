@@ -1,0 +1,51 @@
+//! Records revoked tokens outside the quorum's directory, so that an old copy of it does not bring them back.
+
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use tokio::sync::watch;
+
+use super::Tokens;
+use crate::shared_folder::SharedFolder;
+
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// A directory with an empty file for each revoked token, named by its digest.
+#[derive(Clone)]
+pub struct Revocations(pub Arc<dyn SharedFolder>);
+
+impl fmt::Debug for Revocations {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Revocations").finish_non_exhaustive()
+    }
+}
+
+impl Revocations {
+    /// Records each token that leaves `tokens`. Every member does this, so a leader change loses none.
+    pub async fn record(self, mut tokens: watch::Receiver<Arc<Tokens>>) {
+        let mut before = BTreeSet::new();
+        loop {
+            let valid: BTreeSet<_> =
+                tokens.borrow_and_update().values().map(|it| it.digest.to_hex()).collect();
+            for revoked in before.difference(&valid) {
+                while let Err(failure) = self.0.write(revoked, Bytes::new()).await {
+                    tracing::warn!(%failure, "cannot record a revoked token yet");
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+            }
+            before = valid;
+            if tokens.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Returns the names of those `tokens` that were revoked, or `None` if the directory cannot be read.
+    pub async fn among(&self, tokens: &Tokens) -> Option<Vec<String>> {
+        let listed =
+            self.0.list().await.inspect_err(|failure| tracing::warn!(%failure, "cannot list revoked tokens"));
+        let digests = BTreeSet::from_iter(listed.ok()?);
+        let revoked = tokens.values().filter(|token| digests.contains(&token.digest.to_hex()));
+        Some(revoked.map(|token| token.name.clone()).collect())
+    }
+}
