@@ -68,6 +68,7 @@ pub(crate) const REQUIRED: &[&str] = &[
     "unmatched_build_rows",
     "padded_columns",
     "sound_orderings",
+    "sound_windows",
     "EnsureRequirements",
     "null_peers",
     "EnsureCooperative",
@@ -126,6 +127,10 @@ fn common_rules() -> Vec<Rule> {
     rules.insert(before_requirements(&rules), Arc::new(PartitionTotals));
     rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
+    rules.insert(before_requirements(&rules), Arc::new(guards::SoundWindows));
+    if let Some(rule) = rules.iter_mut().find(|rule| rule.name() == "LimitPushPastWindows") {
+        *rule = Arc::new(guards::GuardedWindowLimits::default());
+    }
     let cooperative = rules.iter().position(|rule| rule.name() == "EnsureCooperative");
     rules.insert(cooperative.unwrap_or(rules.len()), Arc::new(NullPeers));
     if let Some(rule) = rules.iter_mut().find(|rule| rule.name() == "aggregate_statistics") {

@@ -1,5 +1,8 @@
 //! `MIN` and `MAX`. They are DataFusion's, but for groups of floats: its accumulator starts at the largest
 //! finite number, which hides an infinity, and lets any value replace a NaN.
+//!
+//! They do not declare themselves monotonic. DataFusion would take a running one for sorted with NULLs last,
+//! and a moving one for sorted in the wrong direction.
 
 use std::sync::Arc;
 
@@ -8,8 +11,8 @@ use datafusion::{
     common::{Result, ScalarValue},
     functions_aggregate::min_max::{max_udaf, min_udaf},
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, SetMonotonicity,
-        Signature, StatisticsArgs, function::AccumulatorArgs, utils::AggregateOrderSensitivity,
+        Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature,
+        StatisticsArgs, function::AccumulatorArgs, utils::AggregateOrderSensitivity,
     },
 };
 use datafusion_functions_aggregate_common::aggregate::groups_accumulator::prim_op::PrimitiveGroupsAccumulator;
@@ -80,10 +83,6 @@ impl AggregateUDFImpl for MinMax {
 
     fn value_from_stats(&self, statistics: &StatisticsArgs) -> Option<ScalarValue> {
         self.0.value_from_stats(statistics)
-    }
-
-    fn set_monotonicity(&self, data_type: &DataType) -> SetMonotonicity {
-        self.0.inner().set_monotonicity(data_type)
     }
 }
 

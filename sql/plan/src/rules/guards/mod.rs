@@ -16,6 +16,7 @@ mod padded_columns;
 mod orderings;
 mod simplifications;
 mod statistics;
+mod windows;
 
 pub use column_names::GuardedFilterPushdown;
 pub use empty_unions::GuardedEmptyRelations;
@@ -31,3 +32,4 @@ pub use orderings::SoundOrderings;
 pub use padded_columns::{PaddedColumns, hide_properties};
 pub use simplifications::SoundSimplifications;
 pub use statistics::GuardedAggregateStatistics;
+pub use windows::{GuardedWindowLimits, SoundWindows};

@@ -156,6 +156,7 @@ fn may_be_sorted(plan: &Plan) -> bool {
     sorts(plan) || inputs.any(|(input, keeps_order)| keeps_order && may_be_sorted(input))
 }
 
-fn sorts(node: &Plan) -> bool {
+/// Returns whether the node is a sort, or will get one below it.
+pub(super) fn sorts(node: &Plan) -> bool {
     node.is::<SortExec>() || node.required_input_ordering().iter().any(Option::is_some)
 }
