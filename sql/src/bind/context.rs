@@ -29,6 +29,7 @@ use thalweg_plan::{
     functions::{
         collection::{by_position, legacy_map_union, with_limited_type},
         is_callable,
+        window::ShiftDefaults,
     },
     rules::remove_false_keys,
 };
@@ -79,6 +80,7 @@ impl<'a> Context<'a> {
             expr_planners.insert(0, Arc::new(NestedFunctionPlanner));
         } else {
             relation_planners.push(Arc::new(KeyCorrector::default()));
+            expr_planners.insert(0, Arc::new(ShiftDefaults));
         }
         Self { state, tables, functions, has_legacy_state, expr_planners, relation_planners }
     }

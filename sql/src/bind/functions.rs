@@ -294,7 +294,7 @@ fn unsupported_clause(call: &ast::Function, kind: Kind) -> Option<&'static str> 
     let is_aggregate = kind == Kind::Aggregate;
     let is_plain = |argument| matches!(argument, &FunctionArg::Unnamed(FunctionArgExpr::Expr(_)));
     let refused = [
-        (list.duplicate_treatment == Some(DuplicateTreatment::Distinct), "`DISTINCT`"),
+        (!is_aggregate && list.duplicate_treatment == Some(DuplicateTreatment::Distinct), "`DISTINCT`"),
         (!list.clauses.is_empty() || !call.within_group.is_empty(), "an order of the rows"),
         (!list.args.iter().all(is_plain), "a named argument or `*`"),
         (is_aggregate && list.args.is_empty(), "an aggregate without arguments"),

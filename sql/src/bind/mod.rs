@@ -17,6 +17,7 @@ mod subqueries;
 mod values;
 mod call_names;
 mod named_windows;
+mod default_frames;
 mod group_by;
 mod grouping_sets;
 mod group_windows;
@@ -156,6 +157,7 @@ impl<'a> Binder<'a> {
         sort_aliases::hide(&mut ast)?;
         if !self.has_legacy_state() {
             comma_joins::pad_earlier_tables(&mut ast);
+            default_frames::write_out(&mut ast, self.mode);
         }
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;

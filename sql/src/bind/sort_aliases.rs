@@ -1,12 +1,17 @@
 //! Hides the alias `k` in `SELECT .. AS k .. ORDER BY t.k` until the rows are sorted, because DataFusion
 //! cannot have `k` and `t.k` in one schema.
+//!
+//! An `OVER` call in `ORDER BY` is computed before the select list, so an alias in it becomes its expression.
 
-use std::ops::ControlFlow;
+use std::{collections::HashMap, ops::ControlFlow};
 
 use sqlparser::ast::{
-    Expr, Ident, Query, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor, VisitorMut,
+    Expr, Ident, Query, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor, Value, VisitorMut,
 };
-use thalweg_plan::walk;
+use thalweg_plan::{
+    functions::{self, Family},
+    walk,
+};
 
 use super::{
     names::{output_names, simple_name},
@@ -50,18 +55,34 @@ impl VisitorMut for Subqueries {
 fn hide_own(query: &mut Query) -> Option<Vec<String>> {
     let names = Some(output_names(query)).filter(|names| !names.is_empty())?;
     let SetExpr::Select(select) = &mut *query.body else { return None };
-    let mut qualified: Vec<String> = Vec::new();
+    let mut aliases = HashMap::new();
+    for item in &select.projection {
+        if let SelectItem::ExprWithAlias { expr, alias } = item {
+            aliases.insert(alias.value.as_str(), expr);
+        }
+    }
+    let mut inputs: Vec<String> = Vec::new();
     let _: ControlFlow<()> = walk::expressions(&query.order_by, |expr| {
         if let Expr::CompoundIdentifier(_) = expr {
-            qualified.extend(simple_name(expr).map(str::to_owned));
+            inputs.extend(simple_name(expr).map(str::to_owned));
         }
         ControlFlow::Continue(())
+    });
+    // The calls are set aside, because all their names then mean input columns.
+    let mut calls = Vec::new();
+    own_expressions(&mut query.order_by, |expr| {
+        if matches!(expr, Expr::Function(call) if call.over.is_some()) {
+            let mut call = std::mem::replace(expr, set_aside());
+            let _ = walk::nodes_mut(&mut call, &mut Inliner { aliases: &aliases, depth: 0 });
+            own_expressions(&mut call, |part| inputs.extend(simple_name(part).map(str::to_owned)));
+            calls.push(call);
+        }
     });
     let mut hidden = Vec::new();
     for item in &mut select.projection {
         if let SelectItem::ExprWithAlias { expr, alias } = item
             && simple_name(expr) != Some(alias.value.as_str())
-            && qualified.contains(&alias.value)
+            && inputs.contains(&alias.value)
         {
             hidden.push(alias.value.clone());
             alias.value.insert_str(0, HIDDEN);
@@ -74,5 +95,60 @@ fn hide_own(query: &mut Query) -> Option<Vec<String>> {
             name.value.insert_str(0, HIDDEN);
         }
     });
+    let mut calls = calls.into_iter();
+    own_expressions(&mut query.order_by, |expr| {
+        if *expr == set_aside()
+            && let Some(call) = calls.next()
+        {
+            *expr = call;
+        }
+    });
     (!hidden.is_empty()).then_some(names)
+}
+
+fn set_aside() -> Expr {
+    Expr::value(Value::Placeholder("OVER".to_owned()))
+}
+
+/// Replaces aliases by their expressions. As in Flink, an alias hides an input column of the same name.
+struct Inliner<'a> {
+    aliases: &'a HashMap<&'a str, &'a Expr>,
+    /// The number of enclosing subqueries and group aggregates, which see no aliases.
+    depth: usize,
+}
+
+impl VisitorMut for Inliner<'_> {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth += 1;
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
+        self.depth -= 1;
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        self.depth += usize::from(is_group_aggregate(expr));
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        self.depth -= usize::from(is_group_aggregate(expr));
+        if self.depth == 0
+            && let Expr::Identifier(name) = expr
+            && let Some(&aliased) = self.aliases.get(name.value.as_str())
+        {
+            *expr = aliased.clone();
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn is_group_aggregate(expr: &Expr) -> bool {
+    let Expr::Function(call) = expr else { return false };
+    call.over.is_none()
+        && functions::find(&call.name.to_string()).is_some_and(|it| it.family == Family::Aggregate)
 }

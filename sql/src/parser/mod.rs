@@ -26,6 +26,7 @@ mod short_queries;
 mod add_or_replace;
 pub(crate) mod model_argument;
 mod window_names;
+mod frame_exclusion;
 mod tokens;
 #[cfg(test)]
 mod nesting_tests;

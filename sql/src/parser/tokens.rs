@@ -5,7 +5,7 @@ use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 use thalweg_plan::sql_type::split_shift_right;
 
 use super::{
-    add_or_replace,
+    add_or_replace, frame_exclusion,
     hint::{self, Hints},
     limits, literals, match_recognize, model_argument, parameters, short_queries,
     source::{Source, position},
@@ -55,6 +55,7 @@ pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
     let expanded = short_queries::expand(&match_recognize::wrap(merged));
     tokens.list = model_argument::mark(add_or_replace::mark(expanded));
     window_names::mark(&mut tokens.list);
+    frame_exclusion::mark(&mut tokens.list);
     check_names(&tokens.list)?;
     Ok(tokens)
 }

@@ -17,7 +17,9 @@ use datafusion::{
         projection::ProjectionExec,
         sorts::sort::SortExec,
         unnest::UnnestExec,
-        windows::{BoundedWindowAggExec, PlainAggregateWindowExpr, WindowAggExec},
+        windows::{
+            BoundedWindowAggExec, PlainAggregateWindowExpr, StandardWindowExpr, WindowAggExec, WindowUDFExpr,
+        },
     },
 };
 use thalweg_graph::{
@@ -28,7 +30,10 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     exec::{ExchangeSourceExec, PartitionwiseUnionExec, key_filter::KeyFilterExec},
-    functions::user::{ExternalFunction, calls_user_function},
+    functions::{
+        user::{ExternalFunction, calls_user_function},
+        window::FrameFunction,
+    },
     hinted::{HintedNode, RelationHint},
     program::ProgramExec,
     rules::emits_unmatched_build_rows,
@@ -202,6 +207,10 @@ fn runs_user_code(node: &Plan) -> Result<bool> {
 
 fn aggregate_of(window: &dyn WindowExpr) -> Option<&AggregateUDF> {
     let window = window.as_any();
+    if let Some(standard) = window.downcast_ref::<StandardWindowExpr>() {
+        let function = standard.get_standard_func_expr().as_any().downcast_ref::<WindowUDFExpr>()?;
+        return FrameFunction::of(function.fun())?.aggregate.as_deref();
+    }
     let call = (window.downcast_ref().map(PlainAggregateWindowExpr::get_aggregate_expr))
         .or_else(|| window.downcast_ref().map(SlidingAggregateWindowExpr::get_aggregate_expr));
     call.map(|call| call.fun())

@@ -17,7 +17,6 @@ use thalweg_subprocess::IsCancelled;
 use crate::{
     groups::{Groups, OneGroup},
     pool::{Callable, JobFunctions},
-    runtime::Error,
 };
 
 impl JobFunctions {
@@ -66,12 +65,6 @@ impl Runner for Calls {
         is_sliding: bool,
     ) -> Result<Box<dyn Accumulator>> {
         let callable = self.callable(function, arguments)?;
-        if is_sliding && !function.description.can_retract {
-            let advice = "it has no `retract` method: add one, or start the frame at UNBOUNDED PRECEDING";
-            return Err(
-                callable.failure("cannot be used over a frame that rows leave", Error::invalid(advice))
-            );
-        }
         let groups = Groups::new(callable, arguments)?;
         Ok(Box::new(OneGroup::new(if is_sliding { groups.without_kept_rows() } else { groups })))
     }

@@ -11,7 +11,7 @@ use datafusion::{
     common::{DataFusionError, Result, not_impl_err},
     datasource::listing::PartitionedFile,
     execution::TaskContext,
-    logical_expr::{AggregateUDF, ScalarUDF},
+    logical_expr::{AggregateUDF, ScalarUDF, WindowUDF},
     physical_expr::{
         EquivalenceProperties, LexOrdering, Partitioning, PhysicalExpr,
         equivalence::{AcrossPartitions, ConstExpr, EquivalenceClass, EquivalenceGroup},
@@ -155,6 +155,14 @@ impl PhysicalExtensionCodec for FragmentCodec {
             [] => not_impl_err!("this worker has no aggregate function `{name}`"),
             _ => Ok(ExternalFunction::decode(definition, self.runner.clone())?.into_udaf()),
         }
+    }
+
+    fn try_encode_udwf(&self, function: &WindowUDF, definition: &mut Vec<u8>) -> Result<()> {
+        super::frame_codec::encode(function, self, definition)
+    }
+
+    fn try_decode_udwf(&self, name: &str, definition: &[u8]) -> Result<Arc<WindowUDF>> {
+        super::frame_codec::decode(name, self, definition)
     }
 
     fn try_encode(

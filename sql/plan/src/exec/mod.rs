@@ -16,6 +16,7 @@ mod verdict;
 
 pub mod splits;
 mod nesting;
+mod frame_codec;
 pub mod codec;
 pub mod own_partition;
 

@@ -18,7 +18,7 @@ use datafusion::{
 };
 use thalweg_plan::{
     bare_expr::unaliased,
-    functions::window::{has_offset, rank_without_peers, time_attributes::arrival},
+    functions::window::{FrameFunction, has_offset, rank_without_peers, time_attributes::arrival},
     tree::Tree as _,
 };
 
@@ -104,6 +104,11 @@ pub(super) fn without_peers(call: &WindowFunction, input: &Stream) -> WindowFunc
     }
     if let Some(rank) = rank_without_peers(call.fun.name()) {
         call.fun = WindowFunctionDefinition::WindowUDF(rank);
+    }
+    if let WindowFunctionDefinition::WindowUDF(function) = &call.fun
+        && let Some(changed) = FrameFunction::of(function).map(FrameFunction::without_peers)
+    {
+        call.fun = WindowFunctionDefinition::WindowUDF(changed);
     }
     let frame = &mut call.params.window_frame;
     if !has_offset(frame) {

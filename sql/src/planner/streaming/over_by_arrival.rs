@@ -93,6 +93,7 @@ fn as_aggregate(
         }
         ("first_value" | "first_value_skipping_nulls", _) => FrameValue::First.into_udaf(),
         ("last_value" | "last_value_skipping_nulls", _) => FrameValue::Last.into_udaf(),
+        ("nth_value" | "nth_value_skipping_nulls", _) => FrameValue::Nth.into_udaf(),
         (_, WindowFunctionDefinition::AggregateUDF(aggregate)) => Arc::clone(aggregate),
         (_, WindowFunctionDefinition::WindowUDF(_)) => return None,
     };

@@ -17,7 +17,7 @@ use datafusion::{
 use thalweg_plan::{
     bare_expr::unaliased,
     exec::codec,
-    functions::window::LAG_BY_ROW,
+    functions::window::{FrameFunction, LAG_BY_ROW},
     stream::{EventTimeOver, OperatorKind, OverPartitionsSpec},
 };
 
@@ -103,9 +103,11 @@ fn preceding_rows(function: &WindowFunction) -> Option<Option<u64>> {
             "first_value"
             | "last_value"
             | "nth_value"
+            | "nth_value_skipping_nulls"
             | "first_value_skipping_nulls"
             | "last_value_skipping_nulls" => frame_preceding_rows(frame),
             "lag" | LAG_BY_ROW => lag_offset(&function.params.args).map(Some),
+            _ if FrameFunction::of(udf).is_some() => frame_preceding_rows(frame),
             _ => None,
         },
     }

@@ -85,9 +85,9 @@ async fn unknown_names_get_a_suggestion() {
             "line 1, column 8: function `median` does not exist",
         ),
         (
-            "SELECT NTH_VALUE(id, 2) OVER (ORDER BY id) FROM orders",
+            "SELECT RATIO_TO_REPORT(id) OVER (ORDER BY id) FROM orders",
             SqlErrorCode::UnknownFunction,
-            "line 1, column 8: function `nth_value` does not exist",
+            "line 1, column 8: function `ratio_to_report` does not exist",
         ),
         (
             "DESCRIBE FUNCTION UPER",

@@ -58,6 +58,11 @@ impl SharedReservation {
     pub fn new(run: &Run) -> Self {
         Self { run: run.clone(), reservation: Arc::new(run.reserve()) }
     }
+
+    /// Returns an empty reservation for what a kernel holds outside its backlogs.
+    pub fn separate(&self) -> MemoryReservation {
+        self.reservation.new_empty()
+    }
 }
 
 impl Backlog {

@@ -14,11 +14,11 @@ use datafusion::{
     },
     physical_plan::windows::WindowUDFExpr,
 };
-use thalweg_plan::functions::window::{LAG_BY_ROW, LEAD_BY_ROW};
+use thalweg_plan::functions::window::{FrameCall, FrameFunction, LAG_BY_ROW, LEAD_BY_ROW};
 
 use super::{
     aggregate, backlog::SharedReservation, bound::Bound, kernel::Kernel, nth_value::NthValue,
-    ranking::Ranking, shift::Shift,
+    ranking::Ranking, shift::Shift, whole_frame::WholeFrame,
 };
 use crate::expressions;
 
@@ -47,6 +47,7 @@ pub enum Function {
     Shift {
         looks_back: bool,
     },
+    WholeFrame(FrameCall),
     /// With the types of the arguments.
     Aggregate(AggregateFunctionExpr, Vec<DataType>),
 }
@@ -71,6 +72,7 @@ impl Call {
             Function::Ranking(ranking) => Ok(Box::new(*ranking)),
             Function::NthValue(wanted) => Ok(wanted.kernel(self.frame[0] != Bound::PartitionStart, memory)),
             Function::Shift { looks_back } => Ok(Box::new(Shift::new(*looks_back, memory))),
+            Function::WholeFrame(call) => Ok(Box::new(WholeFrame::new(call.clone(), memory))),
             Function::Aggregate(aggregate, arguments) => {
                 aggregate::kernel(aggregate, arguments, self.frame.each_ref(), memory)
             }
@@ -98,8 +100,17 @@ impl Call {
                     frame: [Bound::PartitionStart, Bound::PartitionEnd],
                 });
             }
-            let (wanted, frame) = nth_value(call, function, &result, input).filter(|_| types == [result])?;
-            return Some(Self { function: Function::NthValue(wanted), arguments, frame });
+            if let Some(whole) = FrameFunction::of(function.fun()) {
+                let function = Function::WholeFrame(whole.call(function.args(), &types).ok()?);
+                return Some(Self { function, arguments, frame: Bound::of_frame(call, input)? });
+            }
+            let (wanted, frame) =
+                nth_value(call, function, &result, input).filter(|_| types.first() == Some(&result))?;
+            return Some(Self {
+                function: Function::NthValue(wanted),
+                arguments: arguments[..1].to_vec(),
+                frame,
+            });
         }
         // The planner has turned any `FILTER` into a `CASE` in the first argument.
         let aggregate = match any.downcast_ref::<PlainAggregateWindowExpr>() {
@@ -135,9 +146,14 @@ fn nth_value(
 ) -> Option<(NthValue, [Bound; 2])> {
     let full_name = function.fun().name();
     let name = full_name.trim_end_matches("_skipping_nulls");
-    let skips_nulls = name != full_name;
+    // An offset of 0 reads the current row, also if its value is NULL.
+    let skips_nulls = name != full_name && function.args().get(1).and_then(integer) != Some(0);
     let (from_end, distance, frame) = match name {
         "first_value" | "last_value" => (name == "last_value", 0, Bound::of_frame(call, input)?),
+        "nth_value" => {
+            let position = usize::try_from(integer(function.args().get(1)?)?).ok()?;
+            (false, position.checked_sub(1)?, Bound::of_frame(call, input)?)
+        }
         "lag" | "lead" => {
             let offset = function.args().get(1).map_or(Some(1), integer)?;
             let (looks_back, rows) = ((name == "lag") == (offset > 0), offset.checked_abs()?);

@@ -12,6 +12,7 @@ mod kernel;
 mod ranking;
 mod nth_value;
 mod shift;
+mod whole_frame;
 mod moving;
 mod states;
 mod aggregate;

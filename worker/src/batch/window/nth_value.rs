@@ -1,5 +1,5 @@
-//! `FIRST_VALUE`, `LAST_VALUE`, `LAG` and `LEAD`. Each returns the value at some distance from a bound of its
-//! frame: the frame of `LAG` has the rows before the current one, and that of `LEAD` the rows after it.
+//! `FIRST_VALUE`, `LAST_VALUE`, `NTH_VALUE`, `LAG` and `LEAD`. Each returns the value at some distance from a
+//! bound of its frame: the frame of `LAG` has the rows before the current one, and that of `LEAD` those after it.
 
 use std::sync::Arc;
 

@@ -45,7 +45,7 @@ fn create(
 ) -> Result<Box<dyn Accumulators>> {
     let updating = retractions != Retractions::None;
     if ExternalFunction::of_aggregate(function.fun())
-        .is_some_and(|user| !updating || user.description.can_retract)
+        .is_some_and(|user| !function.is_distinct() && (!updating || user.description.can_retract))
     {
         return Ok(Box::new(UserAggregate::new(function)?));
     }

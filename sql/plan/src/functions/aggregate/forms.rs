@@ -144,8 +144,11 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
         "array_agg" if call.is_distinct_by_arrival() => {
             call.distinct_values(vec![argument], call.null_treatment())
         }
-        "lag" | "lead" if call.arguments()[1..].iter().any(varies) => shift_by_row(call, schema)?,
-        "first_value" | "last_value" | "lag" | "lead" => match call.skipping_nulls() {
+        "lag" | "lead" => return shift(call, &input_type, schema),
+        "nth_value" if matches!(call, Call::Group(_)) => {
+            return plan_err!("NTH_VALUE needs a window: add `OVER (ORDER BY ...)`");
+        }
+        "first_value" | "last_value" | "nth_value" => match call.skipping_nulls() {
             Some(skipping) => skipping,
             None => return Ok(None),
         },
@@ -170,6 +173,23 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
         }
         _ => return Ok(None),
     }))
+}
+
+/// Lowers `LAG` or `LEAD`, whose result type is wider than `value_type` if the default needs that.
+fn shift(call: &Call, value_type: &DataType, schema: &DFSchema) -> Result<Option<Expr>> {
+    let Call::Window(original) = call else { return Ok(None) };
+    let mut function = WindowFunction::clone(original);
+    let result = Expr::from(function.clone()).get_type(schema)?;
+    let is_widened = function.params.args.len() == 3 && !value_type.is_null() && result != *value_type;
+    if is_widened {
+        function.params.args[0] = cast_expr(function.params.args[0].clone(), value_type, &result)?;
+    }
+    let call = Call::Window(&function);
+    if call.arguments()[1..].iter().any(varies) {
+        return shift_by_row(&call, schema).map(Some);
+    }
+    let skipping = call.skipping_nulls();
+    Ok(skipping.or_else(|| is_widened.then(|| Expr::from(function))))
 }
 
 fn varies(argument: &Expr) -> bool {

@@ -1,5 +1,5 @@
-//! `LAG`, `FIRST_VALUE` and `LAST_VALUE` as aggregates over a frame that ends at the current row. In this
-//! form a stream computes them row by row, without keeping whole partitions.
+//! `LAG`, `FIRST_VALUE`, `LAST_VALUE` and `NTH_VALUE` as aggregates over a frame that ends at the current row.
+//! In this form a stream computes them row by row, without keeping whole partitions.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -16,12 +16,15 @@ use datafusion::{
 };
 
 use super::array_of;
+use crate::functions::window::integer_argument;
 
 /// Which value of its frame an aggregate returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum FrameValue {
     First,
     Last,
+    /// Takes a value and a constant position from 1.
+    Nth,
     /// Takes a value, a `BIGINT` offset and a default. The frame must reach back as far as the offset.
     Lag,
 }
@@ -42,12 +45,13 @@ struct Function {
 
 impl Function {
     fn frame(&self, args: &AccumulatorArgs, slides: bool) -> Result<Box<dyn Accumulator>> {
+        let position = integer_argument(args.exprs, 1).filter(|_| self.wanted == FrameValue::Nth);
         Ok(Box::new(Frame {
             wanted: self.wanted,
             skips_nulls: args.ignore_nulls,
             slides,
             values: VecDeque::new(),
-            offset: 0,
+            offset: position.map_or(0, |position| position.max(1) as usize - 1),
             default: ScalarValue::try_from(args.return_type())?,
         }))
     }
@@ -58,6 +62,7 @@ impl AggregateUDFImpl for Function {
         match self.wanted {
             FrameValue::First => "first_in_frame",
             FrameValue::Last => "last_in_frame",
+            FrameValue::Nth => "nth_in_frame",
             FrameValue::Lag => "lag_in_frame",
         }
     }
@@ -89,7 +94,7 @@ struct Frame {
     wanted: FrameValue,
     skips_nulls: bool,
     slides: bool,
-    /// The frame's values, oldest first. If the frame never drops one, only the wanted value is kept.
+    /// The frame's values, oldest first. If the frame never drops one, only those that a result needs.
     values: VecDeque<ScalarValue>,
     offset: usize,
     default: ScalarValue,
@@ -100,7 +105,9 @@ impl Accumulator for Frame {
         let values = &arguments[0];
         for row in (0..values.len()).filter(|row| !self.skips_nulls || values.is_valid(*row)) {
             match self.wanted {
-                FrameValue::First if !self.slides && !self.values.is_empty() => break,
+                FrameValue::First | FrameValue::Nth if !self.slides && self.values.len() > self.offset => {
+                    break;
+                }
                 FrameValue::Last if !self.slides => self.values.clear(),
                 _ => {}
             }
@@ -125,7 +132,7 @@ impl Accumulator for Frame {
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
         let value = match self.wanted {
-            FrameValue::First => self.values.front(),
+            FrameValue::First | FrameValue::Nth => self.values.get(self.offset),
             FrameValue::Last | FrameValue::Lag => self.values.iter().nth_back(self.offset),
         };
         Ok(value.unwrap_or(&self.default).clone())

@@ -15,7 +15,7 @@ use datafusion::{
 
 use super::{
     forms::{self, Call},
-    over_filter,
+    frame_clauses, over_filter,
 };
 use crate::tree::{LogicalTree as _, Tree as _};
 
@@ -157,7 +157,9 @@ fn form(call: &Expr, input: &LogicalPlan) -> Result<Option<Expr>> {
         original @ Expr::WindowFunction(call) => {
             let form =
                 forms::lowered(&Call::Window(call), input.schema())?.unwrap_or_else(|| original.clone());
-            Ok(Some(form.transform_up(over_filter::into_argument)?.data).filter(|form| form != original))
+            let form = form.transform_up(over_filter::into_argument)?.data;
+            let form = form.transform_up(|part| frame_clauses::into_function(part, input.schema()))?.data;
+            Ok(Some(form).filter(|form| form != original))
         }
         _ => Ok(None),
     }

@@ -28,6 +28,7 @@ mod moving_multiset;
 mod finish;
 mod forms;
 mod over_filter;
+mod frame_clauses;
 mod lower;
 
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use datafusion::{
 };
 
 pub use declared::Declared;
+pub use distinct::distinct_values;
 pub use finish::functions as finishing_functions;
 pub use float_frame::{FloatFrame, Moments, PartialAggregate};
 pub use forms::shift_arguments;
@@ -101,7 +103,8 @@ pub fn functions() -> Vec<Declared> {
 
 /// Returns the aggregates that only the planner calls, and those that replace DataFusion's.
 pub fn internal_functions() -> Vec<Arc<AggregateUDF>> {
-    let of_frames = [FrameValue::First, FrameValue::Last, FrameValue::Lag].map(FrameValue::into_udaf);
+    let of_frames =
+        [FrameValue::First, FrameValue::Last, FrameValue::Nth, FrameValue::Lag].map(FrameValue::into_udaf);
     let others = [distinct::distinct_values(), quartiles::quartiles(), min_max::min(), min_max::max()];
     of_frames
         .into_iter()

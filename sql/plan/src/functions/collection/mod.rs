@@ -29,6 +29,7 @@ use typing::{
 };
 
 pub use choice::by_position;
+pub use common_type::common_type;
 pub use keys::Comparable;
 pub(crate) use planner::NestedSyntax;
 pub use rewrite::{MapEquality, NestedRewrite};

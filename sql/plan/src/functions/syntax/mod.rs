@@ -9,6 +9,7 @@ mod interval;
 mod json;
 mod literal;
 mod cast;
+mod frames;
 mod parse;
 mod rows;
 mod rewrite;
@@ -19,6 +20,7 @@ use sqlparser::ast::{
 };
 
 pub use cast::{FIT, sql_type, unify_values};
+pub use frames::{FRAME_EXCLUSION, FRAME_SORT_KEY, reads_frame};
 pub use parse::{parse_infix, parse_prefix};
 pub use rewrite::{
     LEGACY_IF_NULL, keep_legacy_if_null, name_database, rewrite, rewrite_expr, write_like_pattern,

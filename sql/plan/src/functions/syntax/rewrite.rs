@@ -17,6 +17,7 @@ use crate::walk;
 pub fn rewrite<T: VisitMut>(tree: &mut T) {
     let _: ControlFlow<()> = walk::nodes_mut(tree, &mut Rewriter);
     let _: ControlFlow<()> = walk::nodes_mut(tree, &mut super::rows::RowRewriter);
+    super::frames::add_markers(tree);
 }
 
 /// Rewrites a standalone expression, such as the definition of a computed column.

@@ -24,7 +24,7 @@ use datafusion::{
 };
 use thalweg_graph::function::{Code, Description, Kind};
 
-use super::overloads::Overloads;
+use super::{collected::Collected, overloads::Overloads};
 use crate::tree::Tree as _;
 
 /// Calls the code of users' functions for one task.
@@ -121,6 +121,17 @@ impl ExternalFunction {
         Ok(Self { runner, ..Self::new(name, code, description)? })
     }
 
+    fn accumulator_of(&self, call: &AccumulatorArgs<'_>, slides: bool) -> Result<Box<dyn Accumulator>> {
+        let arguments = types(call.expr_fields);
+        if !call.is_distinct && (!slides || self.description.can_retract) {
+            return self.runner()?.accumulator(self, &arguments, slides);
+        }
+        let row = Self::kept_row(arguments.clone());
+        let function = self.clone();
+        let factory = Box::new(move || function.runner()?.accumulator(&function, &arguments, false));
+        Ok(Box::new(Collected::new(row, call.is_distinct, slides, factory)?))
+    }
+
     fn runner(&self) -> Result<&dyn Runner> {
         let name = &self.name;
         self.runner.as_deref().ok_or_else(|| {
@@ -181,7 +192,7 @@ impl AggregateUDFImpl for ExternalFunction {
     }
 
     fn state_fields(&self, call: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
-        let state = match self.description.can_merge {
+        let state = match self.description.can_merge && !call.is_distinct {
             true => DataType::Binary,
             false => DataType::List(Self::kept_row(types(call.input_fields))),
         };
@@ -189,11 +200,11 @@ impl AggregateUDFImpl for ExternalFunction {
     }
 
     fn accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        self.runner()?.accumulator(self, &types(call.expr_fields), false)
+        self.accumulator_of(&call, false)
     }
 
     fn create_sliding_accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        self.runner()?.accumulator(self, &types(call.expr_fields), true)
+        self.accumulator_of(&call, true)
     }
 
     /// DataFusion takes this for an empty `OVER` frame or subquery, instead of asking an accumulator.
@@ -201,8 +212,8 @@ impl AggregateUDFImpl for ExternalFunction {
         self.runner()?.accumulator(self, &self.overloads.arguments_for(result), false)?.evaluate()
     }
 
-    fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
-        true
+    fn groups_accumulator_supported(&self, call: AccumulatorArgs<'_>) -> bool {
+        !call.is_distinct
     }
 
     fn create_groups_accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {

@@ -5,6 +5,7 @@
 //! [`Overloads`].
 
 mod overloads;
+mod collected;
 mod external;
 mod sql;
 mod calls;

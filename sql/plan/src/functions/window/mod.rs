@@ -6,29 +6,40 @@
 mod session;
 mod shift;
 pub mod time_attributes;
+mod range_offsets;
 mod range_frames;
+mod shift_default;
+mod frame_rows;
+mod frame_function;
 
 use std::{ops::Range, sync::Arc};
 
 use arrow::{
     array::ArrayRef,
     compute::{SortOptions, cast},
-    datatypes::{DataType, FieldRef},
+    datatypes::{DataType, Field, FieldRef},
 };
 use datafusion::{
     common::{Result, ScalarValue},
     functions_window as df,
     logical_expr::{
-        LimitEffect, PartitionEvaluator, ReversedUDWF, Signature, WindowUDF, WindowUDFImpl,
+        LimitEffect, PartitionEvaluator, ReversedUDWF, Signature, WindowFunctionDefinition, WindowUDF,
+        WindowUDFImpl,
         function::{ExpressionArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs},
+        planner::{ExprPlanner, PlannerResult, RawWindowExpr},
         window_state::WindowAggState,
     },
+    physical_expr::expressions::Literal,
     physical_plan::PhysicalExpr,
 };
 
+pub use frame_function::FrameFunction;
+pub use frame_rows::{Exclusion, FrameCall, FrameClauses, FrameRows};
 pub use range_frames::{RangeFrames, has_offset};
 pub use session::{SESSION_END, SESSION_START};
 pub use shift::{LAG_BY_ROW, LEAD_BY_ROW, shift_by_row};
+use shift_default::ShiftDefault;
+pub use shift_default::constant;
 
 /// A window function, such as `RANK` or `LAG`, with its documentation.
 #[derive(Debug, Clone)]
@@ -94,6 +105,12 @@ pub fn functions() -> Vec<Ranking> {
             "The value `offset` rows after this row (default: 1).",
             df::lead_lag::lead_udwf(),
         ),
+        ranking(
+            "nth_value",
+            "NTH_VALUE(value, n) [{RESPECT | IGNORE} NULLS] OVER (...)",
+            "The value in the frame's `n`-th row, counted from 1. NULLs count by default.",
+            df::nth_value::nth_value_udwf(),
+        ),
     ]
 }
 
@@ -112,7 +129,8 @@ pub fn row_number() -> Arc<WindowUDF> {
 
 /// Returns the window functions that only the planner calls.
 pub fn internal_functions() -> Vec<Arc<WindowUDF>> {
-    let skipping = ["first_value", "last_value", "lag", "lead"].into_iter().filter_map(skipping_nulls);
+    let skipping =
+        ["first_value", "last_value", "nth_value", "lag", "lead"].into_iter().filter_map(skipping_nulls);
     let fractions = ["percent_rank", "cume_dist"].into_iter().filter_map(rank_without_peers);
     skipping.chain(fractions).chain(session::functions()).chain([true, false].map(shift_by_row)).collect()
 }
@@ -122,6 +140,7 @@ pub fn skipping_nulls(name: &str) -> Option<Arc<WindowUDF>> {
     let (name, function) = match name {
         "first_value" => ("first_value_skipping_nulls", df::nth_value::first_value_udwf()),
         "last_value" => ("last_value_skipping_nulls", df::nth_value::last_value_udwf()),
+        "nth_value" => ("nth_value_skipping_nulls", df::nth_value::nth_value_udwf()),
         "lag" => ("lag_skipping_nulls", df::lead_lag::lag_udwf()),
         "lead" => ("lead_skipping_nulls", df::lead_lag::lead_udwf()),
         _ => return None,
@@ -140,9 +159,39 @@ pub fn rank_without_peers(name: &str) -> Option<Arc<WindowUDF>> {
     Some(Signed { name, variant: Variant::WithoutPeers, function }.into_udwf())
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+/// Returns the argument at `index` if it is an integer literal. NULL counts as 0.
+pub fn integer_argument(arguments: &[Arc<dyn PhysicalExpr>], index: usize) -> Option<i64> {
+    match arguments.get(index)?.downcast_ref::<Literal>()?.value().cast_to(&DataType::Int64) {
+        Ok(ScalarValue::Int64(value)) => Some(value.unwrap_or_default()),
+        _ => None,
+    }
+}
+
+/// Tells each `LAG` and `LEAD` its default, on whose value the result type depends. It must precede the planner
+/// that turns casts into calls.
+#[derive(Debug)]
+pub struct ShiftDefaults;
+
+impl ExprPlanner for ShiftDefaults {
+    fn plan_window(&self, mut call: RawWindowExpr) -> Result<PlannerResult<RawWindowExpr>> {
+        if let (WindowFunctionDefinition::WindowUDF(function), [_, _, default]) =
+            (&call.func_def, &call.args[..])
+            && let Some(plain) = function.inner().downcast_ref::<Signed>()
+        {
+            let default = constant(default).map_or(ShiftDefault::Computed, ShiftDefault::Constant);
+            let variant = Variant::WithDefault(default);
+            let typed = Signed { name: plain.name, variant, function: Arc::clone(&plain.function) };
+            call.func_def = WindowFunctionDefinition::WindowUDF(typed.into_udwf());
+        }
+        Ok(PlannerResult::Original(call))
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Variant {
     Plain,
+    /// Only the planner has this variant. It casts the value to the result type, so workers need none.
+    WithDefault(ShiftDefault),
     SkippingNulls,
     WithoutPeers,
 }
@@ -175,16 +224,23 @@ impl WindowUDFImpl for Signed {
     }
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
+        // An offset of 0 reads the current row, also if its value is NULL.
+        let reads_other_rows = integer_argument(args.input_exprs(), 1) != Some(0);
         let args = PartitionEvaluatorArgs::new(
             args.input_exprs(),
             args.input_fields(),
             args.is_reversed(),
-            args.ignore_nulls() || self.variant == Variant::SkippingNulls,
+            reads_other_rows && (args.ignore_nulls() || self.variant == Variant::SkippingNulls),
         );
-        Ok(Box::new(SignedEvaluator(self.function.inner().partition_evaluator(args)?, self.variant)))
+        Ok(Box::new(SignedEvaluator(self.function.inner().partition_evaluator(args)?, self.variant.clone())))
     }
 
     fn field(&self, args: WindowUDFFieldArgs) -> Result<FieldRef> {
+        if let (Variant::WithDefault(given), [value, _, default]) = (&self.variant, args.input_fields())
+            && let Some(wider) = given.wider_type(value.data_type(), default.data_type())
+        {
+            return Ok(Arc::new(Field::new(args.name(), wider, true)));
+        }
         let field = self.function.inner().field(args)?;
         Ok(match field.data_type() {
             DataType::UInt64 => Arc::new(field.as_ref().clone().with_data_type(DataType::Int64)),

@@ -1,23 +1,24 @@
 //! Lets `OVER` order by any type. The default frame is a `RANGE`, which DataFusion rejects for times, bytes,
-//! intervals and rows even if it has no offset. It finds no peers among arrays, and takes an offset
-//! that is too large for the type of an integer key as `UNBOUNDED`.
+//! intervals and rows even if it has no offset. It finds no peers among arrays. Frames with offsets get the
+//! sort key that `range_offsets` chooses.
+
+use std::sync::Arc;
 
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
-        Result, ScalarValue,
+        Result,
         config::ConfigOptions,
-        plan_err,
         tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
-        Expr, ExprSchemable as _, LogicalPlan, WindowFrame, WindowFrameBound, WindowFrameUnits, cast,
+        Expr, ExprSchemable as _, LogicalPlan, Projection, WindowFrame, WindowFrameBound, WindowFrameUnits,
         expr::WindowFunctionParams, expr_rewriter::NamePreserver,
     },
-    optimizer::AnalyzerRule,
+    optimizer::{AnalyzerRule, analyzer::type_coercion::TypeCoercion},
 };
 
-use super::time_attributes::on_first_day;
+use super::range_offsets::{count_days, exact_key, lacks_unit, written};
 use crate::{
     bare_expr::unaliased,
     tree::{LogicalTree as _, Tree as _},
@@ -32,42 +33,47 @@ impl AnalyzerRule for RangeFrames {
         "range_frames"
     }
 
-    fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.rewrite_plans_up(rewrite).data()
+    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+        plan.rewrite_plans_up(|node| rewrite(node, config)).data()
     }
 }
 
-fn rewrite(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+fn rewrite(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Window(window) = &plan else { return Ok(Transformed::no(plan)) };
     let calls = window.window_expr.iter().filter_map(|expr| match unaliased(expr) {
         Expr::WindowFunction(call) => Some(&call.params),
         _ => None,
     });
-    let mut ranges = calls.filter(|call| call.window_frame.units == WindowFrameUnits::Range);
-    let mut keys = ranges.clone().filter_map(|call| call.order_by.first());
-    let unsupported = keys.find_map(|key| {
-        let data_type = key.expr.get_type(window.input.schema()).ok()?;
-        let is_too_narrow = ranges.clone().any(|call| exceeds(&call.window_frame, &data_type));
-        (lacks_ranges(&data_type) || is_too_narrow).then(|| (key.expr.clone(), data_type))
-    });
-    let Some((key, data_type)) = unsupported else { return Ok(Transformed::no(plan)) };
-    let has_offsets = ranges.any(|call| has_offset(&call.window_frame));
-    match (has_offsets, data_type) {
-        (false, _) => change_calls(plan, count_peer_groups),
-        // The calls of one node must keep equal sort keys, so those without offsets change too.
-        (true, DataType::Time32(_) | DataType::Time64(_)) => change_calls(plan, |call| {
-            let keys = call.order_by.iter_mut().filter(|sort| sort.expr == key);
-            keys.for_each(|sort| sort.expr = on_first_day(key.clone()));
-        }),
-        (true, DataType::Int8 | DataType::Int16 | DataType::Int32) => change_calls(plan, |call| {
-            let keys = call.order_by.iter_mut().filter(|sort| sort.expr == key);
-            keys.for_each(|sort| sort.expr = cast(key.clone(), DataType::Int64));
-        }),
-        (true, _) => plan_err!(
-            "a `RANGE` frame with an offset must be ordered by a number or a time, which `{key}` is not: \
-             use a `ROWS` frame"
-        ),
+    let ranges: Vec<_> = calls.filter(|call| call.window_frame.units == WindowFrameUnits::Range).collect();
+    let Some(with_offset) = ranges.iter().find(|call| written(&call.window_frame).next().is_some()) else {
+        let mut keys = ranges.iter().filter_map(|call| call.order_by.first());
+        let is_rejected =
+            keys.any(|key| key.expr.get_type(window.input.schema()).is_ok_and(|it| lacks_ranges(&it)));
+        return if is_rejected { change_calls(plan, count_peer_groups) } else { Ok(Transformed::no(plan)) };
+    };
+    let Some(key) = with_offset.order_by.first().map(|sort| sort.expr.clone()) else {
+        return Ok(Transformed::no(plan));
+    };
+    let offsets: Vec<&str> = ranges.iter().flat_map(|call| written(&call.window_frame)).collect();
+    let key_type = coerced_type(&key, &window.input, config)?;
+    let exact = exact_key(&key, &key_type, &offsets)?;
+    let counts_days = key_type.is_temporal() && offsets.iter().copied().any(lacks_unit);
+    if exact == key && !counts_days {
+        return Ok(Transformed::no(plan));
     }
+    change_calls(plan, |call| {
+        // The calls of one node must keep equal sort keys, so those without offsets change too.
+        call.order_by.iter_mut().filter(|sort| sort.expr == key).for_each(|sort| sort.expr = exact.clone());
+        if counts_days {
+            count_days(&mut call.window_frame);
+        }
+    })
+}
+
+/// Before coercion, a `CASE` or a union has the type of its first branch.
+fn coerced_type(key: &Expr, input: &Arc<LogicalPlan>, config: &ConfigOptions) -> Result<DataType> {
+    let keys = LogicalPlan::Projection(Projection::try_new(vec![key.clone()], Arc::clone(input))?);
+    Ok(TypeCoercion::new().analyze(keys, config)?.schema().field(0).data_type().clone())
 }
 
 /// Returns whether a bound of the frame is neither `UNBOUNDED` nor `CURRENT ROW`.
@@ -77,27 +83,13 @@ pub fn has_offset(frame: &WindowFrame) -> bool {
         .any(|bound| !bound.is_unbounded() && *bound != WindowFrameBound::CurrentRow)
 }
 
-/// Returns whether an offset, which is still text, is an integer that a key of this type cannot hold.
-fn exceeds(frame: &WindowFrame, key: &DataType) -> bool {
-    let max = match key {
-        DataType::Int8 => i8::MAX.into(),
-        DataType::Int16 => i16::MAX.into(),
-        DataType::Int32 => i32::MAX.into(),
-        _ => return false,
-    };
-    [&frame.start_bound, &frame.end_bound].into_iter().any(|bound| match bound {
-        WindowFrameBound::Preceding(ScalarValue::Utf8(Some(offset)))
-        | WindowFrameBound::Following(ScalarValue::Utf8(Some(offset))) => {
-            offset.parse().is_ok_and(|offset: i64| offset > max)
-        }
-        _ => false,
-    })
-}
-
 fn lacks_ranges(data_type: &DataType) -> bool {
     use DataType::*;
     data_type.is_binary()
-        || matches!(data_type, Time32(_) | Time64(_) | Duration(_) | Interval(_) | Struct(_) | List(_))
+        || matches!(
+            data_type,
+            Time32(_) | Time64(_) | Duration(_) | Interval(_) | Struct(_) | List(_) | Map(..)
+        )
 }
 
 /// Without offsets, `GROUPS` means the same as `RANGE`.

@@ -15,6 +15,7 @@ use datafusion::{
 use crate::functions::{
     argument::{Call, Kind},
     builtin::Builtin,
+    syntax::{FRAME_EXCLUSION, FRAME_SORT_KEY},
 };
 
 /// The name of the function that reads an operator's watermark.
@@ -59,7 +60,14 @@ pub fn functions() -> Vec<Builtin> {
             .returns(TIMESTAMP),
         arrival_function(),
         on_first_day_function(),
+        frame_marker(FRAME_EXCLUSION),
+        frame_marker(FRAME_SORT_KEY),
     ]
+}
+
+fn frame_marker(name: &'static str) -> Builtin {
+    Builtin::internal(name, |_| plan_err!("this `OVER` call cannot have `EXCLUDE` or its own `ORDER BY`"))
+        .takes_checked(|given| Ok(given.to_vec()))
 }
 
 /// Returns a call that numbers the rows of a batch. As the last sort key of rows that are sorted in one
