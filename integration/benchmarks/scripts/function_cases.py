@@ -322,6 +322,7 @@ OPERATORS = [
     over("NTILE", "NTILE(4)"),
     over("LAG", "LAG(n)"),
     over("LEAD", "LEAD(n)"),
+    over("NTH_VALUE", "NTH_VALUE(n, 2)"),
     over("running SUM", "SUM(quantity)", "PARTITION BY part ORDER BY id"),
     over("ranking of texts", "ROW_NUMBER()", "ORDER BY s"),
     over("a window over all rows", "SUM(n)", ""),
