@@ -184,7 +184,7 @@ fn id_field() -> Field {
     Field::new(ID_COLUMN, DataType::Utf8, false)
 }
 
-fn rows(fields: Vec<Field>, rows: Vec<Vec<ScalarValue>>) -> Result<LogicalPlan, PlanError> {
+pub(super) fn rows(fields: Vec<Field>, rows: Vec<Vec<ScalarValue>>) -> Result<LogicalPlan, PlanError> {
     let schema = Arc::new(DFSchema::try_from(Schema::new(fields))?);
     if rows.is_empty() {
         return Ok(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema }));

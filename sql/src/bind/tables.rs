@@ -107,6 +107,12 @@ impl Binder<'_> {
             let provider = self.table_as_of(&path, &table, &BTreeMap::new(), time).await;
             return provider.map_err(|error| error.at(name.position));
         }
+        if hint.is_empty()
+            && time.is_none()
+            && let Some(view) = self.information_schema(name)?
+        {
+            return Ok(view);
+        }
         let (path, entry) = self.catalogs.get(name)?;
         let provider = match entry {
             Entry::Table(table) => {

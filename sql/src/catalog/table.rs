@@ -15,6 +15,9 @@ use super::{Name, statistics::is_statistic};
 /// for `LIKE`, and expect only its options.
 pub const INFERRED_BASE: &str = "columns.inferred";
 
+/// The option that marks a table whose folder was chosen in `table.warehouse.dir`.
+const IN_WAREHOUSE: &str = "warehouse.managed";
+
 /// A table definition, as declared by `CREATE TABLE`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Table {
@@ -188,12 +191,33 @@ impl Table {
         self.primary_key.as_ref().is_some_and(|key| key.columns.iter().any(|name| name == column))
     }
 
+    /// Returns the table's folder if it is in the warehouse.
+    pub fn warehouse_folder(&self) -> Option<&String> {
+        self.options.get("path").filter(|_| self.options.contains_key(IN_WAREHOUSE))
+    }
+
+    /// Makes this a table of Parquet files in the warehouse. The first write creates the folder.
+    pub(crate) fn set_warehouse_folder(&mut self, folder: &str) {
+        let options = [
+            ("connector", "filesystem"),
+            ("format", "parquet"),
+            ("path", folder),
+            ("scan.ignore-missing-path", "true"),
+            (IN_WAREHOUSE, "true"),
+        ];
+        self.options.extend(options.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
+
     /// Returns what `LIKE` copies of this table into `copy`.
     pub fn as_base_of(&self, copy: &Table) -> Table {
         let mut base = Table { transformed_partitioning: Vec::new(), ..self.clone() };
         if !copy.physical_columns().is_empty() && base.options.remove(INFERRED_BASE).is_some() {
             base.columns.retain(|column| !matches!(column.kind, ColumnKind::Physical { .. }));
             base.primary_key = None;
+        }
+        // The copy must not share the folder.
+        if self.warehouse_folder().is_some() {
+            base.options.clear();
         }
         base
     }
@@ -207,7 +231,7 @@ impl Table {
     /// declared ones.
     pub fn descriptor(&self, path: &TablePath, hint: &BTreeMap<String, String>) -> TableDescriptor {
         let mut options = self.options.clone();
-        options.retain(|key, _| !is_statistic(key) && key != INFERRED_BASE);
+        options.retain(|key, _| !is_statistic(key) && key != INFERRED_BASE && key != IN_WAREHOUSE);
         options.extend(hint.iter().map(|(key, value)| (key.clone(), value.clone())));
         // Translate the legacy option names of Flink 1.10 and earlier.
         if let Some(connector) = options.remove("connector.type") {

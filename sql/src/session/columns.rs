@@ -1,4 +1,4 @@
-//! Tells a client the columns of a table or a query, as database drivers need them before anything runs.
+//! Tells a client what database drivers need to know: the columns of a table or a query, and whether a job ends.
 
 use futures::future::BoxFuture;
 use thalweg_graph::{
@@ -26,6 +26,20 @@ impl Session {
                 self.binder(&self.state(), RuntimeMode::Batch).at_table(path).columns(table)
             }),
         }
+    }
+
+    /// Returns whether the statement writes the rows of bounded queries, so that its job ends in either mode.
+    pub fn is_bounded_write(&self, statement: &Statement) -> bool {
+        deep_stack::call(|| {
+            let inserts = match statement.command() {
+                Ok(Command::Insert(insert)) => vec![insert],
+                Ok(Command::StatementSet(inserts)) => inserts,
+                _ => return self.is_bounded_table_as(statement),
+            };
+            let state = self.state();
+            let binder = self.binder(&state, RuntimeMode::Batch);
+            inserts.iter().all(|insert| matches!(binder.unbounded(&insert.query), Ok(None)))
+        })
     }
 
     /// Returns the columns of a query's result without planning its job, or `None` for any other statement.

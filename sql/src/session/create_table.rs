@@ -30,12 +30,17 @@ use crate::{
 impl Session {
     pub(super) async fn create_table(
         &mut self,
-        create: CreateTable,
+        mut create: CreateTable,
         text: &str,
         job: JobId,
     ) -> Result<Outcome, PlanError> {
         let Some(path) = self.path_to_create(&create)? else { return Ok(DONE) };
         if create.query.is_some() {
+            if create.table.options.is_empty()
+                && let Some(folder) = self.folder_in_warehouse(&path, &create, job)?
+            {
+                create.table.set_warehouse_folder(&folder);
+            }
             let state = self.state();
             let (table, roots, mode) = self.table_as(&path, &create, &state).await?;
             let mut graph = self.plan(roots, text, job, &state, mode).await?;
@@ -46,6 +51,12 @@ impl Session {
             return Ok(Outcome::Job(Box::new(graph)));
         }
         let mut table = self.declared(&create)?;
+        if table.options.is_empty()
+            && !table.physical_columns().is_empty()
+            && let Some(folder) = self.folder_in_warehouse(&path, &create, job)?
+        {
+            table.set_warehouse_folder(&folder);
+        }
         let message = self.infer(&path, &mut table).await.map_err(|error| error.at(create.name.position))?;
         self.check(&table)?;
         self.put_table(path, table, &create)?;
@@ -53,8 +64,18 @@ impl Session {
     }
 
     /// Declares the table of a `CREATE TABLE AS` without planning the job that fills it.
-    pub(super) async fn prepare_table_as(&mut self, create: CreateTable) -> Result<Prepared, PlanError> {
+    pub(super) async fn prepare_table_as(&mut self, mut create: CreateTable) -> Result<Prepared, PlanError> {
         let Some(path) = self.path_to_create(&create)? else { return Ok(Prepared::Nothing) };
+        if create.table.options.is_empty() && !create.temporary && self.catalogs.is_lasting(&path.catalog) {
+            match self.folder_in_warehouse(&path, &create, JobId(0)) {
+                Ok(Some(folder)) => create.table.set_warehouse_folder(&folder),
+                // The cluster that plans the job may have a warehouse, and knows the user.
+                Ok(None) | Err(_) => {
+                    let (table, ..) = self.table_of_query(&create, &self.state()).await?;
+                    return self.put_table(path, table, &create).map(|()| Prepared::Job);
+                }
+            }
+        }
         let (table, ..) = self.table_as(&path, &create, &self.state()).await?;
         self.put_table(path, table, &create)?;
         Ok(Prepared::Job)

@@ -31,6 +31,7 @@ mod schedule;
 mod set;
 mod show;
 mod train;
+mod warehouse;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -53,6 +54,7 @@ pub use explain::Lowering;
 pub use lasting::{LastingStatement, ParsedTables, check_edit, lasting_statements};
 pub use rows::Rows;
 pub use schedule::Preamble;
+pub use warehouse::DroppedTable;
 
 /// The result of a statement, or the action that the client must take for it.
 #[derive(Debug)]

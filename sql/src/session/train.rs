@@ -241,7 +241,7 @@ impl Session {
 }
 
 /// Escapes all that a file system or a URL might give a meaning.
-fn folder_name(name: &str) -> String {
+pub(super) fn folder_name(name: &str) -> String {
     let escaped = |byte: u8| match byte {
         b'_' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' => char::from(byte).to_string(),
         _ => format!("-{byte:02x}"),

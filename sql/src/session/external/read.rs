@@ -12,7 +12,7 @@ use thalweg_plan::external_catalog::{ExternalCatalog, ExternalEntry, ExternalTab
 
 use super::references::{Listing, named_tables};
 use crate::{
-    bind::{inputs_of, with_position},
+    bind::{INFORMATION_SCHEMA, inputs_of, with_position},
     catalog::{Database, Entry, Name, Table, View, not_found},
     deep_stack,
     error::PlanError,
@@ -64,14 +64,47 @@ impl Session {
             let is_name = |name: &&Name| name.last() != MUTATION_TARGET && !name.last().contains('/');
             let paths = names.iter().filter(is_name).filter_map(|name| self.catalogs.resolve(name).ok());
             let paths: Vec<_> = paths.filter(|path| seen.insert(path.clone())).collect();
-            let external = paths.iter().filter(|path| self.catalogs.is_external_path(path));
-            let lookups: Vec<_> =
-                external.map(|path| async { (path.clone(), self.look_up(path).await) }).collect();
-            for (path, found) in stream::iter(lookups).buffered(LOOKUPS_MAX).collect::<Vec<_>>().await {
-                self.keep_entry(path, found);
-            }
+            self.look_up_all(&paths).await;
             names = paths.iter().flat_map(|path| inputs_of(&self.catalogs, path)).collect();
         }
+        for path in seen {
+            if path.database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
+                && self.catalogs.is_external(&path.catalog)
+                && self.catalogs.find(&path).is_none()
+                && let Err(error) = Box::pin(self.read_whole_catalog(&path)).await
+                && let Some(external) = self.catalogs.external_mut(&path.catalog)
+            {
+                external.failures.insert(Vec::new(), error);
+            }
+        }
+    }
+
+    async fn look_up_all(&mut self, paths: &[TablePath]) {
+        let external = paths.iter().filter(|path| self.catalogs.is_external_path(path));
+        let lookups: Vec<_> =
+            external.map(|path| async { (path.clone(), self.look_up(path).await) }).collect();
+        for (path, found) in stream::iter(lookups).buffered(LOOKUPS_MAX).collect::<Vec<_>>().await {
+            self.keep_entry(path, found);
+        }
+    }
+
+    /// Reads as much of an external catalog as a view of its `information_schema` shows.
+    async fn read_whole_catalog(&mut self, view: &TablePath) -> Result<(), SqlError> {
+        let with_tables = !view.table.eq_ignore_ascii_case("schemata");
+        let mut paths = Vec::new();
+        for (database, _) in self.list_databases(&view.catalog).await? {
+            let listed = self.list_database(&view.catalog, &database, with_tables).await?;
+            let Some(catalog) = self.catalogs.catalogs.get_mut(&view.catalog) else { break };
+            let known = &mut catalog.databases.entry(database.clone()).or_default().entries;
+            for (table, entry) in listed.entries {
+                known.entry(table.clone()).or_insert(entry);
+                paths.push(TablePath { catalog: view.catalog.clone(), database: database.clone(), table });
+            }
+        }
+        if !view.table.eq_ignore_ascii_case("tables") {
+            self.look_up_all(&paths).await;
+        }
+        Ok(())
     }
 
     fn forget_external_objects(&mut self) {

@@ -201,6 +201,9 @@ keys! {
     /// URL of the directory in which a lasting model without the option `path` gets a folder for its weights.
     /// In embedded mode it defaults to `models` in the catalog's folder.
     MODEL_DIR: String = "table.model.dir", "";
+    /// URL of the directory in which a lasting table without options gets a folder of Parquet files. `%user` is
+    /// the name of the user who creates the table.
+    WAREHOUSE_DIR: String = "table.warehouse.dir", "";
     /// A token with the role `admin` that a cluster on Mesos or Kubernetes accepts from its start. The
     /// commands that create such a cluster generate one.
     ADMIN_TOKEN: String = "security.admin-token", "";

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator::{Divide, Minus, Multiply, Plus},
-    CastKind, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, Values, VisitMut, VisitorMut,
+    CastKind, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query,
+    SetExpr, TimezoneInfo, Value, Values, VisitMut, VisitorMut,
 };
 
 use super::{call, literal, text};
@@ -53,6 +54,7 @@ impl VisitorMut for ValuesUnifier {
                 SetExpr::SetOperation { left, right, .. } => bodies.extend([&mut **left, &mut **right]),
                 SetExpr::Values(values) => {
                     unify_columns(values);
+                    unify_times(values);
                     mark_cases(values);
                 }
                 _ => {}
@@ -71,6 +73,37 @@ fn unify_columns(values: &mut Values) {
         for cell in cells.filter(|cell| fraction(cell) == Some(Fraction::Decimal)) {
             *cell = literal::cast(cell.clone(), DataType::Double(ExactNumberInfo::None));
         }
+    }
+}
+
+/// Casts the times in a column to the highest precision among them. DataFusion finds no common type for two units.
+fn unify_times(values: &mut Values) {
+    for column in 0..values.rows.first().map_or(0, |row| row.len()) {
+        let Some(most) = values.rows.iter().filter_map(|row| time_digits(row.get(column)?)).max() else {
+            continue;
+        };
+        let stored = SqlType::Time(most).to_arrow();
+        for cell in values.rows.iter_mut().filter_map(|row| row.get_mut(column)) {
+            if time_digits(cell).is_some_and(|digits| SqlType::Time(digits).to_arrow() != stored) {
+                *cell = literal::cast(cell.clone(), DataType::Time(Some(most.into()), TimezoneInfo::None));
+                enforce_limits(cell);
+            }
+        }
+    }
+}
+
+fn time_digits(expr: &Expr) -> Option<u8> {
+    match expr {
+        Expr::Nested(inner) => time_digits(inner),
+        Expr::Cast { data_type, .. } if let Some(SqlType::Time(digits)) = sql_type(data_type) => Some(digits),
+        Expr::Function(function)
+            if function.name.to_string() == FIT
+                && let FunctionArguments::List(list) = &function.args
+                && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(cast))) = list.args.first() =>
+        {
+            time_digits(cast)
+        }
+        _ => None,
     }
 }
 
