@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use thalweg_connector_core::{Environment, error::Result, storage::Location};
 use thalweg_graph::table::SinkDescriptor;
 use thalweg_metastore::{Metastore, Partition, StorageDescriptor, Table};
+use thalweg_plan::table_as;
 
 use crate::{
     definition::TableDefinition,
@@ -48,6 +49,14 @@ impl<'a> PartitionRegistration<'a> {
         let names = Vec::from_iter(folders_by_name.keys().cloned());
         if sink.overwrite && !keys.are_strings() {
             refuse_other_spellings(metastore, table, &keys, &names).await?;
+        }
+        // The metastore cannot drop partitions within the commit of the files.
+        if table_as::replaces_table(sink) && !sink.table.partition_keys.is_empty() {
+            let all = metastore.partition_names(table).await.map_err(of_metastore)?;
+            if let Some(kept) = all.iter().find(|name| !folders_by_name.contains_key(*name)) {
+                let reason = format!("partition `{kept}` gets no rows and would stay; drop it first");
+                return Err(refusal("replace", table, &reason));
+            }
         }
         let mut existing = BTreeMap::new();
         for partition in metastore.partitions_by_name(table, &names).await.map_err(of_metastore)? {

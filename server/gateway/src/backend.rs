@@ -10,7 +10,8 @@ use thalweg_client::{
     backend::{Backend, Jobs},
     embedded::LocalJobs,
 };
-use thalweg_graph::{JobId, Options};
+use thalweg_graph::{JobId, Options, VertexOutput};
+use thalweg_plan::table_as;
 use thalweg_scheduler::DispatcherHandle;
 use thalweg_sql::{Outcome, Session, Statement};
 
@@ -25,6 +26,7 @@ pub struct Current {
     pub operation: Weak<Operation>,
     /// Checked options that hold for this statement's job alone.
     pub options: Options,
+    pub replaces_table: bool,
 }
 
 pub struct LocalBackend {
@@ -37,7 +39,7 @@ pub struct LocalBackend {
 #[async_trait]
 impl Backend for LocalBackend {
     async fn start(&mut self, session: &mut Session, statement: &Statement) -> Result<Option<JobId>> {
-        let Current { operation, options } = self.current.lock().clone();
+        let Current { operation, options, replaces_table } = self.current.lock().clone();
         // In a copy, so that a statement that fails or is cancelled leaves no options behind.
         let mut draft = session.clone();
         let own_options = draft.replace_options(session.options().overridden_by(&options.without_owner()));
@@ -45,7 +47,12 @@ impl Backend for LocalBackend {
         let outcome = execute_checked(&mut draft, connectors, statement, job_id::random()).await?;
         draft.replace_options(own_options);
         *session = draft;
-        let Outcome::Job(graph) = outcome else { return Ok(None) };
+        let Outcome::Job(mut graph) = outcome else { return Ok(None) };
+        for vertex in &mut graph.vertices {
+            if replaces_table && let VertexOutput::Sink(sink) = &mut vertex.output {
+                table_as::mark(sink, None)?;
+            }
+        }
         if let Some(operation) = operation.upgrade() {
             operation.note_job(StartedJob { job: graph.job, is_query: graph.result_columns.is_some() });
         }

@@ -14,6 +14,7 @@ mod memory;
 mod cluster;
 mod operation;
 mod backend;
+mod statement_set;
 mod runner;
 mod session;
 mod sessions;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::http::StatusCode;
 use parking_lot::Mutex;
 use thalweg_client::{
     client::{Client, Execution},
@@ -14,7 +15,7 @@ use thalweg_scheduler::{access::Identity, dispatcher, memory_budget::Reservation
 use thalweg_sql::{
     Session, Statement, StatementKind,
     parser::{STATEMENT_BYTES_MAX, awaits_end, parse_script_with},
-    session::Rows,
+    session::{DroppedTable, Rows},
 };
 
 use crate::{
@@ -24,17 +25,24 @@ use crate::{
     error::{self, Error, Result, of_client},
     memory::{self, SMALL_SESSION_BYTES, session_bytes},
     operation::{Answer, Kind, Operation, Outcome},
+    statement_set::StatementSet,
 };
 
 /// One statement, as a protocol hands it over.
 #[derive(Default)]
 pub struct Request {
     pub text: String,
+    /// The text to run instead if the planner refuses `text`.
+    pub fallback: Option<String>,
     /// The values of `@name`, besides the session's.
     pub parameters: Parameters,
     /// Options for this statement's job alone.
     pub options: Options,
     pub jobs: JobPolicy,
+    /// Whether an `INSERT OVERWRITE` also empties the partitions that get no rows.
+    pub replaces_table: bool,
+    /// Whether the client can ingest, so that a `DROP TABLE` may be the first step of a replacement.
+    pub can_ingest: bool,
 }
 
 /// What to do with a statement that starts a job.
@@ -43,8 +51,8 @@ pub enum JobPolicy {
     /// An `INSERT` is done once its job is submitted, unless `table.dml-sync` is set.
     #[default]
     Submit,
-    /// An `INSERT` in batch mode is done once its job has finished.
-    AwaitBatch,
+    /// An `INSERT` of bounded input is done once its job has finished.
+    AwaitBounded,
     Refuse,
 }
 
@@ -52,8 +60,9 @@ pub struct Runner {
     cluster: Arc<Cluster>,
     client: Client,
     current: Arc<Mutex<Current>>,
-    /// The inserts since `BEGIN STATEMENT SET`, which Flink's clients send one by one.
-    statement_set: Option<String>,
+    statement_set: Option<StatementSet>,
+    /// The table that the latest statement has dropped, if its client can ingest.
+    pub dropped: Option<DroppedTable>,
     reservation: Reservation,
 }
 
@@ -64,7 +73,7 @@ impl Runner {
         let current = Arc::<Mutex<Current>>::default();
         let backend = LocalBackend { cluster: cluster.clone(), dispatcher, current: current.clone() };
         let client = Client::over(session, Box::new(backend));
-        Ok(Self { cluster, client, current, statement_set: None, reservation })
+        Ok(Self { cluster, client, current, statement_set: None, dropped: None, reservation })
     }
 
     pub fn session(&self) -> &Session {
@@ -72,10 +81,34 @@ impl Runner {
     }
 
     pub async fn run(&mut self, operation: &Arc<Operation>, request: Request) -> Result<Answer> {
-        let Request { text, parameters, options, jobs } = request;
+        self.dropped = None;
+        let mut text = &request.text;
+        loop {
+            match (self.run_text(operation, text, &request).await, &request.fallback) {
+                // A job that has started fails with another status.
+                (Err(error), Some(fallback))
+                    if error.status() == StatusCode::BAD_REQUEST && text != fallback =>
+                {
+                    text = fallback
+                }
+                (answer, _) => return answer,
+            }
+        }
+    }
+
+    async fn run_text(
+        &mut self,
+        operation: &Arc<Operation>,
+        text: &str,
+        request: &Request,
+    ) -> Result<Answer> {
+        let Request { jobs, replaces_table, can_ingest, .. } = *request;
+        let options = request.options.clone();
         let effective = overridden(self.session().options(), options.clone())?;
-        let parameters = Parameters::of(&effective.overridden_by(&parameters.to_options()));
-        let Some(statement) = self.statement_to_run(&text, parameters)? else { return done(None) };
+        let parameters = Parameters::of(&effective.overridden_by(&request.parameters.to_options()));
+        let Some(mut statement) = self.statement_to_run(text, parameters, &request.parameters)? else {
+            return done(None);
+        };
         let capacity = self.cluster.dispatcher.capacity().await?;
         if statement.kind().makes_job() && jobs == JobPolicy::Refuse {
             return Err(unsupported(&statement, "a statement that starts a job cannot configure a session"));
@@ -90,17 +123,20 @@ impl Runner {
             return Err(unsupported(&statement, "the gateway cannot manage schedules: use `thalweg sql`"));
         }
         self.client.set_slots(capacity.slots);
-        *self.current.lock() = Current { operation: Arc::downgrade(operation), options };
-        match self.execute(&statement).await? {
+        *self.current.lock() = Current { operation: Arc::downgrade(operation), options, replaces_table };
+        let dropped = if can_ingest { self.session().table_to_drop(&statement).await } else { None };
+        if let Some(dropped) = &dropped {
+            statement = parse_one(&dropped.drop, Parameters::default())?;
+        }
+        let execution = self.execute(&statement).await?;
+        self.dropped = dropped;
+        match execution {
             Execution::Done(message) => done(message),
             Execution::Quit | Execution::Clear => done(None),
             Execution::Help(text) => one_value(Kind::Listing, "result", text),
             Execution::Listing { schema, batches } => Ok((Outcome { kind: Kind::Listing, schema }, batches)),
             Execution::Job { job, is_query: true } => self.query(job).await,
-            Execution::Job { job, is_query: false } => {
-                let awaits_batch = jobs == JobPolicy::AwaitBatch || statement.is_synchronous();
-                self.insert(job, awaits_batch, &effective).await
-            }
+            Execution::Job { job, is_query: false } => self.insert(job, &statement, jobs, &effective).await,
         }
     }
 
@@ -120,15 +156,22 @@ impl Runner {
     }
 
     /// Parses the text. Returns `None` if it only begins a statement set or adds to one.
-    fn statement_to_run(&mut self, text: &str, parameters: Parameters) -> Result<Option<Statement>> {
-        let Some(inserts) = &mut self.statement_set else {
+    fn statement_to_run(
+        &mut self,
+        text: &str,
+        mut parameters: Parameters,
+        bound: &Parameters,
+    ) -> Result<Option<Statement>> {
+        let Some(set) = &mut self.statement_set else {
             if consists_of(text, &["BEGIN", "STATEMENT", "SET"]) {
-                self.statement_set = Some(String::new());
+                self.statement_set = Some(StatementSet::default());
                 return Ok(None);
             }
             return parse_one(text, parameters).map(Some);
         };
         if consists_of(text, &["END"]) {
+            parameters.0.append(&mut set.parameters.0);
+            let inserts = &set.inserts;
             let whole = (!inserts.is_empty()).then(|| format!("EXECUTE STATEMENT SET BEGIN\n{inserts}END"));
             self.statement_set = None;
             return whole.map(|whole| parse_one(&whole, parameters)).transpose();
@@ -140,11 +183,10 @@ impl Runner {
                 "a statement set is open, which takes only `INSERT` and `END`",
             ));
         }
-        if inserts.len() + statement.text().len() > STATEMENT_BYTES_MAX {
+        if !set.add(statement.text(), bound) {
             let text = format!("a statement set has at most {STATEMENT_BYTES_MAX} bytes: send `END` first");
             return Err(unsupported(&statement, &text));
         }
-        inserts.extend([statement.text(), "\n;\n"]);
         Ok(None)
     }
 
@@ -156,13 +198,22 @@ impl Runner {
         Ok((Outcome { kind, schema }, Vec::new()))
     }
 
-    async fn insert(&self, job: JobId, awaits_batch: bool, options: &Options) -> Result<Answer> {
+    async fn insert(
+        &self,
+        job: JobId,
+        statement: &Statement,
+        jobs: JobPolicy,
+        options: &Options,
+    ) -> Result<Answer> {
         let dispatcher = &self.cluster.dispatcher;
         let is_batch = dispatcher.job(job).await?.mode == Some(RuntimeMode::Batch);
         // The option's own default would keep a client waiting for a stream that never ends.
-        let is_synchronous = options.get_optional(&options::DML_SYNC) == Ok(Some(true));
+        let is_synchronous = options.get_optional(&options::DML_SYNC).unwrap_or_default();
+        let awaits_bounded = jobs == JobPolicy::AwaitBounded;
+        let waits = (is_batch && (awaits_bounded || statement.is_synchronous()))
+            || is_synchronous.unwrap_or_else(|| awaits_bounded && self.session().is_bounded_write(statement));
         let mut rows_written = 0;
-        if is_synchronous || (awaits_batch && is_batch) {
+        if waits {
             self.client.wait(job).await.map_err(of_client)?;
             let progress = dispatcher.watch(job).await?.borrow().clone();
             let written = progress.vertices.iter().filter_map(|vertex| vertex.written());

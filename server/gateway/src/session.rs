@@ -7,6 +7,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use thalweg_graph::{Options, options};
 use thalweg_scheduler::{access::Identity, clock::Timestamp, rest::Attachments};
+use thalweg_sql::session::DroppedTable;
 use tokio::{sync::watch, task::unconstrained, time::timeout};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -150,6 +151,11 @@ impl Session {
 
     pub fn running_operations(&self) -> usize {
         self.operations.lock().iter().filter(|operation| !operation.has_ended()).count()
+    }
+
+    /// Returns the table that the latest statement has dropped, once.
+    pub async fn take_dropped(&self) -> Option<DroppedTable> {
+        self.runner.lock().await.dropped.take()
     }
 
     /// Returns the SQL session as the latest statement has left it.

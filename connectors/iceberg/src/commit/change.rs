@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use datafusion::common::ScalarValue;
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::SinkDescriptor;
+use thalweg_plan::table_as;
 
 use super::{
     snapshot::{BaseManifests, SnapshotChange},
@@ -93,7 +94,8 @@ async fn overwrite(
     files: Vec<ContentFile>,
 ) -> Result<SnapshotChange> {
     let spec = table.metadata().spec(table.metadata().default_spec_id)?;
-    let (spec_id, is_whole) = (spec.spec.spec_id, spec.spec.is_unpartitioned());
+    let spec_id = spec.spec.spec_id;
+    let is_whole = spec.spec.is_unpartitioned() || table_as::replaces_table(sink);
     let identities = identity_columns(table, &spec);
     let is_lacking = |key: &String| !identities.iter().flatten().any(|(name, _)| name == key);
     if files.iter().any(|file| file.spec_id != spec_id) || sink.table.partition_keys.iter().any(is_lacking) {

@@ -1,11 +1,15 @@
 //! Ingestion: writes a client's batches to one Parquet file that the workers can read, and fills the table from
 //! it with one batch job. So the table gets all rows or none, and the rows are never all in memory.
+//!
+//! pandas replaces a table by `DROP TABLE` and an ingestion that creates it. Such an ingestion first restores
+//! the table, so that a failure leaves it as it was.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use arrow::{
     array::RecordBatch,
-    datatypes::{Field, Schema},
+    compute::cast,
+    datatypes::{DataType, Field, Schema},
 };
 use arrow_flight::{
     decode::FlightRecordBatchStream,
@@ -19,10 +23,10 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
     table::{Column, TablePath},
 };
-use thalweg_sql::catalog::Entry;
+use thalweg_sql::{catalog::Entry, session::DroppedTable};
 use uuid::Uuid;
 
-use super::{catalog, integers::fitted, quoting, statements, status::malformed};
+use super::{catalog, numbers::fitted, quoting, statements, status::malformed};
 use crate::{
     error::{Result, internal},
     runner::Request,
@@ -39,80 +43,168 @@ pub async fn ingest(
     command: CommandStatementIngest,
     rows: FlightRecordBatchStream,
 ) -> Result<u64> {
+    let dropped =
+        session.take_dropped().await.filter(|dropped| recreates(&command, &dropped.path, &session.latest()));
+    if let Some(dropped) = &dropped {
+        restore(session, dropped).await?;
+    }
     let permit = session.cluster.admit_statement()?;
     let mut sql = session.rehearsal().await?;
-    let path =
-        catalog::table_path(&sql, command.catalog.clone(), command.schema.clone(), command.table.clone());
+    let path = dropped.as_ref().map_or_else(|| named_path(&command, &sql), |dropped| dropped.path.clone());
     catalog::load(&mut sql, &path).await;
-    let existing = match sql.catalogs().find(&path) {
-        Some(Entry::Table(table)) => Some(&table.options),
-        Some(Entry::View(_)) => {
-            return Err(invalid(format!("`{path}` is a view: ingest into a table")).into());
-        }
-        None => None,
-    };
-    let given = BTreeMap::from_iter(command.options.clone());
-    let verb = verb(&command, &path, existing.is_some(), &given)?;
-    let parent = staging_parent(existing.unwrap_or(&given), sql.options())?;
+    let Target { write, parent } = Target::of(&command, &path, &sql, dropped.is_some())?;
     let folder = format!("{}/_ingest-{}", parent.trim_end_matches('/'), Uuid::new_v4());
     let connectors = session.cluster.connectors.for_owner(session.owner.user()).narrowed(sql.options());
     let file_systems = connectors.file_systems();
     let staging = Staging(file_systems.locate(&folder).map_err(SqlError::from)?);
-    let names = staging.write(rows, &sql.columns(&path).unwrap_or_default()).await?;
+    let targets = match write {
+        Write::Create(_) => Vec::new(),
+        Write::Append | Write::Overwrite => sql.columns(&path).unwrap_or_default(),
+    };
+    let names = staging.write(rows, &targets).await?;
     drop(permit);
 
     let columns = Vec::from_iter(names.iter().map(|name| quoting::name(name))).join(", ");
-    let targets = if existing.is_some() { format!("({columns})") } else { String::new() };
-    let text =
-        format!("{verb} {targets} SELECT {columns} FROM {}", quoting::string(&format!("{folder}/{FILE}")));
+    let query = format!("SELECT {columns} FROM {}", quoting::string(&format!("{folder}/{FILE}")));
+    let text = match &write {
+        Write::Append => format!("INSERT INTO {} ({columns}) {query}", quoting::path(&path)),
+        Write::Overwrite => format!("INSERT OVERWRITE {} ({columns}) {query}", quoting::path(&path)),
+        Write::Create(start) => format!("{start} AS {query}"),
+    };
     let options = Options::from_iter([(options::RUNTIME_MODE.name, "BATCH")]);
-    statements::update(session, Request { options, ..statements::request(text) }).await
+    let replaces_table = matches!(write, Write::Overwrite);
+    let count =
+        statements::update(session, Request { options, replaces_table, ..statements::request(text) }).await?;
+    // A restored table of the session would hide the new lasting one.
+    if let Some(dropped) = dropped.filter(|_| !sql.catalogs().is_lasting(&path.catalog)) {
+        statements::run(session, Request { text: dropped.drop, ..Request::default() }).await?;
+    }
+    Ok(count)
 }
 
-/// Returns the start of the statement that fills the table.
-fn verb(
-    command: &CommandStatementIngest,
-    path: &TablePath,
-    exists: bool,
-    options: &BTreeMap<String, String>,
-) -> std::result::Result<String, SqlError> {
-    let (mode, table) = (command.table_definition_options.unwrap_or_default(), quoting::path(path));
-    match (exists, mode.if_exists(), mode.if_not_exist()) {
-        (true, TableExistsOption::Append, _) => Ok(format!("INSERT INTO {table}")),
-        (true, TableExistsOption::Replace, _) => Ok(format!("INSERT OVERWRITE {table}")),
-        (true, ..) => {
-            let text = format!("table `{path}` exists already: ingest with the mode `append` or `replace`");
-            Err(SqlError::new(SqlErrorCode::AlreadyExists, text))
-        }
-        (false, _, TableNotExistOption::Create) if !options.is_empty() => {
+/// Declares a dropped table again, even if the client leaves meanwhile.
+pub async fn restore(session: &Arc<Session>, dropped: &DroppedTable) -> Result<()> {
+    let operation = session.execute(statements::request(dropped.declaration.clone()), None)?;
+    let outcome = operation.outcome().await;
+    operation.close().await;
+    outcome.map(drop)
+}
+
+fn named_path(command: &CommandStatementIngest, sql: &thalweg_sql::Session) -> TablePath {
+    catalog::table_path(sql, command.catalog.clone(), command.schema.clone(), command.table.clone())
+}
+
+/// Returns whether the command creates the table that was just dropped, and leaves its location to the server.
+fn recreates(command: &CommandStatementIngest, dropped: &TablePath, sql: &thalweg_sql::Session) -> bool {
+    let path = named_path(command, sql);
+    command.table_definition_options.unwrap_or_default().if_not_exist() == TableNotExistOption::Create
+        && command.options.is_empty()
+        && !command.temporary
+        && sql.catalogs().find(&path).is_none()
+        && (path == *dropped || sql.lasting_path(&path).as_ref() == Some(dropped))
+}
+
+struct Target {
+    write: Write,
+    /// The directory in which the rows are staged.
+    parent: String,
+}
+
+enum Write {
+    Append,
+    Overwrite,
+    /// With the statement up to its `AS`.
+    Create(String),
+}
+
+impl Target {
+    fn of(
+        command: &CommandStatementIngest,
+        path: &TablePath,
+        sql: &thalweg_sql::Session,
+        is_restored: bool,
+    ) -> Result<Self> {
+        let mode = command.table_definition_options.unwrap_or_default();
+        let table = match sql.catalogs().find(path) {
+            Some(Entry::Table(table)) => table,
+            Some(Entry::View(_)) => {
+                return Err(invalid(format!("`{path}` is a view: ingest into a table")).into());
+            }
+            None if mode.if_not_exist() == TableNotExistOption::Create => {
+                return Self::new_table(command, path, sql, false);
+            }
+            None => return Err(sql.catalogs().unknown(path).into()),
+        };
+        let write = match if is_restored { TableExistsOption::Replace } else { mode.if_exists() } {
+            TableExistsOption::Append => Write::Append,
+            TableExistsOption::Replace if table.warehouse_folder().is_some() => {
+                Write::Create(format!("CREATE OR REPLACE TABLE {}", quoting::path(path)))
+            }
+            // `DROP TABLE` keeps files that are not in the warehouse, so they must not be overwritten.
+            TableExistsOption::Replace if is_restored => return Self::new_table(command, path, sql, true),
+            TableExistsOption::Replace => Write::Overwrite,
+            _ => {
+                let text =
+                    format!("table `{path}` exists already: ingest with the mode `append` or `replace`");
+                return Err(SqlError::new(SqlErrorCode::AlreadyExists, text).into());
+            }
+        };
+        Ok(Self { write, parent: staging_parent(&table.options, sql)? })
+    }
+
+    fn new_table(
+        command: &CommandStatementIngest,
+        path: &TablePath,
+        sql: &thalweg_sql::Session,
+        is_restored: bool,
+    ) -> Result<Self> {
+        let given = BTreeMap::from_iter(command.options.clone());
+        let start = if !given.is_empty() {
             let option = |(key, value): (&String, &String)| {
                 format!("{} = {}", quoting::string(key), quoting::string(value))
             };
-            let options = Vec::from_iter(options.iter().map(option)).join(", ");
+            let options = Vec::from_iter(given.iter().map(option)).join(", ");
             let temporary = if command.temporary { "TEMPORARY " } else { "" };
-            Ok(format!("CREATE {temporary}TABLE {table} WITH ({options}) AS"))
-        }
-        (false, ..) => {
+            format!("CREATE {temporary}TABLE {} WITH ({options})", quoting::path(path))
+        } else if !command.temporary && sql.catalogs().is_external(&path.catalog) {
+            format!("CREATE TABLE {}", quoting::path(path))
+        } else if !command.temporary
+            && let Some(lasting) = sql.lasting_path(path)
+            && sql.warehouse()?.is_some()
+        {
+            let replace = if is_restored && lasting == *path { "OR REPLACE " } else { "" };
+            format!("CREATE {replace}TABLE {}", quoting::path(&lasting))
+        } else {
+            let (state, advice) = match is_restored {
+                true => ("was restored", "ingest with the mode `replace`"),
+                false => ("does not exist", "run `CREATE TABLE` and ingest with the mode `append`"),
+            };
             let text = format!(
-                "table `{path}` does not exist, and a new table needs a connector: run `CREATE TABLE`, and \
-                 ingest with the mode `append`"
+                "table `{path}` {state}, and a new one needs a connector unless it is a lasting table and `{}` \
+                 is set: {advice}",
+                options::WAREHOUSE_DIR.name
             );
-            Err(SqlError::new(SqlErrorCode::UnknownTable, text))
-        }
+            return Err(SqlError::new(SqlErrorCode::UnknownTable, text).into());
+        };
+        Ok(Self { write: Write::Create(start), parent: staging_parent(&given, sql)? })
     }
 }
 
 /// Returns a directory that all workers can reach. Readers of a table skip a name that starts with `_`.
 fn staging_parent(
     table: &BTreeMap<String, String>,
-    session: &Options,
+    sql: &thalweg_sql::Session,
 ) -> std::result::Result<String, SqlError> {
     let is_files = table.get("connector").is_some_and(|connector| connector == "filesystem");
-    let option = options::CHECKPOINT_DIR.name;
-    let parent = table.get("path").filter(|_| is_files).or(session.0.get(option));
-    parent.filter(|parent| !parent.is_empty()).cloned().ok_or_else(|| {
+    let parent = match table.get("path").filter(|_| is_files) {
+        Some(path) => Some(path.clone()),
+        None => sql.warehouse()?.or_else(|| sql.options().0.get(options::CHECKPOINT_DIR.name).cloned()),
+    };
+    parent.filter(|parent| !parent.is_empty()).ok_or_else(|| {
         invalid(format!(
-            "ingestion into this table needs a directory that all workers can reach: set `{option}`"
+            "ingestion into this table needs a directory that all workers can reach: set `{}` or `{}`",
+            options::WAREHOUSE_DIR.name,
+            options::CHECKPOINT_DIR.name
         ))
     })
 }
@@ -123,7 +215,11 @@ fn for_columns(batch: &RecordBatch, targets: &[Column]) -> Result<RecordBatch> {
     for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
         let target = targets.iter().find(|column| column.name == *field.name());
         let target = target.and_then(|column| column.data_type.parse().ok());
-        let values = fitted(values, target.as_ref(), &format!("`{}`", field.name()))?;
+        let values = match targets.is_empty() && values.data_type().is_null() {
+            // A new column of the type NULL could never take a value.
+            true => cast(values, &DataType::Utf8).map_err(malformed)?,
+            false => fitted(values, target.as_ref(), &format!("`{}`", field.name()))?,
+        };
         fields.push(Field::clone(field).with_data_type(values.data_type().clone()));
         columns.push(values);
     }

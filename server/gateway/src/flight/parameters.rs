@@ -4,21 +4,22 @@
 use arrow::{
     array::{Array as _, ArrayRef, AsArray as _, RecordBatch},
     compute::cast,
-    datatypes::{Field, Schema, TimestampMillisecondType},
+    datatypes::{DataType, Field, Int64Type, Schema, TimeUnit},
 };
 use thalweg_client::cell::Column;
 use thalweg_graph::parameters::Parameters;
 use thalweg_plan::{functions::zone::Zone, sql_type::SqlType};
 
 use super::{
-    integers::fitted,
-    placeholders::{Placeholder, Template},
+    numbers::fitted,
+    placeholders::{Placeholder, Role, Template},
     results::sent_schema,
+    statements,
     status::{malformed, unsupported},
 };
 use crate::{
     error::{Error, Result},
-    runner::{JobPolicy, Request},
+    runner::Request,
 };
 
 /// Each row that is not part of one `INSERT` is a job.
@@ -35,12 +36,17 @@ pub fn schema(template: &Template) -> Schema {
 
 /// Returns the statement with a value that stands for any in each place, to learn its columns.
 pub fn with_any_values(template: &Template) -> String {
-    template.filled(&[template.placeholders.iter().map(null).collect()])
+    let any = |placeholder: &Placeholder| match placeholder.role {
+        Role::Interval => "'1'".to_owned(),
+        Role::Digits => "NULL".to_owned(),
+        _ => null(placeholder),
+    };
+    template.filled(&[template.placeholders.iter().map(any).collect()])
 }
 
 fn null(placeholder: &Placeholder) -> String {
     match &placeholder.sql_type {
-        _ if placeholder.is_count => "0".to_owned(),
+        _ if placeholder.role == Role::Count => "0".to_owned(),
         Some(sql_type) => format!("CAST(NULL AS {sql_type})"),
         None => "NULL".to_owned(),
     }
@@ -50,6 +56,9 @@ fn null(placeholder: &Placeholder) -> String {
 #[derive(Default)]
 pub struct Bound {
     rows: Vec<Vec<String>>,
+    /// The same rows with integers as literals, for statements that take an INT but no BIGINT. They come second,
+    /// because arithmetic on an INT overflows sooner.
+    literals: Vec<Vec<String>>,
     /// The parameters that each row's expressions name.
     texts: Vec<Parameters>,
 }
@@ -67,9 +76,10 @@ impl Bound {
             }
             let first = bound.rows.len();
             bound.rows.resize(first + batch.num_rows(), Vec::new());
+            bound.literals.resize(first + batch.num_rows(), Vec::new());
             bound.texts.resize(first + batch.num_rows(), Parameters::default());
             for (column, placeholder) in batch.columns().iter().zip(&template.placeholders) {
-                let target = placeholder.sql_type.as_ref().filter(|_| placeholder.is_inserted);
+                let target = placeholder.sql_type.as_ref().filter(|_| placeholder.role == Role::Inserted);
                 bound.add_column(first, &fitted(column, target, "a parameter")?, placeholder, zone)?;
             }
         }
@@ -87,15 +97,15 @@ impl Bound {
         let together = if template.row.is_some() { self.rows.len().max(1) } else { 1 };
         Ok((0..self.rows.len().max(1)).step_by(together).map(move |start| {
             let Some(rows) = self.rows.get(start..start + together) else {
-                return Request {
-                    text: template.text.clone(),
-                    jobs: JobPolicy::AwaitBatch,
-                    ..Request::default()
-                };
+                return statements::request(template.text.clone());
             };
             let texts = self.texts[start..start + together].iter().flat_map(|texts| texts.0.clone());
-            let (text, parameters) = (template.filled(rows), Parameters(texts.collect()));
-            Request { text, parameters, jobs: JobPolicy::AwaitBatch, ..Request::default() }
+            let literals = &self.literals[start..start + together];
+            Request {
+                fallback: (literals != rows).then(|| template.filled(literals)),
+                parameters: Parameters(texts.collect()),
+                ..statements::request(template.filled(rows))
+            }
         }))
     }
 
@@ -113,30 +123,41 @@ impl Bound {
             let (values, parameters) = (&mut self.rows[first + row], &mut self.texts[first + row]);
             let (name, mut text) = (format!("value_{}_{}", first + row + 1, values.len() + 1), String::new());
             texts.append(row, "", &mut text);
-            values.push(match &sql_type {
+            let is_integer = column.data_type().is_integer() && column.is_valid(row);
+            let value = match &sql_type {
                 _ if sql_type == SqlType::Null || column.is_null(row) => null(placeholder),
+                _ if is_integer && matches!(placeholder.role, Role::Count | Role::Digits) => text.clone(),
+                _ if placeholder.role == Role::Interval => format!("@{name}"),
                 SqlType::String => format!("@{name}"),
                 SqlType::Bytes | SqlType::Binary(_) => format!("CAST(X'{text}' AS BYTES)"),
-                SqlType::TimestampLtz(_) if let Some(ms) = whole_ms(&column, row)? => {
-                    format!("TO_TIMESTAMP_LTZ({ms}, 3)")
-                }
+                SqlType::TimestampLtz(_) => instant(&column.slice(row, 1), &sql_type)?,
                 SqlType::Interval(_) | SqlType::Array(_) | SqlType::Map(..) | SqlType::Row(_) => {
                     return Err(unsupported(format!("a parameter of the type {sql_type}")));
                 }
                 _ => format!("CAST(@{name} AS {sql_type})"),
-            });
+            };
+            let literal = if is_integer && placeholder.role == Role::Other { &text } else { &value };
+            self.literals[first + row].push(literal.clone());
+            values.push(value);
             parameters.0.insert(name, text);
         }
         Ok(())
     }
 }
 
-/// Returns an instant in milliseconds, if it has no finer digits. Its local time may be ambiguous.
-fn whole_ms(column: &ArrayRef, row: usize) -> Result<Option<i64>> {
-    let exact = column.slice(row, 1);
-    let rounded = cast(&exact, &SqlType::TimestampLtz(3).to_arrow()).map_err(malformed)?;
-    let is_whole = *cast(&rounded, exact.data_type()).map_err(malformed)? == *exact;
-    Ok(is_whole.then(|| rounded.as_primitive::<TimestampMillisecondType>().value(0)))
+/// Writes an instant as its distance from the epoch, because its local time may be ambiguous.
+fn instant(value: &ArrayRef, sql_type: &SqlType) -> Result<String> {
+    let ticks_per_ms: i64 = match value.data_type() {
+        DataType::Timestamp(TimeUnit::Nanosecond, _) => 1_000_000,
+        DataType::Timestamp(TimeUnit::Microsecond, _) => 1_000,
+        _ => 1,
+    };
+    let ticks = cast(value, &DataType::Int64).map_err(malformed)?.as_primitive::<Int64Type>().value(0);
+    let whole = format!("TO_TIMESTAMP_LTZ({}, 3)", ticks.div_euclid(ticks_per_ms));
+    Ok(match ticks.rem_euclid(ticks_per_ms) * (1_000_000 / ticks_per_ms) {
+        0 => whole,
+        ns => format!("(CAST({whole} AS {sql_type}) + INTERVAL '0.{ns:09}' SECOND)"),
+    })
 }
 
 fn wrong_count(template: &Template, given: usize) -> Error {

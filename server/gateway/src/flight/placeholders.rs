@@ -4,12 +4,15 @@
 //! placeholder, from the column that it is compared with, or from the column that it is inserted into. The
 //! statement itself is planned with the types of the values that arrive.
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use thalweg_client::completion::lexer::{Kind, Token, tokens};
-use thalweg_graph::table::Column;
+use thalweg_graph::table::{Column, TablePath};
 use thalweg_plan::sql_type::SqlType;
-use thalweg_sql::Session;
+use thalweg_sql::{
+    Session,
+    catalog::{ColumnKind, Entry},
+};
 
 use super::catalog::table_path;
 
@@ -30,10 +33,21 @@ pub struct Template {
 pub struct Placeholder {
     pub offset: usize,
     pub sql_type: Option<SqlType>,
-    /// Whether it counts rows, as after `LIMIT`.
-    pub is_count: bool,
-    /// Whether it is the whole value of a column in `INSERT .. VALUES`.
-    pub is_inserted: bool,
+    pub role: Role,
+}
+
+/// What a placeholder stands for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// A number of rows, as after `LIMIT` or before `PRECEDING`.
+    Count,
+    /// The digits of `ROUND` or `TRUNCATE`, which decide the type of the result.
+    Digits,
+    /// The text of an `INTERVAL` literal.
+    Interval,
+    /// The whole value of a column in `INSERT .. VALUES`.
+    Inserted,
+    Other,
 }
 
 impl Template {
@@ -48,20 +62,21 @@ impl Template {
         let Some(first) = found.first() else {
             return Some(Self { text, placeholders: Vec::new(), row: None });
         };
-        let columns = named_columns(&tokens, session);
+        let tables = named_tables(&tokens, session);
+        let columns =
+            Vec::from_iter(tables.iter().flat_map(|path| session.columns(path).unwrap_or_default()));
+        let inserted = inserted_types(&tokens, session);
         let row = inserted_row(&tokens).filter(|open| open < first);
         let placeholder = |at: usize| {
-            let is_count = at > 0 && is_among(&tokens[at - 1], &BEFORE_COUNT);
-            let column = || match row {
-                Some(open) => inserted_column(&tokens, open, at, &columns),
-                None => compared_column(&tokens[..at], &columns),
+            let role = role(&tokens, at, inserted.contains_key(&at));
+            let sql_type = match role {
+                Role::Count | Role::Digits => Some(SqlType::BigInt),
+                Role::Interval => None,
+                Role::Inserted | Role::Other => cast_type(&text, &tokens, at)
+                    .or_else(|| inserted.get(&at).cloned())
+                    .or_else(|| compared_column(&tokens[..at], &columns)?.data_type.parse().ok()),
             };
-            let sql_type = is_count.then_some(SqlType::BigInt).or_else(|| cast_type(&text, &tokens, at));
-            let sql_type = sql_type.or_else(|| column()?.data_type.parse().ok());
-            let is_inserted = row.is_some()
-                && is_among(&tokens[at - 1], &["(", ","])
-                && is_among(&tokens[at + 1], &[",", ")"]);
-            Placeholder { offset: tokens[at].start, sql_type, is_count, is_inserted }
+            Placeholder { offset: tokens[at].start, sql_type, role }
         };
         let placeholders = found.into_iter().map(placeholder).collect();
         let row = row.zip(tokens.last()).map(|(open, close)| tokens[open].start..close.start + 1);
@@ -98,6 +113,32 @@ fn positions(tokens: &[Token<'_>]) -> Vec<usize> {
     found
 }
 
+fn role(tokens: &[Token<'_>], at: usize, is_in_values: bool) -> Role {
+    let follows = |texts: &[&str]| at > 0 && is_among(&tokens[at - 1], texts);
+    let precedes = |texts: &[&str]| tokens.get(at + 1).is_some_and(|next| is_among(next, texts));
+    if follows(&BEFORE_COUNT) || precedes(&["PRECEDING", "FOLLOWING"]) {
+        Role::Count
+    } else if follows(&["INTERVAL"]) {
+        Role::Interval
+    } else if is_in_values && follows(&["(", ","]) && precedes(&[",", ")"]) {
+        Role::Inserted
+    } else if follows(&[","]) && precedes(&[")"]) && is_in_call(&tokens[..at], &["ROUND", "TRUNCATE"]) {
+        Role::Digits
+    } else {
+        Role::Other
+    }
+}
+
+/// Returns whether the innermost parenthesis that is open after `before` belongs to one of the functions.
+fn is_in_call(before: &[Token<'_>], functions: &[&str]) -> bool {
+    let mut depth = 0;
+    let call = before.windows(2).rfind(|pair| {
+        depth += nesting(&pair[1]);
+        depth == 1
+    });
+    call.is_some_and(|pair| is_among(&pair[0], functions))
+}
+
 /// Returns the index of the parenthesis that closes the one at `open`.
 fn closing(tokens: &[Token<'_>], open: usize) -> Option<usize> {
     let mut depth = 0;
@@ -120,8 +161,8 @@ fn name(token: &Token<'_>) -> String {
     quoted.map_or_else(|| token.text.to_owned(), |name| name.replace("``", "`"))
 }
 
-/// Returns the columns of the tables that the statement names, in the order of their first mention.
-fn named_columns(tokens: &[Token<'_>], session: &Session) -> Vec<Column> {
+/// Returns the tables that the statement names, in the order of their first mention.
+fn named_tables(tokens: &[Token<'_>], session: &Session) -> Vec<TablePath> {
     let mut paths = Vec::new();
     for start in (1..tokens.len()).filter(|at| is_among(&tokens[at - 1], &BEFORE_TABLE)) {
         let qualifiers = tokens[start + 1..].chunks_exact(2).take(2).take_while(|pair| pair[0].text == ".");
@@ -133,7 +174,7 @@ fn named_columns(tokens: &[Token<'_>], session: &Session) -> Vec<Column> {
             paths.push(path);
         }
     }
-    paths.iter().flat_map(|path| session.columns(path).unwrap_or_default()).collect()
+    paths
 }
 
 fn cast_type(text: &str, tokens: &[Token<'_>], at: usize) -> Option<SqlType> {
@@ -162,28 +203,62 @@ fn inserted_row(tokens: &[Token<'_>]) -> Option<usize> {
     (is_row && closing(tokens, open)? == tokens.len() - 1).then_some(open)
 }
 
-fn inserted_column<'a>(
-    tokens: &[Token<'_>],
-    open: usize,
-    at: usize,
-    columns: &'a [Column],
-) -> Option<&'a Column> {
-    let (mut depth, mut position) = (0, 0);
-    for token in &tokens[open..at] {
+/// Returns the column's type for each placeholder that is directly in a row of an `INSERT .. VALUES`, by its
+/// index. A statement set has several inserts.
+fn inserted_types(tokens: &[Token<'_>], session: &Session) -> BTreeMap<usize, SqlType> {
+    let mut types = BTreeMap::new();
+    let mut insert = None;
+    let mut columns: Vec<Column> = Vec::new();
+    let mut depth = 0;
+    let mut position = 0_usize;
+    for (at, token) in tokens.iter().enumerate() {
         depth += nesting(token);
-        position += usize::from(depth == 1 && token.text == ",");
-    }
-    if depth != 1 {
-        return None;
-    }
-    // A list of columns has names and commas alone, unlike `PARTITION (day = '..')`.
-    let head = &tokens[..open - 1];
-    let list = head.iter().rposition(|token| token.text == "(").map(|start| &head[start + 1..]);
-    match list.filter(|list| list.iter().all(|token| token.text != "=")) {
-        Some(list) => {
-            let wanted = name(list.get(2 * position)?);
-            columns.iter().find(|column| column.name == wanted)
+        match (depth, token.text) {
+            (0, _) if is_among(token, &["INSERT", "SELECT"]) => {
+                insert = token.is_word("INSERT").then_some(at);
+                columns.clear();
+            }
+            (0, _)
+                if token.is_word("VALUES")
+                    && let Some(start) = insert.take() =>
+            {
+                columns = inserted_columns(&tokens[start..at], session);
+                position = 0;
+            }
+            (0, _) => position = 0,
+            (1, ",") => position += 1,
+            (1, "?") => {
+                let sql_type =
+                    columns.get(position).and_then(|column| column.data_type.parse::<SqlType>().ok());
+                types.extend(sql_type.map(|sql_type| (at, sql_type)));
+            }
+            _ => {}
         }
-        None => columns.get(position),
     }
+    types
+}
+
+/// Returns the columns that get the values of a row. `head` reaches from `INSERT` to before `VALUES`.
+fn inserted_columns(head: &[Token<'_>], session: &Session) -> Vec<Column> {
+    let Some(path) = named_tables(head, session).pop() else { return Vec::new() };
+    let Some(Entry::Table(table)) = session.catalogs().find(&path) else { return Vec::new() };
+    let mut columns = session.columns(&path).unwrap_or_default();
+    let open = head.iter().rposition(|token| token.text == "(");
+    if let Some(open) = open.filter(|open| !is_among(&head[open - 1], &["PARTITION", "CHECK"])) {
+        let listed = head[open + 1..].iter().step_by(2).map(name);
+        return listed
+            .map_while(|wanted| columns.iter().find(|column| column.name == wanted).cloned())
+            .collect();
+    }
+    columns.retain(|column| {
+        let kind = table.column(&column.name).map(|declared| &declared.kind);
+        let is_static = table.partition_keys.contains(&column.name)
+            && head.windows(2).any(|pair| pair[1].text == "=" && name(&pair[0]) == column.name);
+        !is_static
+            && !matches!(
+                kind,
+                Some(ColumnKind::Computed { .. } | ColumnKind::Metadata { is_virtual: true, .. })
+            )
+    });
+    columns
 }

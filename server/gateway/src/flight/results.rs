@@ -28,6 +28,8 @@ use crate::error::{self, Result, internal};
 
 /// Larger batches are split. gRPC clients refuse a message of more than 4 MiB by default.
 const MESSAGE_BYTES: usize = 2 << 20;
+/// Higher, so that parts of about the average size are encoded only once.
+const PART_BYTES_MAX: usize = 3 << 20;
 
 /// Returns the schema in which a client gets a result's columns.
 pub fn sent_schema(schema: &Schema, keeps_views: bool) -> Schema {
@@ -172,8 +174,29 @@ impl Converter {
         let batch = RecordBatch::try_new(self.sent.clone(), columns)?;
         let parts = if self.keeps_views { 1 } else { bytes / MESSAGE_BYTES + 1 };
         let (rows, step) = (batch.num_rows(), batch.num_rows().div_ceil(parts).max(1));
-        let parts = (0..rows).step_by(step).map(|start| batch.slice(start, step.min(rows - start)));
+        let mut messages = Vec::new();
+        for start in (0..rows).step_by(step) {
+            self.encode_part(&batch.slice(start, step.min(rows - start)), &mut messages)?;
+        }
+        Ok(messages)
+    }
+
+    /// Halves a part until it fits, because a few rows may have most of a batch's bytes.
+    fn encode_part(
+        &self,
+        part: &RecordBatch,
+        messages: &mut Vec<FlightData>,
+    ) -> std::result::Result<(), ArrowError> {
         // The first message is the schema, which the client has.
-        Ok(batches_to_flight_data(&self.sent, parts.collect())?.split_off(1))
+        let encoded = batches_to_flight_data(&self.sent, vec![part.clone()])?.split_off(1);
+        let half = part.num_rows() / 2;
+        if self.keeps_views || half == 0 || encoded.iter().all(|data| data.data_body.len() <= PART_BYTES_MAX)
+        {
+            messages.extend(encoded);
+            return Ok(());
+        }
+        drop(encoded);
+        self.encode_part(&part.slice(0, half), messages)?;
+        self.encode_part(&part.slice(half, part.num_rows() - half), messages)
     }
 }

@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     catalog,
     connection::Connection,
-    ingest::ingest,
+    ingest::{ingest, restore},
     prepared, session_options, statements,
     status::{self, malformed, unsupported},
 };
@@ -217,10 +217,13 @@ fn execute_prepared(session: &Arc<Session>, handle: &Bytes) -> Result<Arc<Operat
 
 /// Runs the command in the first message with the rows in all, and returns its encoded result.
 async fn put(session: InUse, mut messages: Streaming<FlightData>) -> Result<Vec<u8>> {
-    let first = messages.message().await.map_err(malformed)?.ok_or_else(|| {
+    let Some(first) = messages.message().await.map_err(malformed)? else {
+        if let Some(dropped) = session.take_dropped().await {
+            restore(&session, &dropped).await?;
+        }
         let text = "the client has sent nothing, as ADBC does to ingest a table without rows: skip that call";
-        Error::bad_request("malformed-body", text)
-    })?;
+        return Err(Error::bad_request("malformed-body", text));
+    };
     let command =
         command(first.flight_descriptor.as_ref().ok_or_else(|| malformed("it has no descriptor"))?)?;
     let messages = stream::iter([Ok(first)]).chain(messages).map_err(FlightError::from);

@@ -23,7 +23,7 @@ use crate::{
 const MESSAGES_AHEAD: usize = 2;
 
 pub fn request(text: String) -> Request {
-    Request { text, jobs: JobPolicy::AwaitBatch, ..Request::default() }
+    Request { text, jobs: JobPolicy::AwaitBounded, can_ingest: true, ..Request::default() }
 }
 
 /// Waits for an operation's outcome. If the client cancels its call first, the statement is cancelled.

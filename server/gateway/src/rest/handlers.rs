@@ -75,7 +75,7 @@ impl Call {
     }
 
     fn start(&self, request: StatementRequest, jobs: JobPolicy) -> Result<Arc<Operation>> {
-        let StatementRequest { statement, execution_timeout, execution_config } = request;
+        let StatementRequest { statement, execution_timeout, execution_config, .. } = request;
         let time_limit = execution_timeout.filter(|ms| *ms > 0).map(Duration::from_millis);
         let options = Options(execution_config.unwrap_or_default());
         self.session.execute(Request { text: statement, options, jobs, ..Request::default() }, time_limit)
@@ -149,7 +149,8 @@ pub async fn execute(
     call: Call,
     JsonBody(request): JsonBody<StatementRequest>,
 ) -> Result<Json<StartedOperation>> {
-    let operation = call.start(request, JobPolicy::Submit)?;
+    let jobs = if request.await_bounded { JobPolicy::AwaitBounded } else { JobPolicy::Submit };
+    let operation = call.start(request, jobs)?;
     Ok(Json(StartedOperation { operation_handle: operation.handle.to_string() }))
 }
 

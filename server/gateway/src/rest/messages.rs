@@ -66,6 +66,9 @@ pub struct StatementRequest {
     pub execution_timeout: Option<u64>,
     /// Options for this statement's job alone.
     pub execution_config: Option<BTreeMap<String, String>>,
+    /// Whether an `INSERT` of bounded input waits for its job. Flink has no such field.
+    #[serde(default)]
+    pub await_bounded: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
