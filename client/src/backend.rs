@@ -62,6 +62,12 @@ pub trait Jobs: Send + Sync {
         bail!("this backend cannot explain job `{job}`")
     }
 
+    /// Returns a planned job's `table.local-time-zone`, which its script or its cluster may have set.
+    #[doc(hidden)]
+    async fn time_zone(&self, _job: JobId) -> Option<String> {
+        None
+    }
+
     /// Requests cancellation without waiting for the job to end.
     async fn cancel(&self, job: JobId) -> Result<()>;
 

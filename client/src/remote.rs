@@ -175,6 +175,10 @@ impl Jobs for SessionJobs {
         self.rest.why(job).await
     }
 
+    async fn time_zone(&self, job: JobId) -> Option<String> {
+        self.rest.time_zone(job).await
+    }
+
     async fn cancel(&self, job: JobId) -> Result<()> {
         self.rest.cancel(job).await
     }

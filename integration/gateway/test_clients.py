@@ -14,6 +14,7 @@ import unittest
 from decimal import Decimal
 from pathlib import Path
 
+import pandas as pd
 import pyarrow as pa
 from adbc_driver_flightsql import dbapi
 from servers import (
@@ -139,9 +140,9 @@ class AdbcTest(ClientTest):
         self.cursor.execute(query, parameters or None)
         return self.cursor.fetchall()
 
-    def create(self, columns):
+    def create(self, columns, clause=""):
         options = f"'connector' = 'filesystem', 'format' = 'parquet', 'path' = '{self.folder}'"
-        self.rows(f"CREATE TABLE t ({columns}) WITH ({options})")
+        self.rows(f"CREATE TABLE t ({columns}) {clause} WITH ({options})")
 
     def test_the_example_of_the_manual(self):
         page = (HERE / "../../docs/sql/flight-sql.md").read_text()
@@ -211,6 +212,58 @@ class AdbcTest(ClientTest):
         with self.assertRaisesRegex(dbapi.Error, "a table without rows"):
             self.cursor.adbc_ingest("sales", pa.schema([("n", pa.int32())]).empty_table(), mode="append")
         self.assertEqual(self.rows("SELECT * FROM sales ORDER BY n"), [(1, 2), (3, 4)])
+
+    def test_rows_of_uneven_size_fit_into_messages(self):
+        self.create("id INT")
+        self.cursor.adbc_ingest("t", pa.table({"id": range(4000)}), mode="append")
+        self.assertEqual(len(self.rows("SELECT REPEAT('x', IF(id < 40, 500000, 1)) FROM t")), 4000)
+
+    def test_replacing_leaves_only_the_new_rows_or_only_the_old(self):
+        self.create("n BIGINT, shop STRING", "PARTITIONED BY (shop)")
+        self.rows("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+        self.cursor.adbc_ingest("t", pa.table({"n": [3], "shop": ["a"]}), mode="replace")
+        # This cluster has no warehouse.
+        with self.assertRaises(pd.errors.DatabaseError):
+            pd.DataFrame({"n": [4]}).to_sql("t", self.connection, if_exists="replace", index=False)
+        self.assertEqual(self.rows("SELECT n FROM t"), [(3,)])
+
+    def test_an_overlong_decimal_is_refused(self):
+        self.create("d DECIMAL(4, 2), a ARRAY<DECIMAL(4, 2)>")
+        for columns in [{"d": [Decimal("100.5")]}, {"d": [100]}, {"a": [[Decimal("100.5")]]}]:
+            with self.assertRaisesRegex(dbapi.Error, "beyond the range"):
+                self.cursor.adbc_ingest("t", pa.table(columns), mode="append")
+
+    def test_an_instant_in_the_repeated_hour_keeps_its_value(self):
+        self.rows("SET 'table.local-time-zone' = 'Europe/Berlin'")
+        for text in [
+            "2024-10-27 00:30:00.000001Z",
+            "2024-10-27 01:30:00.000001Z",
+            "1969-12-31 23:59:59.999999Z",
+        ]:
+            instant = datetime.datetime.fromisoformat(text)
+            self.assertEqual(self.rows("SELECT ?", instant)[0][0].astimezone(datetime.UTC), instant)
+
+    def test_an_integer_is_bound_wherever_its_literal_stands(self):
+        self.create("twice AS n * 2, s SMALLINT, n INT, d DECIMAL(10, 2)")
+        self.rows("INSERT INTO t VALUES (?, ?, 1.52), (?, ?, NULL)", 1, 1, 2, 2)
+        self.rows("INSERT INTO t (n) SELECT ? + 1", 2)
+        self.assertEqual(self.rows("SELECT n FROM t WHERE ROUND(d, ?) = 1.5", 1), [(1,)])
+        moving = "SELECT SUM(n) OVER (ORDER BY n ROWS ? PRECEDING) FROM t ORDER BY n LIMIT ?"
+        self.assertEqual(self.rows(moving, 1, 3), [(1,), (3,), (5,)])
+        self.assertEqual(
+            self.rows("SELECT DATE '2024-03-01' + INTERVAL ? DAY, ? * 2", -1, 2**30),
+            [(datetime.date(2024, 2, 29), 2**31)],
+        )
+
+    def test_statement_sets_take_parameters(self):
+        self.create("n SMALLINT")
+        insert = "INSERT INTO t VALUES (?)"
+        self.rows(f"EXECUTE STATEMENT SET BEGIN {insert}; {insert}; END", 1, 2)
+        self.rows("BEGIN STATEMENT SET")
+        self.rows(insert, 3)
+        self.rows(insert, 4)
+        self.rows("END")
+        self.assertEqual(self.rows("SELECT n FROM t ORDER BY n"), [(1,), (2,), (3,), (4,)])
 
     def test_metadata_and_session_options(self):
         self.create("id BIGINT NOT NULL, twice AS id * 2")

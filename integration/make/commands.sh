@@ -204,9 +204,10 @@ onnx() { THALWEG=$thalweg "$THALWEG_CACHE/onnx-tools/bin/python" -B integration/
 
 web() { THALWEG=$thalweg node --test-reporter=spec "$@" integration/web/page.test.js; }
 
-gateway() {
-  THALWEG=$thalweg "$THALWEG_CACHE/gateway-tools/bin/python" -B integration/gateway/test_clients.py "$@"
-}
+gateway() (
+  cd integration/gateway &&
+    THALWEG=$thalweg PYTHONPATH=../../python "$THALWEG_CACHE/gateway-tools/bin/python" -B -m unittest "$@"
+)
 
 # The arguments are unittest's. Without any, it finds all tests.
 lakes() (

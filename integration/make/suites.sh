@@ -71,7 +71,7 @@ airflow          | all      |  5 | airflow                        | thalweg airf
 python           | all      |  5 | python_package                 | thalweg python-tools strip | $engine $python python examples docs/programs integration/sql/table_api.sql
 web              | all      |  3 | web                            | thalweg web-tools chromium openssl | $engine integration/web
 onnx             | all      |  1 | onnx                           | thalweg onnx-tools | $engine integration/onnx
-gateway          | all      |  2 | gateway                        | thalweg gateway-tools javac mvn openssl | $engine integration/gateway integration/services/gateway
+gateway          | all      |  2 | gateway                        | thalweg gateway-tools javac mvn node openssl | $engine python/thalweg integration/gateway integration/services/gateway
 lakes            | all      | 12 | lakes                          | thalweg python-tools hive-metastore iceberg-rest spark minio hadoop curl openssl strip $kerberos | $engine deploy/yarn $python python/thalweg integration/lakes integration/services examples/hive_to_iceberg.sql
 packages         | all      |  2 | packages                       | thalweg python3 strip | $engine $packages
 dist             | all      | 10 | dist                           | root thalweg strip jq debootstrap systemd-nspawn | $engine $packages deploy/clouds

@@ -92,6 +92,8 @@ describe('the web page', () => {
   it('shows the runs of schedules, failed checks and what a run waits for', async () => {
     await follow('Schedules');
     await page.getByLabel(`orders, ${day(3)}: Finished`).waitFor();
+    await page.getByLabel(`revenue, ${day(2)}: Failed because of orders`).waitFor();
+    await page.locator('td.day small').getByText(/\ds$/).first().waitFor();
     await inspect(page, 'schedules');
     await follow(`partner-feed, ${day(1)}: Waiting`);
     await see(page, 'Waits for data');
@@ -207,6 +209,12 @@ describe('the web page', () => {
     const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Download CSV')]);
     const expected = `"'=a","b","c","d","e","f"\r\n"${MARKUP}","' =1+1","x\n""y",-5,9007199254740993,\r\n`;
     assert.equal(readFileSync(await download.path(), 'utf8'), expected);
+  });
+
+  it('shows the whole plan of EXPLAIN', async () => {
+    await go(page, '/sql');
+    await runSql(`EXPLAIN SELECT '${'x'.repeat(600)}' AS behind_the_text`);
+    await page.locator('.results td').getByText('behind_the_text').waitFor();
   });
 
   it('streams an updating result of SQL, stops it, and submits a job', async () => {

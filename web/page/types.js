@@ -60,7 +60,8 @@
 /**
  * @typedef {{ cron?: string | null, every?: string | null, after?: string[] }} Timing
  * @typedef {Timing & { name: string, group: string | null, paused: boolean, next: number | null,
- *   days: Record<string, { runs: number, run: number, status: string } | undefined> }} ScheduleRow
+ *   days: Record<string, { runs: number, run: number, status: string, duration: number | null,
+ *     upstream: string | null } | undefined> }} ScheduleRow
  * @typedef {{ schedule: Timing & { name: string, script: string }, paused: boolean, timeZone: string,
  *   next: number[], problem: string | null }} Schedule
  * @typedef {{ run: number, scheduledTime: number, cause: string, status: string, attempt: number,

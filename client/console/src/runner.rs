@@ -242,7 +242,10 @@ impl JobMonitor {
         started: Option<Instant>,
     ) -> Result<()> {
         let progress = self.jobs.watch(job).await?;
-        if let Some(progress) = self.show(job, progress, Until::LiveResult).await? {
+        let live = self.show(job, progress, Until::LiveResult).await?;
+        let zone = self.jobs.time_zone(job).await.map(|zone| (options::LOCAL_TIME_ZONE.name, zone));
+        let options = &options.overridden_by(&Options::from_iter(zone));
+        if let Some(progress) = live {
             return self.print_live(job, progress, notation, options, started).await;
         }
         let rows = self.jobs.result(job).await?;

@@ -591,6 +591,12 @@ impl Jobs for Rest {
         self.get(&format!("/jobs/{job}/why")).await
     }
 
+    async fn time_zone(&self, job: JobId) -> Option<String> {
+        // The request for the rows, which follows, reports a cluster that is out of reach.
+        let config: Value = self.get(&format!("/jobs/{job}/config")).await.ok()?;
+        config["execution-config"]["user-config"][options::LOCAL_TIME_ZONE.name].as_str().map(str::to_owned)
+    }
+
     async fn cancel(&self, job: JobId) -> Result<()> {
         self.send(Method::PATCH, &format!("/jobs/{job}?mode=cancel"), None).await?;
         Ok(())

@@ -70,4 +70,7 @@ function isInStatementSet(/** @type {{ text: string }[]} */ open) {
   return /STATEMENT SET BEGIN|^BEGIN STATEMENT SET/.test(words(open.slice(0, 5))) && words(open.slice(-2)) !== '; END';
 }
 
+export const withoutComments = (/** @type {string} */ sql) =>
+  tokens(sql).map(({ text, kind }) => (kind === 'comment' ? ' ' : text)).join('');
+
 export const quoteName = (/** @type {string} */ name) => `\`${name.replaceAll('`', '``')}\``;

@@ -11,7 +11,8 @@ const TONES = {
   active: ['RUNNING', 'IN_PROGRESS', 'LEADER'],
   good: ['FINISHED', 'COMPLETED', 'FOLLOWER'],
   bad: ['FAILED', 'FAILING', 'UNREACHABLE', 'FOREIGN'],
-  warning: ['RESTARTING', 'RECONCILING', 'WAITING', 'CREATED', 'LEADERLESS', 'DRAINING', 'REQUESTED'],
+  warning: ['RESTARTING', 'RECONCILING', 'WAITING', 'CREATED', 'LEADERLESS', 'DRAINING', 'REQUESTED',
+    'UPSTREAM_FAILED'],
 };
 
 /** Returns the class that colours a status. */

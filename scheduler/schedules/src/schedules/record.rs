@@ -230,6 +230,11 @@ impl ScheduleRecord {
         self.missed.len() + self.waiting.len() + self.arrived.len() + self.reruns.queue.len()
     }
 
+    /// Returns the upstream schedule that has kept the latest ended run for `time` from starting, if any.
+    pub fn blocking_upstream(&self, time: Timestamp) -> Option<&str> {
+        Some(self.history.outcomes.within(&(time..=time)).last()?.blocker()?.schedule.as_str())
+    }
+
     /// Returns the times whose latest run has failed and that are not running again, oldest first.
     pub fn failed_times(&self) -> Vec<Timestamp> {
         let all = self.history.outcomes.within(&(Timestamp(0)..=Timestamp(u64::MAX))).iter();

@@ -13,7 +13,9 @@ import { noRows, pager, searchField, table } from '../../ui/table.js';
 
 const DAY_MS = 86_400_000;
 /** @type {Record<string, string>} A status must not be told by its colour alone. */
-const MARKS = { FINISHED: '✓', FAILED: '✕', RUNNING: '›', WAITING: '…', SKIPPED: '/', CANCELED: '–' };
+const MARKS = {
+  FINISHED: '✓', FAILED: '✕', UPSTREAM_FAILED: '↑', RUNNING: '›', WAITING: '…', SKIPPED: '/', CANCELED: '–',
+};
 const weekday = new Intl.DateTimeFormat('en', { weekday: 'short', timeZone: 'UTC' });
 
 /** @param {Timing} timing */
@@ -76,7 +78,15 @@ function grid(page, dates) {
 function cell(row, date) {
   const day = row.days[date];
   if (!day) return h('span.cell.none');
-  const label = `${row.name}, ${date}: ${word(day.status)}${day.runs > 1 ? `, among ${plural(day.runs, 'run')}` : ''}`;
+  const status = day.upstream ? 'UPSTREAM_FAILED' : day.status;
+  const outcome = day.upstream ? `Failed because of ${day.upstream}` : word(status);
+  const label = `${row.name}, ${date}: ${outcome}${day.runs > 1 ? `, among ${plural(day.runs, 'run')}` : ''}`;
   const href = `#/schedules/${row.name}?run=${day.run}`;
-  return h('a.cell', { href, class: tone(day.status), title: label, 'aria-label': label }, MARKS[day.status]);
+  return [
+    h('a.cell', { href, class: tone(status), title: label, 'aria-label': label }, MARKS[status]),
+    day.duration !== null && h('small', { title: duration(day.duration) }, shortDuration(day.duration)),
+  ];
 }
+
+/** Returns a text that fits below a cell, such as `12m`. */
+const shortDuration = (/** @type {number} */ ms) => (ms < 1000 ? '<1s' : duration(ms).replace(/ (\w).*/, '$1'));

@@ -17,7 +17,7 @@ const numberOf = (text) => (Number.isFinite(parseFloat(text ?? '')) ? Number(tex
 
 /** Reads a date or a timestamp as UTC, so that `timeText` gives it back unchanged. */
 const timeOf = (/** @type {string | null} */ text) =>
-  Date.parse(text && text.length > 10 ? `${text.replace(' ', 'T').replace('Z', '')}Z` : (text ?? ''));
+  Date.parse(text && text.length > 10 ? `${text.replace(' ', 'T')}Z` : (text ?? ''));
 const timeText = (/** @type {number} */ time) => dateTime(time, 'UTC').replace(' 00:00:00', '');
 
 /** @param {Result} result */

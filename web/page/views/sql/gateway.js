@@ -5,7 +5,7 @@ import { ApiError, call, send } from '../../lib/api.js';
 
 /**
  * @typedef {{ name: string, logicalType: { type: string } }} ResultColumn
- * @typedef {{ kind: string, fields: unknown[] }} Change
+ * @typedef {{ kind: string, fields: (string | null)[] }} Change
  * @typedef {{ nextResultUri?: string, jobID?: string, resultKind?: string,
  *   results?: { columns: ResultColumn[], data: Change[] } }} ResultPage
  */
@@ -35,11 +35,8 @@ async function inSession(use) {
   });
 }
 
-/** Keeps a number's digits, of which JavaScript would round a `BIGINT` and shorten a `DECIMAL`. */
-function keepDigits(/** @type {string} */ _, /** @type {unknown} */ value, /** @type {any} */ context = {}) {
-  const raw = Reflect.get(JSON, 'rawJSON');
-  return typeof value === 'number' && raw && `${value}` !== context.source ? raw(context.source) : value;
-}
+/** With this reason, an abort also cancels the job of an `INSERT` that is awaited. */
+export const CANCEL = new DOMException('the statement was stopped', 'AbortError');
 
 /**
  * Runs a statement, and closes it when it has ended, `signal` is aborted or `onPage` returns false.
@@ -47,17 +44,18 @@ function keepDigits(/** @type {string} */ _, /** @type {unknown} */ value, /** @
  */
 export const execute = (statement, onPage, signal) =>
   inSession(async (path) => {
-    const { operationHandle } = await call('POST', `${path}/statements`, { statement });
+    const { operationHandle } = await call('POST', `${path}/statements`, { statement, awaitBounded: true });
     const operation = `${path}/operations/${operationHandle}`;
     try {
-      /** @type {string | undefined} */
-      let next = `${operation}/result/0`;
+      /** @type {string | undefined} Plain text has the values as the shell prints them. */
+      let next = `${operation}/result/0?rowFormat=PLAIN_TEXT`;
       while (next) {
         /** @type {ResultPage} */
-        const page = JSON.parse(await (await send('GET', next, { signal })).text(), keepDigits);
+        const page = await (await send('GET', next, { signal })).json();
         next = onPage(page) ? page.nextResultUri : undefined;
       }
     } finally {
+      if (signal?.reason === CANCEL) await send('POST', `${operation}/cancel`).catch(() => {});
       // The gateway also closes what nobody reads, so a failure here changes nothing.
       await send('DELETE', `${operation}/close`).catch(() => {});
     }
@@ -68,15 +66,11 @@ export async function rowsOf(/** @type {string} */ statement) {
   /** @type {string[][]} */
   const rows = [];
   await execute(statement, ({ results }) => {
-    for (const { fields } of results?.data ?? []) rows.push(fields.map((field) => textOf(field) ?? ''));
+    for (const { fields } of results?.data ?? []) rows.push(fields.map((field) => field ?? ''));
     return true;
   });
   return rows;
 }
-
-/** Returns `null` for NULL. */
-export const textOf = (/** @type {unknown} */ field) =>
-  field === null || typeof field === 'string' ? field : JSON.stringify(field);
 
 /** @type {(statement: string, position: number) => Promise<{ candidates: string[], start: number }>} */
 export const complete = (statement, position) =>

@@ -5,7 +5,8 @@ import { ApiError } from '../../lib/api.js';
 import { redraw } from '../../lib/dom.js';
 import { messageOf } from '../../lib/format.js';
 import { statements } from '../../lib/sql.js';
-import { execute, textOf } from './gateway.js';
+import { execute } from './gateway.js';
+import { redeclaring } from './redeclare.js';
 
 export const ROWS_MAX = 50_000;
 const NUMBERS = ['TINYINT', 'SMALLINT', 'INTEGER', 'BIGINT', 'FLOAT', 'DOUBLE', 'DECIMAL'];
@@ -41,8 +42,7 @@ export class Result {
   }
 
   /** @param {Change} change */
-  apply({ kind, fields }) {
-    const row = fields.map(textOf);
+  apply({ kind, fields: row }) {
     const key = JSON.stringify(row);
     const equal = this.#index.get(key) ?? [];
     const replaced = this.#replaced;
@@ -88,6 +88,8 @@ export async function runScript(script, from = 0, to = script.length) {
   const run = { result: new Result(), started: Date.now(), ended: null, stop: new AbortController(), error: null };
   query.run = run;
   redraw();
+  /** @type {Set<string>} */
+  const declared = new Set();
   for (const { text, start } of all) {
     if (run.stop.signal.aborted) break;
     const result = (run.result = new Result());
@@ -95,7 +97,7 @@ export async function runScript(script, from = 0, to = script.length) {
     const before = script.slice(0, from + start).split('\n');
     const padded = '\n'.repeat(before.length - 1) + ' '.repeat([...before[before.length - 1]].length) + text;
     try {
-      await execute(padded, (page) => accept(result, page), run.stop.signal);
+      await redeclaring(text, declared, () => execute(padded, (page) => accept(result, page), run.stop.signal));
     } catch (error) {
       if (!run.stop.signal.aborted) run.error = locate(error, script);
       break;

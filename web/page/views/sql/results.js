@@ -70,7 +70,9 @@ function warning({ result, started }) {
 function rows(result) {
   const total = result.rows.length;
   const page = Math.min(pages.get(result) ?? 0, Math.floor((total - 1) / PAGE_ROWS));
-  const value = (/** @type {string | null} */ text) => (text === null ? h('em', {}, 'NULL') : cut(text, CELL_CHARS));
+  // A single value, such as the plan of `EXPLAIN`, is shown whole.
+  const chars = total === 1 && result.columns.length === 1 ? Infinity : CELL_CHARS;
+  const value = (/** @type {string | null} */ text) => (text === null ? h('em', {}, 'NULL') : cut(text, chars));
   /** @type {Column<Row>[]} */
   const columns = result.columns.map(({ name }, at) =>
     [name, (row) => value(row[at]), result.isNumber(at) ? 'number' : '']);

@@ -7,6 +7,7 @@ import { ask, field, newKey } from '../../ui/dialog.js';
 import { button, empty, heading, message, panel } from '../../ui/parts.js';
 import { catalogView, refreshCatalog } from './catalog.js';
 import { editorView, selection, text } from './editor.js';
+import { CANCEL } from './gateway.js';
 import { locate, query, runScript } from './query.js';
 import { errorView, resultsView } from './results.js';
 
@@ -18,7 +19,7 @@ export function sqlView() {
   const tools = [
     button('Submit as a job…', submit, { disabled: isBlank }),
     query.run?.ended === null
-      ? button('Stop', () => query.run?.stop.abort(), { class: 'danger' })
+      ? button('Stop', () => query.run?.stop.abort(CANCEL), { class: 'danger' })
       : button('Run', run, { class: 'primary', disabled: isBlank, title: 'Ctrl+Enter' }),
   ];
   return [

@@ -42,6 +42,10 @@ struct Day {
     /// The status of that run.
     #[schemars(with = "String")]
     status: RunStatus,
+    /// The milliseconds that it has run, without its waits. `None` if it has no jobs or has not ended.
+    duration: Option<u64>,
+    /// The upstream schedule because of which it has failed.
+    upstream: Option<String>,
 }
 
 pub async fn grid(State(api): State<Api>, paging: Paging) -> Result<Json<Page<ScheduleRow>>, ApiError> {
@@ -55,16 +59,20 @@ pub async fn grid(State(api): State<Api>, paging: Paging) -> Result<Json<Page<Sc
 fn row(record: &ScheduleRecord, now: Timestamp) -> ScheduleRow {
     let timing = record.timing().ok();
     let zone = timing.as_ref().map_or(chrono_tz::UTC, |timing| timing.zone());
-    let newest =
-        BTreeMap::from_iter(record.runs.iter().map(|(number, run)| (run.time, (*number, run.status()))));
-    let mut days = BTreeMap::new();
-    for (time, (run, status)) in newest {
+    let newest = BTreeMap::from_iter(record.runs.iter().map(|(number, run)| (run.time, (*number, run))));
+    let mut days = BTreeMap::<String, Day>::new();
+    for (time, (number, run)) in newest {
+        let status = run.status();
+        let start = run.released.unwrap_or(run.began);
+        let duration = run.end.filter(|_| !run.jobs.is_empty()).map(|(_, end)| end.0.saturating_sub(start.0));
+        let upstream = record.blocking_upstream(time).filter(|_| status == RunStatus::Failed);
         let time = DateTime::from_timestamp_millis(time.0 as i64).unwrap_or_default();
         let date = time.with_timezone(&zone).date_naive().to_string();
-        let day = days.entry(date).or_insert(Day { runs: 0, run, status });
+        let shown = |runs| Day { runs, run: number, status, duration, upstream: upstream.map(str::to_owned) };
+        let day = days.entry(date).or_insert_with(|| shown(0));
         day.runs += 1;
-        if urgency(status) >= urgency(day.status) {
-            (day.run, day.status) = (run, status);
+        if (urgency(status), upstream.is_none()) >= (urgency(day.status), day.upstream.is_none()) {
+            *day = shown(day.runs);
         }
     }
     let next = timing.filter(|_| !record.paused).and_then(|timing| record.next_time(&timing, now));

@@ -1,0 +1,90 @@
+"""Creates and replaces tables with pandas and ADBC, on a cluster with a warehouse and rules."""
+
+import json
+import os
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+
+import pandas as pd
+import pyarrow as pa
+from adbc_driver_flightsql import dbapi
+from servers import cluster, rest
+
+
+def setUpModule():
+    global PORT, FOLDER, TOKENS
+    FOLDER = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
+    warehouse = f"table.warehouse.dir={FOLDER}/data/%user"
+    PORT, _ = unittest.enterModuleContext(cluster(os.environ["THALWEG"], FOLDER, warehouse))
+    TOKENS = {
+        name: rest(PORT, "/v1/tokens", {"name": name, "role": "submit"})["token"] for name in ("ada", "bob")
+    }
+    rules = FOLDER / "rules.yaml"
+    rules.write_text(json.dumps({"modify": "", "users": [{"who": "*", "paths": [f"{FOLDER}/data"]}]}))
+    subprocess.check_output([os.environ["THALWEG"], "rules", "apply", "-m", f"127.0.0.1:{PORT}", rules])
+
+
+def save(connection, table, if_exists="fail", **columns):
+    pd.DataFrame(columns).to_sql(table, connection, if_exists=if_exists, index=False)
+
+
+def rows(connection, query):
+    with connection.cursor() as cursor:
+        cursor.execute(query)
+        return sorted(cursor.fetchall())
+
+
+class WarehouseTest(unittest.TestCase):
+    def setUp(self):
+        self.ada = self.connect("ada")
+        self.bob = self.connect("bob")
+
+    def connect(self, user):
+        login = {"username": user, "password": TOKENS[user]}
+        return self.enterContext(dbapi.connect(f"grpc://127.0.0.1:{PORT}", login, autocommit=True))
+
+    def test_pandas_creates_appends_and_replaces(self):
+        save(self.ada, "prices", n=[1], note=[None])
+        save(self.ada, "prices", "append", n=[2], note=["x"])
+        self.assertEqual(rows(self.bob, "SELECT * FROM prices"), [(1, None), (2, "x")])
+        save(self.ada, "prices", "replace", other=["y"])
+        self.assertEqual(rows(self.bob, "SELECT * FROM prices"), [("y",)])
+        self.assertEqual(len(list(FOLDER.glob("data/ada/thalweg/default/prices-*"))), 1)
+
+    def test_a_failed_replacement_leaves_the_table(self):
+        save(self.ada, "stock", n=[1])
+        with self.assertRaises(pd.errors.DatabaseError):
+            save(self.ada, "stock", "replace", n=[{}])
+        self.assertEqual(rows(self.bob, "SELECT * FROM stock"), [(1,)])
+
+    def test_files_outside_the_warehouse_are_not_overwritten(self):
+        options = f"'connector' = 'filesystem', 'format' = 'parquet', 'path' = '{FOLDER}/data/own'"
+        rows(self.ada, f"CREATE TABLE own WITH ({options}) AS SELECT 1 AS n")
+        save(self.ada, "own", "replace", n=[2])
+        self.assertEqual(rows(self.ada, "SELECT n FROM own"), [(2,)])
+        self.assertEqual(rows(self.ada, f"SELECT n FROM '{FOLDER}/data/own'"), [(1,)])
+
+    def test_a_new_table_has_no_rows_of_another(self):
+        rows(self.ada, "USE CATALOG thalweg")
+        rows(self.ada, "CREATE TABLE first_one (n INT)")
+        rows(self.ada, "INSERT INTO first_one VALUES (1)")
+        rows(self.ada, "CREATE TABLE second_one LIKE first_one")
+        rows(self.ada, "DROP TABLE first_one")
+        rows(self.ada, "CREATE TABLE first_one (n INT)")
+        self.assertEqual(rows(self.ada, "SELECT n FROM first_one UNION ALL SELECT n FROM second_one"), [])
+
+    def test_owners_and_allowed_paths_hold(self):
+        save(self.ada, "owned", n=[1])
+        with self.assertRaises(pd.errors.DatabaseError):
+            save(self.bob, "owned", "replace", n=[2])
+        with self.bob.cursor() as cursor:
+            for mode in ("append", "replace"):
+                with self.assertRaisesRegex(dbapi.Error, "ada"):
+                    cursor.adbc_ingest("owned", pa.table({"n": [2]}), mode=mode)
+        self.assertEqual(rows(self.ada, "SELECT n FROM owned"), [(1,)])
+        rows(self.bob, f"SET 'table.warehouse.dir' = '{FOLDER}/elsewhere'")
+        with self.assertRaises(pd.errors.DatabaseError):
+            save(self.bob, "outside", n=[1])
+        self.assertFalse((FOLDER / "elsewhere").exists())
