@@ -14,6 +14,7 @@ import unittest
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
+from unittest import mock
 
 import flink
 import thalweg
@@ -22,6 +23,8 @@ from answer import Answer
 BINARY = Path(os.environ["THALWEG"]).resolve()
 FLINK = Path(__file__).resolve().parents[1] / "services/flink"
 TIMEOUT_SECONDS = 60
+# The tests of missing libraries must not find the developer's Flink.
+os.environ.pop("FLINK_HOME", None)
 NUMBERS = """CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen',
     'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '5')"""
 
@@ -228,6 +231,53 @@ class Faults(Case):
     def test_options_of_the_jvm(self) -> None:
         self.assert_rows(misbehave("none", {"user-code.java.options": "-XX:+UseParallelGC -Xss2m"}), "15")
         self.assert_fails(misbehave("none", {"user-code.java.options": "-Xnonsense"}), "-Xnonsense")
+
+
+class SiteClasses(Case):
+    def function(self, body: str) -> str:
+        source = f"public class F extends org.apache.flink.table.functions.ScalarFunction {{ {body} }}"
+        return f"CREATE FUNCTION f AS 'F' USING JAR '{compiled(self.folder / 'f', source)}'"
+
+    def test_private_fields_use_their_getters_and_setters(self) -> None:
+        function = self.function("""
+            public static class Place {
+                private String city;
+                public String land;
+                public String getCity() { return city + " got"; }
+                public void setCity(String name) { city = name + " set"; }
+                public String getLand() { return "unused"; }
+            }
+            public Place eval(Place place) { return place; }""")
+        query = "SELECT t.p.city, t.p.land FROM (SELECT f(ROW('Bonn', 'DE')) AS p) AS t"
+        self.assert_rows(last_answer(function, query), "Bonn set got DE")
+
+    def test_an_argument_may_be_a_far_date(self) -> None:
+        function = self.function("""
+            public Integer eval(java.time.LocalDateTime at) { return at.getYear(); }
+            public Integer eval(java.time.LocalDateTime[] all) { return all[0].getYear(); }""")
+        query = """SELECT f(t), f(ARRAY[t]), f(DATE '0001-01-01')
+            FROM (VALUES TIMESTAMP '9999-12-31 00:00:00.000') AS v (t)"""
+        self.assert_rows(last_answer(function, query), "9999 9999 1")
+
+    def test_a_missing_library_is_no_null_and_is_found_in_flink_home(self) -> None:
+        function = self.function("""public String eval(String json, String otherwise) {
+            try {
+                return new org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper()
+                    .readTree(json).get(0).asText();
+            } catch (Throwable error) { return otherwise; }
+        }""")
+        query = "SELECT f('[7]', NULL)"
+        self.assert_fails(last_answer(function, query), "ObjectMapper", "FLINK_HOME")
+        self.assert_rows(last_answer(function, "SELECT f('[7]', 'optional')"), "optional")
+        (self.folder / "lib").symlink_to(printed("jars.sh"))
+        with mock.patch.dict(os.environ, FLINK_HOME=str(self.folder)):
+            self.assert_rows(last_answer(function, "SELECT COALESCE(f('[', NULL), f('[7]', NULL))"), "7")
+
+    def test_a_function_may_test_for_a_class(self) -> None:
+        function = self.function("""public String eval(String name) {
+            try { return Class.forName(name).getName(); } catch (Throwable error) { return null; }
+        }""")
+        self.assert_rows(last_answer(function, "SELECT COALESCE(f('no.Such'), 'absent')"), "absent")
 
 
 def compiled(folder: Path, source: str, release: int = 8) -> Path:

@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -37,6 +38,10 @@ final class ClassFile {
 
     boolean declares(String nameAndParameters) {
         return variables.keySet().stream().anyMatch(method -> method.startsWith(nameAndParameters));
+    }
+
+    boolean mentions(String name) {
+        return texts != null && Arrays.asList(texts).contains(name);
     }
 
     private void read(DataInputStream in) throws IOException {

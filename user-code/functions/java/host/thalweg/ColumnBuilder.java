@@ -4,7 +4,6 @@ import static java.nio.ByteOrder.LITTLE_ENDIAN;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.lang.reflect.Array;
-import java.lang.reflect.Field;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.math.RoundingMode;
@@ -52,7 +51,9 @@ final class ColumnBuilder {
                 addValue(fitted);
             }
         } catch (ArithmeticException overflow) {
-            throw new Invalid("it returned %s, which is outside the range of %s", value, type);
+            boolean isTimestamp = type.kind == SqlType.Kind.TIMESTAMP || type.kind == SqlType.Kind.TIMESTAMP_LTZ;
+            String advice = isTimestamp && type.precision > 6 ? "; declare the precision 6 with `@DataTypeHint`" : "";
+            throw new Invalid("it returned %s, which is outside the range of %s%s", value, type, advice);
         }
         endValue(fitted != null);
     }
@@ -224,20 +225,12 @@ final class ColumnBuilder {
             Pojo pojo = Pojo.of(owner);
             if (pojo != null && pojo.fields.keySet().containsAll(type.names)) {
                 for (int at = 0; at < children.length; at++) {
-                    children[at].add(get(pojo.fields.get(type.names.get(at)), value));
+                    children[at].add(pojo.get(type.names.get(at), value));
                 }
                 return;
             }
         }
         throw mismatch(value);
-    }
-
-    private static Object get(Field field, Object object) {
-        try {
-            return field.get(object);
-        } catch (IllegalAccessException error) {
-            throw new AssertionError("the fields of a POJO were made accessible", error);
-        }
     }
 
     /** As in Flink, a number with too many digits becomes NULL. */

@@ -1,6 +1,7 @@
 package thalweg;
 
 import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.UndeclaredThrowableException;
 import java.util.concurrent.ExecutionException;
 
 /** Turns what was thrown into the response that reports it: its kind, one sentence, and the row. */
@@ -34,7 +35,7 @@ final class Failures {
 
     private static boolean isWrapper(Throwable error) {
         return error instanceof InvocationTargetException || error instanceof ExceptionInInitializerError
-                || error instanceof ExecutionException;
+                || error instanceof ExecutionException || error instanceof UndeclaredThrowableException;
     }
 
     /** Returns null for an exception that may pass. */
@@ -43,7 +44,7 @@ final class Failures {
             return error.getMessage();
         }
         if (error instanceof UnsupportedClassVersionError) {
-            return "its jar was compiled for a later Java than " + System.getProperty("java.specification.version")
+            return "its jar or a library was compiled for a later Java than " + System.getProperty("java.specification.version")
                     + "; set `env.java.home` to a later one";
         }
         if (error instanceof TypeNotPresentException) {
@@ -58,14 +59,15 @@ final class Failures {
         return null;
     }
 
-    private static String missing(String name) {
+    static String missing(String name) {
         if (name.matches("org\\.apache\\.(flink\\.table\\.functions|hadoop\\.hive\\.ql)\\..*(Function|UD[AT]?F\\w*)")) {
             return "`" + name + "` is not supported; the class must extend Flink's " + FunctionClass.KINDS;
         }
         if (name.startsWith(FLINK + "table.")) {
             return "it uses Flink's class `" + name + "`, which is not supported";
         }
-        return "it needs the class `" + name + "`; add the jar with that class to `USING JAR` or `pipeline.jars`";
+        return "it needs the class `" + name + "`; add the jar with that class to `USING JAR` or `pipeline.jars`, "
+                + "or set `FLINK_HOME` if Flink ships it";
     }
 
     /** Returns the innermost place in the user's code. */

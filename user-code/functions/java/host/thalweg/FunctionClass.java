@@ -5,12 +5,9 @@ import java.io.IOException;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
-import java.net.URL;
-import java.net.URLClassLoader;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.jar.JarFile;
 import org.apache.flink.table.functions.AggregateFunction;
 import org.apache.flink.table.functions.ScalarFunction;
 import org.apache.flink.table.functions.TableFunction;
@@ -20,12 +17,12 @@ import org.apache.flink.table.functions.UserDefinedFunction;
 final class FunctionClass {
     static final String KINDS = "`ScalarFunction`, `TableFunction` or `AggregateFunction`";
 
-    final ClassLoader loader;
+    final UserClassLoader loader;
     final List<Overload> overloads;
     final UserDefinedFunction function;
 
     FunctionClass(String name, List<String> jars) throws IOException, ReflectiveOperationException {
-        loader = loader(jars);
+        loader = new UserClassLoader(jars);
         Thread.currentThread().setContextClassLoader(loader);
         Class<?> type = find(name, jars);
         check(type);
@@ -71,23 +68,6 @@ final class FunctionClass {
 
     private List<Method> optional(String name) {
         return function instanceof AggregateFunction ? Overload.methods(function.getClass(), name) : new ArrayList<>();
-    }
-
-    /** The classes of `flink` come before those of the user's jars, and the classes of `fallback` after them. */
-    private static ClassLoader loader(List<String> jars) throws IOException {
-        List<URL> urls = new ArrayList<>();
-        for (String path : jars) {
-            File file = new File(path);
-            try {
-                new JarFile(file).close();
-            } catch (IOException error) {
-                throw new Invalid("`%s` is not a jar: %s", file.getName(), error.getMessage());
-            }
-            urls.add(file.toURI().toURL());
-        }
-        URL host = FunctionClass.class.getProtectionDomain().getCodeSource().getLocation();
-        urls.add(new URL("jar:" + host + "!/fallback/"));
-        return new URLClassLoader(urls.toArray(new URL[0]), FunctionClass.class.getClassLoader());
     }
 
     private Class<?> find(String name, List<String> jars) {

@@ -14,6 +14,7 @@ import thalweg.Readers.Reader;
 /** An open function, which is called with the arguments of one overload. Its methods answer the requests. */
 final class Instance {
     final UserDefinedFunction function;
+    private final UserClassLoader loader;
     private final Overload overload;
     private final Method retract;
     private final Method merge;
@@ -26,11 +27,13 @@ final class Instance {
     /** Null unless the method has varargs. */
     private final Class<?> varargsComponent;
     /** Kept here, since `eval` may catch what `collect` throws. */
-    private Invalid failedCollect;
+    private RuntimeException failedCollect;
+    private boolean hasCollected;
 
     Instance(FunctionClass loaded, Frame request, Progress progress) throws Exception {
         this.progress = progress;
         function = loaded.function;
+        loader = loaded.loader;
         int index = request.number();
         arguments = SqlType.read(request);
         result = SqlType.read(request);
@@ -70,6 +73,7 @@ final class Instance {
         }
         for (int row = 0; row < rows.length; row++) {
             progress.set(row);
+            hasCollected = false;
             Object value = overload.method.invoke(function, parameters(0, rows, row));
             if (failedCollect != null) {
                 throw failedCollect;
@@ -77,6 +81,11 @@ final class Instance {
                 results.endValue(true);
             } else {
                 results.add(value);
+            }
+            boolean isEmpty = value == null && !hasCollected;
+            // NULL is the usual result for a NULL argument, so it says nothing about a missing class.
+            if (!isEmpty || !hasOnlyNulls(rows, row)) {
+                loader.checkResult(isEmpty);
             }
         }
         return results;
@@ -114,7 +123,9 @@ final class Instance {
         ColumnBuilder results = new ColumnBuilder(result);
         for (int row = 0; row < accumulators.length; row++) {
             progress.set(row);
-            results.add(aggregate().getValue(accumulators[row]));
+            Object value = aggregate().getValue(accumulators[row]);
+            loader.checkResult(value == null);
+            results.add(value);
         }
         return results;
     }
@@ -136,7 +147,17 @@ final class Instance {
         return parameters;
     }
 
+    private static boolean hasOnlyNulls(Column rows, int row) {
+        for (Column argument : rows.children) {
+            if (!argument.isNull(row)) {
+                return false;
+            }
+        }
+        return rows.children.length > 0;
+    }
+
     private void collect(ColumnBuilder rows, Object value, boolean isRow) {
+        hasCollected |= value != null;
         try {
             if (!isRow) {
                 rows.children[0].add(value);
@@ -144,9 +165,9 @@ final class Instance {
             } else if (value != null) {
                 rows.add(value);
             }
-        } catch (Invalid invalid) {
-            failedCollect = invalid;
-            throw invalid;
+        } catch (RuntimeException error) {
+            failedCollect = error;
+            throw error;
         }
     }
 

@@ -3,8 +3,10 @@ package thalweg;
 import java.lang.invoke.MethodType;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Parameter;
+import java.lang.reflect.UndeclaredThrowableException;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
@@ -24,6 +26,9 @@ final class Pojo {
     final Map<String, Field> fields = new LinkedHashMap<>();
     /** Takes all fields or none. */
     private final Constructor<?> constructor;
+    /** By the name of the field. As in Flink, a public field has neither. */
+    private final Map<String, Method> getters = new HashMap<>();
+    private final Map<String, Method> setters = new HashMap<>();
 
     /** Returns null for a class that is no POJO. */
     static Pojo of(Class<?> type) {
@@ -40,19 +45,78 @@ final class Pojo {
         }
         constructor.setAccessible(true);
         this.constructor = constructor;
+        ordered.stream().filter(field -> !Modifier.isPublic(field.getModifiers())).forEach(this::findAccessors);
     }
 
-    /** Creates an object from the values of its fields, in their order. */
+    /** Returns a field of a result, by its getter if it has one. */
+    Object get(String name, Object object) {
+        try {
+            Method getter = getters.get(name);
+            return getter == null ? fields.get(name).get(object) : getter.invoke(object);
+        } catch (ReflectiveOperationException error) {
+            throw new UndeclaredThrowableException(error);
+        }
+    }
+
+    /** Creates an argument from the values of its fields, in their order. */
+    Object createArgument(Object[] values) throws ReflectiveOperationException {
+        return create(values, setters);
+    }
+
+    /** Restores an accumulator. Its fields were stored as they were, so no setter may change them again. */
     Object create(Object[] values) throws ReflectiveOperationException {
+        return create(values, Collections.emptyMap());
+    }
+
+    private Object create(Object[] values, Map<String, Method> usedSetters) throws ReflectiveOperationException {
         if (constructor.getParameterCount() > 0) {
             return constructor.newInstance(values);
         }
         Object object = constructor.newInstance();
         int at = 0;
         for (Field field : fields.values()) {
-            field.set(object, values[at++]);
+            Method setter = usedSetters.get(field.getName());
+            Object value = values[at++];
+            if (setter == null || value == null && setter.getParameterTypes()[0].isPrimitive()) {
+                field.set(object, value);
+            } else {
+                setter.invoke(object, value);
+            }
         }
         return object;
+    }
+
+    /** Looks for the names of Java beans and of Scala. */
+    private void findAccessors(Field field) {
+        String name = normalized(field.getName());
+        for (Method method : publicMethods(constructor.getDeclaringClass())) {
+            String found = normalized(method.getName());
+            Class<?>[] parameters = method.getParameterTypes();
+            boolean isGetter = Arrays.asList("GET" + name, "IS" + name, name).contains(found)
+                    && parameters.length == 0
+                    && method.getGenericReturnType().equals(field.getGenericType());
+            boolean isSetter = Arrays.asList("SET" + name, name + "$EQ", name).contains(found)
+                    && parameters.length == 1
+                    && JavaType.boxed(parameters[0]) == JavaType.boxed(field.getType())
+                    && !Modifier.isFinal(field.getModifiers());
+            boolean isOwn = !Modifier.isStatic(method.getModifiers()) && method.getDeclaringClass() != Object.class;
+            if ((isGetter || isSetter) && isOwn) {
+                method.setAccessible(true);
+                // The order of the methods varies between runs. The name of a bean's accessor wins.
+                (isGetter ? getters : setters)
+                        .merge(field.getName(), method, (first, second) -> found.equals(name) ? first : second);
+            }
+        }
+    }
+
+    private static Method[] publicMethods(Class<?> type) {
+        try {
+            return type.getMethods();
+        } catch (NoClassDefFoundError error) {
+            // A method that is never called may name a missing class.
+            System.err.println("WARN the getters and setters of " + type.getName() + " are not used: " + error);
+            return new Method[0];
+        }
     }
 
     /** Returns null unless the class has a constructor without parameters. */

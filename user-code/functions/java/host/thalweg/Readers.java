@@ -206,7 +206,7 @@ final class Readers {
             readers.add(of(type.children.get(readers.size()), declared.raw == Object.class ? bridged : declared));
         }
         Reader[] fields = readers.toArray(new Reader[0]);
-        return (column, row) -> pojo.create(readAll(fields, column.children, row));
+        return (column, row) -> pojo.createArgument(readAll(fields, column.children, row));
     }
 
     static Object[] readAll(Reader[] readers, Column[] columns, int row) throws ReflectiveOperationException {
