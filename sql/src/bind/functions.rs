@@ -14,7 +14,9 @@ use sqlparser::ast::{
     Ident, ObjectName, TableAliasColumnDef, TableFactor, VisitMut, VisitorMut,
 };
 use thalweg_graph::{
+    RuntimeMode,
     function::{self, Function, Kind},
+    options::NARROW_BIGINT,
     sql_error::SqlErrorCode,
     table::{TablePath, nearest},
 };
@@ -124,7 +126,10 @@ impl<'a> Binder<'a> {
         let definition = match &*found.function {
             Function::Sql(definition) => definition,
             Function::External { code, description } => {
-                let function = ExternalFunction::new(name.clone(), code.clone(), description.clone())?;
+                let mut function = ExternalFunction::new(name.clone(), code.clone(), description.clone())?;
+                // The casts of the arguments are part of what the state of a released stream means.
+                function.overloads.keeps_precision &= self.mode != RuntimeMode::Streaming;
+                function.overloads.narrows_bigint = self.options().get(&NARROW_BIGINT)?;
                 match description.kind {
                     Kind::Aggregate => drop(functions.aggregate.insert(name.clone(), function.into_udaf())),
                     Kind::Scalar | Kind::Table => {
@@ -152,7 +157,8 @@ impl<'a> Binder<'a> {
                 .about(error.subject.as_deref().unwrap_or(&name)),
             false => error,
         })?;
-        let overloads = Overloads::of(&name, &found.function.description())?;
+        let mut overloads = Overloads::of(&name, &found.function.description())?;
+        overloads.narrows_bigint = self.options().get(&NARROW_BIGINT)?;
         let parameters = definition.parameters.iter().map(|(name, _)| name.clone()).collect();
         functions.scalar.insert(name.clone(), SqlFunction::udf(name.clone(), overloads, parameters, body));
         Ok(name)

@@ -16,18 +16,20 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// Returns the columns of `input` without their qualifiers, followed by the window columns.
 pub fn with_windows(input: LogicalPlan, time: Column, kind: WindowKind) -> Result<LogicalPlan> {
-    let zoned = matches!(
+    let needs_cast = matches!(
         input.schema().field_from_column(&time)?.data_type(),
         DataType::Timestamp(TimeUnit::Millisecond, Some(_))
+            | DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, _)
     );
-    if !zoned {
+    if !needs_cast {
         return node(input, time, kind);
     }
-    // Windows over a TIMESTAMP_LTZ column use local time in the session's time zone.
+    // Windows over a TIMESTAMP_LTZ column use local time in the session's time zone. A finer time is
+    // rounded down to milliseconds.
     let own = input.schema().iter().map(|column| Expr::Column(column.into()));
     let names: Vec<String> = input.schema().fields().iter().map(|field| field.name().clone()).collect();
-    let ltz = input.schema().field_from_column(&time)?.data_type().clone();
-    let local = cast_expr(Expr::Column(time), &ltz, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
+    let stored = input.schema().field_from_column(&time)?.data_type().clone();
+    let local = cast_expr(Expr::Column(time), &stored, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
     let with_local: Vec<Expr> = own.chain([local.alias(LOCAL_TIME)]).collect();
     let with_local = LogicalPlanBuilder::from(input).project(with_local)?.build()?;
     let windowed = node(with_local, Column::new_unqualified(LOCAL_TIME), kind)?;

@@ -84,7 +84,7 @@ impl Pool {
         let field =
             |(at, sql_type): (usize, &SqlType)| Field::new(format!("f{at}"), sql_type.to_arrow(), true);
         let arguments =
-            Arc::new(Schema::new(choice.arguments.iter().enumerate().map(field).collect::<Vec<_>>()));
+            Arc::new(Schema::new(choice.parameters.iter().enumerate().map(field).collect::<Vec<_>>()));
         let (kind, result) = (function.description.kind, choice.result.to_arrow());
         let overload = Overload { kind, index: choice.index, arguments, result };
         // A copy of the function itself would hold its runner, and so this pool, for ever.
@@ -145,7 +145,7 @@ impl Callable {
         &self.pool.overload.result
     }
 
-    /// Returns the arguments of `rows` calls as an instance takes them.
+    /// Returns the arguments of `rows` calls as an instance takes them. Arrow's cast moves fields by name.
     pub fn arguments(&self, columns: &[ArrayRef], rows: usize) -> Result<RecordBatch> {
         let schema = &self.pool.overload.arguments;
         let typed = columns.iter().zip(schema.fields());

@@ -8,7 +8,10 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::{
-    functions::{conversion::cast_expr, declared::TypedCall},
+    functions::{
+        conversion::cast_expr,
+        declared::{TypedCall, narrowed},
+    },
     sql_type::SqlType,
 };
 
@@ -33,6 +36,20 @@ impl Assignment<'_> {
     pub fn converted(self, options: &Options) -> Result<Expr, PlanError> {
         let Self { mut value, stored, source, column, target, refuses_overflow } = self;
         if !is_assignable(source, target) {
+            let narrow = narrowed(source, target);
+            if is_assignable(&narrow, target) && options.get(&options::NARROW_BIGINT)? {
+                let (value, stored) =
+                    TypedCall::narrow(value, stored, target, &format!("column `{column}`"))?;
+                return Assignment {
+                    value,
+                    stored: &stored,
+                    source: &narrow,
+                    column,
+                    target,
+                    refuses_overflow,
+                }
+                .converted(options);
+            }
             let message = format!(
                 "column `{column}` is {target}, but the query returns {source}: use CAST(... AS {target}) if that \
                  is intended"

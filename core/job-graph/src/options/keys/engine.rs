@@ -116,6 +116,9 @@ keys! {
     /// Whether the sink's constraints also apply to nested values: `IGNORE`, `ROWS` or
     /// `ROWS_AND_COLLECTIONS`.
     NESTED_ENFORCER: NestedEnforcer = "table.exec.sink.nested-constraint-enforcer", "IGNORE";
+    /// Whether INT columns and the INT parameters of user functions take a BIGINT. A value that does not fit
+    /// fails the job. Python's `connect` turns it on.
+    NARROW_BIGINT: bool = "table.exec.narrow-bigint", "false";
     /// Whether an updating query keeps its rows by the sink's primary key, to put their changes in order:
     /// `AUTO` (if the changes of one key can overtake each other), `FORCE` or `NONE`.
     UPSERT_MATERIALIZE: UpsertMaterialize = "table.exec.sink.upsert-materialize", "AUTO";

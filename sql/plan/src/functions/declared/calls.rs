@@ -5,11 +5,11 @@ use std::sync::{Arc, LazyLock};
 use arrow::{
     array::{Array, ArrayRef, AsArray, BooleanArray},
     buffer::BooleanBuffer,
-    datatypes::{DataType, Field, FieldRef},
+    datatypes::{DataType, Field, FieldRef, Int32Type, Int64Type},
     util::display::array_value_to_string,
 };
 use datafusion::{
-    common::{Result, ScalarValue, exec_err, plan_err},
+    common::{Result, ScalarValue, exec_datafusion_err, exec_err, plan_err},
     logical_expr::{
         ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
         Volatility, lit,
@@ -43,11 +43,21 @@ pub enum TypedCall {
     CheckOverflow,
     /// Tests that no nested value is NULL where the type says `NOT NULL`.
     IsComplete,
+    /// Casts BIGINT to INT where the third argument's type has one, and fails for a number that does not fit.
+    /// The fourth names the column or parameter.
+    Narrow,
 }
 
 impl TypedCall {
-    pub const ALL: [Self; 6] =
-        [Self::Fit, Self::Declare, Self::Format, Self::CheckLength, Self::CheckOverflow, Self::IsComplete];
+    pub const ALL: [Self; 7] = [
+        Self::Fit,
+        Self::Declare,
+        Self::Format,
+        Self::CheckLength,
+        Self::CheckOverflow,
+        Self::IsComplete,
+        Self::Narrow,
+    ];
 
     /// Returns the function.
     pub fn into_udf(self) -> Arc<ScalarUDF> {
@@ -57,6 +67,17 @@ impl TypedCall {
     /// Builds a call.
     pub fn on(self, value: Expr, sql_type: &SqlType) -> Expr {
         self.into_udf().call(vec![value, lit(sql_type.to_string())])
+    }
+
+    /// Applies [`Narrow`](Self::Narrow) if `target` needs it. Returns the value with its type.
+    pub fn narrow(value: Expr, stored: &DataType, target: &SqlType, place: &str) -> Result<(Expr, DataType)> {
+        let narrow = match SqlType::from_arrow(stored) {
+            Ok(source) if narrowed(&source, target) != source => narrowed(&source, target).to_arrow(),
+            _ => return Ok((value, stored.clone())),
+        };
+        let arguments =
+            vec![value, lit(target.to_string()), lit(ScalarValue::try_from(&narrow)?), lit(place)];
+        Ok((Self::Narrow.into_udf().call(arguments), narrow))
     }
 
     /// Takes apart a call that [`on`](Self::on) has built.
@@ -77,6 +98,7 @@ impl ScalarUDFImpl for TypedCall {
             Self::CheckLength => "check_length",
             Self::CheckOverflow => "check_overflow",
             Self::IsComplete => "is_complete",
+            Self::Narrow => "narrow_bigint",
         }
     }
 
@@ -87,7 +109,7 @@ impl ScalarUDFImpl for TypedCall {
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
         match (self, arguments) {
-            (Self::Format, [_, _, target]) => Ok(target.clone()),
+            (Self::Format, [_, _, target]) | (Self::Narrow, [_, _, target, _]) => Ok(target.clone()),
             (Self::Format, _) => Ok(DataType::Utf8View),
             (Self::IsComplete, _) => Ok(DataType::Boolean),
             (_, [value, _, ..]) => Ok(value.clone()),
@@ -150,7 +172,33 @@ impl ScalarUDFImpl for TypedCall {
                 }
             }
             Self::IsComplete => Arc::new(BooleanArray::new(complete(&column, &sql_type, true), None)),
+            Self::Narrow => to_int(&column, args.return_field.data_type(), constant(3))?,
         }))
+    }
+}
+
+/// Returns `source` with INT for each BIGINT, at any depth, in whose place `target` has an INT.
+pub fn narrowed(source: &SqlType, target: &SqlType) -> SqlType {
+    match (source, target) {
+        (SqlType::BigInt, SqlType::Int) => SqlType::Int,
+        _ => source.map_children(|at, child| narrowed(child, target.child(at).unwrap_or(child))),
+    }
+}
+
+fn to_int(column: &ArrayRef, target: &DataType, place: &ScalarValue) -> Result<ArrayRef> {
+    match (column.data_type(), target) {
+        (DataType::Int64, DataType::Int32) => {
+            let narrow = |number: i64| {
+                i32::try_from(number).map_err(|_| {
+                    exec_datafusion_err!("{place} is INT, which cannot hold {number}; make it a BIGINT")
+                })
+            };
+            Ok(Arc::new(column.as_primitive::<Int64Type>().try_unary::<_, Int32Type, _>(narrow)?))
+        }
+        _ if target.is_nested() => {
+            map_children(column, target, &|_, child, target| to_int(child, target, place))
+        }
+        _ => Ok(arrow::compute::cast(column, target)?),
     }
 }
 

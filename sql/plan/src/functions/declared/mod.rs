@@ -8,5 +8,5 @@ mod calls;
 mod infer;
 mod apply;
 
-pub use calls::TypedCall;
+pub use calls::{TypedCall, narrowed};
 pub use infer::DeclaredTypes;

@@ -133,8 +133,10 @@ impl Rewriter {
         let mut is_cast = false;
         for ((argument, given), target) in arguments.iter_mut().zip(&given).zip(&targets) {
             if *given != target.to_arrow() {
-                (*argument, is_cast) =
-                    (cast_expr(std::mem::take(argument), given, &target.to_arrow())?, true);
+                let place = format!("a parameter of `{}`", overloads.name());
+                let (value, given) = TypedCall::narrow(std::mem::take(argument), given, target, &place)?;
+                *argument = cast_expr(value, &given, &target.to_arrow())?;
+                is_cast = true;
             }
         }
         if let Expr::ScalarFunction(call) = &mut expr

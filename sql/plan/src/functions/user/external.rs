@@ -22,7 +22,7 @@ use datafusion::{
     physical_expr::ScalarFunctionExpr,
     physical_plan::ExecutionPlan,
 };
-use thalweg_graph::function::{Code, Description, Kind};
+use thalweg_graph::function::{Code, Description, Kind, Language};
 
 use super::overloads::Overloads;
 use crate::tree::Tree as _;
@@ -70,8 +70,10 @@ impl ExternalFunction {
     pub fn new(name: String, code: Code, description: Description) -> Result<Self> {
         // DataFusion counts on evaluating an immutable function while it plans, to prune partitions.
         let volatility = if description.is_deterministic { Volatility::Stable } else { Volatility::Volatile };
-        let (overloads, signature) =
-            (Overloads::of(&name, &description)?, Signature::user_defined(volatility));
+        let signature = Signature::user_defined(volatility);
+        let mut overloads = Overloads::of(&name, &description)?;
+        overloads.pairs_by_name = code.language == Language::Python;
+        overloads.keeps_precision = code.language == Language::Java;
         Ok(Self { name, code: Arc::new(code), description, overloads, signature, runner: None })
     }
 

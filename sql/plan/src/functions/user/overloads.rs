@@ -4,17 +4,28 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Result, plan_datafusion_err, plan_err};
 use thalweg_graph::function::{ANY, Description, Kind};
 
-use crate::sql_type::{Element, SqlType};
+use crate::{
+    functions::declared::narrowed,
+    sql_type::{Element, RowField, SqlType},
+};
 
 /// Any cast is preferred to an `ANY` parameter, and an `ANY` parameter to a variable number of arguments.
 const ANY_COST: usize = 100;
 const VARIADIC_COST: usize = 100_000;
+/// A BIGINT is narrowed only if no other signature fits.
+const NARROWING_COST: usize = 10_000_000;
 
 /// The parsed signatures of a function.
 #[derive(Debug, Clone)]
 pub struct Overloads {
     name: String,
     all: Vec<Overload>,
+    /// Whether two rows that have the same names of fields are paired by those, and not by position.
+    pub pairs_by_name: bool,
+    /// Whether a parameter in nanoseconds takes a coarser timestamp as it is, and so in its whole range.
+    pub keeps_precision: bool,
+    /// Whether an INT parameter takes a BIGINT whose value fits.
+    pub narrows_bigint: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -33,6 +44,8 @@ pub struct Choice {
     pub index: usize,
     /// The type to which each argument is cast.
     pub arguments: Vec<SqlType>,
+    /// The same types, with their fields in the order in which the function has declared them.
+    pub parameters: Vec<SqlType>,
     /// A table function returns an array of rows.
     pub result: SqlType,
 }
@@ -60,7 +73,18 @@ impl Overloads {
             let (is_variadic, usage) = (signature.is_variadic, signature.usage(name));
             all.push(Overload { parameters: parameters.collect::<Result<_>>()?, is_variadic, result, usage });
         }
-        Ok(Self { name: name.to_owned(), all })
+        Ok(Self {
+            name: name.to_owned(),
+            all,
+            pairs_by_name: false,
+            keeps_precision: false,
+            narrows_bigint: false,
+        })
+    }
+
+    /// Returns the name of the function.
+    pub(super) fn name(&self) -> &str {
+        &self.name
     }
 
     /// Returns the signature that needs the least casts.
@@ -68,7 +92,8 @@ impl Overloads {
         let name = &self.name;
         let given = arguments.iter().map(SqlType::from_arrow).collect::<Result<Vec<_>, _>>();
         let given = given.map_err(|error| plan_datafusion_err!("in a call of `{name}`: {error}"))?;
-        let fitting = self.all.iter().enumerate().filter_map(|(index, it)| Some((it.cost(&given)?, index)));
+        let fitting =
+            self.all.iter().enumerate().filter_map(|(index, it)| Some((self.cost(it, &given)?, index)));
         let Some((_, index)) = fitting.min() else {
             let given: Vec<String> = given.iter().map(SqlType::to_string).collect();
             let usages: Vec<&str> = self.all.iter().map(|overload| overload.usage.as_str()).collect();
@@ -79,9 +104,50 @@ impl Overloads {
             );
         };
         let chosen = &self.all[index];
-        let typed = given.into_iter().enumerate();
-        let arguments = typed.map(|(at, given)| chosen.parameter(at).cloned().unwrap_or(given)).collect();
-        Ok(Choice { index, arguments, result: chosen.result.clone() })
+        let mut arguments = Vec::new();
+        let mut parameters = Vec::new();
+        for (at, given) in given.iter().enumerate() {
+            let declared = chosen.parameter(at).unwrap_or(given);
+            let parameter =
+                if self.keeps_precision { with_precision_of(given, declared) } else { declared.clone() };
+            arguments.push(self.paired(given, &parameter));
+            parameters.push(parameter);
+        }
+        Ok(Choice { index, arguments, parameters, result: chosen.result.clone() })
+    }
+
+    fn cost(&self, overload: &Overload, given: &[SqlType]) -> Option<usize> {
+        let count = overload.parameters.len();
+        if given.len() != count && !(overload.is_variadic && given.len() + 1 >= count) {
+            return None;
+        }
+        let cost = |(at, given): (usize, &SqlType)| {
+            let Some(declared) = overload.parameter(at) else { return Some(ANY_COST) };
+            let target = self.paired(given, declared);
+            match cast_cost(given, &target) {
+                None if self.narrows_bigint => {
+                    Some(cast_cost(&narrowed(given, &target), &target)? + NARROWING_COST)
+                }
+                cost => cost,
+            }
+        };
+        let casts: usize = given.iter().enumerate().map(cost).sum::<Option<_>>()?;
+        Some(casts + if overload.is_variadic { VARIADIC_COST } else { 0 })
+    }
+
+    /// Returns the declared type with each field at the position of the given field that it gets.
+    fn paired(&self, given: &SqlType, declared: &SqlType) -> SqlType {
+        let mut ordered = declared.clone();
+        if self.pairs_by_name
+            && let (SqlType::Row(given), SqlType::Row(fields)) = (given, &mut ordered)
+            && given.len() == fields.len()
+        {
+            let namesake = |of: &RowField| fields.iter().find(|field| field.name == of.name).cloned();
+            if let Some(namesakes) = given.iter().map(namesake).collect::<Option<Vec<_>>>() {
+                *fields = namesakes;
+            }
+        }
+        ordered.map_children(|at, child| self.paired(given.child(at).unwrap_or(child), child))
     }
 
     /// Returns the argument types of a call that has this result type.
@@ -106,15 +172,17 @@ impl Overload {
     fn parameter(&self, position: usize) -> Option<&SqlType> {
         self.parameters.get(position).or(self.parameters.last())?.as_ref()
     }
+}
 
-    fn cost(&self, given: &[SqlType]) -> Option<usize> {
-        let count = self.parameters.len();
-        if given.len() != count && !(self.is_variadic && given.len() + 1 >= count) {
-            return None;
-        }
-        let cost = |(at, given)| self.parameter(at).map_or(Some(ANY_COST), |target| cast_cost(given, target));
-        let casts: usize = given.iter().enumerate().map(cost).sum::<Option<_>>()?;
-        Some(casts + if self.is_variadic { VARIADIC_COST } else { 0 })
+/// Nanoseconds reach only from 1678 to 2261.
+fn with_precision_of(given: &SqlType, declared: &SqlType) -> SqlType {
+    use SqlType::*;
+    match (given, declared) {
+        (Timestamp(digits) | TimestampLtz(digits), Timestamp(9)) => Timestamp(*digits),
+        (Timestamp(digits) | TimestampLtz(digits), TimestampLtz(9)) => TimestampLtz(*digits),
+        (Date, Timestamp(9)) => Timestamp(3),
+        (Date, TimestampLtz(9)) => TimestampLtz(3),
+        _ => declared.map_children(|at, child| with_precision_of(given.child(at).unwrap_or(child), child)),
     }
 }
 
