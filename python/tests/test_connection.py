@@ -93,9 +93,9 @@ def test_data_frames_come_back(connection: Connection) -> None:
 def test_a_cluster_reads_large_and_nested_frames_from_files(address: str, tmp_path: Path) -> None:
     large, nested = {"n": range(1_000_000)}, {"l": [[1, 2]]}
     with thalweg.connect(address) as connection:
-        for frame in (large, nested):
-            with pytest.raises(thalweg.ThalwegError, match="staging_dir"):
-                connection.from_arrow(frame)
+        assert connection.from_arrow(nested).to_arrow().to_pydict() == nested
+        with pytest.raises(thalweg.ThalwegError, match="staging_dir"):
+            connection.from_arrow(large)
     with thalweg.connect(address, staging_dir=tmp_path) as connection:
         assert connection.from_arrow(large).order_by("n").to_arrow().equals(pyarrow.table(large))
         assert connection.from_arrow(nested).to_arrow().to_pydict() == nested

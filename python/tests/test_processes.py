@@ -4,8 +4,10 @@ import contextlib
 import gc
 import os
 import signal
+import socket
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -132,6 +134,44 @@ except KeyboardInterrupt:
         assert line(process) == "CANCELED 1"
         process.wait(TIMEOUT_S)
         assert not is_running(engine)
+
+
+@contextlib.contextmanager
+def without_answers_to_submissions(address: str) -> Iterator[str]:
+    """Yields the address of a proxy of the cluster."""
+    muted: set[socket.socket] = set()
+
+    def forward(source: socket.socket, target: socket.socket) -> None:
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(1 << 16):
+                if data.startswith(b"POST /v1/sql/jobs"):
+                    muted.add(source)
+                if target not in muted:
+                    target.sendall(data)
+            target.shutdown(socket.SHUT_RDWR)
+
+    def accept() -> None:
+        host, port = address.split(":")
+        with contextlib.suppress(OSError):
+            while True:
+                ends = listener.accept()[0], socket.create_connection((host, int(port)))
+                for pair in (ends, ends[::-1]):
+                    threading.Thread(target=forward, args=pair, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        yield f"127.0.0.1:{listener.getsockname()[1]}"
+        listener.shutdown(socket.SHUT_RDWR)
+
+
+def test_ctrl_c_cancels_an_unanswered_submission(address: str, cluster: thalweg.Connection) -> None:
+    earlier = set(cluster.jobs())
+    code = "c.submit('INSERT INTO sink SELECT * FROM endless')"
+    with without_answers_to_submissions(address) as proxy, python(code, proxy) as (process, _):
+        (job,) = eventually(lambda: set(cluster.jobs()) - earlier)
+        os.killpg(process.pid, signal.SIGINT)
+        process.wait(TIMEOUT_S)
+    eventually(lambda: job.status() == "CANCELED")
 
 
 def test_an_insert_on_a_cluster_outlives_the_connection(address: str) -> None:

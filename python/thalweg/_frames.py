@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from thalweg._literals import literal
+from thalweg._literals import _interval, literal
 from thalweg._sql import identifier
 from thalweg.errors import ThalwegError
 
@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 # Half of what a statement may have.
 _VALUES_BYTES_MAX = 1 << 20
 _DAY_NS = 86_400 * 10**9
+_UNIT_NS = {"s": 10**9, "ms": 10**6, "us": 1000, "ns": 1}
 _ADVICE = "connect with `staging_dir`, a directory that this process can write and the cluster can read"
 
 _TYPES = {
@@ -31,12 +32,15 @@ _TYPES = {
     "uint16": "INT",
     "uint32": "BIGINT",
     "uint64": "DECIMAL(20, 0)",
+    "halffloat": "FLOAT",
     "float": "FLOAT",
     "double": "DOUBLE",
     "date32[day]": "DATE",
+    "date64[ms]": "DATE",
     "time32[s]": "TIME(3)",
     "time32[ms]": "TIME(3)",
     "time64[us]": "TIME(6)",
+    "time64[ns]": "TIME(9)",
     **dict.fromkeys(["null", "string", "large_string", "string_view"], "STRING"),
     **dict.fromkeys(["binary", "large_binary", "binary_view"], "BYTES"),
 }
@@ -95,6 +99,8 @@ def to_pandas(rows: pyarrow.Table | pyarrow.RecordBatch) -> pandas.DataFrame:
         if column.null_count and pyarrow.types.is_signed_integer(column.type):
             kind = pandas.api.types.pandas_dtype(f"Int{column.type.bit_width}")
             frame.isetitem(at, column.to_pandas(types_mapper={column.type: kind}.get).array)
+        elif pyarrow.types.is_nested(column.type):
+            frame.isetitem(at, column.to_pandas(integer_object_nulls=True).array)
     return frame
 
 
@@ -126,14 +132,14 @@ def _with_durations(rows: pyarrow.Table | pyarrow.RecordBatch) -> pyarrow.Table 
 def as_values(table: pyarrow.Table) -> str:
     """Returns a query that has the rows as literals."""
     casts = [
-        f"CAST(c{at} AS {_sql_type(field)}) AS {identifier(field.name)}"
+        f"CAST(c{at} AS {_sql_type(field.type, field.name)}) AS {identifier(field.name)}"
         for at, field in enumerate(table.schema)
     ]
     rows, size = [], 0
     for batch in table.to_batches(1024):
-        for row in zip(*map(_values, batch.columns, batch.schema), strict=True):
+        for row in zip(*batch.columns, strict=True):
             # Only strings can have this text, which a schedule would take for a variable.
-            rows.append("(" + ", ".join(map(literal, row)).replace("${", "$' || '{") + ")")
+            rows.append("(" + ", ".join(map(_literal, row)).replace("${", "$' || '{") + ")")
             size += len(rows[-1].encode())
         if size > _VALUES_BYTES_MAX:
             raise ThalwegError(f"the data frame is too large for a statement: {_ADVICE}")
@@ -144,28 +150,66 @@ def as_values(table: pyarrow.Table) -> str:
     )
 
 
-def _values(column: pyarrow.Array, field: pyarrow.Field) -> list[object]:
+def _literal(value: pyarrow.Scalar) -> str:
     import pyarrow
 
-    if pyarrow.types.is_timestamp(field.type):
-        try:
-            column = column.cast(pyarrow.timestamp("us", field.type.tz))
-        except pyarrow.ArrowInvalid:
-            raise ThalwegError(
-                f"column `{field.name}` has nanoseconds, and literals have none: {_ADVICE}"
-            ) from None
-    return list(column.to_pylist())
+    kind = value.type
+    if not value.is_valid:
+        return "NULL"
+    match value:
+        case pyarrow.DictionaryScalar() | pyarrow.RunEndEncodedScalar() | pyarrow.ExtensionScalar():
+            return _literal(value.value)
+        case pyarrow.MapScalar():
+            return f"MAP[{', '.join(_typed(each) for entry in value.values for each in entry.values())}]"
+        case pyarrow.ListScalar():
+            return f"ARRAY[{', '.join(map(_typed, value.values))}]"
+        case pyarrow.StructScalar():
+            return f"ROW({', '.join(map(_typed, value.values()))})"
+        case pyarrow.DurationScalar():
+            return _interval(value.value * _UNIT_NS[kind.unit])
+        case pyarrow.MonthDayNanoIntervalScalar():
+            if value.value.months:
+                raise ThalwegError("the data frame has an interval with months: convert it to a duration")
+            return _interval(value.value.days * _DAY_NS + value.value.nanoseconds)
+        # Python's own types end at microseconds.
+        case pyarrow.Time64Scalar() if kind.unit == "ns":
+            return f"CAST('{value.cast(pyarrow.string())}' AS TIME(9))"
+        case pyarrow.TimestampScalar() if kind.unit == "ns":
+            microseconds, rest = divmod(value.value, 1000)
+            coarse = _literal(pyarrow.scalar(microseconds, pyarrow.timestamp("us", kind.tz)))
+            return f"CAST({coarse} AS {_sql_type(kind, '')}) + {_interval(rest)}" if rest else coarse
+    return literal(value.as_py())
 
 
-def _sql_type(field: pyarrow.Field) -> str:
+def _typed(value: pyarrow.Scalar) -> str:
+    """Nested values of different rows need one type, also where they are NULL or empty."""
+    return f"CAST({_literal(value)} AS {_sql_type(value.type, '')})"
+
+
+def _sql_type(kind: pyarrow.DataType, column: str) -> str:
     import pyarrow
 
-    kind = field.type.value_type if pyarrow.types.is_dictionary(field.type) else field.type
-    if pyarrow.types.is_decimal(kind):
+    types = pyarrow.types
+    if isinstance(kind, pyarrow.BaseExtensionType):
+        return _sql_type(kind.storage_type, column)
+    if types.is_dictionary(kind) or types.is_run_end_encoded(kind):
+        return _sql_type(kind.value_type, column)
+    if types.is_map(kind):
+        return f"MAP<{_sql_type(kind.key_type, column)}, {_sql_type(kind.item_type, column)}>"
+    if hasattr(kind, "value_field"):
+        return f"ARRAY<{_sql_type(kind.value_type, column)}>"
+    if types.is_struct(kind):
+        fields = (f"{identifier(field.name)} {_sql_type(field.type, column)}" for field in kind)
+        return f"ROW<{', '.join(fields)}>"
+    if types.is_decimal(kind):
         return f"DECIMAL({kind.precision}, {kind.scale})"
-    if pyarrow.types.is_timestamp(kind):
+    if types.is_timestamp(kind):
         digits = {"s": 3, "ms": 3, "us": 6, "ns": 9}[kind.unit]
         return f"TIMESTAMP{'_LTZ' if kind.tz else ''}({digits})"
+    if types.is_duration(kind) or types.is_interval(kind):
+        return "INTERVAL DAY TO SECOND"
+    if types.is_fixed_size_binary(kind):
+        return "BYTES"
     if str(kind) not in _TYPES:
-        raise ThalwegError(f"column `{field.name}` is of type {kind}, which needs a file: {_ADVICE}")
+        raise ThalwegError(f"column `{column}` has the type {kind}, and SQL has none like it: convert it")
     return _TYPES[str(kind)]

@@ -105,6 +105,12 @@ class Process:
             self._fail_pending(self._why_closed)
         return response
 
+    def interrupt(self, response: Future[Response]) -> None:
+        """Gives up a statement that a cluster has not answered, and cancels its job."""
+        for number, pending in self._pending.copy().items():
+            if pending is response:
+                self.send("interrupt", request=number)
+
     def close(self) -> None:
         """Ends the child and waits for it."""
         if self.is_inherited:

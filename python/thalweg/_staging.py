@@ -84,7 +84,7 @@ class Staging:
             ) from None
         return frame
 
-    def note(self, statement: str, job: str | None) -> None:
+    def note(self, statement: str, job: str | None, is_temporary: bool) -> None:
         """Records which files a statement has made its job or its definition depend on."""
         frames = {frame for name in _FILE_NAME.findall(statement) if (frame := self._frames.get(name))}
         if job is not None:
@@ -95,7 +95,7 @@ class Staging:
             kind = definition[1].upper()
             self._in_views |= frames
             # A schedule copies the views that it reads, and any other definition may be in a lasting catalog.
-            if kind != "TEMPORARY":
+            if kind != "TEMPORARY" and not is_temporary:
                 for frame in list(self._in_views if kind == "SCHEDULE" else frames):
                     self._files.pop(frame.path, None)
 

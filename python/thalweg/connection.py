@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Any
 
 from thalweg import _frames
 from thalweg._process import Process, Response, wait
-from thalweg._sql import Sql, closed, identifier, join, option, path, sql, string
+from thalweg._sql import Sql, closed, identifier, option, path, sql, string
 from thalweg._staging import Staging
-from thalweg.errors import ThalwegError
-from thalweg.expressions import _list
+from thalweg.errors import SqlError, ThalwegError
+from thalweg.expressions import _values
 from thalweg.functions import AggregateFunction, UserFunction
 from thalweg.jobs import Directory, Job, Result
 from thalweg.schedules import Schedule
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 # How long Ctrl-C waits for a statement that is being submitted, in order to cancel its job.
 _SUBMISSION_TIMEOUT_S = 3
+# After that, the child takes up to 5 s to find and cancel the job of the unanswered submission.
+_INTERRUPT_TIMEOUT_S = 6
 # A streaming job takes a slot for each core, and statements should run beside it.
 _EMBEDDED_JOBS = 4
 _RECOVERY_PATH = "execution.state-recovery.path"
@@ -57,6 +59,8 @@ def connect(
     if staging_dir is not None and not os.path.isdir(staging_dir):
         raise ValueError(f"`staging_dir` must be a directory of this machine, and `{staging_dir}` is not")
     given = {key: option(value) for key, value in (options or {}).items()}
+    # Python has one type of integer, which must also fit the columns and parameters that are INT.
+    given.setdefault("table.exec.narrow-bigint", "true")
     arguments = [f"--keep={key}" for key in given]
     if address is not None:
         arguments.append(
@@ -162,7 +166,7 @@ class Connection:
         return Table(self, sql(closed(query.rstrip("; \t\r\n"))), _Stage.TEXT, _items=None)
 
     def from_elements(self, rows: Iterable[Sequence[object]], names: Sequence[str]) -> Table:
-        """Makes a table of a few rows of literals."""
+        """Makes a table of a few rows of literals. Integers are BIGINT."""
         rows = list(rows)
         if not rows:
             raise ValueError("there is no row to take the types from: use `from_arrow` for an empty table")
@@ -170,8 +174,7 @@ class Connection:
             isinstance(row, str | Mapping) or not isinstance(row, Iterable) for row in rows
         ):
             raise TypeError('expected a sequence for each row and one of names, as in `[(1,), (2,)], ["n"]`')
-        values = sql("VALUES ", join(sql("(", _list(row), ")") for row in rows))
-        return Table(self, values.as_step()).alias(*names)
+        return Table(self, _values(rows).as_step()).alias(*names)
 
     def from_arrow(self, rows: object) -> Table:
         """Makes a table of a copy of anything that `pyarrow.table` accepts."""
@@ -198,8 +201,16 @@ class Connection:
         return self.from_arrow(frame.to_arrow())
 
     def create_temporary_view(self, name: str, table: Table) -> None:
-        """Gives a table a name that SQL can use."""
-        self._start(f"CREATE TEMPORARY VIEW {path(name)} AS\n{self._prepared(self._query_of(table))}")
+        """Gives a table a name that SQL can use. It replaces a temporary view of that name."""
+        definition = f"VIEW {path(name)} AS\n{self._prepared(self._query_of(table))}"
+        try:
+            self._start(f"CREATE TEMPORARY {definition}")
+        except SqlError as error:
+            if error.code != "sql-already-exists":
+                raise
+            if re.search(rf"\b(?i:FROM|JOIN|TABLE)\s+`?{re.escape(name)}(?![\w$])", definition):
+                raise ValueError(f"the table reads the view `{name}`, so it needs another name") from None
+            self._start(f"ALTER {definition}", is_temporary=True)
 
     def create_temporary_function(self, name: str, function: UserFunction | type[AggregateFunction]) -> None:
         """Gives a Python function a name that SQL can use."""
@@ -286,13 +297,13 @@ class Connection:
             for each in self._process.call("split", sql=script).value
         ]
 
-    def _start(self, statement: str) -> Response:
+    def _start(self, statement: str, *, is_temporary: bool = False) -> Response:
         # In a fork, the lock may be held by a thread that does not exist.
         self._process.check_open()
         with self._starting:
             started = self._execute(statement)
         if self._staging is not None:
-            self._staging.note(statement, started.value and started.value["job"])
+            self._staging.note(statement, started.value and started.value["job"], is_temporary)
         return started
 
     def _execute(self, statement: str) -> Response:
@@ -307,8 +318,13 @@ class Connection:
                     cancelled.append(_cancel_started(process, done.result()))
 
             cancelled: list[futures.Future[Response] | None] = []
-            futures.wait([started], _SUBMISSION_TIMEOUT_S)
-            started.add_done_callback(cancel)
+            try:
+                if not futures.wait([started], _SUBMISSION_TIMEOUT_S).done and not self._is_embedded:
+                    process.interrupt(started)
+                    futures.wait([started], _INTERRUPT_TIMEOUT_S)
+            finally:
+                # A second Ctrl-C must not leave the job running.
+                started.add_done_callback(cancel)
             futures.wait(filter(None, cancelled), _SUBMISSION_TIMEOUT_S)
             raise
 

@@ -7,6 +7,7 @@ depth.
 from __future__ import annotations
 
 import enum
+import numbers
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
@@ -40,7 +41,11 @@ class _Form(enum.IntEnum):
 
 def _operator(text: str, form: _Form) -> Callable[[Expression, object], Expression]:
     def method(self: Expression, other: object) -> Expression:
-        return Expression(sql(self._operand(form), f" {text} ", lit(other)._operand(form + 1)), form)
+        right = lit(other)
+        # Two small literals would be computed in 32 bits.
+        is_constant = text in ("+", "-", "*") and right._is_integer() and self._is_integer()
+        left = _widened(int(self._sql.text())) if is_constant else self
+        return Expression(sql(left._operand(form), f" {text} ", right._operand(form + 1)), form)
 
     return method
 
@@ -384,6 +389,38 @@ def _condition(condition: Expression) -> Sql:
 
 def _list(values: Iterable[object]) -> Sql:
     return join(lit(value)._sql for value in values)
+
+
+def _widened(value: object) -> Expression:
+    """Like `lit`, but an integer at any depth is at least a BIGINT."""
+    match value:
+        case list():
+            return array(*map(_widened, value))
+        case tuple():
+            return row(*map(_widened, value))
+        case dict():
+            return Expression(
+                sql("MAP[", _list(_widened(each) for entry in value.items() for each in entry), "]")
+            )
+    plain = lit(value)
+    is_small = isinstance(value, numbers.Integral) and plain._is_integer() and abs(int(value)) <= 2**31
+    return plain.cast("BIGINT") if is_small else plain
+
+
+def _values(rows: Iterable[Iterable[object]]) -> Sql:
+    """Writes `VALUES`. One cast makes a whole column a BIGINT, and keeps the statement short."""
+    wide: set[int] = set()
+
+    def cell(at: int, value: object) -> Expression:
+        if isinstance(value, numbers.Integral):
+            if at in wide:
+                return lit(value)
+            wide.add(at)
+        return _widened(value)
+
+    return sql(
+        "VALUES ", join(sql("(", _list(cell(*each) for each in enumerate(cells)), ")") for cells in rows)
+    )
 
 
 def _keys(keys: Iterable[Column]) -> Sql:

@@ -9,7 +9,9 @@ import base64
 import dataclasses
 import datetime
 import decimal
+import functools
 import inspect
+import io
 import pickle
 import sys
 import types
@@ -63,17 +65,16 @@ class UserFunction:
         expressions = sys.modules.get("thalweg.expressions")
         if expressions and any(isinstance(argument, expressions.Expression) for argument in args):
             return expressions.call(self, *args, **kwargs)
-        return self.function(*args, **kwargs)
+        function = self.function if self.kind == "aggregate" else _method(_instance(self.function))
+        return function(*args, **kwargs)
 
     def create_statement(self, name: str | None = None, *, temporary: bool = True) -> str:
         """Returns the `CREATE OR REPLACE FUNCTION` statement that carries this function. `name` is SQL."""
         return self._statement("TEMPORARY FUNCTION" if temporary else "FUNCTION", name or _quote(self.name))
 
     def _statement(self, what: str, name: str) -> str:
-        import cloudpickle
-
         try:
-            pickled = base64.b64encode(cloudpickle.dumps(vars(self))).decode()
+            pickled = base64.b64encode(_pickled(vars(self))).decode()
         except (TypeError, pickle.PicklingError) as error:
             raise TypeError(
                 f"`{self.name}` cannot be sent to the engine: {error}; create that object inside the function"
@@ -140,7 +141,7 @@ def udf(
 
     def decorate(function: Callable[..., Any]) -> UserFunction:
         name = _name(function)
-        if func_type != "general" and inspect.iscoroutinefunction(function):
+        if func_type != "general" and inspect.iscoroutinefunction(_method(function)):
             raise TypeError(f"`{name}` cannot be both async and vectorised")
         if func_type != "general" and result_type is None:
             raise TypeError(f"`{name}` is vectorised, so it needs a result_type such as 'BIGINT'")
@@ -248,7 +249,9 @@ def _signatures(
     hints = _hints(function) if typed else {}
     signatures: list[Signature] = []
     parameters: list[str] = []
-    for parameter in list(inspect.signature(function).parameters.values())[skipped:]:
+    # The method of a class still has `self`.
+    skipped += _is_function_class(function)
+    for parameter in list(inspect.signature(_method(function)).parameters.values())[skipped:]:
         if parameter.kind in (parameter.KEYWORD_ONLY, parameter.VAR_KEYWORD):
             break
         if parameter.default is not parameter.empty:
@@ -260,7 +263,43 @@ def _signatures(
     return [*signatures, Signature(parameters=parameters, is_variadic=False, result=result)]
 
 
+def _is_function_class(function: object) -> bool:
+    """Tells a class whose instances are functions from one that is called itself, such as `str`."""
+    return inspect.isclass(function) and not {"eval", "__call__"}.isdisjoint(dir(function))
+
+
+def _instance(function: Any) -> Any:
+    return function() if _is_function_class(function) else function
+
+
+def _method(function: Any) -> Any:
+    """Returns what is called for each row."""
+    if _is_function_class(function):
+        return function.__call__ if "__call__" in dir(function) else function.eval
+    return function if callable(function) else getattr(function, "eval", function)
+
+
+def _pickled(value: object) -> bytes:
+    import cloudpickle
+
+    def cached(function: Callable[..., Any], parameters: dict[str, Any]) -> object:
+        return functools.lru_cache(**parameters)(function)
+
+    class Pickler(cloudpickle.Pickler):  # type: ignore[misc, unused-ignore]
+        def reducer_override(self, part: Any) -> Any:
+            # `lru_cache` pickles only a name, and a worker cannot import a script or a local function.
+            is_cached = type(part) is functools._lru_cache_wrapper
+            if is_cached and (part.__module__ == "__main__" or "<" in part.__qualname__):
+                return cached, (part.__wrapped__, part.cache_parameters())
+            return super().reducer_override(part)
+
+    file = io.BytesIO()
+    Pickler(file).dump(value)
+    return file.getvalue()
+
+
 def _hints(function: Callable[..., Any]) -> dict[str, Any]:
+    function = _method(function)
     is_object = not inspect.isroutine(function)
     return typing.get_type_hints(type(function).__call__ if is_object else function)
 

@@ -9,12 +9,15 @@ from __future__ import annotations
 import enum
 import operator
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from thalweg._order import Order
+from thalweg._preview import Preview
 from thalweg._sql import Sql, identifier, identifiers, join, path, sql
-from thalweg.expressions import Column, Expression, _columns, _condition, _keys, col, lit
+from thalweg.errors import ThalwegError
+from thalweg.expressions import Column, Expression, _columns, _condition, _keys, col, count_all, lit
 from thalweg.jobs import Job, Result
 from thalweg.windows import GroupWindow
 
@@ -27,6 +30,9 @@ if TYPE_CHECKING:
 
 # Filters beyond this many start a new `SELECT`, because each `AND` is a level of the condition.
 _FILTERS_MAX = 100
+_NOTEBOOK_ROWS = 10
+# A cell that only names a table must end, even if that is a stream without rows.
+_NOTEBOOK_TIMEOUT_S = 5
 
 
 class _Stage(enum.IntEnum):
@@ -74,26 +80,31 @@ class Table:
     _kind: str = ""
     # The names whose meaning those changes have changed.
     _changed: tuple[str, ...] = ()
+    # The order of the rows, which the query itself has only from the stage `ORDER_BY` on.
+    _order: Order | None = None
 
     def named(self, name: str) -> Table:
         """Names the table, so that `col(name).get(column)` tells its columns from others in a join."""
-        return Table(
-            self._connection, sql(self._path(), " AS ", identifier(name)), _Stage.RELATION, _name=name
-        )
+        relation = sql(self._path(), " AS ", identifier(name))
+        table = Table(self._connection, relation, _Stage.RELATION, _name=name)
+        return self._keep_order(table, lambda rows, _: rows.named(name))
 
     def filter(self, condition: Expression) -> Table:
         """Keeps the rows for which the condition holds."""
         table = self._up_to(_Stage.FILTERS if self._count < _FILTERS_MAX else _Stage.JOINS)
         earlier = table._count if table._stage == _Stage.FILTERS else 0
         filtered = table._then(_Stage.FILTERS, " AND " if earlier else " WHERE ", _condition(condition))
-        return replace(filtered, _count=earlier + 1)
+        return self._keep_order(replace(filtered, _count=earlier + 1), lambda rows, _: rows.filter(condition))
 
     where = filter
 
     def select(self, *columns: Column) -> Table:
         """Computes these columns. With aggregates, the result is one row."""
         items = join(column._item() for column in _columns(columns))
-        return replace(self._up_to(_Stage.FILTERS), _items=items, _stage=_Stage.SELECT)
+        table = replace(self._up_to(_Stage.FILTERS), _items=items, _stage=_Stage.SELECT)
+        return self._keep_order(
+            table, lambda rows, order: rows.select(*columns, *order.names), may_aggregate=items.may_read("(")
+        )
 
     def add_columns(self, *columns: Expression) -> Table:
         """Adds columns at the end."""
@@ -115,7 +126,10 @@ class Table:
     def alias(self, *names: str) -> Table:
         """Renames all columns by position."""
         renamed = sql(self._path(), f" AS {identifier(self._name or 'renamed')} {identifiers(names)}")
-        return Table(self._connection, renamed, _Stage.SELECT, _name=self._name)
+        return self._keep_order(
+            Table(self._connection, renamed, _Stage.SELECT, _name=self._name),
+            lambda rows, order: rows._add_before([], order.names).alias(*names, *order.names),
+        )
 
     def group_by(self, *keys: Column) -> GroupedTable:
         """Groups the rows. A key with an alias becomes a column of that name."""
@@ -135,16 +149,17 @@ class Table:
         return replace(table, _items=sql("DISTINCT ", table._items or _ALL), _stage=_Stage.DISTINCT)
 
     def order_by(self, *keys: Column) -> Table:
-        """Sorts the rows. As in SQL, only the result, `offset` and `fetch` depend on the order."""
-        return self._up_to(_Stage.DISTINCT)._then(_Stage.ORDER_BY, " ORDER BY ", _keys(keys))
+        """Sorts the rows. The order holds through filters, changes of columns, `offset` and `fetch`."""
+        return replace(self._sort(keys), _order=Order(self._up_to(_Stage.DISTINCT), _columns(keys)))
 
     def offset(self, rows: int) -> Table:
         """Skips the first rows."""
-        return self._in_order_up_to(_Stage.ORDER_BY)._then(_Stage.OFFSET, f" OFFSET {operator.index(rows)}")
+        return self._slice(_Stage.OFFSET, f" OFFSET {operator.index(rows)}")
 
     def fetch(self, rows: int) -> Table:
         """Keeps the first rows."""
-        return self._in_order_up_to(_Stage.OFFSET)._then(_Stage.FETCH, f" LIMIT {operator.index(rows)}")
+        table = self._slice(_Stage.FETCH, f" LIMIT {operator.index(rows)}")
+        return replace(table, _order=table._order and replace(table._order, rows_max=rows))
 
     limit = fetch
 
@@ -220,7 +235,23 @@ class Table:
 
     def execute(self) -> Result:
         """Starts the query, and returns its rows for reading once."""
-        return self._connection.execute_sql(self._connection._prepared(self._query()))
+        return self._connection.execute_sql(self._connection._prepared(self._result()))
+
+    @property
+    def schema(self) -> pyarrow.Schema:
+        """The columns. No row is read."""
+        return self._up_to(_Stage.DISTINCT).limit(0).to_arrow().schema
+
+    def count(self) -> int:
+        """Runs a bounded query, and returns the number of its rows."""
+        with self._up_to(_Stage.FILTERS).select(count_all().alias("n")).execute() as result:
+            if result.schema.names != ["n"]:
+                raise ThalwegError("the count keeps changing: iterate over `select(count_all()).execute()`")
+            return sum(row["n"] for row in result.collect())
+
+    def show(self, rows: int = 20, *, timeout_s: float | None = None) -> None:
+        """Prints the first rows, or those that have come when the time is up."""
+        print(Preview.of(self, rows, timeout_s).text())
 
     def to_arrow(self) -> pyarrow.Table:
         """Runs the query, and returns all rows."""
@@ -236,10 +267,21 @@ class Table:
 
     def explain(self, *, analyze: bool = False) -> str:
         """Returns the plans of `EXPLAIN`. With `analyze`, runs the query and measures its operators."""
-        return self._connection._explain(self._connection._prepared(self._query()), analyze)
+        return self._connection._explain(self._connection._prepared(self._result()), analyze)
 
     def __repr__(self) -> str:
-        return str(self._query())
+        return str(self._result())
+
+    def _repr_html_(self) -> str:
+        return Preview.of(self, _NOTEBOOK_ROWS, _NOTEBOOK_TIMEOUT_S).html()
+
+    def _result(self) -> Sql:
+        """Returns the query that gives the rows in their order."""
+        if self._order is None or self._stage >= _Stage.ORDER_BY:
+            return self._query()
+        if self._order.rows_max is not None:
+            return self.fetch(self._order.rows_max)._query()
+        return (self._order.result() or self)._query()
 
     def _query(self) -> Sql:
         return self._rest if self._items is None else sql("SELECT ", self._items, " FROM ", self._rest)
@@ -253,18 +295,46 @@ class Table:
         return self._rest if self._stage == _Stage.PATH else self._query().as_step()
 
     def _up_to(self, last: _Stage) -> Table:
-        """Returns these rows as a `SELECT` that has no clause after `last`."""
+        """Returns these rows, in any order, as a `SELECT` that has no clause after `last`."""
+        table = replace(self, _order=None)
         if self._stage <= last:
-            return self
-        return Table(self._connection, self._path()) if self._name is None else self.named(self._name)
+            return table
+        return Table(self._connection, self._path()) if self._name is None else table.named(self._name)
 
-    def _in_order_up_to(self, last: _Stage) -> Table:
-        """The planner would drop an `ORDER BY` at the end of a step, but keeps one in parentheses."""
-        return (
-            replace(self, _rest=sql("(", self._rest, ")"))
-            if self._stage == _Stage.TEXT
-            else self._up_to(last)
+    def _keep_order(
+        self, table: Table, step: Callable[[Table, Order], Table], *, may_aggregate: bool = False
+    ) -> Table:
+        """Gives `table` the order of this one. `step` is the operation that has made it."""
+        if (order := self._order) is None:
+            return table
+        order = replace(order, steps=(*order.steps, step), may_aggregate=order.may_aggregate or may_aggregate)
+        return replace(table, _order=order)
+
+    def _sort(self, keys: Sequence[Column]) -> Table:
+        return self._up_to(_Stage.DISTINCT)._then(_Stage.ORDER_BY, " ORDER BY ", _keys(keys))
+
+    def _slice(self, stage: _Stage, clause: str) -> Table:
+        def is_sorted(rows: Table) -> bool:
+            return _Stage.ORDER_BY <= rows._stage < stage
+
+        if self._stage == _Stage.TEXT:
+            # The planner would drop an `ORDER BY` at the end of a step, but keeps one in parentheses.
+            return replace(self, _rest=sql("(", self._rest, ")", clause), _stage=stage)
+        table = self._order.result() if self._order and not is_sorted(self) else None
+        return self._keep_order(
+            (table or self._up_to(_Stage(stage - 1)))._then(stage, clause),
+            lambda rows, order: (rows if is_sorted(rows) else order.sort(rows))._then(stage, clause),
         )
+
+    def _with_item(self, column: Expression) -> Table | None:
+        """Extends the select list, if the query ends with one."""
+        if self._items is None or self._stage not in (_Stage.COLUMNS, _Stage.SELECT):
+            return None
+        return replace(self, _items=sql(self._items, ", ", column._item()), _stage=_Stage.SELECT)
+
+    def _add_before(self, columns: list[Expression], last: list[str]) -> Table:
+        """Adds columns, and moves those named in `last` behind them."""
+        return self.select(Expression(sql("* EXCLUDE ", identifiers(last))), *columns, *last)
 
     def _then(self, stage: _Stage, *clause: Sql | str) -> Table:
         return replace(self, _rest=sql(self._rest, *clause), _stage=stage)
@@ -278,15 +348,23 @@ class Table:
         """
         if not columns:
             return self
+
+        def step(rows: Table, order: Order) -> Table:
+            # The planner names a column without an alias after its position.
+            if start == "*, " and any(column._alias is None for column in columns):
+                return rows._add_before(columns, order.names)
+            return rows._change_columns(start, end, columns, old)
+
         changes = join(column._item() for column in columns)
         # Without an alias, the planner chooses the name. Any text may read the empty name.
         new = [] if "EXCLUDE" in start else [column._alias or "" for column in columns]
         is_same_kind = self._stage == _Stage.COLUMNS and self._kind == start
         if self._items and is_same_kind and not any(map(changes.may_read, self._changed)):
             items = sql(replace(self._items, parts=self._items.parts[:-1]), ", ", changes, end)
-            return replace(self, _items=items, _changed=(*self._changed, *old, *new))
+            return self._keep_order(replace(self, _items=items, _changed=(*self._changed, *old, *new)), step)
         table, items = self._up_to(_Stage.FILTERS), sql(start, changes, end)
-        return replace(table, _items=items, _stage=_Stage.COLUMNS, _kind=start, _changed=(*old, *new))
+        table = replace(table, _items=items, _stage=_Stage.COLUMNS, _kind=start, _changed=(*old, *new))
+        return self._keep_order(table, step)
 
     def _with_keys(self, keys: list[Expression]) -> tuple[Table, list[Expression]]:
         """Adds the keys that have an alias as columns, and returns the keys to group by."""
@@ -341,7 +419,9 @@ class GroupedTable:
         if bounds and any(column._sql.may_read("window_time") for column in _columns(columns)):
             bounds.append("window_time")
         grouping = _keys([*bounds, *self._keys]) if bounds or self._keys else "()"
-        return self._table.select(*columns)._then(_Stage.SELECT, " GROUP BY ", grouping)
+        return (
+            self._table._up_to(_Stage.FILTERS).select(*columns)._then(_Stage.SELECT, " GROUP BY ", grouping)
+        )
 
 
 @dataclass(frozen=True, eq=False)
@@ -391,4 +471,4 @@ class Insert:
         return self._table._connection._explain(self._table._connection._text(self), analyze)
 
     def __repr__(self) -> str:
-        return f"{self._start}{self._table}"
+        return f"{self._start}{self._table._query()}"

@@ -14,7 +14,7 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use arrow::{array::RecordBatch, datatypes::Schema, ipc::writer::StreamWriter};
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{StreamExt as _, TryStreamExt as _, future::BoxFuture};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_client::{
@@ -23,10 +23,10 @@ use thalweg_client::{
     remote::{Refusal, Rest},
     rows::Rows,
 };
-use thalweg_console::{output::changelog, report};
+use thalweg_console::{output::changelog, report, submission};
 use thalweg_graph::{JobId, SqlError, checkpoint::AfterBarrier};
 use thalweg_local::sql::{CANCEL_TIMEOUT, cancel_open_jobs};
-use thalweg_process::interrupt::Shutdown;
+use thalweg_process::interrupt::{Interrupted, Shutdown};
 use thalweg_sql::Session;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -34,7 +34,7 @@ use tokio::{
         UnixStream,
         unix::{OwnedReadHalf, OwnedWriteHalf},
     },
-    sync::Mutex,
+    sync::{Mutex, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -68,6 +68,10 @@ enum Request {
     /// Runs one statement. Returns its rows, or the job that it has started.
     Execute {
         sql: String,
+    },
+    /// Gives up the `Execute` with this id if it still waits for a cluster, and cancels its job.
+    Interrupt {
+        request: u64,
     },
     /// Opens the result of a query, and returns its schema.
     Open {
@@ -111,6 +115,8 @@ struct Server {
     jobs: Arc<dyn Jobs>,
     cluster: Option<Rest>,
     results: Mutex<BTreeMap<JobId, Rows>>,
+    /// The id of the request that was interrupted last.
+    interrupted: watch::Sender<u64>,
 }
 
 pub async fn run(args: Args) -> Result<()> {
@@ -164,7 +170,7 @@ async fn serve(
                 Request::Split { sql } | Request::Execute { sql } => sql.clone(),
                 _ => String::new(),
             };
-            let outcome = server.handle(request).await;
+            let outcome = server.handle(id, request).await;
             // A closed socket also ends the requests.
             let _ = respond(&responses, id, outcome, &sql).await;
         });
@@ -210,13 +216,23 @@ impl Server {
             None => Client::embedded(options).await?,
         };
         client.keep_in_schedules(kept);
-        Ok(Self { jobs: client.jobs(), client: Mutex::new(client), cluster, results: Mutex::default() })
+        Ok(Self {
+            jobs: client.jobs(),
+            client: Mutex::new(client),
+            cluster,
+            results: Mutex::default(),
+            interrupted: watch::Sender::new(0),
+        })
     }
 
-    async fn handle(&self, request: Request) -> Result<Response> {
+    async fn handle(&self, id: u64, request: Request) -> Result<Response> {
         let value = match request {
             Request::Split { sql } => self.split(&sql).await?,
-            Request::Execute { sql } => return self.execute(&sql).await,
+            Request::Execute { sql } => return self.execute(id, &sql).await,
+            Request::Interrupt { request } => {
+                self.interrupted.send_replace(request);
+                Value::Null
+            }
             Request::Open { job } => return self.open_result(job).await,
             Request::Fetch { job } => return self.fetch(job).await,
             Request::Status { job } => {
@@ -247,18 +263,39 @@ impl Server {
         Ok(described.collect())
     }
 
-    async fn execute(&self, sql: &str) -> Result<Response> {
+    async fn execute(&self, id: u64, sql: &str) -> Result<Response> {
         let mut client = self.client.lock().await;
         let statements = Session::parse_with(sql, client.session().options())?;
         let [statement] = &statements[..] else {
             bail!("expected one statement, found {}", statements.len())
         };
-        Ok(match client.execute(statement).await? {
+        let executing = self.unless_interrupted(id, client.execute(statement));
+        let execution = match &self.cluster {
+            Some(rest) => submission::wait(rest, &mut Shutdown::listen()?, executing).await?,
+            None => executing.await?,
+        };
+        Ok(match execution {
             Execution::Listing { schema, batches } => encode(&schema, &batches)?,
             Execution::Job { job, is_query } => {
                 Response { value: json!({ "job": job, "is_query": is_query }), rows: Vec::new() }
             }
             _ => Response::default(),
+        })
+    }
+
+    fn unless_interrupted<'a>(
+        &self,
+        id: u64,
+        work: BoxFuture<'a, Result<Execution>>,
+    ) -> BoxFuture<'a, Result<Execution>> {
+        let mut interrupted = self.interrupted.subscribe();
+        Box::pin(async move {
+            let is_interrupted = async { interrupted.wait_for(|request| *request == id).await.is_ok() };
+            tokio::select! {
+                biased;
+                outcome = work => outcome,
+                true = is_interrupted => Err(Interrupted.into()),
+            }
         })
     }
 

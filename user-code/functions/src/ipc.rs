@@ -27,7 +27,7 @@ use crate::runtime::{Error, Instance, Overload, Source};
 #[serde(tag = "request", rename_all = "kebab-case")]
 pub enum Request {
     /// Finds the function, and returns its description. `path` lists where to look. A program needs
-    /// `options` to build itself.
+    /// `options` to build itself. Python gets the job's parameters in them.
     Load {
         identifier: String,
         path: Vec<String>,

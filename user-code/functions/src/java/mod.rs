@@ -4,7 +4,7 @@
 
 mod frame;
 mod jvm;
-mod parameters;
+pub(crate) mod parameters;
 
 use std::sync::Arc;
 

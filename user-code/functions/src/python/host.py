@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import base64
-import datetime
-import decimal
+import contextlib
 import importlib
 import inspect
+import io
 import json
 import mmap
 import os
@@ -15,7 +15,8 @@ import socket
 import struct
 import sys
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from types import ModuleType
 from typing import Any
 
 NO_ROW = 2**64 - 1
@@ -25,12 +26,25 @@ PICKLE_PROTOCOL = 4
 # Parts of the names of files that lie between this one and the user's in a traceback.
 LIBRARY_FILES = ("/asyncio/", "/importlib/", "<frozen", "/thalweg/functions.py")
 
-# pyarrow, which is imported only when the function runs.
+# pyarrow and `conversions.py`, which are imported only when the function runs.
 pa: Any = None
+conversions: Any = None
 
 
 class Invalid(Exception):
     """A fault that a restart would meet again."""
+
+
+class FunctionContext:
+    """What a function's `open` gets."""
+
+    def __init__(self, parameters: dict[str, str] | None) -> None:
+        self._parameters = parameters
+
+    def get_job_parameter(self, key: str, default_value: str | None = None) -> str | None:
+        if self._parameters is None:
+            raise Invalid("`pipeline.global-job-parameters` is not of the form `key:value,key:value`")
+        return self._parameters.get(key, default_value)
 
 
 class Host:
@@ -42,7 +56,8 @@ class Host:
         # The progress of an async function is its oldest row, which need not be the one that has failed.
         self.failed_rows: list[int] = []
 
-    def load(self, identifier: str, path: list[str]) -> dict[str, Any]:
+    def load(self, identifier: str, path: list[str], options: dict[str, str] | None = None) -> dict[str, Any]:
+        self.context = FunctionContext(options)
         # This folder has a copy of `thalweg.functions`, for which an installed package is preferred.
         sys.path[:] = [*path, *sys.path[1:], sys.path[0]]
         try:
@@ -62,8 +77,18 @@ class Host:
         if kind != self.fields["kind"]:
             raise Invalid(f"it is no longer a {kind} function: create it again")
         self.type, self.sql_type = model.schema.field(0).type, result
-        if kind == "aggregate":
+        # An installed `thalweg.functions` may be older than this file, so its helpers are not used.
+        if kind == "aggregate" or (
+            inspect.isclass(self.function) and {"eval", "__call__"} & set(dir(self.function))
+        ):
             self.function = self.function()
+        call_open(self.function, self.context)
+        if kind != "aggregate" and not callable(self.function):
+            self.function = self.function.eval
+        self.is_mutable = any(
+            conversions.is_mutable(it.type)
+            for it in (self.type.value_type if kind == "table" else model.schema)
+        )
         self.loop = None
         if any(map(inspect.iscoroutinefunction, (self.function, type(self.function).__call__))):
             import asyncio
@@ -77,8 +102,9 @@ class Host:
             return self._column(self.loop.run_until_complete(self._await_rows(rows_of(arguments))))
         function = self._table_rows if self.fields["kind"] == "table" else self.function
         progress, results = self.progress, []
+        copies = self.is_mutable and self.fields["kind"] != "table"
         for progress[0], row in enumerate(rows_of(arguments)):
-            results.append(function(*row))
+            results.append(conversions.copied(function(*row)) if copies else function(*row))
         return self._column(results)
 
     def accumulate(self, stored: Any, groups: Any, arguments: Any) -> Any:
@@ -93,11 +119,15 @@ class Host:
     def merge(self, stored: Any, others: Any) -> Any:
         accumulators = self._accumulators(stored)
         for group, other in rows_of(others):
-            self.function.merge(accumulators[group], [pickle.loads(other)])
+            returned = self.function.merge(accumulators[group], [pickle.loads(other)])
+            if isinstance(returned, (type(accumulators[group]), list, tuple, dict, set)):
+                accumulators[group] = returned
         return self._stored(accumulators)
 
     def values(self, stored: Any) -> Any:
-        return self._column([self.function.get_value(it) for it in self._accumulators(stored)])
+        return self._column(
+            [conversions.copied(self.function.get_value(it)) for it in self._accumulators(stored)]
+        )
 
     def _accumulators(self, stored: Any) -> list[Any]:
         create = self.function.create_accumulator
@@ -114,10 +144,15 @@ class Host:
         rows = self.function(*arguments)
         if isinstance(rows, (str, bytes, dict)) or not (rows is None or isinstance(rows, Iterable)):
             raise self._wrong_type(rows)
+        is_flat = not self.is_mutable
+        taken = [
+            row if is_flat and type(row) is tuple else conversions.copied(row)
+            for row in (() if rows is None else rows)
+        ]
         if self.type.value_type.num_fields > 1:
-            return list(rows or ())
+            return taken
         is_row = (tuple,) if pa.types.is_map(self.type.value_type.field(0).type) else (tuple, dict)
-        return [row if isinstance(row, is_row) else (row,) for row in rows or ()]
+        return [row if isinstance(row, is_row) else (row,) for row in taken]
 
     async def _await_rows(self, rows: Iterable[tuple[Any, ...]]) -> list[Any]:
         import asyncio
@@ -131,7 +166,7 @@ class Host:
                 running[at] = None
                 self.progress[0] = next(iter(running))
                 try:
-                    results[at] = await self.function(*row)
+                    results[at] = conversions.copied(await self.function(*row))
                 except BaseException:
                     self.failed_rows.append(at)
                     raise
@@ -152,25 +187,28 @@ class Host:
             result = result.combine_chunks()
         try:
             if hasattr(result, "__array__") and not isinstance(result, pa.Array):
-                # With a type given, pandas would parse its strings as numbers.
-                wanted = None if str(getattr(result, "dtype", "")).startswith("str") else self.type
-                result = pa.array(result, wanted, from_pandas=self.fields["func_type"] == "pandas")
+                result = conversions.array_of(
+                    conversions.in_row_order(result), self.type, self.fields["func_type"] == "pandas"
+                )
             if isinstance(result, list):
                 return self._column(result)
             if not isinstance(result, pa.Array):
                 raise Invalid(f"it returned a {type(result).__name__}, not a column of {self.sql_type}")
             if result.type == self.type:
                 return result
-            if may_cast(result.type, self.type):
-                return result.cast(self.type)
-        except (pa.ArrowException, OverflowError) as error:
+            if conversions.may_cast(result.type, self.type):
+                return conversions.with_names_of(result, self.type).cast(self.type)
+        except (pa.ArrowException, OverflowError, ValueError) as error:
             raise Invalid(f"it returned a column that is not {self.sql_type}: {error}") from None
         raise Invalid(f"it returned a column of {result.type}, which is not {self.sql_type}")
 
     def _apply(self, arguments: Any) -> Any:
         if self.fields["func_type"] == "arrow":
             return self.function(*arguments.columns)
-        return self.function(*(column.to_pandas(integer_object_nulls=True) for column in arguments.columns))
+        columns = [column.to_pandas(integer_object_nulls=True) for column in arguments.columns]
+        for column in columns:
+            column.index.name = conversions.ROW_INDEX
+        return self.function(*columns)
 
     def _find_row(self, arguments: Any) -> None:
         """Halves the rows of a failed call, and fails for the first one that fails alone."""
@@ -189,9 +227,9 @@ class Host:
     def _column(self, values: list[Any]) -> Any:
         self.progress[0] = NO_ROW
         faults = (pa.ArrowException, TypeError, ValueError, ArithmeticError)
-        convert = converter(self.type)
+        convert = conversions.converter(self.type)
         try:
-            is_plain = set(map(type, values)) <= {type(None), plain_class(self.type)}
+            is_plain = set(map(type, values)) <= {type(None), conversions.plain_class(self.type)}
             return pa.array(values if is_plain else [convert(value) for value in values], self.type)
         except faults:
             for self.progress[0], value in enumerate(values):
@@ -214,26 +252,58 @@ def unpickled(identifier: str) -> dict[str, Any]:
             f"it was pickled by Python {version}, and `{sys.executable}` is Python {own}: set "
             f"`python.executable` to a Python {version}, or put the function into a file"
         )
-    fields: dict[str, Any] = pickle.loads(base64.b64decode(pickled))
+    unpickler = pickle.Unpickler(io.BytesIO(base64.b64decode(pickled)))
+    fields: dict[str, Any] = unpickler.load()
+    if fields["kind"] == "aggregate":
+        register(unpickler.memo.copy().values())
     return fields
+
+
+def register(objects: Iterable[Any]) -> None:
+    """Puts a script's classes and functions into `__main__`, so that accumulators can name them."""
+    sys.modules["thalweg_host"] = sys.modules["__main__"]
+    script = sys.modules["__main__"] = ModuleType("__main__")
+    for each in objects:
+        if not (inspect.isclass(each) or inspect.isfunction(each)) or not each.__name__.isidentifier():
+            continue
+        found: Any = sys.modules.get(each.__module__)
+        for part in each.__qualname__.split("."):
+            found = getattr(found, part, None)
+        # Two of one name could not be told apart in a savepoint, so the second stays unknown.
+        if found is not each and not hasattr(script, each.__name__):
+            # Built-in types cannot be changed.
+            with contextlib.suppress(TypeError):
+                each.__module__ = "__main__"
+                each.__qualname__ = each.__name__
+                setattr(script, each.__name__, each)
+
+
+def call_open(function: Any, context: FunctionContext) -> None:
+    """Calls `open`, unless its parameters show that it has another purpose, as in `open(path)`."""
+    method = getattr(function, "open", None)
+    if not inspect.ismethod(method):
+        return
+    names = list(inspect.signature(method).parameters)
+    if not names:
+        method()
+    elif len(names) == 1 and (not callable(function) or names[0].lower().endswith(("context", "ctx", "_"))):
+        method(context)
 
 
 def imported(identifier: str) -> dict[str, Any]:
     module, _, name = identifier.rpartition(".")
     if not module:
         raise Invalid(f"`{identifier}` is not of the form `module.function`")
-    function = getattr(importlib.import_module(module), name, None)
-    if not callable(function):
+    function: Any = getattr(importlib.import_module(module), name, None)
+    if not callable(function) and not hasattr(function, "eval"):
         raise Invalid(f"module `{module}` has no function `{name}`")
     if not hasattr(function, "signatures"):
         decorators = importlib.import_module("thalweg.functions")
-        kind = (
-            "udaf"
-            if inspect.isclass(function)
-            else "udtf"
-            if inspect.isgeneratorfunction(function)
-            else "udf"
-        )
+        method = function.__call__ if "__call__" in dir(function) else getattr(function, "eval", None)
+        if inspect.isclass(function) and (method is None or hasattr(function, "accumulate")):
+            kind = "udaf"
+        else:
+            kind = "udtf" if any(map(inspect.isgeneratorfunction, (function, method))) else "udf"
         try:
             function = getattr(decorators, kind)(function)
         except TypeError as error:
@@ -258,80 +328,6 @@ def values_of(column: Any) -> Any:
     return column.to_pylist(maps_as_pydicts="lossy") if "map<" in str(column.type) else column.to_pylist()
 
 
-def plain_class(target: Any) -> type | None:
-    """Returns the class whose values pyarrow checks well enough by itself."""
-    if pa.types.is_integer(target):
-        return int
-    return {pa.float64(): float, pa.string(): str, pa.bool_(): bool}.get(target)
-
-
-def converter(target: Any) -> Callable[[Any], Any]:
-    """Returns what prepares a value for pyarrow, which would cut 1.5 to 1 and take a string for a list."""
-    types = pa.types
-    children = [converter(target.field(at).type) for at in range(target.num_fields)]
-    names = [field.name for field in target] if types.is_struct(target) else []
-
-    def integer(value: Any) -> Any:
-        if not hasattr(value, "__index__"):
-            raise TypeError
-        return value
-
-    def temporal(value: Any) -> Any:
-        if not isinstance(value, (datetime.date, datetime.time, datetime.timedelta, tuple)):
-            raise TypeError
-        return value
-
-    def rounded(value: Any) -> Any:
-        number = decimal.Decimal(repr(value)) if type(value) in (int, float) else value
-        return decimal.Context(38, decimal.ROUND_HALF_UP).quantize(
-            number, decimal.Decimal(f"1e-{target.scale}")
-        )
-
-    def entries(value: Any) -> Any:
-        return [children[0](entry) for entry in dict(value).items()]
-
-    def items(value: Any) -> Any:
-        if isinstance(value, (str, bytes, dict)):
-            raise TypeError
-        return [children[0](item) for item in value]
-
-    def row(value: Any) -> Any:
-        if isinstance(value, dict) and value.keys() <= set(names):
-            value = [value.get(name) for name in names]
-        if not isinstance(value, (tuple, list)) or len(value) != len(names):
-            raise TypeError
-        return tuple(convert(field) for convert, field in zip(children, value))
-
-    choices = [
-        (types.is_integer, integer),
-        (types.is_temporal, temporal),
-        (types.is_decimal, rounded),
-        (types.is_map, entries),
-        (types.is_list, items),
-        (types.is_struct, row),
-    ]
-    chosen = next((convert for applies, convert in choices if applies(target)), None)
-    return lambda value: value if value is None or chosen is None else chosen(value)
-
-
-def may_cast(source: Any, target: Any) -> bool:
-    """Returns whether a column has the right kind of values. The cast itself refuses to lose digits."""
-    types = pa.types
-    if types.is_dictionary(source):
-        return may_cast(source.value_type, target)
-    kinds = [
-        lambda it: types.is_integer(it) or types.is_floating(it) or types.is_decimal(it),
-        lambda it: types.is_string(it) or types.is_large_string(it) or types.is_string_view(it),
-        lambda it: types.is_binary(it) or types.is_large_binary(it) or types.is_fixed_size_binary(it),
-        types.is_timestamp,
-        types.is_date,
-        types.is_time,
-        types.is_boolean,
-        types.is_nested,
-    ]
-    return types.is_null(source) or any(is_kind(source) and is_kind(target) for is_kind in kinds)
-
-
 def describe(error: BaseException) -> str:
     """Returns an exception's class and text, and the line of the user's file that raised it."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
@@ -343,10 +339,11 @@ def describe(error: BaseException) -> str:
 
 
 def answer(host: Host, request: dict[str, Any], parts: list[bytearray]) -> list[Any]:
-    global pa
+    global pa, conversions
     if parts and pa is None:
         try:
             pa = importlib.import_module("pyarrow")
+            conversions = importlib.import_module("thalweg_conversions")
         except ModuleNotFoundError as error:
             raise missing(error.name) from None
     batches = [pa.ipc.open_stream(pa.py_buffer(part)).read_next_batch() for part in parts]

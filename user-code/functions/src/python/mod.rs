@@ -12,18 +12,21 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use thalweg_connector_core::{locked_dir::LockedDir, user_code::LocalCopy};
 use thalweg_graph::{
+    Options,
     function::Description,
-    options::{PYTHON_ARCHIVES, PYTHON_EXECUTABLE, PYTHON_FILES},
+    options::{GLOBAL_JOB_PARAMETERS, PYTHON_ARCHIVES, PYTHON_EXECUTABLE, PYTHON_FILES},
 };
 
 use crate::{
     ipc::{Process, Request},
+    java::parameters,
     runtime::{Error, Instance, Loaded, Overload, Runtime, Source},
 };
 
 /// With these, a worker needs no package but pyarrow.
-const HOST_FILES: [(&str, &str); 3] = [
+const HOST_FILES: [(&str, &str); 4] = [
     ("host.py", include_str!("host.py")),
+    ("thalweg_conversions.py", include_str!("conversions.py")),
     ("thalweg/__init__.py", "from thalweg.functions import *\n"),
     ("thalweg/functions.py", include_str!("../../../../python/thalweg/functions.py")),
 ];
@@ -107,7 +110,10 @@ impl Interpreter {
         }
         let advice = format!("install Python 3 with pyarrow, or set `{}`", PYTHON_EXECUTABLE.name);
         let (identifier, path) = (self.source.code.identifier.clone(), self.path.clone());
-        Process::start(&self.source, command, &Request::Load { identifier, path, options: None }, &advice)
+        // Invalid parameters fail only a function that asks for one.
+        let parameters = parameters::parse(&self.source.options.get(&GLOBAL_JOB_PARAMETERS)?).ok();
+        let options = parameters.map(|pairs| Options(pairs.into_iter().collect()));
+        Process::start(&self.source, command, &Request::Load { identifier, path, options }, &advice)
     }
 
     /// Returns the directory with the unpacked archives, if there are any.
