@@ -143,7 +143,8 @@ def small_trial(binary: Path, seed: int, special_floats: bool, report: Report) -
     for sql, answer in agreed.items():
         # The restore test would tell -0.0 from 0.0.
         if not any("0.0" in row for row in answer.rows):
-            records.append(Record("query T rowsort", sql, tuple(answer.lines())))
+            letters = "T" * max(map(len, answer.rows), default=1)
+            records.append(Record(f"query {letters} rowsort", sql, tuple(answer.lines())))
     return records
 
 

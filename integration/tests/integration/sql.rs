@@ -7,6 +7,7 @@
 //! an empty string as `(empty)`.
 
 mod crashes;
+mod letters;
 pub mod selection;
 
 use std::{
@@ -21,7 +22,7 @@ use anyhow::bail;
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
-use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
+use sqllogictest::{AsyncDB, DBOutput, Runner};
 use tempfile::TempDir;
 use thalweg::{Client, Execution, output::cell::Column};
 use thalweg_graph::{JobId, Options};
@@ -35,6 +36,7 @@ use tokio::time::{Duration, sleep};
 
 use self::{
     crashes::{Crashes, RandomCrashes},
+    letters::Letter,
     selection::Configuration,
 };
 
@@ -94,9 +96,9 @@ struct SqlFailure(String);
 #[async_trait]
 impl AsyncDB for Database {
     type Error = SqlFailure;
-    type ColumnType = DefaultColumnType;
+    type ColumnType = Letter;
 
-    async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, SqlFailure> {
+    async fn run(&mut self, sql: &str) -> Result<DBOutput<Letter>, SqlFailure> {
         self.run_last(sql).await.map_err(|error| SqlFailure(format!("{error:#}")))
     }
 
@@ -108,7 +110,7 @@ impl AsyncDB for Database {
 }
 
 impl Database {
-    async fn run_last(&mut self, sql: &str) -> anyhow::Result<DBOutput<DefaultColumnType>> {
+    async fn run_last(&mut self, sql: &str) -> anyhow::Result<DBOutput<Letter>> {
         let mut output = DBOutput::StatementComplete(0);
         for statement in Session::parse(sql)? {
             output = match self.client.execute(&statement).await? {
@@ -177,9 +179,11 @@ impl Database {
     }
 }
 
-fn rows(batches: &[RecordBatch]) -> anyhow::Result<DBOutput<DefaultColumnType>> {
+fn rows(batches: &[RecordBatch]) -> anyhow::Result<DBOutput<Letter>> {
     let mut rows = Vec::new();
-    let columns = batches.first().map_or(0, |batch| batch.num_columns());
+    let columns =
+        batches.iter().find(|batch| batch.num_rows() > 0).into_iter().flat_map(RecordBatch::columns);
+    let types = columns.map(|column| Letter::of(column.data_type())).collect();
     for batch in batches {
         let formatters = Column::of_batch(batch, Zone::UTC)?;
         for row in 0..batch.num_rows() {
@@ -191,7 +195,7 @@ fn rows(batches: &[RecordBatch]) -> anyhow::Result<DBOutput<DefaultColumnType>> 
             rows.push(formatters.iter().map(cell).collect());
         }
     }
-    Ok(DBOutput::Rows { types: vec![DefaultColumnType::Any; columns], rows })
+    Ok(DBOutput::Rows { types, rows })
 }
 
 /// Where the files run and how their jobs are interrupted. The `u64` fields are random seeds.
@@ -319,10 +323,11 @@ async fn run_with(run: &Run, configuration: Configuration, options: &[(&str, &st
             }
             Ok(database)
         });
-        runner.with_column_validator(|_, _| true);
+        runner.with_column_validator(|actual, expected| letters::fit(actual, expected));
         runner.add_label(mode);
         for record in sqllogictest::parse_file(file).unwrap() {
             if let Err(error) = runner.run_async(record).await {
+                letters::update(&error);
                 failures.push(error.to_string());
             }
         }
