@@ -2,6 +2,7 @@
 //! names, a suggestion.
 
 mod dumps;
+mod panics;
 mod plan_error;
 mod syntax;
 
@@ -18,7 +19,7 @@ use thalweg_graph::{
 
 use self::syntax::lower_first;
 pub use self::syntax::{from_parser, from_tokenizer};
-pub(crate) use self::{plan_error::PlanError, syntax::split_place};
+pub(crate) use self::{panics::catch_panic, plan_error::PlanError, syntax::split_place};
 use thalweg_plan::{error_text::reworded, words::NOT_YET};
 
 /// Converts a DataFusion error, taking the position from its diagnostic span if it has one.

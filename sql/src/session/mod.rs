@@ -44,7 +44,7 @@ use crate::{
     bind::{Binder, PairwiseSubqueries, ViewInputs, with_position},
     catalog::Catalogs,
     deep_stack,
-    error::PlanError,
+    error::{PlanError, catch_panic},
     parser::{self, Command, Statement, command::StopMode, schedule::ScheduleCommand},
 };
 
@@ -180,7 +180,7 @@ impl Session {
                     }
                 }
             });
-            let outcome = outcome.await;
+            let outcome = catch_panic(Box::pin(outcome)).await;
             self.reported(outcome, statement).await
         })
     }
@@ -251,7 +251,7 @@ impl Session {
                 self.late_root(&state, mode)?;
                 Ok(Prepared::Job)
             });
-            let prepared = prepared.await;
+            let prepared = catch_panic(Box::pin(prepared)).await;
             self.reported(prepared, statement).await
         })
     }

@@ -83,10 +83,24 @@ fn hide_sorted_input(node: Plan) -> Result<Transformed<Plan>> {
     }
     // Each input of a union would omit its own constant keys. Their merge and their shared threshold need all.
     let sorts_union = node.is::<SortExec>() && input.exists(|below| Ok(below.is::<UnionExec>()))?;
-    if sorts_union || is_misled && input.exists(|below| Ok(sorts(below)))? {
+    let loses_constant =
+        sorts(&node) && has_constant(input) && input.exists(|below| Ok(fixes_expression(below)))?;
+    if sorts_union || loses_constant || is_misled && input.exists(|below| Ok(sorts(below)))? {
         return node.map_children(|input| hide_properties(input).map(Transformed::yes));
     }
     Ok(Transformed::no(node))
+}
+
+/// A sort omits the keys that `a % 2 = 0` makes constant. The filter forgets such a constant when a later
+/// rule gives it a projection, and the plan is then refused.
+fn fixes_expression(node: &Plan) -> bool {
+    node.is::<FilterExec>()
+        && node
+            .properties()
+            .equivalence_properties()
+            .constants()
+            .iter()
+            .any(|constant| !constant.expr.children().is_empty())
 }
 
 /// DataFusion takes `RAND_INTEGER(2)` for a constant, because its argument is one, and two such columns for
