@@ -62,7 +62,8 @@ fn pads_earlier(item: &mut TableWithJoins, _: &[TableWithJoins]) -> bool {
     item.joins.iter().any(|join| matches!(join.join_operator, Right(_) | RightOuter(_) | FullOuter(_)))
 }
 
-fn tables(item: &TableWithJoins) -> impl Iterator<Item = &TableFactor> {
+/// Returns the tables of one item of `FROM`.
+pub fn tables(item: &TableWithJoins) -> impl Iterator<Item = &TableFactor> {
     [&item.relation].into_iter().chain(item.joins.iter().map(|join| &join.relation))
 }
 

@@ -26,7 +26,7 @@ use thalweg_plan::{
     words::NOT_YET,
 };
 
-use super::{Binder, subqueries::subquery_of, table_functions::is_table_function};
+use super::{Binder, clauses, subqueries::subquery_of, table_functions::is_table_function};
 use crate::{
     catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, FoundFunction, FunctionScope},
     error::PlanError,
@@ -209,6 +209,11 @@ impl VisitorMut for Resolver<'_> {
         let Expr::Function(call) = expr else { return ControlFlow::Continue(()) };
         self.call(call).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<PlanError> {
+        clauses::check(expr, self.binder.state, self.functions)
+            .map_or_else(ControlFlow::Break, ControlFlow::Continue)
+    }
 }
 
 impl Resolver<'_> {
@@ -234,6 +239,13 @@ impl Resolver<'_> {
         let name = name_parts(&call.name).join(".");
         let Some(found) = self.binder.find_function(&call.name, self.functions) else {
             if is_table_function(&call.name) {
+                if with_ordinality {
+                    let name = name.to_uppercase();
+                    return Err(invalid(
+                        format!("`{name}` has no `WITH ORDINALITY`: use `ROW_NUMBER`"),
+                        &name,
+                    ));
+                }
                 return Ok(());
             }
             let mut known = self.binder.catalogs.current_function_names();

@@ -5,6 +5,7 @@
 //! and computed columns are inlined. Most other modules rewrite Flink constructs that DataFusion lacks.
 
 mod boundedness;
+mod clauses;
 mod columns;
 mod context;
 mod depth;
@@ -30,7 +31,10 @@ mod match_recognize;
 mod mutate;
 mod check;
 mod names;
+mod set_order;
 mod sort_aliases;
+mod table_counts;
+mod typed_aliases;
 mod partitions;
 mod program;
 mod public;
@@ -122,6 +126,7 @@ impl<'a> Binder<'a> {
     /// Binds a query. The output columns have Flink's names and types.
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         let mut ast = query.ast.clone();
+        typed_aliases::cast(&mut ast)?;
         paths::normalize(&mut ast, self.catalogs);
         recursion::rewrite(&mut ast)?;
         let mut functions = functions::UserFunctions::default();
@@ -134,7 +139,7 @@ impl<'a> Binder<'a> {
         subqueries::name_anonymous(&mut ast);
         names::name_columns(&mut ast);
         named_windows::expand(&mut ast)?;
-        group_by::expand(&mut ast)?;
+        group_by::expand(&mut ast, self.state, &functions)?;
         call_names::separate(&mut ast, self.state, &functions);
         let written_names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
@@ -146,6 +151,7 @@ impl<'a> Binder<'a> {
         let (with_queries, with_options): (Vec<_>, _) =
             hinted.into_iter().partition(|table| table.is_with_query);
         self.rewrite_query_syntax(&mut ast);
+        set_order::resolve(&mut ast)?;
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables, &functions, self.mode).with_models(models);
@@ -156,6 +162,7 @@ impl<'a> Binder<'a> {
         sort_aliases::hide(&mut ast)?;
         if !self.has_legacy_state() {
             comma_joins::pad_earlier_tables(&mut ast);
+            table_counts::rewrite(&mut ast)?;
         }
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;

@@ -144,7 +144,7 @@ pub fn output_names(query: &Query) -> Vec<String> {
 }
 
 /// Returns the operand of a set operation that names its columns.
-fn first_operand(body: &SetExpr) -> &SetExpr {
+pub fn first_operand(body: &SetExpr) -> &SetExpr {
     match body {
         SetExpr::Query(query) => first_operand(&query.body),
         SetExpr::SetOperation { left, .. } => first_operand(left),

@@ -26,7 +26,7 @@ use crate::{
     parser::{
         LookupHint,
         hint::{Hints, TableHint},
-        refuse::last_location,
+        support::last_location,
     },
 };
 

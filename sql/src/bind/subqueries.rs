@@ -3,8 +3,8 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    Expr, Ident, Query, Select, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins, VisitMut,
-    VisitorMut, helpers::attached_token::AttachedToken,
+    Expr, Ident, OrderBy, Query, Select, SelectItem, SetExpr, TableAlias, TableFactor, TableWithJoins,
+    VisitMut, VisitorMut, helpers::attached_token::AttachedToken,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
@@ -17,6 +17,71 @@ use crate::{
 /// Builds `SELECT * FROM relation`.
 pub fn select_all(relation: TableFactor) -> Result<Box<Query>, PlanError> {
     query_with(|select| select.from = vec![TableWithJoins { relation, joins: Vec::new() }])
+}
+
+/// Builds `SELECT items FROM relation`.
+pub fn select_from(items: Vec<SelectItem>, relation: TableFactor) -> Result<Box<Query>, PlanError> {
+    query_with(|select| {
+        select.projection = items;
+        select.from = vec![TableWithJoins { relation, joins: Vec::new() }];
+    })
+}
+
+/// Replaces a table with `(SELECT items FROM table) AS name`, which is `LATERAL` if the table was.
+pub fn project(table: &mut TableFactor, items: Vec<SelectItem>, name: Ident) -> Result<(), PlanError> {
+    let lateral = match &mut *table {
+        TableFactor::Derived { lateral, .. } => std::mem::take(lateral),
+        TableFactor::UNNEST { .. } | TableFactor::Function { .. } => true,
+        _ => false,
+    };
+    let subquery = select_from(items, table.clone())?;
+    let alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
+    *table = TableFactor::Derived { lateral, subquery, alias, sample: None };
+    Ok(())
+}
+
+/// Returns the alias of any kind of table that the parser accepts.
+pub fn alias_of(table: &mut TableFactor) -> Option<&mut TableAlias> {
+    match table {
+        TableFactor::Table { alias, .. }
+        | TableFactor::Derived { alias, .. }
+        | TableFactor::TableFunction { alias, .. }
+        | TableFactor::Function { alias, .. }
+        | TableFactor::UNNEST { alias, .. }
+        | TableFactor::NestedJoin { alias, .. }
+        | TableFactor::Pivot { alias, .. } => alias.as_mut(),
+        _ => None,
+    }
+}
+
+type SelectRewrite<'a> = dyn FnMut(&mut Select, &mut Option<OrderBy>) -> Result<(), PlanError> + 'a;
+
+/// Calls `rewrite` on each `SELECT` with its own `ORDER BY`, after its subqueries.
+pub fn each_select(query: &mut Query, rewrite: &mut SelectRewrite<'_>) -> Result<(), PlanError> {
+    walk::nodes_mut(query, &mut Selects(rewrite)).break_value().map_or(Ok(()), Err)
+}
+
+struct Selects<'a, 'b>(&'a mut SelectRewrite<'b>);
+
+impl VisitorMut for Selects<'_, '_> {
+    type Break = PlanError;
+
+    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {
+        self.body(&mut query.body, &mut query.order_by).map_or_else(ControlFlow::Break, ControlFlow::Continue)
+    }
+}
+
+impl Selects<'_, '_> {
+    fn body(&mut self, body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
+        match body {
+            SetExpr::Select(select) => (self.0)(select.as_mut(), order_by),
+            SetExpr::SetOperation { left, right, .. } => {
+                self.body(left, &mut None)?;
+                self.body(right, &mut None)
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Builds `LATERAL (SELECT items) AS name`.

@@ -77,6 +77,10 @@ impl Dialect for FlinkDialect {
         true
     }
 
+    fn supports_group_by_with_modifier(&self) -> bool {
+        true
+    }
+
     fn supports_parens_around_table_factor(&self) -> bool {
         true
     }
@@ -186,7 +190,11 @@ fn grouping_item(parser: &mut Parser<'_>) -> Result<Option<Expr>, ParserError> {
     if parser.consume_tokens(&[Token::LParen, Token::RParen]) {
         return Ok(Some(Expr::Tuple(Vec::new())));
     }
-    if is_word(parser.get_current_token(), "BY") && take_word(parser, "DISTINCT") {
+    let before_current = parser.token_at(parser.get_current_index().saturating_sub(1));
+    if is_word(before_current, "GROUP")
+        && is_word(parser.get_current_token(), "BY")
+        && take_word(parser, "DISTINCT")
+    {
         return Ok(Some(call(DISTINCT_SETS, parser.parse_comma_separated(Parser::parse_expr)?)));
     }
     let is_call = parser.peek_nth_token_ref(1).token == Token::LParen;

@@ -3,7 +3,7 @@
 //! 1. `script` and `split` divide the script into statements.
 //! 2. `tokens` tokenises a statement, `parameters` binds values, and `hint` extracts its hints.
 //! 3. `parse` builds a `Command`, using `sqlparser` with the Flink `dialect` for queries.
-//! 4. `refuse` rejects query syntax that parses but is not supported.
+//! 4. `support` rejects query syntax that parses but is not supported.
 
 pub mod merge;
 pub mod command;
@@ -16,11 +16,12 @@ pub mod dialect;
 pub mod hint;
 mod lookup_hint;
 mod parse;
-pub mod refuse;
+pub mod support;
 pub mod schedule;
 mod script;
 mod split;
 mod literals;
+mod nested_joins;
 mod parameters;
 mod short_queries;
 mod add_or_replace;

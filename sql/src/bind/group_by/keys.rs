@@ -84,7 +84,8 @@ fn name_of(key: &Expr) -> String {
     bare.to_string()
 }
 
-fn contains(tree: &impl Visit, test: impl Fn(&Expr) -> bool) -> bool {
+/// Returns whether any expression of the tree passes the test.
+pub fn contains(tree: &impl Visit, test: impl Fn(&Expr) -> bool) -> bool {
     walk::expressions(
         tree,
         |part| if test(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) },

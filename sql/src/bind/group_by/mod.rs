@@ -1,17 +1,21 @@
 //! Expands `ROLLUP`, `CUBE`, key lists and nested `GROUPING SETS` in the AST to flat `GROUPING SETS`, and
 //! resolves `GROUP BY DISTINCT` and `GROUP_ID()`, which concern repeated sets.
 
+mod having;
 mod keys;
+mod modifiers;
 
 use std::ops::ControlFlow;
 
+use datafusion::execution::SessionState;
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, GroupByWithModifier, OrderBy, Query,
-    Select, SetExpr, Value, VisitMut, VisitorMut,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, OrderBy, Query, Select, Value,
+    VisitMut,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
 
+use super::{functions::UserFunctions, subqueries::each_select};
 use crate::{
     error::PlanError,
     parser::{dialect::DISTINCT_SETS, parse_expression},
@@ -23,54 +27,20 @@ const SETS_MAX: usize = 4096;
 type Sets = Vec<Vec<Expr>>;
 
 /// Rewrites every `GROUP BY` of the query.
-pub fn expand(query: &mut Query) -> Result<(), PlanError> {
-    walk::nodes_mut(query, &mut Expander).break_value().map_or(Ok(()), Err)
-}
-
-struct Expander;
-
-impl VisitorMut for Expander {
-    type Break = PlanError;
-
-    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {
-        expand_body(&mut query.body, &mut query.order_by)
-            .map_or_else(ControlFlow::Break, ControlFlow::Continue)
-    }
-}
-
-fn expand_body(body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
-    match body {
-        SetExpr::Select(select) => {
-            expand_select(select, order_by)?;
-            keys::hoist(select, order_by)
-        }
-        SetExpr::SetOperation { left, right, .. } => {
-            expand_body(left, &mut None)?;
-            expand_body(right, &mut None)
-        }
-        _ => Ok(()),
-    }
+pub fn expand(query: &mut Query, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
+    each_select(query, &mut |select: &mut Select, order_by: &mut Option<OrderBy>| {
+        having::group_all(select, order_by, state, functions)?;
+        modifiers::rewrite(select, order_by)?;
+        expand_select(select, order_by)?;
+        keys::hoist(select, order_by)
+    })
 }
 
 fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
-    let (items, trailing_sets) = match &mut select.group_by {
-        GroupByExpr::All(modifiers) if modifiers.is_empty() => return Ok(()),
-        GroupByExpr::All(_) => return Err(unsupported_modifier()),
-        GroupByExpr::Expressions(items, modifiers) => match &std::mem::take(modifiers)[..] {
-            [] => (items, None),
-            [GroupByWithModifier::GroupingSets(sets)] => (items, Some(vec![sets.clone()])),
-            _ => return Err(unsupported_modifier()),
-        },
-    };
-    let has_sets = |item: &Expr| matches!(item, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_));
-    if trailing_sets.is_some() && items.iter().any(has_sets) {
-        let message = "`GROUPING SETS` follows other sets: put a comma before it";
-        return Err(PlanError::new(SqlErrorCode::Invalid, message).about("GROUP"));
-    }
+    let GroupByExpr::Expressions(items, _) = &mut select.group_by else { return Ok(()) };
     let distinct = items.first().and_then(|item| arguments(item, DISTINCT_SETS));
     let is_distinct = distinct.is_some();
-    // In Hive's `GROUP BY a, b GROUPING SETS (..)`, the list only names the keys that the sets may use.
-    *items = trailing_sets.or(distinct).unwrap_or_else(|| std::mem::take(items));
+    *items = distinct.unwrap_or_else(|| std::mem::take(items));
     let mut sets = product(items.iter().map(sets_of))?;
     if is_distinct {
         sets = without_repeats(sets);
@@ -98,11 +68,6 @@ fn expand_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<
         }
     }
     Ok(())
-}
-
-fn unsupported_modifier() -> PlanError {
-    let message = "this form of `GROUP BY` is not supported: write `GROUP BY GROUPING SETS (..)`";
-    PlanError::new(SqlErrorCode::Unsupported, message).about("GROUP")
 }
 
 /// Returns the sets that one item of `GROUP BY` stands for. As in Flink, a single `ROLLUP` or `CUBE`

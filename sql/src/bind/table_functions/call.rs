@@ -50,11 +50,6 @@ impl Call {
         let start = name.span().start;
         let position = Position { line: start.line, column: start.column };
         let mut call = Self { name: known, parameters, position, arguments: Vec::new() };
-        if let TableFactor::Table { with_ordinality: true, .. }
-        | TableFactor::Function { with_ordinality: true, .. } = relation
-        {
-            return Err(call.invalid(format!("`{known}` has no `WITH ORDINALITY`: use `ROW_NUMBER`")));
-        }
         let mut positional = parameters.iter().copied();
         for argument in arguments {
             let (parameter, expr) = match argument {

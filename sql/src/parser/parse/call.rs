@@ -5,8 +5,8 @@ use sqlparser::tokenizer::Token;
 use super::{Parsed, StatementParser};
 use crate::parser::{
     command::{Argument, Call, Command},
-    limits,
     source::position,
+    support,
 };
 
 impl StatementParser<'_> {
@@ -28,7 +28,7 @@ impl StatementParser<'_> {
                 return self.expected("`parameter => value` after a named argument");
             }
             let value = self.parser.parse_expr()?;
-            limits::check_tree(&value)?;
+            support::check(&value)?;
             arguments.push(Argument { name, value, position });
         }
         Ok(Command::Call(Call { name, arguments }))

@@ -9,8 +9,8 @@ use crate::{
     catalog::Name,
     parser::{
         command::{Insert, PartitionValue},
-        limits,
         source::position,
+        support,
     },
 };
 
@@ -57,7 +57,7 @@ impl StatementParser<'_> {
             let place = position(parser.peek_token_ref());
             let column = Name { parts: vec![parser.parse_identifier()?.value], position: place };
             let value = if parser.consume_token(&Token::Eq) { Some(parser.parse_expr()?) } else { None };
-            limits::check_tree(&value)?;
+            support::check(&value)?;
             Ok(PartitionValue { column, value })
         })
     }

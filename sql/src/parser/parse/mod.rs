@@ -34,10 +34,9 @@ use super::{
     command::{Command, StopMode},
     dialect::FlinkDialect,
     hint::Hints,
-    limits,
     parameters::with_literals,
     source::{Source, position, position_of},
-    split, tokens,
+    split, support, tokens,
 };
 use crate::{catalog::Name, error};
 
@@ -114,6 +113,7 @@ pub fn parse_expression(text: &str) -> Result<ast::Expr, SqlError> {
         .with_recursion_limit(RECURSION_LIMIT)
         .with_tokens_with_locations(tokens.list);
     let parsed = parser.parse_expr().and_then(|expr| parser.expect_token(&Token::EOF).map(|_| expr));
+    let parsed = parsed.and_then(|expr| support::check_syntax(&expr).map(|_| expr));
     parsed.map_err(|cause| error::from_parser(cause, source.end()))
 }
 
@@ -327,7 +327,7 @@ impl StatementParser<'_> {
     /// Parses an expression and returns its source text.
     fn expression_text(&mut self) -> Parsed<String> {
         let start = self.here();
-        limits::check_tree(&self.parser.parse_expr()?)?;
+        support::check(&self.parser.parse_expr()?)?;
         Ok(with_literals(Source { text: &self.text_since(start), ..self.source }))
     }
 

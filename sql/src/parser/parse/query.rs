@@ -13,7 +13,7 @@ use super::{Parsed, StatementParser};
 use crate::parser::{
     command::{Command, Query},
     hint::{self, Hints},
-    limits, refuse,
+    support,
 };
 
 impl StatementParser<'_> {
@@ -25,10 +25,9 @@ impl StatementParser<'_> {
     pub(super) fn query(&mut self) -> Parsed<Query> {
         let start = self.here();
         let mut ast = self.parser.parse_query()?;
-        limits::check_tree(&ast)?;
+        let table_locations = support::check(&ast)?;
         let end = self.parser.get_current_token().span.end;
         let _: ControlFlow<()> = walk::nodes_mut(&mut ast, &mut FetchAsLimit);
-        let table_locations = refuse::unsupported_parts(&ast)?;
         let mut hints = Hints::default();
         self.hints.options.retain(|place, hint| {
             let inside = (start..end).contains(place);
@@ -71,8 +70,7 @@ impl VisitorMut for FetchAsLimit {
 }
 
 fn fetch_as_limit(query: &mut ast::Query) {
-    let plain = |fetch: &mut ast::Fetch| !fetch.with_ties && !fetch.percent;
-    let Some(fetch) = query.fetch.take_if(plain) else { return };
+    let Some(fetch) = query.fetch.take() else { return };
     let limit = fetch.quantity.or_else(|| Some(ast::Expr::value(ast::Value::Number("1".to_owned(), false))));
     query.limit_clause = Some(match query.limit_clause.take() {
         Some(LimitClause::LimitOffset { offset, limit_by, .. }) => {

@@ -221,7 +221,7 @@ async fn a_place_that_needs_a_constant_dumps_no_expression() {
             "SELECT SUM(id) OVER (ORDER BY id RANGE INTERVAL ABS(1) DAY PRECEDING) FROM orders",
             "takes a literal",
         ),
-        ("SELECT name COLLATE x FROM orders", "this kind of expression is not supported"),
+        ("SELECT name COLLATE x FROM orders", "`COLLATE` is not supported"),
         ("SELECT ROW(1, 2).ABS(1)", "dot access not supported"),
         (
             "WITH t AS (SELECT LOCALTIMESTAMP AS ts)

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator::{Divide, Minus, Multiply, Plus},
-    CastKind, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, Values, VisitMut, VisitorMut,
+    CastKind, CharacterLength, DataType, ExactNumberInfo, Expr, Query, SetExpr, Value, Values, VisitMut,
+    VisitorMut,
 };
 
 use super::{call, literal, text};
@@ -26,13 +27,31 @@ pub fn sql_type(data_type: &DataType) -> Option<SqlType> {
 
 /// Wraps a cast in the call that enforces its length or precision.
 pub fn enforce_limits(cast: &mut Expr) {
-    let Expr::Cast { data_type, kind: CastKind::Cast | CastKind::TryCast, expr, .. } = &*cast else { return };
+    let Expr::Cast { data_type, kind, expr, .. } = &mut *cast else { return };
+    // The dialects that have `::` do not share Flink's defaults, such as one character for `CHAR`.
+    if *kind == CastKind::DoubleColon && !has_parameters(data_type) {
+        return;
+    }
+    match *data_type {
+        DataType::Float(ExactNumberInfo::Precision(bits)) if bits > u64::from(f32::MANTISSA_DIGITS) => {
+            *data_type = DataType::Double(ExactNumberInfo::None);
+        }
+        DataType::String(Some(length)) => {
+            *data_type = DataType::Varchar(Some(CharacterLength::IntegerLength { length, unit: None }));
+        }
+        _ => {}
+    }
     let Some(target) = sql_type(data_type) else { return };
     // The precision of a typed NULL counts, unlike that of the casts which coercion puts around a bare one.
     let is_null = matches!(&**expr, Expr::Value(literal) if literal.value == Value::Null);
     if target.has_limits() || is_null && target.second_digits().is_some() {
         *cast = call(FIT, [cast.clone(), text(target.to_string())]);
     }
+}
+
+/// Returns whether the type is written with a length or a precision.
+pub fn has_parameters(data_type: &DataType) -> bool {
+    data_type.to_string().contains('(')
 }
 
 /// Casts the decimals in a column of `VALUES` to DOUBLE if it also has a floating-point number. DataFusion's

@@ -6,7 +6,7 @@ use sqlparser::ast::{
     WindowFrameBound,
 };
 
-use super::text;
+use super::{cast::has_parameters, text};
 
 /// Wraps a numeric literal in a cast to its Flink type. The planner folds the cast away.
 pub fn type_number(expr: &mut Expr) {
@@ -39,6 +39,21 @@ pub fn untype_number(expr: &mut Expr) {
     }
 }
 
+/// Makes a BIGINT of Hive's `1000L` as an operand, where an INT could overflow. Alone it stays an INT, which
+/// fits more columns and parameters.
+pub fn widen_long(operand: &mut Expr) {
+    match operand {
+        Expr::Nested(inner) | Expr::UnaryOp { expr: inner, .. } => widen_long(inner),
+        Expr::Cast { expr, data_type, .. }
+            if *data_type == DataType::Int(None)
+                && matches!(**expr, Expr::Value(ValueWithSpan { value: Value::Number(_, true), .. })) =>
+        {
+            *data_type = DataType::BigInt(None);
+        }
+        _ => {}
+    }
+}
+
 /// Undoes [`type_number`] in `ROWS BETWEEN 2 PRECEDING AND ...`.
 pub fn untype_frame(frame: &mut WindowFrame) {
     for bound in [Some(&mut frame.start_bound), frame.end_bound.as_mut()].into_iter().flatten() {
@@ -48,12 +63,20 @@ pub fn untype_frame(frame: &mut WindowFrame) {
     }
 }
 
-/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` or `TIME '10:11:12'` into a cast.
-pub fn time(literal: &TypedString) -> Option<Expr> {
+/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` or `DECIMAL '1.25'` into a cast.
+pub fn typed(literal: &TypedString) -> Option<Expr> {
     let Value::SingleQuotedString(text) = &literal.value.value else { return None };
     let data_type = match literal.data_type {
         DataType::Timestamp(digits, zone) => DataType::Timestamp(digits.or(Some(second_digits(text))), zone),
         DataType::Time(digits, zone) => DataType::Time(digits.or(Some(second_digits(text))), zone),
+        DataType::Decimal(ExactNumberInfo::None) | DataType::Numeric(ExactNumberInfo::None)
+            if text.contains('.') && !text.contains(['e', 'E']) =>
+        {
+            let digits = |part: &str| part.bytes().filter(u8::is_ascii_digit).count();
+            let scale = digits(text.split_once('.')?.1);
+            DataType::Decimal(ExactNumberInfo::PrecisionAndScale(digits(text) as u64, scale as i64))
+        }
+        _ if has_parameters(&literal.data_type) => literal.data_type.clone(),
         _ => return None,
     };
     Some(cast(Expr::Value(literal.value.clone()), data_type))

@@ -62,9 +62,17 @@ impl VisitorMut for Rewriter {
         match expr {
             Expr::Value(_) => literal::type_number(expr),
             Expr::UnaryOp { op: UnaryOperator::Minus, .. } => literal::type_min_integer(expr),
+            Expr::BinaryOp {
+                left,
+                op: BinaryOperator::Plus | BinaryOperator::Minus | BinaryOperator::Multiply,
+                right,
+            } => {
+                literal::widen_long(left);
+                literal::widen_long(right);
+            }
             Expr::TypedString(typed) => {
-                if let Some(time) = literal::time(typed) {
-                    *expr = time;
+                if let Some(value) = literal::typed(typed) {
+                    *expr = value;
                     cast::enforce_limits(expr);
                 }
             }
@@ -204,7 +212,7 @@ fn rename(function: &mut Function, name: &str) {
 /// Rewrites a `LIKE` pattern to use DataFusion's backslash escapes. A literal pattern has no escape character
 /// unless `ESCAPE` specifies one.
 fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>) {
-    let escape = escape.take().map(Expr::Value);
+    let escape = escape.take().and_then(|escape| escape.value.into_string()).map(text);
     if let Some(written) = as_text(pattern) {
         let escape = escape.as_ref().and_then(as_text).and_then(|escape| escape.chars().next());
         let mut rewritten = String::new();

@@ -1,0 +1,79 @@
+//! Refuses the clauses that would be dropped for some kinds of function, or in some sessions. The parser's
+//! `support` check knows neither.
+
+use datafusion::execution::SessionState;
+use sqlparser::ast::{
+    DuplicateTreatment, Expr, Function, FunctionArgumentClause, FunctionArguments, NullTreatment,
+};
+use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_plan::{functions::zone::Zone, words::NOT_YET};
+
+use super::{functions::UserFunctions, table_functions::is_table_function};
+use crate::error::PlanError;
+
+/// Calls that the binder or DataFusion replaces by name, reading only their arguments.
+const REPLACED: [&str; 5] = ["grouping", "grouping_id", "group_id", "descriptor", "unnest"];
+
+/// Checks one expression, whose user function is resolved if it calls one.
+pub fn check(expr: &Expr, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
+    match expr {
+        Expr::Function(call) => check_call(call, state, functions),
+        Expr::AtTimeZone { time_zone, .. } if !is_session_zone(time_zone, state) => {
+            let message =
+                format!("`AT TIME ZONE` {NOT_YET} for another zone than the session's: use `CONVERT_TZ`");
+            Err(PlanError::new(SqlErrorCode::Unsupported, message).about("AT"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_call(call: &Function, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
+    let Some(clause) = first_clause(call) else { return Ok(()) };
+    let Some(written) = call.name.0.last().and_then(|part| part.as_ident()) else { return Ok(()) };
+    let name = written.value.to_lowercase();
+    let is_dropped = if functions.is_aggregate(call) {
+        false
+    } else if functions.is_scalar(call) || REPLACED.contains(&name.as_str()) {
+        true
+    } else if state.aggregate_functions().contains_key(&name) {
+        false
+    } else if state.window_functions().contains_key(&name) {
+        clause == "DISTINCT"
+    } else {
+        state.scalar_functions().contains_key(&name) || is_table_function(&call.name)
+    };
+    if !is_dropped {
+        return Ok(());
+    }
+    let message = format!(
+        "`{}` is not an aggregate function, and takes no `{clause}`: remove the clause, or move it to an \
+         aggregate",
+        written.value
+    );
+    Err(PlanError::new(SqlErrorCode::Invalid, message).about(&written.value))
+}
+
+/// `ALL` and `RESPECT NULLS` do not count, because they state the default.
+fn first_clause(call: &Function) -> Option<&'static str> {
+    let FunctionArguments::List(list) = &call.args else { return None };
+    let ignores_nulls = call.null_treatment == Some(NullTreatment::IgnoreNulls)
+        || list.clauses.contains(&FunctionArgumentClause::IgnoreOrRespectNulls(NullTreatment::IgnoreNulls));
+    let clauses = [
+        (list.duplicate_treatment == Some(DuplicateTreatment::Distinct), "DISTINCT"),
+        (list.clauses.iter().any(|clause| matches!(clause, FunctionArgumentClause::OrderBy(_))), "ORDER BY"),
+        (!call.within_group.is_empty(), "WITHIN GROUP"),
+        (call.filter.is_some(), "FILTER"),
+        (ignores_nulls, "IGNORE NULLS"),
+        (call.over.is_some(), "OVER"),
+    ];
+    clauses.into_iter().find_map(|(is_present, clause)| is_present.then_some(clause))
+}
+
+/// DataFusion plans `AT TIME ZONE` as a cast to `TIMESTAMP_LTZ`, which uses the session's zone.
+fn is_session_zone(zone: &Expr, state: &SessionState) -> bool {
+    let Expr::Value(name) = zone else { return false };
+    let zone = name.value.clone().into_string().and_then(|name| Zone::named(&name));
+    let session = Some(Zone::of_session(state.config_options()));
+    let utc = ["UTC", "Etc/UTC", "GMT", "+00:00"].map(Zone::named);
+    zone == session || utc.contains(&zone) && utc.contains(&session)
+}
