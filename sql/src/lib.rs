@@ -13,6 +13,7 @@ mod file_name;
 mod deep_stack;
 pub mod error;
 pub mod window;
+mod sharing;
 pub mod catalog;
 mod function_lookup;
 pub mod parser;

@@ -9,7 +9,7 @@ use thalweg_graph::{RuntimeMode, options};
 use thalweg_plan::functions::user::UserCalls;
 
 use super::{
-    Binder, decorrelate, grouping_sets, lateral,
+    Binder, copies, decorrelate, grouping_sets, lateral,
     mark_joins::{self, JobKind},
     set_operations,
 };
@@ -56,6 +56,7 @@ impl Binder<'_> {
             plan.check_invariants(InvariantLevel::Executable)?;
             plan
         } else {
+            let plan = copies::mark_members(plan, self.state, self.mode)?;
             let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state, self.mode)?)?;
             self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode)?)?
         };
@@ -66,6 +67,7 @@ impl Binder<'_> {
             RuntimeMode::Streaming => JobKind::Stream,
         };
         let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, job)?;
+        let plan = copies::unmark_single(plan)?;
         plan.check_invariants(InvariantLevel::Executable)?;
         Ok(plan)
     }

@@ -34,9 +34,11 @@ use thalweg_plan::{
 };
 
 use super::{
+    copies::WithQueries,
     functions::UserFunctions,
     match_recognize::MatchPlanner,
     recursion::RecursionPlanner,
+    relations::to_name,
     table_functions::{ModelFunctions, TableFunctions},
     types::FlinkTypes,
     unnest::UnnestPlanner,
@@ -68,7 +70,7 @@ impl<'a> Context<'a> {
         let options = state.config().get_extension::<Options>().unwrap_or_default();
         let has_legacy_state = options.get(&LEGACY_STATE).unwrap_or_default();
         let mut expr_planners = state.expr_planners().to_vec();
-        let mut relation_planners: Vec<Arc<dyn RelationPlanner>> = vec![
+        let relation_planners: Vec<Arc<dyn RelationPlanner>> = vec![
             Arc::new(TableFunctions { mode }),
             Arc::new(MatchPlanner),
             Arc::new(UnnestPlanner),
@@ -77,10 +79,16 @@ impl<'a> Context<'a> {
         if has_legacy_state {
             // That state holds the element types that DataFusion gives `ARRAY[...]` and `MAP[...]`.
             expr_planners.insert(0, Arc::new(NestedFunctionPlanner));
-        } else {
-            relation_planners.push(Arc::new(KeyCorrector::default()));
         }
         Self { state, tables, functions, has_legacy_state, expr_planners, relation_planners }
+    }
+
+    /// Adds the last planner of relations. `with_names` are the names of the statement's `WITH` queries.
+    pub fn with_queries(mut self, with_names: Vec<String>) -> Self {
+        if !self.has_legacy_state {
+            self.relation_planners.push(Arc::new(KeyCorrector { with_names, ..KeyCorrector::default() }));
+        }
+        self
     }
 
     /// Adds the planner for the query's calls of models.
@@ -91,24 +99,33 @@ impl<'a> Context<'a> {
 }
 
 /// Removes false keys from each relation in `FROM`. The planner adds all that a key determines to `GROUP BY`,
-/// so the optimizer would be too late.
+/// so the optimizer would be too late. It also marks the readers of `WITH` queries.
 #[derive(Debug, Default)]
 struct KeyCorrector {
     /// Whether the next call is for the relation that was just handed back to the planner.
     is_delegating: AtomicBool,
+    with_names: Vec<String>,
+    with_queries: WithQueries,
 }
 
 impl RelationPlanner for KeyCorrector {
     fn plan_relation(
         &self,
-        relation: TableFactor,
+        mut relation: TableFactor,
         context: &mut dyn RelationPlannerContext,
     ) -> Result<RelationPlanning> {
         if self.is_delegating.fetch_not(Ordering::Relaxed) {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
-        let plan = remove_false_keys(context.plan(relation)?)?.data;
-        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
+        let (plan, alias) = if let TableFactor::Table { name, alias, args: None, .. } = &mut relation
+            && matches!(&to_name(name).parts[..], [only] if self.with_names.contains(only))
+        {
+            let alias = alias.take();
+            (self.with_queries.mark(context.plan(relation)?)?, alias)
+        } else {
+            (context.plan(relation)?, None)
+        };
+        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(remove_false_keys(plan)?.data, alias))))
     }
 }
 

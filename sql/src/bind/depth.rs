@@ -6,13 +6,15 @@ use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan
 use thalweg_graph::{SqlError, sql_error::SqlErrorCode};
 use thalweg_plan::{sql_type::TYPE_DEPTH_MAX, tree::LogicalTree as _};
 
+use crate::sharing::mark;
+
 const OPERATORS_MAX: usize = 50_000;
 
 /// Rejects a plan with too many operators, or with a column whose type nests too deep.
 pub fn check(plan: &LogicalPlan) -> Result<(), SqlError> {
     let mut operators = 0;
-    let counted = plan.visit_plans(|_| {
-        operators += 1;
+    let counted = plan.visit_plans(|node| {
+        operators += usize::from(!mark::is_named(node));
         Ok(if operators > OPERATORS_MAX { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     });
     let mut columns = plan.schema().fields().iter();

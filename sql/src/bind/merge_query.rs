@@ -2,6 +2,10 @@
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 
+use datafusion::{
+    execution::FunctionRegistry as _,
+    logical_expr::{LogicalPlan, LogicalPlanBuilder, lit, when},
+};
 use sqlparser::ast::{
     self, BinaryOperator, CaseWhen, Expr, Ident, SelectItem, SetExpr, Value, VisitorMut,
     helpers::attached_token::AttachedToken,
@@ -12,7 +16,7 @@ use thalweg_plan::{
     walk,
 };
 
-use super::mutate::assignable;
+use super::{Binder, column, columns_of, mutate::assignable};
 use crate::{
     catalog::Table,
     error::PlanError,
@@ -20,13 +24,14 @@ use crate::{
         command::{Merge, Query},
         merge::{Assignments, IN_SOURCE, MergeAction, MergeCase, MergeClause},
     },
+    sharing::repeatable::is_repeatable,
 };
 
 /// The index of the first clause that applies to a row, or NULL if none does.
 pub(super) const CLAUSE_COLUMN: &str = "$clause";
 
-/// A condition is evaluated once for the clause and again for its values, so it must not call these.
-const RANDOM_FUNCTIONS: [&str; 5] = ["RAND", "RAND_INTEGER", "UUID", "PROCTIME", "CURRENT_ROW_TIMESTAMP"];
+/// A value whose name ends with this and the index of a clause is computed only for that clause's rows.
+const ONLY_FOR: &str = "$for";
 
 /// Returns the name under which the query selects a column of the target.
 pub(super) fn old_value(column: &str) -> String {
@@ -55,7 +60,7 @@ impl MergeQuery {
         let written = std::mem::take(&mut select.projection);
         let scope = ClauseScope { table, merge, written: &written };
         let clause = scope.first_clause(clauses)?;
-        let mut items = vec![(CLAUSE_COLUMN.to_owned(), clause.clone())];
+        let mut items = vec![(CLAUSE_COLUMN.to_owned(), clause)];
         items.extend([FILE_COLUMN, POSITION_COLUMN].map(|name| (name.to_owned(), scope.of_target(name))));
         let columns = table.physical_columns();
         items.extend(columns.iter().map(|column| (old_value(&column.name), scope.of_target(&column.name))));
@@ -64,20 +69,58 @@ impl MergeQuery {
             let (MergeAction::Update(assignments) | MergeAction::Insert(assignments)) = action else {
                 continue;
             };
-            for (column, mut value) in scope.assigned(assignments, *case)? {
+            for (column, value) in scope.assigned(assignments, *case)? {
+                let mut name = format!("$value{}", items.len());
                 // A division or a cast must not fail on the rows of another clause.
                 if merge.is_some()
                     && !matches!(value, Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Value(_))
                 {
-                    value = case_of(vec![(binary(clause.clone(), BinaryOperator::Eq, number(index)), value)]);
+                    name = format!("{name}{ONLY_FOR}{index}");
                 }
                 values.insert((index, column), items.len());
-                items.push((format!("$value{}", items.len()), value));
+                items.push((name, value));
             }
         }
         let item = |(name, expr): (String, Expr)| SelectItem::ExprWithAlias { expr, alias: quoted(&name) };
         select.projection = items.into_iter().map(item).collect();
         Ok(Self { query, values })
+    }
+}
+
+impl Binder<'_> {
+    /// If `plan` is that of a [`MergeQuery`], computes each row's clause below the values that depend on it.
+    pub(super) fn choose_clause_once(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        let LogicalPlan::Projection(select) = &plan else { return Ok(plan) };
+        let fields = select.schema.fields();
+        if self.name_scope.target.is_none()
+            || fields.first().is_none_or(|field| field.name() != CLAUSE_COLUMN)
+        {
+            return Ok(plan);
+        }
+        let mut clause = select.expr[0].clone().unalias();
+        // `DELETE` and `UPDATE` have one clause.
+        if !clause.any_column_refs() {
+            return Ok(plan);
+        }
+        if !is_repeatable(&plan, self.mode) {
+            // This adds 0. The optimizer would copy a clause that is not volatile into the filter above it.
+            clause = clause + self.state.udf("rand_integer")?.call(vec![lit(1_i32)]);
+        }
+        let mut values = vec![column(CLAUSE_COLUMN)];
+        for (value, field) in select.expr.iter().zip(fields.iter()).skip(1) {
+            let suffix = field.name().strip_prefix("$value").and_then(|name| name.split_once(ONLY_FOR));
+            values.push(match suffix.and_then(|(_, index)| index.parse::<i32>().ok()) {
+                Some(index) => when(column(CLAUSE_COLUMN).eq(lit(index)), value.clone().unalias())
+                    .end()?
+                    .alias(field.name()),
+                None => value.clone(),
+            });
+        }
+        let below: Vec<_> = columns_of(select.input.schema()).chain([clause.alias(CLAUSE_COLUMN)]).collect();
+        Ok(LogicalPlanBuilder::from(LogicalPlan::clone(&select.input))
+            .project(below)?
+            .project(values)?
+            .build()?)
     }
 }
 
@@ -135,9 +178,7 @@ impl ClauseScope<'_> {
                 MergeCase::NotMatchedBySource => Expr::IsNull(in_source()),
             };
             if let Some(condition) = condition {
-                let condition = self.expression(*condition, *case)?;
-                refuse_random(&condition)?;
-                applies = and(applies, condition);
+                applies = and(applies, self.expression(*condition, *case)?);
             }
             branches.push((applies, number(index)));
         }
@@ -206,19 +247,6 @@ impl VisitorMut for ColumnQualifier<'_> {
         }
         ControlFlow::Continue(())
     }
-}
-
-fn refuse_random(condition: &Expr) -> Result<(), PlanError> {
-    let found = walk::expressions(condition, |expr| match expr {
-        Expr::Function(call) if RANDOM_FUNCTIONS.contains(&call.name.to_string().to_uppercase().as_str()) => {
-            ControlFlow::Break(call.name.to_string())
-        }
-        _ => ControlFlow::Continue(()),
-    });
-    let Some(name) = found.break_value() else { return Ok(()) };
-    let message =
-        format!("the condition of a WHEN clause cannot call `{name}`: select its value in the source");
-    Err(PlanError::new(SqlErrorCode::Unsupported, message).about(name))
 }
 
 fn quoted(name: &str) -> Ident {

@@ -6,6 +6,7 @@
 
 mod boundedness;
 mod columns;
+mod copies;
 mod context;
 mod depth;
 mod diagnose;
@@ -149,6 +150,7 @@ impl<'a> Binder<'a> {
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables, &functions, self.mode).with_models(models);
+        let context = context.with_queries(relations::cte_names(&ast));
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         let suggest = |error| suggest_function(error, self.catalogs);
         self.resolve_names(&mut ast, &planner).map_err(suggest)?;
@@ -160,6 +162,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
+        let plan = self.choose_clause_once(plan)?;
         let plan = crate::window::add_group_windows(plan, self.has_legacy_keys())?;
         let plan = self.rewrite_types(self.type_work_tables(plan)?)?;
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;

@@ -46,6 +46,7 @@ use crate::{
         self, Command, Source,
         command::{MUTATION_TARGET, Query},
     },
+    sharing::mark,
 };
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -243,14 +244,16 @@ impl Binder<'_> {
             }
             let planned = self.view_plan(path, view).await;
             // Discard the position: it refers to the view's text, not to the script.
-            planned.map_err(|error| {
+            let plan = planned.map_err(|error| {
                 let message = format!("in view `{path}`: {}", error.sql.message);
                 PlanError::new(error.sql.code, message).about(path.to_string())
-            })
+            })?;
+            let plan = mark::named(full_name(path).to_quoted_string(), Arc::new(plan))?;
+            Ok(Arc::new(ViewTable::new(plan, Some(view.query.clone()))) as Arc<dyn TableProvider>)
         })
     }
 
-    async fn view_plan(&self, path: &TablePath, view: &View) -> Result<Arc<dyn TableProvider>, PlanError> {
+    async fn view_plan(&self, path: &TablePath, view: &View) -> Result<LogicalPlan, PlanError> {
         let query = view_query(self.catalogs, path, view)?;
         let catalogs = Catalogs {
             current_catalog: view.catalog.clone(),
@@ -260,15 +263,14 @@ impl Binder<'_> {
         let mut inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
         inner.name_scope.known_columns = self.name_scope.view_inputs.and_then(|inputs| inputs.of(view));
         if self.catalogs.is_external_path(path) {
-            return Ok(Arc::new(ViewTable::new(Box::pin(inner.bind_hive_view(&query, view)).await?, None)));
+            return Box::pin(inner.bind_hive_view(&query, view)).await;
         }
         let plan = inner.bind_query(&query).await?;
         let names = view.columns.iter().map(|column| column.name.as_str());
         // Files may have gained columns or changed their order since `*` was expanded for the view.
         let is_present = |name| plan.schema().has_column_with_unqualified_name(name);
         if selects_all(&query.ast) && names.clone().all(is_present) && inner.reads_paths(&query)? {
-            let plan = LogicalPlanBuilder::from(plan).project(names.map(column))?.build()?;
-            return Ok(Arc::new(ViewTable::new(plan, Some(view.query.clone()))));
+            return Ok(LogicalPlanBuilder::from(plan).project(names.map(column))?.build()?);
         }
         let exprs: Vec<Expr> = plan
             .schema()
@@ -280,8 +282,7 @@ impl Binder<'_> {
             let message = "the columns of its tables have changed since it was created: recreate the view";
             return Err(PlanError::new(SqlErrorCode::Invalid, message));
         }
-        let plan = LogicalPlanBuilder::from(plan).project(exprs).and_then(LogicalPlanBuilder::build);
-        Ok(Arc::new(ViewTable::new(plan?, Some(view.query.clone()))))
+        Ok(LogicalPlanBuilder::from(plan).project(exprs)?.build()?)
     }
 }
 

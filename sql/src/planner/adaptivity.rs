@@ -144,7 +144,7 @@ fn splittable(node: &Plan) -> Result<Vec<EdgeId>> {
         // A row that is emitted on its own, for having a match or none, must meet all rows of the other side.
         ([left, right], Some(join)) => {
             for (split, repeated, join) in [(left, right, join.swap()), (right, left, join)] {
-                if !emits_unmatched_build_rows(join) && is_repeatable(repeated)? {
+                if !emits_unmatched_build_rows(join) && is_deterministic(repeated)? {
                     edges.extend(splittable(split)?);
                 }
             }
@@ -175,16 +175,6 @@ fn join_type(node: &Plan) -> Option<JoinType> {
     (node.downcast_ref::<SortMergeJoinExec>().map(SortMergeJoinExec::join_type))
         .or_else(|| node.downcast_ref::<NestedLoopJoinExec>().map(|join| *join.join_type()))
         .or_else(|| node.is::<CrossJoinExec>().then_some(JoinType::Inner))
-}
-
-/// Returns whether several subtasks compute the very same rows from the same input. The last digits of a sum
-/// of floats depend on the order of its rows.
-fn is_repeatable(plan: &Plan) -> Result<bool> {
-    let has_floats = |aggregate: &AggregateExec| {
-        aggregate.aggr_expr().iter().any(|call| call.field().data_type().is_floating())
-    };
-    Ok(is_deterministic(plan)?
-        && !plan.exists(|node| Ok(node.downcast_ref::<AggregateExec>().is_some_and(has_floats)))?)
 }
 
 /// Returns whether the node runs a program, a model or a user's function, which may have side effects.

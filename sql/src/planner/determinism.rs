@@ -2,8 +2,7 @@
 //! output must rerun too, or the job would mix rows from two attempts.
 //!
 //! Doubtful cases count as nondeterministic, which only costs extra work after an output is lost.
-//! Floating-point sums count as deterministic although their last digits depend on row order, because each
-//! key's value comes from a single attempt.
+//! That includes sums of floats: a row whose last digits change may go to another consumer.
 //!
 //! A fragment is the part of the physical plan that one vertex runs.
 
@@ -19,36 +18,32 @@ use datafusion::{
 };
 use thalweg_plan::{
     fingerprint::has_volatile,
-    functions::user::ExternalFunction,
-    table_function::{Library, TableFunctionExec},
+    functions::user::{ExternalFunction, calls_user_function},
     tree::Tree as _,
 };
 
-/// The DataFusion aggregates whose result depends on row order. `functions/aggregate` lowers `LISTAGG`,
-/// `COLLECT` and others to these.
-const ORDER_DEPENDENT: [&str; 4] = ["array_agg", "first_value", "last_value", "string_agg"];
+use crate::sharing::repeatable::ignores_order;
 
 /// Returns whether every run of the fragment produces the same rows.
 pub(super) fn is_deterministic(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let varies = plan.exists(|node| {
-        Ok(has_volatile(node)? || predicts(node) || (depends_on_order(node) && !inputs_ordered(node)))
+        Ok(has_volatile(node)?
+            || calls_user_function(node)?
+            || has_user_aggregate(node)
+            || (depends_on_order(node) && !inputs_ordered(node)))
     })?;
     Ok(!varies)
 }
 
-/// A model's server may answer differently each time.
-fn predicts(node: &Arc<dyn ExecutionPlan>) -> bool {
-    node.downcast_ref::<TableFunctionExec>().is_some_and(|node| node.call.spec.library == Library::Prediction)
+fn has_user_aggregate(node: &Arc<dyn ExecutionPlan>) -> bool {
+    let mut calls = node.downcast_ref::<AggregateExec>().into_iter().flat_map(|it| it.aggr_expr());
+    calls.any(|call| ExternalFunction::of_aggregate(call.fun()).is_some())
 }
 
 /// Returns whether the result depends on input order, as with a limit, the numbering of ties or `LISTAGG`.
 fn depends_on_order(node: &Arc<dyn ExecutionPlan>) -> bool {
     if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
-        let mut functions = aggregate.aggr_expr().iter();
-        return functions.any(|call| {
-            ORDER_DEPENDENT.iter().any(|name| call.fun().name().eq_ignore_ascii_case(name))
-                || ExternalFunction::of_aggregate(call.fun()).is_some()
-        });
+        return !aggregate.aggr_expr().iter().all(|call| ignores_order(call.fun(), call.field().data_type()));
     }
     node.fetch().is_some() || node.is::<WindowAggExec>() || node.is::<BoundedWindowAggExec>()
 }

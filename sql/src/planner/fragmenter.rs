@@ -8,6 +8,7 @@
 //! | collected build side of a join | broadcast | all rows |
 //! | union input with fewer partitions | round robin | its own subpartition of every producer |
 //! | the inserted rows in a check | forward | what the sink's subtask of the same index writes |
+//! | a shared query | forward | what its subtask of the same index has stored |
 //! | a static input of a recursion | broadcast | all rows |
 //! | an iteration or a recursion | forward, and feedback | the result of the subtask of the same index |
 //!
@@ -67,8 +68,8 @@ pub(super) struct DraftVertex {
     pub output: VertexOutput,
     /// Estimated size of the output.
     pub bytes: Option<u64>,
-    /// Whether checks read what it writes. They must then run again whenever it does, however alike its runs
-    /// are expected to be.
+    /// Whether checks read what it writes, or it computes a shared query. Its readers must then run again
+    /// whenever it does, however alike its runs are expected to be.
     pub is_tapped: bool,
 }
 
@@ -170,7 +171,7 @@ impl Fragmenter {
         id
     }
 
-    /// If `node` is a check's scan of the inserted rows, gives it an edge from the sink's vertex.
+    /// If `node` scans a shared query or a check's inserted rows, gives it an edge from their vertex.
     fn tap(&mut self, node: &Arc<dyn ExecutionPlan>, inputs: &mut Inputs) -> Option<Arc<dyn ExecutionPlan>> {
         let scan = node.downcast_ref::<ExchangeSourceExec>()?;
         let sink = InsertedRowsVertex::sink_of(scan);
@@ -452,6 +453,7 @@ fn has_exchanges(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
             || node.downcast_ref::<SortPreservingMergeExec>().is_some()
             || TableFunctionExec::iteration(node).is_some()
             || node.is::<RecursionExec>()
+            || node.is::<ExchangeSourceExec>()
             || collected_build_side(node).is_some())
     })
 }

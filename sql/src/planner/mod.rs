@@ -21,6 +21,7 @@ mod name;
 mod percentiles;
 mod read_fields;
 mod recursion;
+mod shared_queries;
 mod physical;
 mod recovery;
 mod retention;
@@ -53,6 +54,7 @@ use self::{
     checks::Checks,
     fragmenter::{DraftEdge, DraftVertex, Fragmenter, Need},
     physical::BatchPlanner,
+    shared_queries::SharedQueries,
     split_assigner::SplitAssigner,
 };
 pub(crate) use self::{recovery::fitting_states, volatile_operands::has_volatile_call};
@@ -60,7 +62,7 @@ pub use self::{
     recovery::{RestoreOutcome, restore_outcomes},
     stream_report::{changelog_modes, growing},
 };
-use crate::{bind::BoundOperator, error::PlanError};
+use crate::{bind::BoundOperator, error::PlanError, sharing::keeps_copies};
 use thalweg_plan::{
     check::Check,
     connect::Connectors,
@@ -143,21 +145,8 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
             (vertices, edges, Vec::new())
         }
         RuntimeMode::Streaming => {
-            let assigner = assigner(request)?;
-            let parallelism = request.target.partitions() as u32;
-            let interval = request.options.get(&options::CHECKPOINT_INTERVAL)?;
-            let settings = streaming::JobSettings {
-                parallelism,
-                key_groups: key_groups(request.options, parallelism)?,
-                mini_batch: streaming::MiniBatchOptions::of(request.options)?,
-                async_lookup: AsyncLookup::of(request.options)?,
-                takes_checkpoints: !interval.is_zero(),
-                reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
-            };
-            let (roots, late) = (&request.roots, request.late.as_ref());
-            let plan = streaming::plan(roots, late, &request.operators, request.state, &assigner, settings);
-            let streaming::StreamPlan { vertices, edges, meanings, tables } = plan.await?;
-            if roots.iter().any(|root| matches!(root.output, RootOutput::Sink(_)))
+            let streaming::StreamPlan { vertices, edges, meanings, tables } = stream(request).await?;
+            if request.roots.iter().any(|root| matches!(root.output, RootOutput::Sink(_)))
                 && let Some(table) = tables.iter().find(|table| !request.connectors.can_replay(table))
             {
                 retention::keep_newest_checkpoint(&mut job_options, table)?;
@@ -190,6 +179,44 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
     Ok(graph)
 }
 
+/// Plans a stream. The readers of a view may need different operators for it, such as a deduplication that only
+/// inserts and a Top-N. Each then keeps its copy.
+async fn stream(request: &PlanRequest<'_>) -> Result<streaming::StreamPlan, PlanError> {
+    if keeps_copies(request.options) {
+        return Box::pin(stream_with(request, false)).await;
+    }
+    let reason = match Box::pin(stream_with(request, true)).await {
+        Ok(plan) => return Ok(plan),
+        Err(error) => error.sql.message,
+    };
+    let plan = Box::pin(stream_with(request, false)).await?;
+    tracing::warn!(
+        job = %request.job,
+        "views and `WITH` queries are computed for each reader, whose rows may differ; sharing them failed: {reason}"
+    );
+    Ok(plan)
+}
+
+async fn stream_with(
+    request: &PlanRequest<'_>,
+    shares_named: bool,
+) -> Result<streaming::StreamPlan, PlanError> {
+    let assigner = assigner(request)?;
+    let parallelism = request.target.partitions() as u32;
+    let interval = request.options.get(&options::CHECKPOINT_INTERVAL)?;
+    let settings = streaming::JobSettings {
+        parallelism,
+        key_groups: key_groups(request.options, parallelism)?,
+        mini_batch: streaming::MiniBatchOptions::of(request.options)?,
+        async_lookup: AsyncLookup::of(request.options)?,
+        takes_checkpoints: !interval.is_zero(),
+        reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
+        shares_named,
+    };
+    let late = request.late.as_ref();
+    streaming::plan(&request.roots, late, &request.operators, request.state, &assigner, settings).await
+}
+
 /// Returns the configured number of key groups, which must be at least the parallelism.
 fn key_groups(given: &Options, parallelism: u32) -> Result<u16, PlanError> {
     let requested = given.get(&options::MAX_PARALLELISM)?;
@@ -213,12 +240,15 @@ async fn batch(
         state.config_mut().set_extension(Arc::new(CutAtBlocks));
     }
     let (mut fragmenter, mut checks) = (Fragmenter::new(request.target), Checks::default());
-    let mut planner = BatchPlanner::default();
+    let (mut plans, shared) = optimize_batch(request, &state)?;
+    let mut inputs = plans.split_off(request.roots.len()).into_iter();
+    let mut planner = BatchPlanner::new(shared);
     for operator in &request.operators {
-        planner.add_operator(operator, &state, &mut fragmenter).await?;
+        let own = inputs.by_ref().take(operator.inputs.len()).collect();
+        planner.add_operator(operator, own, &state, &mut fragmenter).await?;
     }
-    for root in &request.roots {
-        let mut plan = planner.plan(&root.plan, &state).await;
+    for (root, plan) in request.roots.iter().zip(plans) {
+        let mut plan = planner.plan(plan, &state, &mut fragmenter).await;
         if matches!(request.target, Target::Cluster { .. })
             && request.options.get(&options::OPTIMIZER_ENABLED)?
         {
@@ -252,6 +282,28 @@ async fn batch(
     adaptivity::block_splittable_joins(request, &allowed, &vertices, &mut edges)?;
     key_edges::settle_kinds(&key_edges, &mut edges);
     Ok((vertices, edges, allowed))
+}
+
+/// Returns the optimized roots followed by the operators' inputs, and the queries that they share.
+fn optimize_batch(
+    request: &PlanRequest<'_>,
+    state: &SessionState,
+) -> Result<(Vec<LogicalPlan>, SharedQueries), PlanError> {
+    let inputs = request.operators.iter().flat_map(|operator| &operator.inputs);
+    let bound = request.roots.iter().map(|root| &root.plan).chain(inputs).cloned().collect();
+    let (bound, mut shared) = SharedQueries::extract(bound, RuntimeMode::Batch, true)?;
+    let mut plans = Vec::with_capacity(bound.len());
+    for (at, plan) in bound.into_iter().enumerate() {
+        let plan = physical::optimized(plan, state).map_err(PlanError::from);
+        plans.push(match request.roots.get(at).map(|root| &root.output) {
+            Some(RootOutput::Check(check, position)) => {
+                plan.map_err(|error| error.in_check(&check.name, *position))?
+            }
+            _ => plan?,
+        });
+    }
+    shared.optimize(&plans, &|plan| physical::optimized(plan, state))?;
+    Ok((plans, shared))
 }
 
 fn refuse_recursion(plan: &LogicalPlan) -> Result<(), PlanError> {

@@ -20,6 +20,7 @@ use thalweg_plan::{
     hinted::HintPlanner,
     match_recognize::{MatchRecognizeExec, MatchRecognizeNode},
     program::{Distribution, ProgramExec, ProgramNode, ProgramSpec},
+    rules::estimated_rows,
     table_function::{
         Execution, Library, TableFunctionCall, TableFunctionExec, TableFunctionNode, TableFunctionSpec,
     },
@@ -32,13 +33,14 @@ use super::{
     fragmenter::Fragmenter,
     match_recognize, moving_aggregates, percentiles, read_fields,
     recursion::{self, RecursionPlanner},
+    shared_queries::SharedQueries,
     volatile_operands,
 };
 use crate::{bind::BoundOperator, window};
 
 /// Plans the roots of one batch job.
-#[derive(Clone, Default)]
 pub(super) struct BatchPlanner {
+    shared: SharedQueries,
     /// The operators that one plan reads, with their optimized inputs.
     inlined: BTreeMap<u32, ProgramNode>,
     /// The operators that several plans read. Each has its own vertex, so that the user's code runs once.
@@ -46,14 +48,23 @@ pub(super) struct BatchPlanner {
 }
 
 impl BatchPlanner {
-    /// Plans an operator. The operators that it reads must have been added.
+    /// Starts a job whose plans scan the optimized queries `shared`.
+    pub fn new(shared: SharedQueries) -> Self {
+        Self { shared, inlined: BTreeMap::new(), vertices: BTreeMap::new() }
+    }
+
+    /// Plans an operator over its optimized `inputs`. The operators that it reads must have been added.
     pub async fn add_operator(
         &mut self,
         operator: &BoundOperator,
+        inputs: Vec<LogicalPlan>,
         state: &SessionState,
         fragmenter: &mut Fragmenter,
     ) -> Result<()> {
-        let inputs = operator.inputs.iter().map(|plan| self.optimized(plan, state)).collect::<Result<_>>()?;
+        for input in &inputs {
+            self.add_shared_queries(input, state, fragmenter).await?;
+        }
+        let inputs = inputs.into_iter().map(|plan| self.with_operators(plan)).collect::<Result<_>>()?;
         let (id, node) = (operator.node.definition.id, ProgramNode { inputs, ..operator.node.clone() });
         if operator.uses == 1 {
             self.inlined.insert(id, node);
@@ -65,15 +76,34 @@ impl BatchPlanner {
         Ok(())
     }
 
-    /// Plans a root.
-    pub async fn plan(&self, plan: &LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
-        self.physical(&self.optimized(plan, state)?, state).await
+    /// Plans an optimized root.
+    pub async fn plan(
+        &self,
+        plan: LogicalPlan,
+        state: &SessionState,
+        fragmenter: &mut Fragmenter,
+    ) -> Result<Arc<dyn ExecutionPlan>> {
+        self.add_shared_queries(&plan, state, fragmenter).await?;
+        self.physical(&self.with_operators(plan)?, state).await
     }
 
-    fn optimized(&self, plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
-        let plan = versions::lower(window::lower(moving_aggregates::lower(plan.clone())?, state)?, state)?;
-        let plan = optimize_with_aggregates(plan, state)?;
-        let plan = recursion::lower(read_fields::push_into_scans(plan)?)?;
+    /// Gives a vertex to each shared query that `reader` is the first to need.
+    async fn add_shared_queries(
+        &self,
+        reader: &LogicalPlan,
+        state: &SessionState,
+        fragmenter: &mut Fragmenter,
+    ) -> Result<()> {
+        while let Some(at) = self.shared.next_unplanned(reader)? {
+            let plan = self.physical(&self.with_operators(self.shared.plans[at].clone())?, state).await?;
+            let vertex = fragmenter.add_root(&plan, VertexOutput::Edges)?;
+            let output = InsertedRowsVertex { sink: vertex, subtasks: fragmenter.subtasks(vertex) };
+            self.shared.set_output(at, output.scan(plan.schema(), estimated_rows(&plan)));
+        }
+        Ok(())
+    }
+
+    fn with_operators(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
         if self.inlined.is_empty() {
             return Ok(plan);
         }
@@ -91,6 +121,13 @@ impl BatchPlanner {
         let planner = DefaultPhysicalPlanner::with_extension_planners(extensions);
         planner.create_physical_plan(plan, state).await
     }
+}
+
+/// Optimizes a root, an input of an operator or a shared query.
+pub(super) fn optimized(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    let plan = versions::lower(window::lower(moving_aggregates::lower(plan)?, state)?, state)?;
+    let plan = optimize_with_aggregates(plan, state)?;
+    recursion::lower(read_fields::push_into_scans(plan)?)
 }
 
 fn optimize(plan: &LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
@@ -134,7 +171,7 @@ impl ExtensionPlanner for OperatorPlanner {
         };
         let schema = Arc::clone(schema.inner());
         if let Some(vertex) = self.0.get(&definition.id) {
-            return Ok(Some(vertex.scan(schema)));
+            return Ok(Some(vertex.scan(schema, None)));
         }
         let has_event_time = definition.input().is_some_and(|input| input.time.is_some());
         let spec = ProgramSpec { definition: definition.as_ref().clone(), is_batch: true, has_event_time };

@@ -13,11 +13,15 @@ use thalweg_graph::{
 };
 use thalweg_plan::mutation::Mutation;
 
-use super::{DONE, Outcome, Prepared, Rows, Session, legacy_state::LEGACY_KEYS_WARNING};
+use super::{
+    DONE, Outcome, Prepared, Rows, Session,
+    legacy_state::{LEGACY_KEYS_WARNING, RECOMPUTATION_WARNING},
+};
 use crate::{
     error::PlanError,
     parser::command::{Command, Explain, Insert, Query},
     planner::{Root, RootOutput, changelog_modes, growing, restore_outcomes},
+    sharing::mark,
 };
 
 /// What a task does to the planner's nodes before it runs them.
@@ -152,6 +156,9 @@ impl Session {
         if self.options.get(&options::LEGACY_VOLATILE_KEYS)? {
             rows.push(format!("warning: {LEGACY_KEYS_WARNING}"));
         }
+        if self.options.get(&options::LEGACY_RECOMPUTATION)? {
+            rows.push(format!("warning: {RECOMPUTATION_WARNING}"));
+        }
         Rows::of("result", rows).outcome().map_err(PlanError::from)
     }
 
@@ -205,7 +212,7 @@ fn plans(
             }
             RootOutput::Result { .. } => "",
         };
-        for line in change(&root.plan)?.display_indent().to_string().lines() {
+        for line in change(&mark::remove_all(root.plan.clone())?)?.display_indent().to_string().lines() {
             text.push_str(&format!("{indent}{line}\n"));
         }
     }

@@ -1,11 +1,12 @@
-//! Plans a statement so that it fits the state of an earlier release (`table.exec.legacy-state` and
-//! `table.exec.legacy-volatile-keys`).
+//! Plans a statement so that it fits the state of an earlier release (`table.exec.legacy-state`,
+//! `table.exec.legacy-volatile-keys` and `table.exec.legacy-recomputation`).
 
+use datafusion::logical_expr::LogicalPlan;
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
-    options::{LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
+    options::{LEGACY_RECOMPUTATION, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
 
 use super::Session;
@@ -13,10 +14,14 @@ use crate::{
     catalog::{DEFAULT_DATABASE, FIRST_DATABASE},
     parser::{Command, Statement},
     planner::{Root, RootOutput, fitting_states, has_volatile_call},
+    sharing::repeatable::is_repeatable,
 };
 
 pub(super) const LEGACY_KEYS_WARNING: &str = "`table.exec.legacy-volatile-keys` is on, so keys that call a \
     function such as `RAND()` are computed again and may give wrong rows: start the job without state";
+
+pub(super) const RECOMPUTATION_WARNING: &str = "`table.exec.legacy-recomputation` is on, so the readers of \
+    a view, a `WITH` query or a subquery's outer rows may get different rows: start the job without state";
 
 impl Session {
     /// Returns a copy of the session with the option on that the restored state needs, unless the user has set
@@ -45,14 +50,31 @@ impl Session {
             }
             stored = manifest.meanings;
         }
-        self.with_legacy_keys(command, job, &stored).await
+        let with_copies = Box::pin(self.with_copies(command, job, &stored)).await;
+        let with_keys = with_copies.as_ref().unwrap_or(self).with_legacy_keys(command, job, &stored).await;
+        with_keys.or(with_copies)
+    }
+
+    /// Keeps a copy of each shared query for each reader, if the state was written by such a plan.
+    async fn with_copies(&self, command: &Command, job: JobId, stored: &[StateMeaning]) -> Option<Self> {
+        let legacy = self.with_option_on(LEGACY_RECOMPUTATION.name)?;
+        let old = Box::pin(legacy.plan_if(may_differ, command, job)).await?;
+        let has_copies = match Box::pin(self.plan_if(may_differ, command, job)).await {
+            None => true,
+            Some(new) if stored.is_empty() => old.state_meanings() != new.state_meanings(),
+            Some(new) => fit(old, stored)? > fit(new, stored)?,
+        };
+        has_copies.then(|| {
+            tracing::warn!(%job, "{RECOMPUTATION_WARNING}");
+            legacy
+        })
     }
 
     /// No format version tells whether the state has its volatile keys, so both plans are tried.
     async fn with_legacy_keys(&self, command: &Command, job: JobId, stored: &[StateMeaning]) -> Option<Self> {
         let legacy = self.with_option_on(LEGACY_VOLATILE_KEYS.name)?;
-        let new = Box::pin(self.plan_if_volatile(command, job)).await?;
-        let old = Box::pin(legacy.plan_if_volatile(command, job)).await?;
+        let new = Box::pin(self.plan_if(has_volatile_call, command, job)).await?;
+        let old = Box::pin(legacy.plan_if(has_volatile_call, command, job)).await?;
         let lacks_keys = match stored {
             // All checkpoints without meanings are older than stored keys.
             [] => old.state_meanings() != new.state_meanings(),
@@ -64,13 +86,18 @@ impl Session {
         })
     }
 
-    async fn plan_if_volatile(&self, command: &Command, job: JobId) -> Option<JobGraph> {
+    async fn plan_if(
+        &self,
+        test: fn(&LogicalPlan) -> bool,
+        command: &Command,
+        job: JobId,
+    ) -> Option<JobGraph> {
         let (state, mode) = (self.state(), RuntimeMode::Streaming);
         let roots = self.stream_roots(command, &state).await?;
         let mut plans: Vec<_> = roots.iter().map(|root| &root.plan).collect();
         let operators = self.binder(&state, mode).bind_operators(&plans).await.ok()?;
         plans.extend(operators.iter().flat_map(|operator| &operator.inputs));
-        if !plans.into_iter().any(has_volatile_call) {
+        if !plans.into_iter().any(test) {
             return None;
         }
         self.plan_anew(roots, "", job, &state, mode).await.ok()
@@ -92,4 +119,15 @@ impl Session {
             sink.table.path.database = DEFAULT_DATABASE.to_owned();
         }
     }
+}
+
+fn may_differ(plan: &LogicalPlan) -> bool {
+    !is_repeatable(plan, RuntimeMode::Streaming)
+}
+
+/// Returns how many of the `stored` states the job would restore, and whether it needs no others.
+fn fit(graph: JobGraph, stored: &[StateMeaning]) -> Option<(usize, bool)> {
+    let needed = graph.state_meanings().len();
+    let fitting = fitting_states(graph, stored).ok()?;
+    Some((fitting, fitting == needed))
 }

@@ -100,6 +100,7 @@ async fn vertices_record_whether_they_are_deterministic() {
         assert!(is_deterministic(sql).await, "{sql}");
     }
     for sql in [
+        "SELECT s, count(*) FROM (SELECT sum(CAST(l_tax AS DOUBLE)) AS s FROM lineitem GROUP BY l_partkey) GROUP BY s",
         "SELECT r, count(*) FROM (SELECT random() AS r FROM lineitem) GROUP BY r",
         "SELECT l_tax, count(*) FROM lineitem WHERE uuid() > 'a' GROUP BY l_tax ORDER BY 1",
         "SELECT k, count(*) FROM (SELECT l_partkey AS k FROM lineitem LIMIT 1000) GROUP BY k",

@@ -4,12 +4,13 @@ use std::{fmt, sync::Arc};
 
 use datafusion::{
     arrow::datatypes::SchemaRef,
-    common::{Result, internal_err, tree_node::TreeNodeRecursion},
+    common::{Result, Statistics, internal_err, stats::Precision, tree_node::TreeNodeRecursion},
     execution::{SendableRecordBatchStream, TaskContext},
     physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr},
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
         execution_plan::{Boundedness, EmissionType, SchedulingType},
+        statistics::StatisticsArgs,
     },
 };
 use thalweg_graph::EdgeId;
@@ -43,6 +44,8 @@ pub struct ExchangeSourceExec {
     pub edge: EdgeId,
     /// Whether partitions correspond to producer subtasks instead of consumer subtasks.
     pub per_producer: bool,
+    /// The estimated rows of all partitions. Only the planner has them.
+    pub rows: Option<usize>,
     properties: Arc<PlanProperties>,
 }
 
@@ -57,7 +60,7 @@ impl ExchangeSourceExec {
         let properties =
             PlanProperties::new(equivalences, partitioning, EmissionType::Incremental, Boundedness::Bounded)
                 .with_scheduling_type(SchedulingType::Cooperative);
-        Self { edge, per_producer, properties: Arc::new(properties) }
+        Self { edge, per_producer, rows: None, properties: Arc::new(properties) }
     }
 
     /// Returns a single-partition copy for use inside one subtask.
@@ -104,6 +107,16 @@ impl ExecutionPlan for ExchangeSourceExec {
 
     fn with_new_children(self: Arc<Self>, _: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         Ok(self)
+    }
+
+    fn statistics_from_inputs(
+        &self,
+        _: &[Arc<Statistics>],
+        args: &StatisticsArgs,
+    ) -> Result<Arc<Statistics>> {
+        let shares = args.partition().map_or(1, |_| self.properties.partitioning.partition_count().max(1));
+        let rows = self.rows.map_or(Precision::Absent, |rows| Precision::Inexact(rows.div_ceil(shares)));
+        Ok(Arc::new(Statistics::new_unknown(&self.schema()).with_num_rows(rows)))
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {

@@ -37,11 +37,13 @@ impl InsertedRowsVertex {
         VertexId(scan.edge.0)
     }
 
-    /// Returns a scan of the vertex's rows, which have `schema`.
-    pub fn scan(&self, schema: SchemaRef) -> Arc<dyn ExecutionPlan> {
+    /// Returns a scan of the vertex's rows, which have `schema`. `rows` estimates their number.
+    pub fn scan(&self, schema: SchemaRef, rows: Option<usize>) -> Arc<dyn ExecutionPlan> {
         let (columns, partitions) =
             (EquivalenceProperties::new(schema), Partitioning::UnknownPartitioning(self.subtasks));
-        Arc::new(ExchangeSourceExec::new(EdgeId(self.sink.0), false, columns, partitions))
+        let mut scan = ExchangeSourceExec::new(EdgeId(self.sink.0), false, columns, partitions);
+        scan.rows = rows;
+        Arc::new(scan)
     }
 }
 
@@ -74,7 +76,7 @@ impl TableProvider for InsertedRows {
         let Some(tap) = state.config().get_extension::<InsertedRowsVertex>() else {
             return internal_err!("the inserted rows are read outside of a check");
         };
-        let rows = tap.scan(self.schema());
+        let rows = tap.scan(self.schema(), None);
         let Some(projection) = projection else { return Ok(rows) };
         let columns = projection.iter().map(|&index| {
             let name = self.0.field(index).name();

@@ -27,6 +27,7 @@ use guards::{
 };
 
 use crate::functions::operators::ExactComparisons;
+pub use cardinality::estimated_rows;
 use early_aggregates::EarlyAggregates;
 pub use filter_constants::FilterConstants;
 pub use guards::{canonical_operands, remove_false_keys, with_canonical_keys};

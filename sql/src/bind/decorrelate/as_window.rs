@@ -32,6 +32,7 @@ use super::{
     running::may_overflow,
 };
 use crate::bind::{column, columns_of};
+use crate::sharing::mark::SharedNode;
 
 /// The primitive aggregates that can add and remove rows.
 const SLIDING: [&str; 8] = ["count", "sum", "min", "max", "var_pop", "var_samp", "stddev_pop", "stddev_samp"];
@@ -161,6 +162,8 @@ fn are_same_rows(one: &LogicalPlan, other: &LogicalPlan) -> bool {
         (LogicalPlan::SubqueryAlias(alias), other) | (other, LogicalPlan::SubqueryAlias(alias)) => {
             are_same_rows(&alias.input, other)
         }
+        _ if let Some(shared) = SharedNode::of(one) => are_same_rows(&shared.input, other),
+        _ if let Some(shared) = SharedNode::of(other) => are_same_rows(one, &shared.input),
         _ => one == other && tables(one) == tables(other),
     }
 }

@@ -18,15 +18,16 @@ use datafusion::{
         LogicalPlanBuilder, Operator, SkipType, SortExpr, Union, binary_expr, lit, when,
     },
 };
-use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 use thalweg_plan::{
     bare_expr::unaliased, functions::user::ExternalFunction, tree::Tree as _, words::NOT_YET,
 };
 
 use super::{correlation::below, outer_references, pull_up::empty_result, running::Running};
 use crate::{
-    bind::{column, columns_of, lateral},
+    bind::{column, columns_of, copies, lateral},
     error::PlanError,
+    sharing::mark::SharedNode,
 };
 
 const KEY_PREFIX: &str = "__outer";
@@ -49,6 +50,9 @@ pub fn evaluate(
     let subquery = outer_references::rename(subquery.clone(), &mut |column| {
         outer.iter().position(|known| known == column).map(|at| keys[at].clone())
     })?;
+    // `Running` reads the inner rows twice.
+    let subquery =
+        if uses_windows { copies::mark_rows(subquery, state, RuntimeMode::Batch)? } else { subquery };
     let running = uses_windows.then_some(Running { values: &values, state });
     let domain = Domain { values: values.clone(), keys, names, running };
     Ok((domain.push(&subquery)?.build()?, domain.keys().collect()))
@@ -278,8 +282,8 @@ fn or_else(value: Expr, fallback: Expr) -> Result<Expr> {
     when(value.clone().is_not_null(), value).otherwise(fallback)
 }
 
-/// Returns a plan that has at least the given rows whenever it runs. The outer rows are computed a second
-/// time for the domain, and a limit may pick other rows then.
+/// Returns a plan that has at least the given rows whenever it runs. Outer rows that are not shared, as in
+/// a recursive term or a restored stream, are computed again for the domain, and a limit may pick others then.
 pub fn repeatable(rows: LogicalPlan) -> Result<LogicalPlan> {
     match rows {
         LogicalPlan::Limit(limit) => repeatable(Arc::unwrap_or_clone(limit.input)),
@@ -309,6 +313,7 @@ pub fn is_volatile(plan: &LogicalPlan, column: &Column) -> bool {
         LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
             plan.inputs().iter().any(|input| is_volatile(input, &input.schema().qualified_field(at).into()))
         }
+        _ if SharedNode::of(plan).is_some() => false,
         _ => plan.inputs().iter().any(|input| is_volatile(input, column)),
     }
 }

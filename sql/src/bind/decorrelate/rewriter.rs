@@ -30,7 +30,7 @@ use super::{
     prepare::may_have_many_rows,
     pull_up::{self, Usage, has_subquery},
 };
-use crate::bind::{column, columns_of, mark_joins::lift_subqueries};
+use crate::bind::{column, columns_of, copies, mark_joins::lift_subqueries};
 
 /// As an extension of the session's configuration, keeps subqueries from becoming window functions.
 pub struct PairwiseSubqueries;
@@ -59,7 +59,7 @@ pub fn rewrite(
             LogicalPlan::Sort(sort) => expose_sort_inputs(sort)?,
             other => Transformed::no(other),
         };
-        node.transform_data(|node| rewriter.expressions(node))
+        node.transform_data(|node| rewriter.expressions(copies::mark_outer_rows(node, state, mode)?))
     })
 }
 
@@ -74,13 +74,14 @@ struct Rewriter<'a> {
 
 impl Rewriter<'_> {
     fn lateral(&self, join: Join) -> Result<Transformed<LogicalPlan>> {
-        let node = LogicalPlan::Join(join.clone());
         if !outer_references::is_lateral(&join.right) {
-            return Ok(Transformed::no(node));
+            return Ok(Transformed::no(LogicalPlan::Join(join)));
         }
         if let Some(projection) = as_projection(&join)? {
             return Ok(Transformed::yes(projection));
         }
+        let join = copies::mark_left(join, self.state, self.mode)?;
+        let node = LogicalPlan::Join(join.clone());
         let rewrite = |input| match input {
             LogicalPlan::Subquery(subquery) => {
                 Ok(self.simplify(subquery, Usage::Lateral, &node)?.update_data(LogicalPlan::Subquery))

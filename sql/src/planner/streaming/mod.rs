@@ -94,6 +94,8 @@ pub(super) struct JobSettings {
     pub takes_checkpoints: bool,
     /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
+    /// Whether views and `WITH` queries that are not repeatable are computed once.
+    pub shares_named: bool,
 }
 
 /// A planned streaming job.
@@ -116,6 +118,7 @@ pub(super) async fn plan(
     settings: JobSettings,
 ) -> Result<StreamPlan, PlanError> {
     let JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, .. } = settings;
+    let JobSettings { reuse_sources, shares_named, .. } = settings;
     let reports_late_rows = late.is_some();
     let options = state.config().get_extension::<Options>().unwrap_or_default();
     let legacy_state = options.get(&LEGACY_STATE)?;
@@ -123,8 +126,7 @@ pub(super) async fn plan(
     let mut graph = GraphBuilder::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
-    let optimization =
-        Optimization { state, whole_rows: reports_late_rows, reuse_sources: settings.reuse_sources };
+    let optimization = Optimization { state, whole_rows: reports_late_rows, reuse_sources, shares_named };
     let inputs = operators.iter().flat_map(|operator| &operator.inputs);
     let plans =
         optimization.optimize(inputs.chain(roots.iter().map(|root| &root.plan)).cloned().collect()).await;

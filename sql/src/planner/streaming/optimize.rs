@@ -10,7 +10,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
     optimizer::Optimizer,
 };
-use thalweg_graph::{Options, options};
+use thalweg_graph::{Options, RuntimeMode, options};
 use thalweg_plan::{
     functions::{operators::exact_comparisons, temporal::for_each_batch},
     rules,
@@ -18,7 +18,7 @@ use thalweg_plan::{
 };
 
 use super::source_reuse::SharedSources;
-use crate::planner::read_fields;
+use crate::planner::{read_fields, shared_queries::SharedQueries};
 
 /// The optimizer rules that streaming skips. The first relies on ordered or bounded input. The second would
 /// hide the keys by which Top-N and windows are recognized. The last two would change what stored state means.
@@ -44,6 +44,8 @@ pub(super) struct Optimization<'a> {
     pub whole_rows: bool,
     /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
+    /// Whether views and `WITH` queries that are not repeatable are computed once.
+    pub shares_named: bool,
 }
 
 /// The optimized plans of one job.
@@ -56,17 +58,27 @@ pub(super) struct Optimized {
 impl Optimization<'_> {
     /// Optimizes all plans of the job together, so that they can share scans.
     pub async fn optimize(&self, plans: Vec<LogicalPlan>) -> Result<Optimized> {
+        let (mut plans, mut shared) =
+            SharedQueries::extract(plans, RuntimeMode::Streaming, self.shares_named)?;
         if !self.reuse_sources {
-            let plans =
-                plans.into_iter().map(|plan| self.apply_rules(plan).and_then(read_fields::push_into_scans));
+            let plans = self.apply_to_all(plans, shared)?.into_iter().map(read_fields::push_into_scans);
             return Ok(Optimized { plans: plans.collect::<Result<_>>()?, widened_scans: Vec::new() });
         }
-        let (plans, mut tables) = SharedSources::mark(plans, self.state).await?;
-        let plans = plans.into_iter().map(|plan| self.apply_rules(plan)).collect::<Result<_>>()?;
+        let readers = plans.len();
+        plans.append(&mut shared.plans);
+        let (mut plans, mut tables) = SharedSources::mark(plans, self.state).await?;
+        shared.plans = plans.split_off(readers);
+        let plans = self.apply_to_all(plans, shared)?;
         let plans = tables.merge_scans(plans, |table| self.apply_rules(table))?;
         let plans = plans.into_iter().map(read_fields::push_into_scans).collect::<Result<_>>()?;
         let (plans, widened_scans) = tables.finish(plans)?;
         Ok(Optimized { plans, widened_scans })
+    }
+
+    fn apply_to_all(&self, plans: Vec<LogicalPlan>, mut shared: SharedQueries) -> Result<Vec<LogicalPlan>> {
+        let plans = plans.into_iter().map(|plan| self.apply_rules(plan)).collect::<Result<Vec<_>>>()?;
+        shared.optimize(&plans, &|plan| self.apply_rules(plan))?;
+        plans.into_iter().map(|plan| shared.inline(plan)).collect()
     }
 
     fn applies(&self, rule: &str) -> bool {

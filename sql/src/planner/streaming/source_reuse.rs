@@ -29,7 +29,7 @@ use thalweg_plan::{
 };
 
 use super::subplan_reuse::has_volatile;
-use crate::planner::read_fields;
+use crate::planner::{read_fields, shared_queries::scanned_query};
 
 /// Marks a table with several consumers. It passes rows through and blocks filter pushdown.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd)]
@@ -194,7 +194,7 @@ enum Kind {
 
 fn kind(node: &LogicalPlan) -> Kind {
     let is_table = match node {
-        LogicalPlan::TableScan(_) => true,
+        LogicalPlan::TableScan(_) => scanned_query(node).is_none(),
         LogicalPlan::Extension(Extension { node }) => {
             let node = node.as_any();
             if node.is::<AsOf>() {

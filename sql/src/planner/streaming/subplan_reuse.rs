@@ -2,7 +2,7 @@
 //! branches read and a source that feeds several sinks.
 //!
 //! Two subplans are identical if their logical plans and their physical scans are equal and they call no
-//! volatile function.
+//! volatile function, or if they are copies of one shared query.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -28,7 +28,7 @@ use super::{
     stream::Stream,
     vertex::{StreamVertex, VertexInput},
 };
-use crate::error::PlanError;
+use crate::{error::PlanError, sharing::mark::SharedNode};
 
 /// Groups a job's subplans into classes of identical ones. Nodes are identified by their address, so the
 /// plans must not move while this is in use.
@@ -38,6 +38,8 @@ pub(super) struct SharedSubplans {
     scans: HashMap<usize, Arc<dyn ExecutionPlan>>,
     /// The class of each shareable node, by node address.
     classes: HashMap<usize, usize>,
+    /// The class of each shared query, by its id.
+    queries: HashMap<String, usize>,
     /// The classes that occur more than once.
     repeated: HashSet<usize>,
     /// The output of each class that has been translated.
@@ -86,6 +88,9 @@ impl SharedSubplans {
 
     /// Returns the node's class if it occurs more than once.
     pub fn class(&self, node: &LogicalPlan) -> Option<usize> {
+        if let Some(query) = SharedNode::of(node) {
+            return self.queries.get(&query.id).copied();
+        }
         self.classes.get(&address(node)).copied().filter(|class| self.repeated.contains(class))
     }
 
@@ -107,10 +112,14 @@ impl SharedSubplans {
         below_watermark: bool,
         search: &mut Search,
     ) -> datafusion::error::Result<()> {
+        let next = search.known.len() + self.queries.len();
+        if let Some(query) = SharedNode::of(node) {
+            let is_first = *self.queries.entry(query.id.clone()).or_insert(next) == next;
+            return if is_first { self.visit(&query.input, below_watermark, search) } else { Ok(()) };
+        }
         // Watermarks are generated per split, so no exchange may separate a source from its watermark
         // assigner.
         if !below_watermark && let Some(scans) = self.shareable(node)? {
-            let next = search.known.len();
             let class = *search.known.entry((node.clone(), scans)).or_insert(next);
             self.classes.insert(address(node), class);
             if !search.seen.insert(class) {

@@ -52,6 +52,7 @@ use super::{
 };
 use crate::{
     error::PlanError,
+    sharing::mark::SharedNode,
     window::{LOCAL_TIME, WindowKind, WindowTableFunction},
 };
 
@@ -113,6 +114,8 @@ impl Translator<'_> {
             {
                 return self.store_metadata(plan, table).await;
             }
+            // An earlier statement may have added the operator.
+            self.has_stored_volatile |= self.stores_volatile && SharedNode::of(plan).is_some();
             let class = self.shared.class(plan);
             if class.is_none_or(|class| self.shared.output(class).is_none()) {
                 let outer = self.consumer;
@@ -219,6 +222,9 @@ impl Translator<'_> {
         if let Some(function) = node.downcast_ref::<WindowTableFunction>() {
             let input = self.translate_lazily(&function.input).await?;
             return self.window_function(input, function);
+        }
+        if let Some(query) = node.downcast_ref::<SharedNode>() {
+            return self.translate_lazily(&query.input).await;
         }
         if let Some(hinted) = node.downcast_ref::<HintedNode>() {
             let mut input = self.translate_lazily(&hinted.input).await?;

@@ -9,7 +9,7 @@ use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_
 use thalweg_plan::{exec::codec, stream::OperatorKind, tree::Tree as _};
 
 use super::{stream::Stream, translate::Translator};
-use crate::{error::PlanError, planner::volatile_operands::is_volatile};
+use crate::{error::PlanError, planner::volatile_operands::is_volatile, sharing::mark::SharedNode};
 
 const NAME: &str = "VolatileValues";
 
@@ -39,6 +39,8 @@ impl Consumer {
             | LogicalPlan::Window(_)
             | LogicalPlan::Limit(_)
             | LogicalPlan::Sort(_) => Consumer::ByRow,
+            // Another reader may need it.
+            _ if SharedNode::of(plan).is_some() => Consumer::ByRow,
             _ => self,
         }
     }

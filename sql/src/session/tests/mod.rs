@@ -18,6 +18,7 @@ mod parameters;
 mod query;
 mod row_changes;
 mod schedule;
+mod shared_queries;
 mod subplan_reuse;
 mod upgrade;
 mod upsert_sink;

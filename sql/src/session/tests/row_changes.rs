@@ -56,6 +56,18 @@ async fn the_first_clause_that_holds_applies() {
 }
 
 #[tokio::test]
+async fn a_random_condition_is_evaluated_once() {
+    let rows = Vec::from_iter((100..164).map(|id| format!("({id})"))).join(", ");
+    let merge = format!(
+        "MERGE INTO orders t USING (VALUES {rows}) AS s (id) ON t.id = s.id
+         WHEN NOT MATCHED AND RAND() < 0.5 THEN INSERT VALUES (s.id / s.id, UPPER('a'))
+         WHEN NOT MATCHED THEN INSERT VALUES (s.id / s.id + 1, UPPER('b'))"
+    );
+    let found = changes(&merge).await.unwrap();
+    assert_eq!(found.matches(" 1,A").count() + found.matches(" 2,B").count(), 64, "{found}");
+}
+
+#[tokio::test]
 async fn a_row_may_be_changed_only_once() {
     let merge = "MERGE INTO orders t USING (VALUES (2, 'x'), (2, 'y'), (5, 'z'), (5, 'z')) AS s (id, name) ON t.id = s.id";
     for clause in ["WHEN MATCHED THEN UPDATE SET *", "WHEN MATCHED THEN DELETE"] {
@@ -75,7 +87,6 @@ async fn wrong_clauses_are_refused() {
         ("WHEN MATCHED THEN UPDATE SET nam = 'x'", "did you mean `name`"),
         ("WHEN MATCHED THEN UPDATE SET name = 'x', name = 'y'", "twice"),
         ("WHEN MATCHED THEN UPDATE SET s.name = 'x'", "column of the target"),
-        ("WHEN MATCHED AND RAND() < 0.5 THEN DELETE", "cannot call `RAND`"),
         ("WHEN NOT MATCHED THEN INSERT VALUES (1)", "1 values for 2 columns"),
     ] {
         let error = changes(&format!("{MERGE} {clauses}")).await.unwrap_err();

@@ -132,6 +132,9 @@ keys! {
     /// Whether a stream computes a key such as `RAND_INTEGER(4)` again wherever it is used, which may give
     /// wrong rows. A restore of state that lacks such keys turns it on, unless it is set.
     LEGACY_VOLATILE_KEYS: bool = "table.exec.legacy-volatile-keys", "false";
+    /// Whether a stream computes a view, a `WITH` query or a subquery's outer rows again for each reader, even
+    /// if the copies may differ. A restore of state that has such copies turns it on, unless it is set.
+    LEGACY_RECOMPUTATION: bool = "table.exec.legacy-recomputation", "false";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";

@@ -42,6 +42,11 @@ pub struct Cardinality {
     pub columns: Vec<ColumnValues>,
 }
 
+/// Estimates the rows of a plan. Returns `None` if one of its tables has no row count.
+pub fn estimated_rows(plan: &Plan) -> Option<usize> {
+    Estimator::default().of(plan).map(|estimate| estimate.rows as usize)
+}
+
 /// Estimates each node once.
 #[derive(Default)]
 pub struct Estimator {
