@@ -154,3 +154,20 @@ async fn a_silent_server_delays_neither_a_savepoint_nor_a_cancellation() {
     let answers = text(&client.sql(&restore).await.unwrap());
     assert_eq!(answers, Vec::from_iter((1..=20).map(|n| format!(">N{n}"))).join("\n"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_statements_that_read_one_view_ask_once_about_each_row() {
+    let mock = Mock::start().await;
+    let statements = "CREATE VIEW judged AS SELECT * FROM
+          ML_PREDICT((SELECT n, CAST(n AS STRING) AS said FROM events), MODEL chat, DESCRIPTOR(said));
+        CREATE TABLE ignored (n INT) WITH ('connector' = 'blackhole');
+        EXECUTE STATEMENT SET BEGIN
+          INSERT INTO ignored SELECT n FROM judged WHERE n <= 4 AND answer = '>1';
+          INSERT INTO ignored SELECT n FROM judged WHERE n <= 6 AND answer <> '>1';
+        END";
+    for mode in ["BATCH", "STREAMING"] {
+        let script = format!("{} {} {statements}", events(9), chat(&mock, "'seed' = '7'"));
+        client(mode).await.sql(&script).await.unwrap();
+        assert_eq!(mock.take().len(), 6, "{mode}");
+    }
+}
