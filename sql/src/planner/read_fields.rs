@@ -19,6 +19,7 @@ use datafusion::{
 };
 use thalweg_plan::{
     exec::ConnectorSourceExec,
+    recursion::is_work_table,
     stream::WatermarkNode,
     tree::{LogicalTree as _, Tree as _},
 };
@@ -52,6 +53,8 @@ pub(super) fn push_into_scans(plan: LogicalPlan) -> Result<LogicalPlan> {
 /// Pushes down through one node. `read` has an entry for each of its output columns.
 fn push_down(plan: LogicalPlan, read: &[Read]) -> Result<LogicalPlan> {
     match &plan {
+        // A work table is recognized by its provider, and has nothing to skip.
+        LogicalPlan::TableScan(table) if is_work_table(&plan, table.table_name.table()) => Ok(plan),
         LogicalPlan::TableScan(_) => scan(plan, read),
         LogicalPlan::Projection(projection) => {
             let mut below = nothing(projection.input.schema());
