@@ -56,8 +56,13 @@ impl Binder<'_> {
             plan.check_invariants(InvariantLevel::Executable)?;
             plan
         } else {
+            let is_legacy = self.has_legacy_subqueries();
+            let plan = match is_legacy {
+                true => plan,
+                false => self.analyze_if_changed(decorrelate::add_guards(plan, self.state, self.mode)?)?,
+            };
             let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state, self.mode)?)?;
-            self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode)?)?
+            self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode, is_legacy)?)?
         };
         let job = match self.mode {
             RuntimeMode::Batch => JobKind::Batch,
@@ -79,6 +84,11 @@ impl Binder<'_> {
     pub(super) fn has_legacy_keys(&self) -> bool {
         let is_set = self.options().get(&options::LEGACY_VOLATILE_KEYS).unwrap_or_default();
         self.has_legacy_state() || self.mode == RuntimeMode::Streaming && is_set
+    }
+
+    /// Returns whether the job continues from state in which fewer subqueries have a domain.
+    pub(super) fn has_legacy_subqueries(&self) -> bool {
+        self.has_legacy_keys()
     }
 
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {

@@ -34,6 +34,7 @@ use thalweg_plan::{
 };
 
 use super::{
+    decorrelate::outer_references::mark_lateral,
     functions::UserFunctions,
     match_recognize::MatchPlanner,
     recursion::RecursionPlanner,
@@ -107,7 +108,9 @@ impl RelationPlanner for KeyCorrector {
         if self.is_delegating.fetch_not(Ordering::Relaxed) {
             return Ok(RelationPlanning::Original(Box::new(relation)));
         }
+        let is_lateral = matches!(relation, TableFactor::Derived { lateral: true, .. });
         let plan = remove_false_keys(context.plan(relation)?)?.data;
+        let plan = if is_lateral { mark_lateral(plan)? } else { plan };
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
     }
 }

@@ -241,6 +241,7 @@ impl Decorrelated {
                 let plan = plan.project(projection.expr.iter().cloned().chain(columns))?.build()?;
                 return Ok(Some(Self { plan, keys: below.keys }));
             }
+            LogicalPlan::Sort(_) if plan.contains_outer_reference() => return Ok(None),
             LogicalPlan::Sort(sort) if sort.fetch.is_none() => (&sort.input, &sort.expr),
             plan => (plan, &[]),
         };

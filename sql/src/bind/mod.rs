@@ -52,6 +52,7 @@ mod as_of;
 mod table_functions;
 mod analyze;
 mod recursion;
+mod with_names;
 mod constant;
 mod snapshots;
 mod merge_query;
@@ -123,6 +124,7 @@ impl<'a> Binder<'a> {
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
         let mut ast = query.ast.clone();
         paths::normalize(&mut ast, self.catalogs);
+        with_names::separate(&mut ast);
         recursion::rewrite(&mut ast)?;
         let mut functions = functions::UserFunctions::default();
         self.resolve_functions(&mut ast, &mut functions)?;
@@ -151,7 +153,7 @@ impl<'a> Binder<'a> {
         let context = context::Context::new(self.state, tables, &functions, self.mode).with_models(models);
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         let suggest = |error| suggest_function(error, self.catalogs);
-        self.resolve_names(&mut ast, &planner).map_err(suggest)?;
+        self.resolve_names(&mut ast, &planner, &functions).map_err(suggest)?;
         let names = if written_names.is_empty() { names::output_names(&ast) } else { written_names };
         sort_aliases::hide(&mut ast)?;
         if !self.has_legacy_state() {
@@ -160,6 +162,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
+        let plan = scopes::connect_outer_aggregates(plan)?;
         let plan = crate::window::add_group_windows(plan, self.has_legacy_keys())?;
         let plan = self.rewrite_types(self.type_work_tables(plan)?)?;
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;

@@ -120,7 +120,8 @@ pub fn simple_name(expr: &Expr) -> Option<&str> {
     }
 }
 
-fn generated_name(position: usize) -> String {
+/// Returns the name of an unnamed column.
+pub fn generated_name(position: usize) -> String {
     format!("EXPR${position}")
 }
 

@@ -1,18 +1,18 @@
-//! Binds `(a, b) [NOT] IN (SELECT x, y ...)`.
+//! Binds `(a, b) [NOT] IN (SELECT x, y ...)`, and the comparisons of a row with `ANY` and `ALL`.
 //!
-//! DataFusion allows `IN` a single column, so [`pack`] makes the subquery return one row value. After planning,
+//! DataFusion allows them a single column, so [`pack`] makes the subquery return one row value. After planning,
 //! [`unpack`] turns the test into `EXISTS` with one comparison per field.
 
 use std::{ops::ControlFlow, sync::Arc};
 
 use datafusion::{
     common::{
-        Column, DFSchema, ExprSchema as _, Result, ScalarValue,
+        Column, DFSchema, Result, ScalarValue,
         tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
         BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, binary_expr, exists,
-        expr::InSubquery,
+        expr::{SetComparison, SetQuantifier},
         expr_rewriter::NamePreserver,
         lit, not, not_exists,
         utils::{conjunction, disjunction, merge_schema},
@@ -29,6 +29,7 @@ use thalweg_plan::{
     walk,
 };
 
+use super::decorrelate::{outer_references::as_outer, quantified};
 use crate::{error::PlanError, parser::dialect::FlinkDialect};
 
 /// The name of the only column of a packed subquery.
@@ -36,11 +37,19 @@ const PACKED: &str = "__packed";
 /// The alias of the original subquery within a packed one.
 const MEMBERS: &str = "__members";
 
-/// Wraps each subquery with several columns that `IN` searches for a row constructor.
+/// Wraps each subquery with several columns that is compared with a row constructor.
 pub fn pack(query: &mut Query) {
     let _: ControlFlow<()> = walk::expressions_mut(query, |expr| {
-        if let ast::Expr::InSubquery { expr, subquery, .. } = expr
-            && let Some(fields) = row_fields(expr)
+        let (row, subquery) = match expr {
+            ast::Expr::InSubquery { expr, subquery, .. } => (expr, subquery),
+            ast::Expr::AnyOp { left, right, .. } | ast::Expr::AllOp { left, right, .. } => match &mut **right
+            {
+                ast::Expr::Subquery(subquery) => (left, subquery),
+                _ => return ControlFlow::Continue(()),
+            },
+            _ => return ControlFlow::Continue(()),
+        };
+        if let Some(fields) = row_fields(row)
             && !has_one_column(&subquery.body)
             && let Some(packed) = packed(subquery, fields.len())
         {
@@ -72,7 +81,7 @@ fn packed(members: &Query, width: usize) -> Option<Box<Query>> {
     Some(query)
 }
 
-/// Replaces each `IN` that [`pack`] prepared.
+/// Replaces each test that [`pack`] prepared.
 pub fn unpack(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
     let unpacked = plan.rewrite_plans_up(|node| {
         let (schema, names) = (merge_schema(&node.inputs()), NamePreserver::new(&node));
@@ -88,9 +97,19 @@ pub fn unpack(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
 /// `null_is_false` means that the context treats an unknown result as false, as `WHERE` does.
 fn replace(expr: Expr, schema: &DFSchema, null_is_false: bool) -> Result<Transformed<Expr>> {
     if let Expr::InSubquery(test) = &expr
-        && let Some(search) = Search::of(test, schema)?
+        && let Some(search) = Search::of(&test.expr, &test.subquery.subquery, schema)?
     {
         return search.result(test.negated, null_is_false).map(Transformed::yes);
+    }
+    if let Expr::SetComparison(SetComparison { expr: row, subquery, op, quantifier }) = &expr
+        && let Some(search) = Search::of(row, &subquery.subquery, schema)?
+    {
+        let result = match (op, quantifier) {
+            (Operator::Eq, SetQuantifier::Any) => search.result(false, null_is_false),
+            (Operator::NotEq, SetQuantifier::All) => search.result(true, null_is_false),
+            _ => quantified(&search.members, search.comparison(*op), *quantifier),
+        };
+        return result.map(Transformed::yes);
     }
     let is_connective = matches!(expr, Expr::BinaryExpr(BinaryExpr { op: Operator::And | Operator::Or, .. }));
     expr.map_children(|child| replace(child, schema, null_is_false && is_connective))
@@ -104,10 +123,8 @@ struct Search {
 }
 
 impl Search {
-    fn of(test: &InSubquery, schema: &DFSchema) -> Result<Option<Self>> {
-        let (Expr::ScalarFunction(row), LogicalPlan::Projection(packed)) =
-            (&*test.expr, &*test.subquery.subquery)
-        else {
+    fn of(row: &Expr, subquery: &LogicalPlan, schema: &DFSchema) -> Result<Option<Self>> {
+        let (Expr::ScalarFunction(row), LogicalPlan::Projection(packed)) = (row, subquery) else {
             return Ok(None);
         };
         if !packed.schema.has_column_with_unqualified_name(PACKED) {
@@ -133,6 +150,21 @@ impl Search {
             None => exists(equal),
         };
         Ok(if negated { not(is_in) } else { is_in })
+    }
+
+    /// Compares the wanted row with a member. The first field that differs decides the order.
+    fn comparison(&self, operator: Operator) -> Expr {
+        let mut fields: Vec<(Expr, Expr)> = self.wanted.iter().cloned().zip(self.columns()).collect();
+        let last = fields.pop().map_or(lit(true), |(wanted, member)| binary_expr(wanted, operator, member));
+        fields.into_iter().rfold(last, |rest, (wanted, member)| {
+            let is = |operator| binary_expr(wanted.clone(), operator, member.clone());
+            match operator {
+                Operator::NotEq => is(operator).or(rest),
+                Operator::Lt | Operator::LtEq => is(Operator::Lt).or(is(Operator::Eq).and(rest)),
+                Operator::Gt | Operator::GtEq => is(Operator::Gt).or(is(Operator::Eq).and(rest)),
+                _ => is(operator).and(rest),
+            }
+        })
     }
 
     /// Returns subqueries of the members that differ from the wanted row only in NULL fields. They cannot join
@@ -183,16 +215,4 @@ impl Search {
     fn columns(&self) -> impl Iterator<Item = Expr> {
         self.members.schema().columns().into_iter().map(Expr::Column)
     }
-}
-
-/// Turns the columns of `expr` into references from within a subquery.
-fn as_outer(expr: Expr, schema: &DFSchema) -> Result<Expr> {
-    let outer = expr.transform_up(|expr| match expr {
-        Expr::Column(column) => {
-            let field = Arc::clone(schema.field_from_column(&column)?);
-            Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))
-        }
-        other => Ok(Transformed::no(other)),
-    });
-    outer.data()
 }

@@ -14,7 +14,7 @@ use datafusion::{
     execution::SessionState,
     functions_aggregate::expr_fn::count,
     logical_expr::{
-        Aggregate, Distinct, Expr, ExprSchemable as _, FetchType, Join, Limit, LogicalPlan,
+        Aggregate, Distinct, Expr, ExprSchemable as _, FetchType, GroupingSet, Join, Limit, LogicalPlan,
         LogicalPlanBuilder, Operator, SkipType, SortExpr, Union, binary_expr, lit, when,
     },
 };
@@ -23,7 +23,9 @@ use thalweg_plan::{
     bare_expr::unaliased, functions::user::ExternalFunction, tree::Tree as _, words::NOT_YET,
 };
 
-use super::{correlation::below, outer_references, pull_up::empty_result, running::Running};
+use super::{
+    correlation::below, guards::is_guard, outer_references, pull_up::empty_result, running::Running,
+};
 use crate::{
     bind::{column, columns_of, lateral},
     error::PlanError,
@@ -44,6 +46,10 @@ pub fn evaluate(
 ) -> Result<(LogicalPlan, Vec<Expr>)> {
     let names = &state.execution_props().alias_generator;
     let keys: Vec<Column> = outer.iter().map(|_| Column::new_unqualified(names.next(KEY_PREFIX))).collect();
+    let rows = match outer.iter().find(|column| is_guard(column)) {
+        Some(guard) => LogicalPlanBuilder::from(rows).filter(Expr::Column(guard.clone()))?.build()?,
+        None => rows,
+    };
     let values = outer.iter().zip(&keys).map(|(column, key)| Expr::Column(column.clone()).alias(&key.name));
     let values = LogicalPlanBuilder::from(rows).project(values)?.distinct()?.build()?;
     let subquery = outer_references::rename(subquery.clone(), &mut |column| {
@@ -105,7 +111,7 @@ impl Domain<'_> {
             }
             _ => {
                 return unsupported(
-                    "that reads the outer row in `VALUES`, a table function, `MATCH_RECOGNIZE` or a hinted table",
+                    "that reads the outer row in a table function, `MATCH_RECOGNIZE` or a hinted table",
                 );
             }
         };
@@ -113,8 +119,11 @@ impl Domain<'_> {
     }
 
     fn aggregate(&self, aggregate: &Aggregate) -> Result<LogicalPlanBuilder> {
-        if matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) {
-            return unsupported("with grouping sets");
+        if let [Expr::GroupingSet(GroupingSet::GroupingSets(sets))] = &aggregate.group_expr[..] {
+            // The keys come first, so that the others keep their bits of the grouping id.
+            let sets = sets.iter().map(|set| self.keys().chain(set.iter().cloned()).collect()).collect();
+            let sets = Expr::GroupingSet(GroupingSet::GroupingSets(sets));
+            return self.push(&aggregate.input)?.aggregate([sets], aggregate.aggr_expr.clone());
         }
         if let Some(running) = self.running.as_ref().filter(|_| aggregate.group_expr.is_empty())
             && let Some((rows, results)) = running.aggregate(aggregate)?

@@ -7,15 +7,18 @@
 //! A correlation by an inequality would make that quadratic. In a batch job, `as_window` and `running` turn its
 //! common forms into window functions.
 
-mod outer_references;
+pub mod outer_references;
 mod pull_up;
 mod correlation;
 mod running;
 mod as_window;
 mod domain;
 mod prepare;
+mod fallible;
+mod guards;
+mod join_conditions;
 mod rewriter;
 
 pub use outer_references::of as outer_columns;
-pub use prepare::prepare;
-pub use rewriter::{PairwiseSubqueries, rewrite};
+pub use prepare::{prepare, quantified};
+pub use rewriter::{PairwiseSubqueries, add_guards, rewrite};

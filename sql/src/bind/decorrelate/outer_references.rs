@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{Column, DFSchemaRef, Result, tree_node::Transformed},
-    logical_expr::{Expr, LogicalPlan, expr_rewriter::NamePreserver},
+    common::{
+        Column, DFSchema, DFSchemaRef, ExprSchema as _, Result, Spans,
+        tree_node::{Transformed, TransformedResult as _},
+    },
+    logical_expr::{Expr, LogicalPlan, Subquery, expr_rewriter::NamePreserver},
 };
 use thalweg_plan::tree::{LogicalTree as _, Tree as _};
 
@@ -64,6 +67,32 @@ pub fn is_lateral(input: &LogicalPlan) -> bool {
         LogicalPlan::SubqueryAlias(alias) => matches!(*alias.input, LogicalPlan::Subquery(_)),
         other => matches!(other, LogicalPlan::Subquery(_)),
     }
+}
+
+/// Marks a `LATERAL` subquery that has outer references only in its own subqueries, which DataFusion misses.
+pub fn mark_lateral(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let is_missed = matches!(plan, LogicalPlan::SubqueryAlias(_)) && plan.all_out_ref_exprs().is_empty();
+    if !is_missed || of(&plan)?.is_empty() {
+        return Ok(plan);
+    }
+    let marked = plan.map_children(|rows| {
+        let subquery =
+            Subquery { subquery: Arc::new(rows), outer_ref_columns: Vec::new(), spans: Spans::new() };
+        Ok(Transformed::yes(LogicalPlan::Subquery(subquery)))
+    });
+    marked.data()
+}
+
+/// Turns the columns of `expr` into references from within a subquery.
+pub fn as_outer(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    let outer = expr.transform_up(|expr| match expr {
+        Expr::Column(column) => {
+            let field = Arc::clone(schema.field_from_column(&column)?);
+            Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))
+        }
+        other => Ok(Transformed::no(other)),
+    });
+    outer.data()
 }
 
 /// Applies `rewrite` to every part of the node's expressions, bottom-up, and keeps their output names.

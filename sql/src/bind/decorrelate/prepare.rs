@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use datafusion::{
-    common::{Result, tree_node::Transformed},
+    common::{Result, ScalarValue, tree_node::Transformed},
     execution::SessionState,
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Subquery, lit},
-    optimizer::{OptimizerRule as _, rewrite_set_comparison::RewriteSetComparison},
+    logical_expr::{
+        Expr, LogicalPlan, LogicalPlanBuilder, Subquery, binary_expr, exists, expr::SetQuantifier, lit,
+        utils::merge_schema, when,
+    },
 };
 use thalweg_graph::RuntimeMode;
 use thalweg_plan::{
@@ -18,8 +20,8 @@ use thalweg_plan::{
     tree::LogicalTree as _,
 };
 
-use super::outer_references::{self, map_expressions};
-use crate::bind::columns_of;
+use super::outer_references::{self, as_outer, map_expressions};
+use crate::bind::{column, columns_of};
 
 /// The column of a scalar subquery that fails at its second row.
 const CHECKED: &str = "__single_value";
@@ -31,12 +33,15 @@ pub fn prepare(
     mode: RuntimeMode,
 ) -> Result<Transformed<LogicalPlan>> {
     let names = &state.execution_props().alias_generator;
-    let prepared = plan.rewrite_plans_up(|node| {
+    plan.rewrite_plans_up(|node| {
+        let schema = merge_schema(&node.inputs());
         map_expressions(node, |expr| match expr {
-            // In `t.a > ALL (SELECT t.a FROM t)`, DataFusion would compare the inner column with itself.
-            Expr::SetComparison(mut test) => {
-                test.subquery = map_output(&test.subquery, |value| value.alias(names.next("__quantified")))?;
-                Ok(Transformed::yes(Expr::SetComparison(test)))
+            Expr::SetComparison(test) => {
+                // In `t.a > ALL (SELECT t.a FROM t)`, DataFusion would compare the inner column with itself.
+                let name = names.next("__quantified");
+                let members = map_output(&test.subquery, |value| value.alias(&name))?;
+                let comparison = binary_expr(as_outer(*test.expr, &schema)?, test.op, column(&name));
+                quantified(&members.subquery, comparison, test.quantifier).map(Transformed::yes)
             }
             // DataFusion finds no output expression in a bare `VALUES`.
             Expr::InSubquery(mut test) if test.subquery.subquery.head_output_expr()?.is_none() => {
@@ -58,8 +63,18 @@ pub fn prepare(
             }
             other => Ok(Transformed::no(other)),
         })
-    })?;
-    prepared.transform_data(|plan| RewriteSetComparison::new().rewrite(plan, state))
+    })
+}
+
+/// Builds the three-valued test that `comparison` holds for any or for all of `members`.
+pub fn quantified(members: &LogicalPlan, comparison: Expr, quantifier: SetQuantifier) -> Result<Expr> {
+    let has_member = |test: Expr| -> Result<Expr> {
+        Ok(exists(Arc::new(LogicalPlanBuilder::from(members.clone()).filter(test)?.build()?)))
+    };
+    let is_any = matches!(quantifier, SetQuantifier::Any);
+    let is_unknown = has_member(comparison.clone().is_null())?;
+    let is_decided = has_member(if is_any { comparison.is_true() } else { comparison.is_false() })?;
+    when(is_decided, lit(is_any)).when(is_unknown, lit(ScalarValue::Boolean(None))).otherwise(lit(!is_any))
 }
 
 /// Returns whether a scalar subquery needs its rows counted.

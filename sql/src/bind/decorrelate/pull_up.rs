@@ -3,15 +3,17 @@
 //! The main hazard is the count bug: an aggregation without keys has a row even for an outer row that matches
 //! nothing, but once it is grouped by the correlated columns it has none.
 
+use std::sync::Arc;
+
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{
-        Column, DFSchema, Result, ScalarValue,
+        Column, DFSchema, DFSchemaRef, Result, ScalarValue,
         tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     logical_expr::{
-        Aggregate, Distinct, Expr, ExprSchemable as _, Filter, LogicalPlan, Projection, lit,
-        simplify::SimplifyContext, utils::split_conjunction,
+        Aggregate, BinaryExpr, Distinct, Expr, ExprSchemable as _, Filter, LogicalPlan, Operator, Projection,
+        lit, simplify::SimplifyContext, utils::split_conjunction,
     },
     optimizer::simplify_expressions::ExprSimplifier,
 };
@@ -20,7 +22,7 @@ use thalweg_plan::{
     tree::{LogicalTree as _, Tree as _},
 };
 
-use super::outer_references;
+use super::{guards::is_guard, outer_references, prepare::may_have_many_rows};
 use crate::bind::lateral;
 
 /// How the outer query uses a subquery.
@@ -36,8 +38,13 @@ pub enum Usage {
 }
 
 /// Returns whether `lateral`, `mark_joins` and DataFusion decorrelate this subquery correctly.
-pub fn is_sound(subquery: &LogicalPlan, usage: Usage) -> Result<bool> {
+///
+/// `is_legacy` omits the checks that would change the plan of a stream that is restored from an earlier release.
+pub fn is_sound(subquery: &LogicalPlan, usage: Usage, is_legacy: bool) -> Result<bool> {
     if has_entangled_subquery(subquery)? {
+        return Ok(false);
+    }
+    if usage == Usage::Scalar && !is_legacy && may_have_many_rows(subquery) && hides_rows(subquery)? {
         return Ok(false);
     }
     if lateral::applies(subquery, usage == Usage::Exists)? {
@@ -47,7 +54,7 @@ pub fn is_sound(subquery: &LogicalPlan, usage: Usage) -> Result<bool> {
         LogicalPlan::Limit(limit) if usage == Usage::Exists && subquery.max_rows() != Some(0) => &limit.input,
         other => other,
     };
-    let Some(pulled) = Pulled::through(rows, usage) else { return Ok(false) };
+    let Some(pulled) = Pulled::through(rows, usage, is_legacy) else { return Ok(false) };
     Ok(match (pulled.unmatched, usage) {
         (Unmatched::NoRow, _) => true,
         (Unmatched::FilteredOut, usage) => usage != Usage::Lateral,
@@ -74,6 +81,27 @@ fn has_entangled_subquery(plan: &LogicalPlan) -> Result<bool> {
     })
 }
 
+/// Returns whether DataFusion may wrongly conclude that a plan has at most one row. It counts none for a `SELECT`
+/// without `FROM`, and one for a full join of two rows or for `key = column + 1`.
+fn hides_rows(plan: &LogicalPlan) -> Result<bool> {
+    let compares_columns = |condition: &Expr| match condition {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
+            left.any_column_refs() && right.any_column_refs()
+        }
+        _ => false,
+    };
+    plan.exists(|node| {
+        let is_miscounted = match node {
+            LogicalPlan::EmptyRelation(_) | LogicalPlan::Join(_) => true,
+            LogicalPlan::Filter(filter) => {
+                split_conjunction(&filter.predicate).into_iter().any(compares_columns)
+            }
+            _ => false,
+        };
+        Ok(is_miscounted && node.max_rows().is_some_and(|rows| rows <= 1))
+    })
+}
+
 /// The state of the predicates after they are pulled above a node.
 #[derive(Default)]
 struct Pulled {
@@ -82,6 +110,7 @@ struct Pulled {
     /// Whether one outer row can match several values of those columns.
     spans_groups: bool,
     unmatched: Unmatched,
+    is_legacy: bool,
 }
 
 /// What a node produces for an outer row that matches nothing.
@@ -96,18 +125,24 @@ enum Unmatched {
 
 impl Pulled {
     /// Returns `None` if the predicates cannot be pulled above `plan`.
-    fn through(plan: &LogicalPlan, usage: Usage) -> Option<Self> {
+    fn through(plan: &LogicalPlan, usage: Usage, is_legacy: bool) -> Option<Self> {
         if outer_references::of(plan).ok()?.is_empty() {
-            return Some(Self::default());
+            return Some(Self { is_legacy, ..Self::default() });
         }
         let [input] = plan.inputs()[..] else { return None };
-        let below = Self::through(input, usage)?;
+        let below = Self::through(input, usage, is_legacy)?;
         let ignores_duplicates = matches!(usage, Usage::Exists | Usage::In { .. });
         let pulled = match plan {
             LogicalPlan::Filter(filter) => below.filter(filter)?,
             _ if plan.contains_outer_reference() => return None,
             LogicalPlan::Projection(projection) => below.project(projection)?,
             _ if !matches!(below.unmatched, Unmatched::NoRow) => return None,
+            // The pulled columns would shift the bits that `GROUPING` reads.
+            LogicalPlan::Aggregate(aggregate)
+                if !is_legacy && matches!(aggregate.group_expr[..], [Expr::GroupingSet(_)]) =>
+            {
+                return None;
+            }
             LogicalPlan::Aggregate(aggregate) if !below.spans_groups => below.aggregate(aggregate)?,
             LogicalPlan::Aggregate(aggregate) if aggregate.aggr_expr.is_empty() && ignores_duplicates => {
                 below
@@ -122,11 +157,13 @@ impl Pulled {
         let schema = filter.input.schema();
         for condition in split_conjunction(&filter.predicate).into_iter().filter(|part| part.contains_outer())
         {
-            if has_subquery(condition) {
+            if has_subquery(condition)
+                || matches!(condition, Expr::OuterReferenceColumn(_, outer) if is_guard(outer))
+            {
                 return None;
             }
             self.columns.extend(condition.column_refs().into_iter().cloned());
-            self.spans_groups |= !fixes_column(condition, schema);
+            self.spans_groups |= !fixes_column(condition, schema, self.is_legacy);
         }
         if let Unmatched::Row(row) = &self.unmatched {
             if evaluate(&filter.predicate, schema, row)? == ScalarValue::from(true) {
@@ -145,9 +182,11 @@ impl Pulled {
             return None;
         }
         if let Unmatched::Row(row) = &self.unmatched {
-            // DataFusion fills in only the values that depend on an aggregate.
+            let schema = projection.input.schema();
+            // DataFusion fills in only the values that still depend on an aggregate when they are simplified.
             let value = |expr: &Expr| {
-                evaluate(expr, projection.input.schema(), row).filter(|_| expr.any_column_refs())
+                let value = evaluate(expr, schema, row).filter(|_| expr.any_column_refs())?;
+                (self.is_legacy || value.is_null() || !is_constant(expr, schema)).then_some(value)
             };
             self.unmatched = Unmatched::Row(projection.expr.iter().map(value).collect::<Option<_>>()?);
         }
@@ -182,22 +221,50 @@ pub fn empty_result(call: &Expr, result: &DataType) -> Result<ScalarValue> {
 
 /// Returns whether the expression contains a subquery.
 pub fn has_subquery(expr: &Expr) -> bool {
-    let is_subquery =
-        |part: &Expr| Ok(matches!(part, Expr::Exists(_) | Expr::InSubquery(_) | Expr::ScalarSubquery(_)));
-    expr.exists(is_subquery).unwrap_or(true)
+    expr.exists(|part| Ok(subquery_of(part).is_some())).unwrap_or(true)
+}
+
+/// Returns the subquery that is an operand of `expr`.
+pub fn subquery_of(expr: &Expr) -> Option<&LogicalPlan> {
+    match expr {
+        Expr::ScalarSubquery(scalar) => Some(&scalar.subquery),
+        Expr::Exists(test) => Some(&test.subquery.subquery),
+        Expr::InSubquery(test) => Some(&test.subquery.subquery),
+        Expr::SetComparison(test) => Some(&test.subquery.subquery),
+        _ => None,
+    }
 }
 
 /// Returns whether the condition leaves an inner column a single value for each outer row.
-fn fixes_column(condition: &Expr, schema: &DFSchema) -> bool {
+fn fixes_column(condition: &Expr, schema: &DFSchema, is_legacy: bool) -> bool {
     match lateral::equality(condition.clone()) {
         Some((Expr::Column(_), _)) => true,
-        // A narrowing cast of a number is a function call by now, but a cast of a time can still truncate.
         Some((Expr::Cast(cast), _)) => {
             matches!(*cast.expr, Expr::Column(_))
-                && cast.expr.get_type(schema).is_ok_and(|from| !from.is_temporal())
+                && cast.expr.get_type(schema).is_ok_and(|from| {
+                    !from.is_temporal() && (is_legacy || keeps_values_apart(&from, cast.field.data_type()))
+                })
         }
         _ => false,
     }
+}
+
+/// Returns whether a cast gives different results for different values.
+fn keeps_values_apart(from: &DataType, to: &DataType) -> bool {
+    use DataType::{Boolean, Decimal128, Float32, Float64, Int8, Int16, Int32};
+    match (from, to) {
+        (Boolean, _) | (Int8 | Int16, Float32) | (Int8 | Int16 | Int32 | Float32, Float64) => true,
+        (Decimal128(digits, _), Float64) => u32::from(*digits) <= f64::DIGITS,
+        (Decimal128(_, from), Decimal128(_, to)) => from <= to,
+        // A narrowing cast of an integer is a function call by now.
+        _ if from.is_integer() => to.is_integer() || to.is_decimal(),
+        _ => from == to || from.is_string() && to.is_string(),
+    }
+}
+
+fn is_constant(expr: &Expr, schema: &DFSchemaRef) -> bool {
+    let simplifier = ExprSimplifier::new(SimplifyContext::builder().with_schema(Arc::clone(schema)).build());
+    !simplifier.simplify(unaliased(expr).clone()).is_ok_and(|simple| simple.any_column_refs())
 }
 
 /// Returns the expression's value for one row, if that is a constant.

@@ -17,7 +17,7 @@ use datafusion::{
         utils::{conjunction, split_conjunction},
     },
 };
-use thalweg_graph::RuntimeMode;
+use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 use thalweg_plan::{
     functions::{aggregate::min_max, relational::single_value},
     tree::{LogicalTree as _, Tree as _},
@@ -26,14 +26,41 @@ use thalweg_plan::{
 use super::{
     as_window,
     domain::{self, same, unsupported},
-    outer_references,
+    fallible::may_fail_above_correlation,
+    guards, join_conditions, outer_references,
     prepare::may_have_many_rows,
     pull_up::{self, Usage, has_subquery},
 };
-use crate::bind::{column, columns_of, mark_joins::lift_subqueries};
+use crate::{
+    bind::{column, columns_of, mark_joins::lift_subqueries},
+    error::PlanError,
+};
 
 /// As an extension of the session's configuration, keeps subqueries from becoming window functions.
 pub struct PairwiseSubqueries;
+
+/// Keeps the subqueries that may fail from the outer rows that do not reach them. Must run before `prepare`.
+pub fn add_guards(
+    plan: LogicalPlan,
+    state: &SessionState,
+    mode: RuntimeMode,
+) -> Result<Transformed<LogicalPlan>> {
+    let names = &state.execution_props().alias_generator;
+    plan.rewrite_plans_down(|node| {
+        if !guards::are_needed(&node) {
+            return Ok(Transformed::no(node));
+        }
+        let node = match node {
+            LogicalPlan::Sort(sort) => expose_sort_inputs(sort)?,
+            other => lift_subqueries(other, has_subquery)?,
+        };
+        node.transform_data(|node| guards::add(node, names, uses_windows(state, mode)))
+    })
+}
+
+fn uses_windows(state: &SessionState, mode: RuntimeMode) -> bool {
+    mode == RuntimeMode::Batch && state.config().get_extension::<PairwiseSubqueries>().is_none()
+}
 
 /// Leaves only subqueries whose predicates can be pulled up. If the plan changes, it must be analyzed again
 /// to update its schemas.
@@ -41,21 +68,20 @@ pub fn rewrite(
     plan: LogicalPlan,
     state: &SessionState,
     mode: RuntimeMode,
+    is_legacy: bool,
 ) -> Result<Transformed<LogicalPlan>> {
     let rewriter = Rewriter {
         names: &state.execution_props().alias_generator,
         state,
         mode,
-        uses_windows: mode == RuntimeMode::Batch
-            && state.config().get_extension::<PairwiseSubqueries>().is_none(),
+        is_legacy,
+        uses_windows: uses_windows(state, mode),
         is_one_process: state.config_options().optimizer.enable_physical_uncorrelated_scalar_subquery,
     };
     // Top-down, so that by its turn a nested subquery reads only the rows directly around it.
     plan.rewrite_plans_down(|node| {
         let node = match node {
-            LogicalPlan::Join(join) => {
-                rewriter.lateral(join)?.transform_data(|node| lift_subqueries(node, has_subquery))?
-            }
+            LogicalPlan::Join(join) => rewriter.join(join)?,
             LogicalPlan::Sort(sort) => expose_sort_inputs(sort)?,
             other => Transformed::no(other),
         };
@@ -67,12 +93,34 @@ struct Rewriter<'a> {
     names: &'a AliasGenerator,
     state: &'a SessionState,
     mode: RuntimeMode,
+    /// Whether the plan must fit the state of an earlier release.
+    is_legacy: bool,
     /// In a stream, a window function would cost more than a join.
     uses_windows: bool,
     is_one_process: bool,
 }
 
 impl Rewriter<'_> {
+    fn join(&self, join: Join) -> Result<Transformed<LogicalPlan>> {
+        if let Some(exposed) = join_conditions::expose_earlier_tables(&join)? {
+            return self.join(exposed).data().map(Transformed::yes);
+        }
+        let node = LogicalPlan::Join(join.clone());
+        let needs_guards = !self.is_legacy && guards::are_needed(&node);
+        let is_outer = join.join_type != JoinType::Inner && join.on.is_empty();
+        if is_outer && (needs_guards || join_conditions::needs_both_sides(&join)?) {
+            let (side, read) = join_conditions::domain_of(&join)?;
+            let rows = if read.is_empty() { node.inputs()[side].clone() } else { outer_rows(&node, &read)? };
+            return join_conditions::split(join, rows, self.names).map(Transformed::yes);
+        }
+        let lifted = self.lateral(join)?.transform_data(|node| lift_subqueries(node, has_subquery))?;
+        if needs_guards {
+            lifted.transform_data(|node| guards::add(node, self.names, false))
+        } else {
+            Ok(lifted)
+        }
+    }
+
     fn lateral(&self, join: Join) -> Result<Transformed<LogicalPlan>> {
         let node = LogicalPlan::Join(join.clone());
         if !outer_references::is_lateral(&join.right) {
@@ -147,7 +195,7 @@ impl Rewriter<'_> {
     ) -> Result<Transformed<Subquery>> {
         let plan = &subquery.subquery;
         let outer = outer_references::of(plan)?;
-        if outer.is_empty() || pull_up::is_sound(plan, usage)? {
+        if outer.is_empty() || self.can_pull_up(plan, usage, node)? {
             return Ok(Transformed::no(subquery));
         }
         let rows = outer_rows(node, &outer)?;
@@ -168,6 +216,16 @@ impl Rewriter<'_> {
         }))
     }
 
+    fn can_pull_up(&self, subquery: &LogicalPlan, usage: Usage, node: &LogicalPlan) -> Result<bool> {
+        input_with(node, &outer_references::of(subquery)?)?;
+        // In a stream, a domain could make an append-only result of the other kinds of subquery an updating one.
+        let avoids_errors = !self.is_legacy && (self.mode == RuntimeMode::Batch || usage == Usage::Scalar);
+        if avoids_errors && may_fail_above_correlation(subquery) {
+            return Ok(false);
+        }
+        pull_up::is_sound(subquery, usage, self.is_legacy)
+    }
+
     /// Returns whether DataFusion cannot be left to plan this scalar subquery.
     fn must_join(&self, expr: &Expr, subquery: &LogicalPlan, node: &LogicalPlan) -> Result<bool> {
         let is_joined = matches!(node, LogicalPlan::Projection(_) | LogicalPlan::Filter(_));
@@ -175,7 +233,7 @@ impl Rewriter<'_> {
             let is_accepted = is_joined
                 && !is_searched_for(expr, node)
                 && check_subquery_expr(node, subquery, expr).is_ok();
-            return Ok(!is_accepted || !pull_up::is_sound(subquery, Usage::Scalar)?);
+            return Ok(!is_accepted || !self.can_pull_up(subquery, Usage::Scalar, node)?);
         }
         Ok(match self.mode {
             RuntimeMode::Batch if self.is_one_process => false,
@@ -290,6 +348,15 @@ fn outer_rows(node: &LogicalPlan, outer: &[Column]) -> Result<LogicalPlan> {
 }
 
 fn input_with(node: &LogicalPlan, columns: &[Column]) -> Result<usize> {
+    if let [input] = node.inputs()[..]
+        && let Some(Column { name, .. }) = columns.iter().find(|column| !input.schema().has_column(column))
+    {
+        let message = format!(
+            "a subquery reads `{name}`, which the enclosing query does not have at that point: add it to \
+             `GROUP BY`, or use it in an aggregate of the select list or `HAVING`"
+        );
+        return Err(PlanError::new(SqlErrorCode::Invalid, message).about(name.as_str()).into_datafusion());
+    }
     let has_all = |input: &&LogicalPlan| columns.iter().all(|column| input.schema().has_column(column));
     node.inputs()
         .iter()

@@ -91,7 +91,7 @@ fn row_items(path: &[Ident], schema: &DFSchema) -> Option<Vec<SelectItem>> {
 }
 
 /// Finds the column that a path starts with, and the number of parts that name it. A table hides a column.
-fn find_column<'a>(path: &[Ident], schema: &'a DFSchema) -> Option<(usize, &'a FieldRef)> {
+pub fn find_column<'a>(path: &[Ident], schema: &'a DFSchema) -> Option<(usize, &'a FieldRef)> {
     let names = texts(path);
     (0..names.len()).rev().find_map(|last| {
         let mut named = schema.iter().filter(|(_, field)| *field.name() == names[last]);

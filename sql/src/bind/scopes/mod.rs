@@ -6,6 +6,7 @@
 
 mod fields;
 mod namespace;
+mod outer_aggregates;
 mod planned;
 mod scope;
 mod wildcard;
@@ -13,11 +14,15 @@ mod wildcard;
 use std::ops::ControlFlow;
 
 use datafusion::sql::planner::SqlToRel;
-use sqlparser::ast::{Query, Select, TableFactor, TableWithJoins, VisitorMut};
+use sqlparser::ast::{Function, Query, Select, TableFactor, TableWithJoins, VisitorMut};
 use thalweg_plan::walk;
 
-use self::{namespace::implicit_constraint, planned::PlannedSubqueries, scope::Scope};
-use super::{Binder, context::Context, names::is_wildcard};
+pub use self::outer_aggregates::connect as connect_outer_aggregates;
+use self::{
+    namespace::implicit_constraint, outer_aggregates::OuterAggregates, planned::PlannedSubqueries,
+    scope::Scope,
+};
+use super::{Binder, context::Context, functions::UserFunctions, names::is_wildcard};
 use crate::error::PlanError;
 
 impl Binder<'_> {
@@ -26,13 +31,21 @@ impl Binder<'_> {
         &self,
         query: &mut Query,
         planner: &SqlToRel<'_, Context<'_>>,
+        functions: &UserFunctions,
     ) -> Result<(), PlanError> {
         // Legacy state has the columns of such a join as DataFusion chooses and orders them.
         if self.has_legacy_state() && any_select(query, has_implicit_join) {
             return Ok(());
         }
         let planned = PlannedSubqueries::default();
-        Scope::new(planner, &planned).query(query)?;
+        let moves_aggregates = !self.has_legacy_subqueries();
+        let is_aggregate = |call: &Function| {
+            let is_builtin =
+                self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase());
+            moves_aggregates && call.over.is_none() && (is_builtin || functions.is_aggregate(call))
+        };
+        let aggregates = OuterAggregates::new(&is_aggregate);
+        Scope::new(planner, &planned, &aggregates).query(query)?;
         planned.restore(query);
         Ok(())
     }

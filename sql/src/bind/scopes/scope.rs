@@ -18,6 +18,7 @@ use super::{
     fields, may_repeat_names,
     namespace::{NamedColumn, Namespace, implicit_constraint},
     needs_columns,
+    outer_aggregates::OuterAggregates,
     planned::PlannedSubqueries,
     wildcard,
 };
@@ -39,17 +40,35 @@ pub struct Scope<'a> {
     context: PlannerContext,
     /// The keys of `USING` and `NATURAL` that an unqualified name can refer to.
     merged: Vec<NamedColumn>,
+    aggregates: &'a OuterAggregates<'a>,
+    /// The levels of the enclosing queries that allow an aggregate call at this point.
+    aggregating: Vec<usize>,
 }
 
 impl<'a> Scope<'a> {
     /// Creates the scope of a top-level query.
-    pub fn new(planner: &'a SqlToRel<'a, Context<'a>>, planned: &'a PlannedSubqueries) -> Self {
-        Self { planner, planned, context: PlannerContext::new(), merged: Vec::new() }
+    pub fn new(
+        planner: &'a SqlToRel<'a, Context<'a>>,
+        planned: &'a PlannedSubqueries,
+        aggregates: &'a OuterAggregates<'a>,
+    ) -> Self {
+        Self {
+            planner,
+            planned,
+            context: PlannerContext::new(),
+            merged: Vec::new(),
+            aggregates,
+            aggregating: Vec::new(),
+        }
     }
 
     /// Rewrites a query and its subqueries.
     pub fn query(&self, query: &mut Query) -> Result<(), PlanError> {
-        if self.merged.is_empty() && !needs_columns(query) {
+        if self.merged.is_empty()
+            && self.aggregating.is_empty()
+            && !needs_columns(query)
+            && !self.aggregates.may_occur(query)
+        {
             return Ok(());
         }
         let mut scope = self.clone();
@@ -93,12 +112,19 @@ impl<'a> Scope<'a> {
             select.projection = select.projection.drain(..).flat_map(|item| namespace.expand(item)).collect();
             names::name_items(&mut select.projection, true);
         }
+        let mut selection = select.selection.take();
+        scope.expressions(&mut selection)?;
+        let level = self.context.outer_queries_schemas().len();
+        scope.aggregating.push(level);
         scope.expressions(select)?;
+        select.selection = selection;
         select.from = from;
         // In `ORDER BY`, an output column hides an input column.
         let outputs: Vec<&str> = select.projection.iter().filter_map(names::given_name).collect();
         scope.merged.retain(|key| !outputs.contains(&key.field.name().as_str()));
-        scope.expressions(order_by)
+        scope.expressions(order_by)?;
+        self.aggregates.add_to(select, level);
+        Ok(())
     }
 
     fn joins(&self, tables: &mut TableWithJoins) -> Result<Namespace, PlanError> {
@@ -210,6 +236,10 @@ impl VisitorMut for Resolver<'_> {
             && let Some(field) = fields::resolve(expr, &self.scope.context)
         {
             *expr = field;
+        } else if self.depth == 0 {
+            let Scope { aggregates, context, aggregating, .. } = self.scope;
+            let extracted = aggregates.extract(expr, context.outer_queries_schemas(), aggregating);
+            return extracted.map_or_else(ControlFlow::Break, ControlFlow::Continue);
         }
         ControlFlow::Continue(())
     }
