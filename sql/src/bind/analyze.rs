@@ -9,11 +9,11 @@ use thalweg_graph::{RuntimeMode, options};
 use thalweg_plan::functions::user::UserCalls;
 
 use super::{
-    Binder, decorrelate, grouping_sets, lateral,
+    Binder, copies, decorrelate, grouping_sets, lateral,
     mark_joins::{self, JobKind},
     set_operations,
 };
-use crate::error::PlanError;
+use crate::{error::PlanError, sharing::keeps_copies};
 
 impl Binder<'_> {
     /// Runs the rewrites that must precede the analyzer and can change the types of columns.
@@ -61,6 +61,7 @@ impl Binder<'_> {
                 true => plan,
                 false => self.analyze_if_changed(decorrelate::add_guards(plan, self.state, self.mode)?)?,
             };
+            let plan = copies::mark_members(plan, self.state, self.mode)?;
             let plan = self.analyze_if_changed(decorrelate::prepare(plan, self.state, self.mode)?)?;
             self.analyze_if_changed(decorrelate::rewrite(plan, self.state, self.mode, is_legacy)?)?
         };
@@ -71,6 +72,7 @@ impl Binder<'_> {
             RuntimeMode::Streaming => JobKind::Stream,
         };
         let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, job)?;
+        let plan = copies::unmark_single(plan)?;
         plan.check_invariants(InvariantLevel::Executable)?;
         Ok(plan)
     }
@@ -88,7 +90,7 @@ impl Binder<'_> {
 
     /// Returns whether the job continues from state in which fewer subqueries have a domain.
     pub(super) fn has_legacy_subqueries(&self) -> bool {
-        self.has_legacy_keys()
+        self.mode == RuntimeMode::Streaming && keeps_copies(&self.options())
     }
 
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {

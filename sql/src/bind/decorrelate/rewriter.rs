@@ -32,7 +32,7 @@ use super::{
     pull_up::{self, Usage, has_subquery},
 };
 use crate::{
-    bind::{column, columns_of, mark_joins::lift_subqueries},
+    bind::{column, columns_of, copies, mark_joins::lift_subqueries},
     error::PlanError,
 };
 
@@ -85,7 +85,7 @@ pub fn rewrite(
             LogicalPlan::Sort(sort) => expose_sort_inputs(sort)?,
             other => Transformed::no(other),
         };
-        node.transform_data(|node| rewriter.expressions(node))
+        node.transform_data(|node| rewriter.expressions(copies::mark_outer_rows(node, state, mode)?))
     })
 }
 
@@ -101,15 +101,17 @@ struct Rewriter<'a> {
 }
 
 impl Rewriter<'_> {
-    fn join(&self, join: Join) -> Result<Transformed<LogicalPlan>> {
+    fn join(&self, mut join: Join) -> Result<Transformed<LogicalPlan>> {
         if let Some(exposed) = join_conditions::expose_earlier_tables(&join)? {
             return self.join(exposed).data().map(Transformed::yes);
         }
-        let node = LogicalPlan::Join(join.clone());
-        let needs_guards = !self.is_legacy && guards::are_needed(&node);
+        let needs_guards = !self.is_legacy && guards::are_needed(&LogicalPlan::Join(join.clone()));
         let is_outer = join.join_type != JoinType::Inner && join.on.is_empty();
         if is_outer && (needs_guards || join_conditions::needs_both_sides(&join)?) {
             let (side, read) = join_conditions::domain_of(&join)?;
+            let input = if side == 0 { &mut join.left } else { &mut join.right };
+            *input = Arc::new(copies::mark_rows(LogicalPlan::clone(input), self.state, self.mode)?);
+            let node = LogicalPlan::Join(join.clone());
             let rows = if read.is_empty() { node.inputs()[side].clone() } else { outer_rows(&node, &read)? };
             return join_conditions::split(join, rows, self.names).map(Transformed::yes);
         }
@@ -122,13 +124,14 @@ impl Rewriter<'_> {
     }
 
     fn lateral(&self, join: Join) -> Result<Transformed<LogicalPlan>> {
-        let node = LogicalPlan::Join(join.clone());
         if !outer_references::is_lateral(&join.right) {
-            return Ok(Transformed::no(node));
+            return Ok(Transformed::no(LogicalPlan::Join(join)));
         }
         if let Some(projection) = as_projection(&join)? {
             return Ok(Transformed::yes(projection));
         }
+        let join = copies::mark_left(join, self.state, self.mode)?;
+        let node = LogicalPlan::Join(join.clone());
         let rewrite = |input| match input {
             LogicalPlan::Subquery(subquery) => {
                 Ok(self.simplify(subquery, Usage::Lateral, &node)?.update_data(LogicalPlan::Subquery))
