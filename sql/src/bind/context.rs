@@ -36,6 +36,7 @@ use thalweg_plan::{
 
 use super::{
     copies::WithQueries,
+    decorrelate::outer_references::mark_lateral,
     functions::UserFunctions,
     match_recognize::MatchPlanner,
     recursion::RecursionPlanner,
@@ -125,6 +126,8 @@ impl RelationPlanner for KeyCorrector {
         {
             let alias = alias.take();
             (self.with_queries.mark(context.plan(relation)?)?, alias)
+        } else if matches!(relation, TableFactor::Derived { lateral: true, .. }) {
+            (mark_lateral(context.plan(relation)?)?, None)
         } else {
             (context.plan(relation)?, None)
         };

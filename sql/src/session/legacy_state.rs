@@ -1,13 +1,14 @@
 //! Plans a statement so that it fits the state of an earlier release (`table.exec.legacy-state`,
 //! `table.exec.legacy-volatile-keys` and `table.exec.legacy-recomputation`).
 
-use datafusion::logical_expr::LogicalPlan;
+use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
     options::{LEGACY_RECOMPUTATION, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
+use thalweg_plan::tree::LogicalTree as _;
 
 use super::Session;
 use crate::{
@@ -122,7 +123,12 @@ impl Session {
 }
 
 fn may_differ(plan: &LogicalPlan) -> bool {
-    !is_repeatable(plan, RuntimeMode::Streaming)
+    // The option also keeps the earlier plans of subqueries, some of which are joins by now.
+    let search = plan.visit_plans(|node| match node {
+        LogicalPlan::Subquery(_) | LogicalPlan::Join(_) => Ok(TreeNodeRecursion::Stop),
+        _ => Ok(TreeNodeRecursion::Continue),
+    });
+    matches!(search, Ok(TreeNodeRecursion::Stop)) || !is_repeatable(plan, RuntimeMode::Streaming)
 }
 
 /// Returns how many of the `stored` states the job would restore, and whether it needs no others.
