@@ -11,7 +11,10 @@ use datafusion::{
     logical_expr::ColumnarValue,
 };
 
-use super::formatter::Formatter;
+use super::{
+    formatter::Formatter,
+    java_pattern::{DEFAULT_PATTERN, Dialect, default_parser},
+};
 use crate::functions::{
     argument::{Call, Text, texts},
     conversion::parse_timestamp,
@@ -45,7 +48,9 @@ impl Runs {
         else {
             return Ok(None);
         };
-        let seconds = Formatter::new(pattern, None).ok().and_then(|formatter| formatter.period_seconds());
+        let seconds = Formatter::new(pattern, Dialect::DateTimeFormatter, None)
+            .ok()
+            .and_then(|formatter| formatter.period_seconds());
         let (DataType::Timestamp(unit, zone), Some(seconds), 0) =
             (column.data_type(), seconds, column.null_count())
         else {
@@ -73,6 +78,7 @@ fn format_each(call: &Call) -> Result<ArrayRef> {
     let mut patterns = Prepared::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
     let is_string = call.arguments[0].data_type().is_string();
+    let dialect = if is_string { Dialect::SimpleDateFormat } else { Dialect::DateTimeFormatter };
     let text = is_string.then(|| call.text(0)).transpose()?;
     let date_times = match is_string {
         true => None,
@@ -84,7 +90,7 @@ fn format_each(call: &Call) -> Result<ArrayRef> {
             (None, Some(date_times)) => date_times.get(row)?,
             (None, None) => None,
         };
-        let formatter = patterns.try_get(row, |pattern| Formatter::new(pattern, None))?;
+        let formatter = patterns.try_get(row, |pattern| Formatter::new(pattern, dialect, None))?;
         let (Some(date_time), Some(formatter)) = (date_time, formatter) else { return Ok(None) };
         formatter.format(date_time, out).map(Some)
     })
@@ -93,12 +99,13 @@ fn format_each(call: &Call) -> Result<ArrayRef> {
 /// Implements the SQL function `FROM_UNIXTIME(seconds [, pattern])`.
 pub fn from_unixtime(call: &Call) -> Result<ArrayRef> {
     let seconds = call.integers(0)?;
-    let default = Text::Constant(Some("yyyy-MM-dd HH:mm:ss"));
+    let default = Text::Constant(Some(DEFAULT_PATTERN));
     let mut patterns = Prepared::new(if call.has(1) { call.text(1)? } else { default });
     let zone = Zone::of_session(call.config);
     texts(call.rows, |row, out| {
         let Some(seconds) = seconds.get(row) else { return Ok(None) };
-        let formatter = patterns.try_get(row, |pattern| Formatter::new(pattern, Some(zone)))?;
+        let formatter = patterns
+            .try_get(row, |pattern| Formatter::new(pattern, Dialect::SimpleDateFormat, Some(zone)))?;
         let Some(formatter) = formatter else { return Ok(None) };
         let instant = DateTime::from_timestamp(seconds, 0);
         let instant = instant
@@ -112,10 +119,11 @@ pub fn from_unixtime(call: &Call) -> Result<ArrayRef> {
 pub fn convert_tz(call: &Call) -> Result<ArrayRef> {
     let (text, mut from, mut to) =
         (call.text(0)?, Prepared::new(call.text(1)?), Prepared::new(call.text(2)?));
+    let parse = default_parser()?;
     texts(call.rows, |row, out| {
         let zones = from.get(row, Zone::named_or_utc).zip(to.get(row, Zone::named_or_utc));
         let (Some(text), Some((from, to))) = (text.get(row), zones) else { return Ok(None) };
-        let date_time = parse_timestamp(text).map(|local| to.local(from.instant(local)));
+        let date_time = parse(text).map(|local| to.local(from.instant(local)));
         Ok(date_time.map(|date_time| write_timestamp(date_time, 0, out)))
     })
 }

@@ -3,7 +3,7 @@
 use chrono::{NaiveDate, NaiveDateTime, Timelike};
 use datafusion::common::Result;
 
-use super::java_pattern::{Pattern, Resolution};
+use super::java_pattern::{Dialect, Pattern, Resolution};
 use crate::functions::zone::Zone;
 
 /// A pattern, and the last text that it gave.
@@ -19,8 +19,8 @@ pub struct Formatter {
 
 impl Formatter {
     /// Parses a pattern. Its zone fields show `zone`, and fail without one.
-    pub fn new(source: &str, zone: Option<Zone>) -> Result<Self> {
-        let pattern = Pattern::parse(source)?;
+    pub fn new(source: &str, dialect: Dialect, zone: Option<Zone>) -> Result<Self> {
+        let pattern = Pattern::parse(source, dialect)?;
         Ok(Self { resolution: pattern.resolution(), pattern, zone, period: None, text: String::new() })
     }
 
@@ -63,7 +63,8 @@ mod tests {
     fn no_letter_shows_a_stale_value() -> Result<()> {
         let zone = Zone::named("Europe/Paris");
         for letter in "yuYMLdDEecaHkKhmsSAnNzZXxOVQqwWFG".chars().map(String::from) {
-            let (mut formatter, pattern) = (Formatter::new(&letter, zone)?, Pattern::parse(&letter)?);
+            let mut formatter = Formatter::new(&letter, Dialect::DateTimeFormatter, zone)?;
+            let pattern = Pattern::parse(&letter, Dialect::DateTimeFormatter)?;
             let mut date_time: NaiveDateTime = "2021-03-28T00:00:00".parse().expect("a timestamp");
             for millis in [0, 100, 1_000, 60_000, 3_600_000, 43_200_000, 86_400_000] {
                 date_time += TimeDelta::milliseconds(millis);

@@ -1,14 +1,15 @@
 //! Formats and parses timestamps with Java patterns such as `yyyy-MM-dd HH:mm:ss.SSS`, in the English locale.
 //!
-//! The letters are those of `java.time.format.DateTimeFormatter`. Like `SimpleDateFormat`, the parser also
-//! accepts fewer digits than the pattern has letters, unless another numeric field follows immediately.
+//! Flink uses two Java classes, each a [`Dialect`]. In both, the parser accepts fewer digits than the pattern has
+//! letters, unless another numeric field follows immediately.
 
 use std::fmt::Write;
 
-use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike};
+use chrono::{Datelike, Months, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike, Utc};
 use datafusion::common::{Result, exec_err};
 
 use crate::functions::{
+    conversion::parse_timestamp,
     date_time::write_fraction,
     numerals::push_padded,
     zone::{Zone, parse_offset},
@@ -30,9 +31,27 @@ const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
+/// The pattern of a call that gives none.
+pub const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
+
+/// The fields that `SimpleDateFormat` has for `u` and `F`. No pattern has these letters.
+const ISO_WEEKDAY: char = 'U';
+const WEEKDAY_IN_MONTH: char = 'f';
+
+/// The Java class whose rules a pattern follows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    DateTimeFormatter,
+    /// Carries a field that is too large into the next one, so that February 31 is in March.
+    SimpleDateFormat,
+}
+
 /// A parsed pattern: a sequence of literals and fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pattern(Vec<Item>);
+pub struct Pattern {
+    items: Vec<Item>,
+    is_simple: bool,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Item {
@@ -75,7 +94,8 @@ pub enum Resolution {
 
 impl Pattern {
     /// Parses a pattern. Fails on an unknown pattern letter.
-    pub fn parse(source: &str) -> Result<Pattern> {
+    pub fn parse(source: &str, dialect: Dialect) -> Result<Pattern> {
+        let is_simple = dialect == Dialect::SimpleDateFormat;
         let mut items = vec![];
         let mut rest = source.chars().peekable();
         while let Some(character) = rest.next() {
@@ -89,18 +109,23 @@ impl Pattern {
                     while rest.next_if_eq(&character).is_some() {
                         count += 1;
                     }
-                    items.push(Item::Field(character, count));
+                    items.push(match character {
+                        'u' if is_simple && count == 1 => Item::Field(ISO_WEEKDAY, 1),
+                        'F' if is_simple => Item::Field(WEEKDAY_IN_MONTH, count),
+                        'M' | 'L' | 'E' if is_simple => Item::Field(character, count.min(4)),
+                        _ => Item::Field(character, count),
+                    });
                 }
-                '[' | ']' => {}
+                '[' | ']' if !is_simple => {}
                 _ => literal(character.to_string(), &mut items),
             }
         }
-        Ok(Pattern(items))
+        Ok(Pattern { items, is_simple })
     }
 
     /// Returns the finest resolution of the fields.
     pub fn resolution(&self) -> Resolution {
-        let resolutions = self.0.iter().map(|item| match item {
+        let resolutions = self.items.iter().map(|item| match item {
             Item::Field('S' | 'A' | 'n' | 'N', _) => Resolution::Fraction,
             Item::Field('s' | 'z' | 'Z' | 'X' | 'x' | 'O' | 'V', _) => Resolution::Second,
             Item::Field('a' | 'H' | 'k' | 'K' | 'h' | 'm', _) => Resolution::Minute,
@@ -111,7 +136,7 @@ impl Pattern {
 
     /// Appends `date_time` in this format. Fails if the pattern has a zone field and `zone` is `None`.
     pub fn format(&self, date_time: NaiveDateTime, zone: Option<Zone>, out: &mut String) -> Result<()> {
-        for item in &self.0 {
+        for item in &self.items {
             match item {
                 Item::Literal(text) if text.len() == 1 => out.push(text.as_bytes()[0].into()),
                 Item::Literal(text) => out.push_str(text),
@@ -123,18 +148,29 @@ impl Pattern {
 
     /// Parses the start of `text` with this pattern. Returns `None` if it does not match.
     pub fn parse_text(&self, text: &str) -> Option<Parsed> {
-        let mut reader = Reader { rest: text, fields: Fields::default() };
-        for (index, item) in self.0.iter().enumerate() {
+        let mut reader = Reader { rest: text, fields: Fields::default(), is_simple: self.is_simple };
+        for (index, item) in self.items.iter().enumerate() {
             match item {
                 Item::Literal(literal) => reader.rest = reader.rest.strip_prefix(literal.as_str())?,
                 Item::Field(letter, count) => {
-                    let adjacent = matches!(self.0.get(index + 1), Some(Item::Field(next, count)) if is_numeric(*next, *count));
+                    let adjacent = matches!(self.items.get(index + 1), Some(Item::Field(next, count)) if is_numeric(*next, *count));
                     reader.read(*letter, *count, adjacent)?;
                 }
             }
         }
-        reader.fields.resolve()
+        let local = if self.is_simple { reader.fields.resolve_leniently() } else { reader.fields.resolve() };
+        Some(Parsed { local: local?, offset: reader.fields.offset })
     }
+}
+
+/// Returns the parser of the calls without a pattern for which Flink uses `SimpleDateFormat`.
+pub fn default_parser() -> Result<impl Fn(&str) -> Option<NaiveDateTime>> {
+    let pattern = Pattern::parse(DEFAULT_PATTERN, Dialect::SimpleDateFormat)?;
+    Ok(move |text: &str| match parse_timestamp(text) {
+        // The parser of casts is faster, but turns a day that the month lacks into its last one.
+        Some(local) if local.day() < 28 => Some(local),
+        cast => pattern.parse_text(text).map(|parsed| parsed.local).or(cast),
+    })
 }
 
 /// Reads a quoted literal after its opening quote. Two quotes in a row stand for one.
@@ -212,6 +248,8 @@ fn write_field(
         'Q' | 'q' => (date_time.month0() / 3 + 1).into(),
         'w' => week_of_year(date_time).into(),
         'W' => week_of_month(date_time).into(),
+        ISO_WEEKDAY => date_time.weekday().number_from_monday().into(),
+        WEEKDAY_IN_MONTH => (date_time.day0() / 7 + 1).into(),
         'F' => ((date_time.day() - 1) % 7 + 1).into(),
         _ => return exec_err!("the date pattern's letter `{letter}` cannot be written"),
     };
@@ -291,7 +329,7 @@ fn is_numeric(letter: char, count: usize) -> bool {
     match letter {
         'M' | 'L' | 'Q' | 'q' => count < 3,
         'y' | 'u' | 'Y' | 'd' | 'D' | 'H' | 'k' | 'K' | 'h' | 'm' | 's' | 'S' | 'A' | 'n' | 'N' | 'w'
-        | 'W' | 'F' => true,
+        | 'W' | 'F' | ISO_WEEKDAY | WEEKDAY_IN_MONTH => true,
         _ => false,
     }
 }
@@ -299,11 +337,17 @@ fn is_numeric(letter: char, count: usize) -> bool {
 struct Reader<'a> {
     rest: &'a str,
     fields: Fields,
+    is_simple: bool,
 }
 
 #[derive(Default)]
 struct Fields {
     year: Option<i32>,
+    /// Whether `year` had two digits, and was put after 2000.
+    lacks_century: bool,
+    week: Option<u32>,
+    /// From 1 for Monday.
+    weekday: Option<u32>,
     month: Option<u32>,
     day: Option<u32>,
     day_of_year: Option<u32>,
@@ -318,20 +362,26 @@ struct Fields {
 
 impl Reader<'_> {
     fn read(&mut self, letter: char, count: usize, adjacent: bool) -> Option<()> {
+        if self.is_simple {
+            self.rest = self.rest.trim_start_matches([' ', '\t']);
+        }
         let fields = &mut self.fields;
         match letter {
-            'M' | 'L' if count >= 3 => fields.month = Some(name(&mut self.rest, &MONTHS, count)? + 1),
-            'E' | 'e' | 'c' => name(&mut self.rest, &WEEKDAYS, count.max(3)).map(|_| ())?,
-            'a' => fields.afternoon = Some(name(&mut self.rest, &["AM", "PM"], 4)? == 1),
-            'G' => name(&mut self.rest, &["BC", "AD"], 4).map(|_| ())?,
+            'M' | 'L' if count >= 3 => fields.month = Some(name(&mut self.rest, &MONTHS)? + 1),
+            'E' | 'e' | 'c' => fields.weekday = Some(name(&mut self.rest, &WEEKDAYS)? + 1),
+            'a' => fields.afternoon = Some(name(&mut self.rest, &["AM", "PM"])? == 1),
+            'G' => name(&mut self.rest, &["BC", "AD"]).map(|_| ())?,
             'X' | 'x' | 'Z' | 'z' | 'V' | 'O' => fields.offset = Some(offset(&mut self.rest)?),
             'S' => {
-                let digits = take_digits(&mut self.rest, if adjacent { count } else { 9 })?;
+                let digits = take_digits(&mut self.rest, if adjacent { count.min(9) } else { 9 })?;
                 fields.nano = digits.parse::<u32>().ok()? * 10_u32.pow(9 - digits.len() as u32);
             }
             _ => {
                 let widest = if adjacent { count } else { 9 };
                 let digits = take_digits(&mut self.rest, widest)?;
+                // `SimpleDateFormat` goes by the digits of a year, unless the pattern has more than two letters.
+                let count =
+                    if self.is_simple && letter == 'y' && count <= 2 { digits.len().min(4) } else { count };
                 if (adjacent && digits.len() != count)
                     || digits.len() > count.max(2).max(if count >= 3 { 4 } else { 2 }) && count != 1
                 {
@@ -347,33 +397,71 @@ impl Reader<'_> {
 impl Fields {
     fn set(&mut self, letter: char, count: usize, number: u32) -> Option<()> {
         match letter {
-            'y' | 'u' | 'Y' => self.year = Some(number as i32 + if count == 2 { 2000 } else { 0 }),
+            'y' | 'u' | 'Y' => {
+                self.lacks_century = count == 2;
+                self.year = Some(number as i32 + if count == 2 { 2000 } else { 0 });
+            }
             'M' | 'L' => self.month = Some(number),
             'd' => self.day = Some(number),
             'D' => self.day_of_year = Some(number),
             'H' => self.hour = Some(number),
-            'k' => self.hour = Some(number % 24),
+            'k' => self.hour = Some(if number == 24 { 0 } else { number }),
             'K' => self.half_day_hour = Some(number),
-            'h' => self.half_day_hour = Some(number % 12),
+            'h' => self.half_day_hour = Some(if number == 12 { 0 } else { number }),
             'm' => self.minute = number,
             's' => self.second = number,
             'n' => self.nano = number,
-            'w' | 'W' | 'F' | 'Q' | 'q' => {}
+            'w' => self.week = Some(number),
+            ISO_WEEKDAY => self.weekday = Some(number),
+            'W' | 'F' | WEEKDAY_IN_MONTH | 'Q' | 'q' => {}
             _ => return None,
         }
         Some(())
     }
 
-    fn resolve(self) -> Option<Parsed> {
+    fn hour_of_day(&self) -> u32 {
+        let afternoon = if self.afternoon == Some(true) { 12 } else { 0 };
+        self.hour.or(self.half_day_hour.map(|hour| hour.saturating_add(afternoon))).unwrap_or(0)
+    }
+
+    /// A day up to 31 that the month lacks becomes its last day.
+    fn resolve(&self) -> Option<NaiveDateTime> {
         let year = self.year.unwrap_or(1970);
         let date = match self.day_of_year {
             Some(day) => NaiveDate::from_yo_opt(year, day)?,
-            None => NaiveDate::from_ymd_opt(year, self.month.unwrap_or(1), self.day.unwrap_or(1))?,
+            None => {
+                let day = Some(self.day.unwrap_or(1)).filter(|day| *day <= 31)?;
+                (1..=day).rev().find_map(|day| NaiveDate::from_ymd_opt(year, self.month.unwrap_or(1), day))?
+            }
         };
-        let afternoon = if self.afternoon == Some(true) { 12 } else { 0 };
-        let hour = self.hour.or(self.half_day_hour.map(|hour| hour + afternoon)).unwrap_or(0);
-        let time = NaiveTime::from_hms_nano_opt(hour, self.minute, self.second, self.nano)?;
-        Some(Parsed { local: date.and_time(time), offset: self.offset })
+        date.and_hms_nano_opt(self.hour_of_day(), self.minute, self.second, self.nano)
+    }
+
+    /// A year of two digits is at most 20 years from now.
+    fn resolve_leniently(&self) -> Option<NaiveDateTime> {
+        let year = self.year.unwrap_or(1970);
+        let local = self.carried(year)?;
+        let is_too_far = self.lacks_century && local > Utc::now().naive_utc() + Months::new(20 * 12);
+        if is_too_far { self.carried(year - 100) } else { Some(local) }
+    }
+
+    /// Adds all fields to the start of the year. A month or day of 0, as in '0000-00-00', gives no date.
+    fn carried(&self, year: i32) -> Option<NaiveDateTime> {
+        let new_year = NaiveDate::from_yo_opt(year, 1)?.and_time(NaiveTime::MIN);
+        let mut start = new_year;
+        let days = match (self.day_of_year, self.day, self.week) {
+            (Some(day), ..) => i64::from(day.checked_sub(1)?),
+            (None, None, Some(week)) => {
+                (i64::from(week) - 1) * 7 + i64::from(self.weekday.unwrap_or(0) % 7)
+                    - i64::from(new_year.weekday().num_days_from_sunday())
+            }
+            (None, day, _) => {
+                start = new_year.checked_add_months(Months::new(self.month.unwrap_or(1).checked_sub(1)?))?;
+                i64::from(day.unwrap_or(1).checked_sub(1)?)
+            }
+        };
+        let minutes = (days * 24 + i64::from(self.hour_of_day())) * 60 + i64::from(self.minute);
+        start.checked_add_signed(TimeDelta::new(minutes * 60 + i64::from(self.second), self.nano)?)
     }
 }
 
@@ -384,15 +472,17 @@ fn take_digits<'a>(rest: &mut &'a str, max_digits: usize) -> Option<&'a str> {
     (count > 0).then_some(digits)
 }
 
-/// Consumes one of `names`, ignoring case, and returns its index. If `count` is 3, it matches three-letter
-/// abbreviations.
-fn name(rest: &mut &str, names: &[&str], count: usize) -> Option<u32> {
-    let index = names.iter().position(|name| {
-        let name = if count == 3 { &name[..3] } else { name };
-        rest.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name))
-    })?;
-    *rest = &rest[if count == 3 { 3 } else { names[index].len() }..];
-    Some(index as u32)
+/// Consumes one of `names` or its first three letters, ignoring case, and returns its index.
+fn name(rest: &mut &str, names: &[&str]) -> Option<u32> {
+    for (index, &name) in (0..).zip(names) {
+        for form in [name, &name[..name.len().min(3)]] {
+            if rest.get(..form.len()).is_some_and(|start| start.eq_ignore_ascii_case(form)) {
+                *rest = &rest[form.len()..];
+                return Some(index);
+            }
+        }
+    }
+    None
 }
 
 fn offset(rest: &mut &str) -> Option<i32> {
@@ -400,7 +490,7 @@ fn offset(rest: &mut &str) -> Option<i32> {
         *rest = left;
         return Some(0);
     }
-    let end = rest.find(' ').unwrap_or(rest.len());
+    let end = rest.find([' ', ']', ')', ',', '"']).unwrap_or(rest.len());
     let (zone, left) = rest.split_at(end);
     *rest = left;
     match parse_offset(zone) {
@@ -422,15 +512,18 @@ mod tests {
     #[test]
     fn writes_every_letter() {
         let mut out = String::new();
-        let pattern =
-            Pattern::parse("K k h D w W F e Q QQQ G YYYY EEE EEEE MMM 'o''clock' S").expect("a pattern");
+        let pattern = Pattern::parse(
+            "K k h D w W F e Q QQQ G YYYY EEE EEEE MMM 'o''clock' S",
+            Dialect::DateTimeFormatter,
+        )
+        .expect("a pattern");
         pattern.format(date_time("2020-05-07T00:08:07.123"), None, &mut out).expect("all letters");
         assert_eq!(out, "0 24 12 128 19 2 7 5 2 Q2 AD 2020 Thu Thursday May o'clock 1");
     }
 
     #[test]
     fn an_unknown_letter_is_refused() {
-        assert!(Pattern::parse("bad").is_err());
+        assert!(Pattern::parse("bad", Dialect::DateTimeFormatter).is_err());
     }
 
     proptest! {
@@ -438,7 +531,7 @@ mod tests {
         fn reads_what_it_writes(seconds in -60_000_000_000_i64..200_000_000_000, millis in 0_u32..1000) {
             let date_time = chrono::DateTime::from_timestamp(seconds, millis * 1_000_000).expect("in range").naive_utc();
             for source in ["yyyy-MM-dd HH:mm:ss.SSS", "yyyyMMddHHmmssSSS", "d MMM yyyy h:m:s.SSS a", "MMMM dd yyyy D KK:mm:ss.SSS a"] {
-                let pattern = Pattern::parse(source).expect("a pattern");
+                let pattern = Pattern::parse(source, Dialect::DateTimeFormatter).expect("a pattern");
                 let mut text = String::new();
                 pattern.format(date_time, None, &mut text).expect("written");
                 prop_assert_eq!(pattern.parse_text(&text), Some(Parsed::local(date_time)), "{}: {}", source, text);

@@ -9,7 +9,7 @@ use arrow::{
 use chrono::NaiveDateTime;
 use datafusion::common::{Result, exec_err, plan_err};
 
-use super::java_pattern::{Parsed, Pattern};
+use super::java_pattern::{Dialect, Parsed, Pattern, default_parser};
 use crate::functions::{
     argument::{Call, Kind, Numbers, numbers},
     conversion::{parse_date, parse_timestamp},
@@ -20,13 +20,13 @@ use crate::functions::{
 
 /// Implements the SQL function `TO_DATE(string [, pattern])`.
 pub fn to_date(call: &Call) -> Result<ArrayRef> {
-    let mut read = reader(call, |text| parse_date(text).map(Parsed::local))?;
+    let mut read = reader(call, Dialect::SimpleDateFormat, |text| parse_date(text).map(Parsed::local))?;
     numbers::<Date32Type>(call.rows, |row| Ok(read(row)?.map(|parsed| days_of(parsed.local))))
 }
 
 /// Implements the SQL function `TO_TIMESTAMP(string [, pattern])`.
 pub fn to_timestamp(call: &Call) -> Result<ArrayRef> {
-    let mut read = reader(call, |text| parse_timestamp(text).map(Parsed::local))?;
+    let mut read = reader(call, Dialect::DateTimeFormatter, |text| parse_timestamp(text).map(Parsed::local))?;
     timestamps(call.return_type, Zone::UTC, call.rows, |row| Ok(read(row)?.map(|parsed| parsed.local)))
 }
 
@@ -34,7 +34,8 @@ pub fn to_timestamp(call: &Call) -> Result<ArrayRef> {
 pub fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
     let zone = Zone::of_session(call.config);
     let text = call.text(0)?;
-    let mut read = reader(call, |text| parse_timestamp(text).map(Parsed::local))?;
+    let parse = default_parser()?;
+    let mut read = reader(call, Dialect::SimpleDateFormat, move |text| parse(text).map(Parsed::local))?;
     numbers::<Int64Type>(call.rows, |row| {
         if text.get(row).is_none() {
             return Ok(None);
@@ -93,7 +94,7 @@ fn to_millis<T: ArrowPrimitiveType>(
 /// As in Flink, a string without a zone is interpreted in UTC, not in the session time zone.
 fn text_to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
     let mut zones = call.has(2).then(|| call.text(2)).transpose()?.map(Prepared::new);
-    let mut read = reader(call, |text| parse_timestamp(text).map(Parsed::local))?;
+    let mut read = reader(call, Dialect::DateTimeFormatter, |text| parse_timestamp(text).map(Parsed::local))?;
     timestamps(call.return_type, Zone::UTC, call.rows, |row| {
         let zone = match &mut zones {
             Some(zones) => zones.get(row, Zone::named_or_utc).copied(),
@@ -107,6 +108,7 @@ fn text_to_timestamp_ltz(call: &Call) -> Result<ArrayRef> {
 /// there is no such argument.
 fn reader<'a>(
     call: &'a Call<'a>,
+    dialect: Dialect,
     default: impl Fn(&str) -> Option<Parsed> + 'a,
 ) -> Result<impl FnMut(usize) -> Result<Option<Parsed>> + 'a> {
     let text = call.text(0)?;
@@ -116,7 +118,8 @@ fn reader<'a>(
         match &mut patterns {
             None => Ok(default(text)),
             Some(patterns) => {
-                Ok(patterns.try_get(row, Pattern::parse)?.and_then(|pattern| pattern.parse_text(text)))
+                let pattern = patterns.try_get(row, |source| Pattern::parse(source, dialect))?;
+                Ok(pattern.and_then(|pattern| pattern.parse_text(text)))
             }
         }
     })
