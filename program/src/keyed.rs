@@ -152,7 +152,7 @@ impl<K: Key, T: Row> KeyedStream<K, T> {
     }
 
     /// Joins each row with the other stream's rows of its key from `before` its event time to `after` it, both
-    /// included. A result has the later of the two times. Late rows are dropped.
+    /// included. A result has the later of the two times. Rows before the watermark are dropped.
     #[track_caller]
     pub fn interval_join<R: Row, U: Row>(
         &self,

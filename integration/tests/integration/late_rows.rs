@@ -199,8 +199,9 @@ async fn over_aggregates_and_interval_joins_record_rows_behind_the_watermark() {
             "SELECT a.v, b.v FROM bids a JOIN bids b ON a.k = b.k AND a.ts BETWEEN b.ts - INTERVAL '12' SECOND AND b.ts - INTERVAL '1' SECOND",
         )
         .await;
-    assert_eq!(near, ["1|3", "3|9", "9|6"]);
-    let both: Vec<_> = BEHIND_WATERMARK.iter().flat_map(|row| [*row, *row]).collect();
+    // The rows 4 and 5 are behind the watermark by less than the interval's length.
+    assert_eq!(near, ["1|3", "1|4", "2|5", "3|9", "4|3", "9|6"]);
+    let both: Vec<_> = BEHIND_WATERMARK[2..].iter().flat_map(|row| [*row, *row]).collect();
     assert_eq!(dropped, expected_late("IntervalJoin", &both));
 }
 

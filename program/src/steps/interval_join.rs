@@ -35,11 +35,11 @@ impl<L, R> Default for Waiting<L, R> {
 }
 
 impl<U, F> IntervalJoin<U, F> {
-    /// Returns the watermark after which the first row can match no more.
+    /// Returns the watermark at which the first row can match no more.
     fn expiry_ms<L, R>(&self, waiting: &Waiting<L, R>) -> Option<i64> {
-        let left = waiting.left.front().map(|(time_ms, _)| time_ms.saturating_add(self.after_ms));
+        let left = waiting.left.front().map(|(time_ms, _)| expiry(*time_ms, self.after_ms));
         left.into_iter()
-            .chain(waiting.right.front().map(|(time_ms, _)| time_ms.saturating_add(self.before_ms)))
+            .chain(waiting.right.front().map(|(time_ms, _)| expiry(*time_ms, self.before_ms)))
             .min()
     }
 }
@@ -65,7 +65,7 @@ where
         if time_ms == NO_TIME {
             return Err(no_event_time());
         }
-        if time_ms <= context.clocks.watermark_ms {
+        if time_ms < context.clocks.watermark_ms {
             context.late_rows += 1;
             return Ok(());
         }
@@ -96,17 +96,16 @@ where
         context: &mut KeyedContext<K, U>,
     ) -> Result<()> {
         let watermark_ms = context.clocks.watermark_ms;
-        while waiting.left.pop_front_if(|(ms, _)| ms.saturating_add(self.after_ms) <= watermark_ms).is_some()
-        {
-        }
-        while waiting
-            .right
-            .pop_front_if(|(ms, _)| ms.saturating_add(self.before_ms) <= watermark_ms)
-            .is_some()
-        {}
+        while waiting.left.pop_front_if(|(ms, _)| expiry(*ms, self.after_ms) <= watermark_ms).is_some() {}
+        while waiting.right.pop_front_if(|(ms, _)| expiry(*ms, self.before_ms) <= watermark_ms).is_some() {}
         context.replace_timer(TimeDomain::Event, self.expiry_ms(waiting));
         Ok(())
     }
+}
+
+/// As in Flink, a row with the time of the watermark is not late, so its matches stay a millisecond longer.
+fn expiry(time_ms: i64, distance_ms: i64) -> i64 {
+    time_ms.saturating_add(distance_ms).saturating_add(1)
 }
 
 fn around<T>(

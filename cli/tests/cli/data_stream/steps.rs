@@ -304,7 +304,7 @@ fn an_interval_join_includes_both_bounds_and_keeps_rows_until_they_cannot_match(
     [7, 8, 16].iter().for_each(|time| harness.push(event("b", 0, *time)).unwrap());
     advance(&mut harness, 9);
     assert_eq!(push(&mut harness, &[10]), [(10, 8)]);
-    advance(&mut harness, 14);
+    advance(&mut harness, 15);
     [15, 14].iter().for_each(|time| harness.push(event("b", 0, *time)).unwrap());
     assert_eq!((sorted(harness.output().unwrap()), harness.late_rows()), (vec![(10, 15)], 1));
 }

@@ -128,7 +128,11 @@ impl IntervalJoin {
 
 impl PairOperator for IntervalJoin {
     fn process_batch(&mut self, side: Side, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let batch = self.sides.of(side).in_time(batch, &mut self.progress)?;
+        // As in Flink, a row behind the watermark joins the rows that are still kept. It is late only if all
+        // that it could match have expired.
+        let length_ms = self.bounds.upper_ms.saturating_sub(self.bounds.lower_ms).max(0);
+        let late_ms = self.progress.fired_ms.saturating_sub(length_ms).saturating_sub(1);
+        let batch = self.sides.of(side).later_than(late_ms, batch, &mut self.progress)?;
         if batch.num_rows() == 0 {
             return Ok(());
         }
@@ -143,10 +147,14 @@ impl PairOperator for IntervalJoin {
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
         let Watermark(ms) = watermark;
-        // Rows up to these times cannot match any future row, so they are dropped.
+        // Rows up to these times cannot match a row at or after the watermark, so they are dropped.
+        let before_ms = ms.saturating_sub(1);
         let (left_ms, right_ms) = match watermark == Watermark::END {
             true => (ms, ms),
-            false => (ms.saturating_add(self.bounds.lower_ms), ms.saturating_sub(self.bounds.upper_ms)),
+            false => (
+                before_ms.saturating_add(self.bounds.lower_ms),
+                before_ms.saturating_sub(self.bounds.upper_ms),
+            ),
         };
         self.sides.left.take_until(left_ms)?;
         self.sides.right.take_until(right_ms)?;

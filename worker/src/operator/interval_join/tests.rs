@@ -115,7 +115,8 @@ proptest! {
                 }
             }
             if let Some(first) = rows.chunks(size).skip(at + 1).flatten().map(|row| row.3).min() {
-                inputs.push(Input::Watermark(first - 1));
+                // A row may have the time of the watermark.
+                inputs.push(Input::Watermark(first));
             }
         }
         let expected = reference(&left, &right, bounds);
@@ -125,4 +126,18 @@ proptest! {
             prop_assert_eq!(&restored, &expected);
         }
     }
+}
+
+#[test]
+fn rows_at_and_behind_the_watermark_join_the_rows_that_are_kept() {
+    let bounds = Bounds { lower_ms: -5, upper_ms: 5 };
+    let columns = schema(&["k", "v"], "t");
+    let right: [Row; 1] = [[1, 0, 15]];
+    let left: [Row; 3] = [[1, 1, 20], [1, 2, 17], [1, 3, 10]];
+    let inputs = [
+        Input::Rows(Side::Right, batch(&columns, &right)),
+        Input::Watermark(20),
+        Input::Rows(Side::Left, batch(&columns, &left)),
+    ];
+    assert_eq!(run(|disk: Option<&LocalDisk>| join(bounds, disk), &inputs), reference(&left, &right, bounds));
 }

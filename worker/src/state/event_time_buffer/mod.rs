@@ -129,7 +129,16 @@ impl EventTimeBuffer {
 
     /// Returns the on-time rows of `batch` and reports the late ones to `progress`.
     pub fn in_time(&self, batch: RecordBatch, progress: &mut Progress) -> Result<RecordBatch> {
-        let complete_ms = progress.fired_ms;
+        self.later_than(progress.fired_ms, batch, progress)
+    }
+
+    /// Returns the rows of `batch` after `complete_ms`, and reports the others to `progress` as late.
+    pub fn later_than(
+        &self,
+        complete_ms: i64,
+        batch: RecordBatch,
+        progress: &mut Progress,
+    ) -> Result<RecordBatch> {
         let times = times(batch.column(self.order.time))?;
         if times.iter().flatten().all(|time| time > complete_ms) {
             return Ok(batch);
