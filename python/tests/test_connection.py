@@ -205,6 +205,12 @@ def test_functions_work_in_sql_and_in_tables(connection: Connection) -> None:
     assert split.to_arrow().to_pydict() == {"w": [None, "a", "bc"]}
     marked = lines.join_lateral(call(words, col("line"))).select(call(upper, col("word")).alias("w"))
     assert marked.select(call(Letters, col("w")).alias("n")).to_arrow().to_pydict() == {"n": [7]}
+    connection.create_temporary_function("letters", Letters)
+    matches = connection.sql_query(
+        "SELECT n FROM (VALUES 'a', 'bc', 'def') t (s) MATCH_RECOGNIZE (ORDER BY s MEASURES letters(s) AS n "
+        "AFTER MATCH SKIP TO NEXT ROW PATTERN (A B)) ORDER BY n"
+    )
+    assert matches.to_arrow().to_pydict() == {"n": [3, 5]}
 
     one, two = (udf(input_types=["INT"], result_type="INT")(lambda x, n=n: x + n) for n in (1, 2))
     both = lines.limit(1).select(call(one, 0).alias("a"), call(two, 0).alias("b"))

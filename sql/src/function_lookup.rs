@@ -10,6 +10,25 @@ use thalweg_plan::functions::is_callable;
 
 use crate::catalog::{Catalogs, FoundFunction, FunctionScope, name_below, system_path};
 
+/// The built-in functions that Flink lacks. Scripts declare their own under these names.
+const OVERRIDABLE: [&str; 10] = [
+    "any_value",
+    "bool_and",
+    "bool_or",
+    "corr",
+    "covar_pop",
+    "covar_samp",
+    "every",
+    "nth_value",
+    "percentile_cont",
+    "percentile_disc",
+];
+
+/// Returns whether a built-in function is found before a database's function of this name.
+pub(crate) fn is_reserved(name: &str) -> bool {
+    is_callable(name) && !OVERRIDABLE.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
 impl Catalogs {
     /// Finds the user function that a call names, seen from the current database.
     pub(crate) fn function(&self, name: &[String]) -> Option<FoundFunction> {
@@ -17,7 +36,7 @@ impl Catalogs {
     }
 
     /// Finds the user function that a call names, seen from a database: a system function, then none if the
-    /// name is built in, then a temporary, a permanent and a lasting one.
+    /// name is reserved, then a temporary, a permanent and a lasting one.
     pub(crate) fn function_from(
         &self,
         name: &[String],
@@ -32,7 +51,7 @@ impl Catalogs {
             [last] if let Some(system) = found(system_path(last), FunctionScope::System) => {
                 return Some(system);
             }
-            [last] if !is_callable(last) => (catalog, database?, last),
+            [last] if !is_reserved(last) => (catalog, database?, last),
             [database, last] => (catalog, database.as_str(), last),
             [catalog, database, last] => (catalog.as_str(), database.as_str(), last),
             _ => return None,

@@ -89,6 +89,24 @@ fn a_measure_that_changes_the_meaning_of_quantifiers_gets_a_warning() {
 }
 
 #[test]
+fn surprising_rules_of_flinks_patterns_get_warnings() {
+    let warnings = ["matches can overlap", "never takes a row", "never leaves a row"];
+    let skip = "AFTER MATCH SKIP TO NEXT ROW";
+    for (skip, pattern, expected) in [
+        ("", "(A B)", [true, false, false]),
+        (skip, "(A B?)", [false, true, false]),
+        (skip, "(A+ B) DEFINE A AS A.n <= 5, B AS B.n >= 5", [false, false, true]),
+        (skip, "(A+ B) DEFINE A AS A.n < 5, B AS n > 500", [false; 3]),
+    ] {
+        let query = format!(
+            "SELECT * FROM (VALUES 1) t (n) MATCH_RECOGNIZE (ORDER BY n MEASURES A.n AS n {skip} PATTERN {pattern});"
+        );
+        let (_, messages) = sql(&Site::new(), &query);
+        assert_eq!(warnings.map(|warning| messages.contains(warning)), expected, "{messages}");
+    }
+}
+
+#[test]
 fn training_tells_its_outcome_and_whether_it_has_converged() {
     let train = |options: &str| {
         let script = format!(

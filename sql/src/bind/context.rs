@@ -29,6 +29,7 @@ use thalweg_plan::{
     functions::{
         collection::{by_position, legacy_map_union, with_limited_type},
         is_callable,
+        user::{ExternalFunction, OF_ARRAYS},
     },
     rules::remove_false_keys,
 };
@@ -160,6 +161,11 @@ impl ContextProvider for Context<'_> {
     fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
         if let Some(function) = self.functions.scalar.get(name) {
             return Some(Arc::clone(function));
+        }
+        if let Some(function) =
+            name.strip_suffix(OF_ARRAYS).and_then(|name| self.functions.aggregate.get(name))
+        {
+            return ExternalFunction::of_aggregate(function).map(ExternalFunction::of_arrays);
         }
         if self.has_legacy_state && name.eq_ignore_ascii_case("map_union") {
             return Some(legacy_map_union().into_udf());

@@ -102,6 +102,8 @@ impl<'a> Binder<'a> {
             || state.aggregate_functions().contains_key(name)
             || state.window_functions().contains_key(name)
             || state.higher_order_functions().contains_key(name);
+        // Savepoints have users' functions under these two bare names.
+        let is_taken = is_taken && !matches!(name.as_str(), "every" | "percentile_disc");
         match scope {
             FunctionScope::System => format!("system.{name}"),
             _ if path.catalog == DEFAULT_CATALOG && path.database == DEFAULT_DATABASE && !is_taken => {

@@ -2,8 +2,8 @@
 //! as `TUMBLE_START`.
 //!
 //! They are rewritten to window table functions on the syntax tree. The `FROM` and `WHERE` clauses become the
-//! table argument, and the window columns (`window_start` etc.) replace the auxiliary calls. Over a join,
-//! and for sessions with a volatile key, markers replace them instead, for
+//! table argument, and the window columns (`window_start` etc.) replace the auxiliary calls. Over a join
+//! or an input that has such columns, and for sessions with a volatile key, markers replace them instead, for
 //! [`crate::window::add_group_windows`].
 
 use std::ops::ControlFlow;
@@ -47,36 +47,36 @@ enum Property {
 type IsVolatile<'a> = &'a dyn Fn(&str) -> bool;
 
 /// Rewrites the group windows of a query and its subqueries to window table functions.
-pub fn rewrite(query: &mut Query, is_volatile: IsVolatile<'_>) -> Result<(), SqlError> {
-    match walk::nodes_mut(query, &mut Rewriter(is_volatile)) {
+pub fn rewrite(query: &mut Query, uses_markers: bool, is_volatile: IsVolatile<'_>) -> Result<(), SqlError> {
+    match walk::nodes_mut(query, &mut Rewriter { uses_markers, is_volatile }) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }
 }
 
-struct Rewriter<'a>(IsVolatile<'a>);
+struct Rewriter<'a> {
+    /// Whether all windows get markers.
+    uses_markers: bool,
+    is_volatile: IsVolatile<'a>,
+}
 
 impl VisitorMut for Rewriter<'_> {
     type Break = SqlError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<SqlError> {
-        match body(&mut query.body, query.order_by.as_mut(), self.0) {
+        match body(&mut query.body, query.order_by.as_mut(), self) {
             Ok(()) => ControlFlow::Continue(()),
             Err(error) => ControlFlow::Break(error),
         }
     }
 }
 
-fn body(
-    tree: &mut SetExpr,
-    order_by: Option<&mut OrderBy>,
-    is_volatile: IsVolatile<'_>,
-) -> Result<(), SqlError> {
+fn body(tree: &mut SetExpr, order_by: Option<&mut OrderBy>, rewriter: &Rewriter<'_>) -> Result<(), SqlError> {
     match tree {
-        SetExpr::Select(tree) => select(tree, order_by, is_volatile),
+        SetExpr::Select(tree) => select(tree, order_by, rewriter),
         SetExpr::SetOperation { left, right, .. } => {
-            body(left, None, is_volatile)?;
-            body(right, None, is_volatile)
+            body(left, None, rewriter)?;
+            body(right, None, rewriter)
         }
         _ => Ok(()),
     }
@@ -85,7 +85,7 @@ fn body(
 fn select(
     select: &mut Select,
     order_by: Option<&mut OrderBy>,
-    is_volatile: IsVolatile<'_>,
+    rewriter: &Rewriter<'_>,
 ) -> Result<(), SqlError> {
     let GroupByExpr::Expressions(group_by, _) = &mut select.group_by else { return Ok(()) };
     let is_window = |expr: &Expr| GroupWindow::of(expr).is_some();
@@ -96,10 +96,13 @@ fn select(
     }
     let Some(mut window) = GroupWindow::of(&call) else { return Ok(()) };
     window.uses_markers = match &select.from[..] {
-        [from] => !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. }),
+        [from] if !rewriter.uses_markers => {
+            !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. })
+        }
         _ => true,
     };
-    window.uses_markers |= window.name == "SESSION" && group_by.iter().any(|key| calls(key, is_volatile));
+    window.uses_markers |=
+        window.name == "SESSION" && group_by.iter().any(|key| calls(key, rewriter.is_volatile));
     window.check(&call)?;
     let is_set = |key: &Expr| matches!(key, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_));
     if window.name == "SESSION" && group_by.iter().any(is_set) {

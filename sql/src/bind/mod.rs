@@ -17,6 +17,7 @@ mod subqueries;
 mod values;
 mod call_names;
 mod named_windows;
+mod within_group;
 mod group_by;
 mod grouping_sets;
 mod group_windows;
@@ -59,6 +60,7 @@ mod row_changes;
 mod procedure;
 mod hive_view;
 mod inputs;
+mod attempts;
 
 use datafusion::{
     execution::SessionState,
@@ -98,6 +100,7 @@ pub struct Binder<'a> {
     /// The session's current database. Inside a view, `catalogs` has the view's.
     database: Option<&'a str>,
     name_scope: tables::NameScope<'a>,
+    choices: attempts::Choices<'a>,
 }
 
 impl<'a> Binder<'a> {
@@ -116,16 +119,18 @@ impl<'a> Binder<'a> {
             view_depth: 0,
             database: catalogs.current_database.as_deref(),
             name_scope: Default::default(),
+            choices: attempts::Choices::Undecided,
         }
     }
 
-    /// Binds a query. The output columns have Flink's names and types.
-    pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
+    /// With `marks_windows`, no group window becomes a table function in the syntax tree.
+    async fn bind_query_once(&self, query: &Query, marks_windows: bool) -> Result<LogicalPlan, PlanError> {
         let mut ast = query.ast.clone();
         paths::normalize(&mut ast, self.catalogs);
         recursion::rewrite(&mut ast)?;
         let mut functions = functions::UserFunctions::default();
         self.resolve_functions(&mut ast, &mut functions)?;
+        within_group::rewrite(&mut ast, self.state)?;
         match_recognize::rewrite(&mut ast, self.state, &functions)?;
         let models = self.resolve_models(&mut ast)?;
         values::rewrite(&mut ast, &functions)?;
@@ -138,7 +143,7 @@ impl<'a> Binder<'a> {
         call_names::separate(&mut ast, self.state, &functions);
         let written_names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
-        group_windows::rewrite(&mut ast, &|name| {
+        group_windows::rewrite(&mut ast, marks_windows, &|name| {
             !self.has_legacy_keys() && context::is_volatile(name, self.state, &functions)
         })?;
         let hinted = relations::extract_hinted(&mut ast, &query.hints)?;

@@ -25,8 +25,7 @@ use crate::{
 };
 
 impl Binder<'_> {
-    /// Binds a mutation. The binder must be in batch mode.
-    pub(crate) async fn bind_mutation(&self, mutate: &Mutate) -> Result<InsertInto, PlanError> {
+    pub(super) async fn bind_mutation_once(&self, mutate: &Mutate) -> Result<InsertInto, PlanError> {
         let (path, table) = self.catalogs.get_table(&mutate.target)?;
         let mut table = Table::clone(&table);
         table.options.extend(mutate.hint.clone());

@@ -41,8 +41,8 @@ impl Binder<'_> {
     }
 
     /// State from before these rules holds decimals, so its job keeps them.
-    pub(super) fn float_rules(&self) -> FloatRules {
-        FloatRules { retypes: !self.has_legacy_state() }
+    pub(super) fn float_rules(&self) -> FloatRules<'_> {
+        FloatRules { retypes: !self.has_legacy_state(), kept_text: self.kept_text() }
     }
 
     pub(super) fn declared(&self) -> Arc<DeclaredTypes> {

@@ -29,6 +29,9 @@ const PARTS: [&str; 10] = [
     "SUBSET",
     "DEFINE",
 ];
+/// The keywords that can follow `RUNNING` and `FINAL`. After any other, as in `final IN (1)`, those are columns.
+const FUNCTION_KEYWORDS: &str = "FIRST LAST COUNT SUM AVG MIN MAX ARRAY_AGG LISTAGG COLLECT CORR COVAR_POP \
+    COVAR_SAMP EVERY PERCENTILE_CONT PERCENTILE_DISC STDDEV_POP STDDEV_SAMP VAR_POP VAR_SAMP";
 const CLAUSE: &str = "__match_recognize";
 /// The names of the placeholder functions that represent `RUNNING f(..)` and `FINAL f(..)` in the AST.
 pub const RUNNING: &str = "__running";
@@ -43,6 +46,8 @@ pub struct MatchRecognize {
     pub measures: Vec<(usize, String)>,
     pub rows_per_match: RowsPerMatch,
     pub skip: Skip,
+    /// Whether `AFTER MATCH` is written.
+    pub has_skip: bool,
     pub pattern: String,
     /// The line and column of `PATTERN`.
     pub pattern_start: (u64, u64),
@@ -115,10 +120,10 @@ pub fn wrap(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 /// Parses the clause, or `RUNNING` or `FINAL` with the call after it, if one comes next.
 pub fn parse_prefix(parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
     let is_left = |at| parser.peek_nth_token_ref(at).token == Token::LParen;
+    let second = parser.peek_nth_token_ref(1);
     let precedes_call = is_left(2)
-        && ["FIRST", "LAST", "COUNT", "SUM", "AVG", "MIN", "MAX", "ARRAY_AGG", "LISTAGG"]
-            .iter()
-            .any(|name| is_word(parser.peek_nth_token_ref(1), name));
+        && (matches!(&second.token, Token::Word(word) if word.keyword == Keyword::NoKeyword)
+            || FUNCTION_KEYWORDS.split(' ').any(|name| is_word(second, name)));
     if is_left(1) && take_word(parser, KEYWORD) {
         return Some(ClauseParser { parser, expressions: Vec::new() }.clause());
     }
@@ -174,7 +179,9 @@ impl ClauseParser<'_, '_> {
             expect_words(this.parser, &["AS"])?;
             Ok((expression, this.name()?))
         })?;
-        let (rows_per_match, skip) = (self.rows_per_match()?, self.skip()?);
+        let rows_per_match = self.rows_per_match()?;
+        let has_skip = peek_word(self.parser, "AFTER");
+        let skip = self.skip()?;
         let start = position(self.parser.peek_token_ref());
         let (pattern, pattern_start) = (self.pattern()?, (start.line, start.column));
         let within = take_word(self.parser, "WITHIN").then(|| self.expression()).transpose()?;
@@ -195,6 +202,7 @@ impl ClauseParser<'_, '_> {
             measures,
             rows_per_match,
             skip,
+            has_skip,
             pattern,
             pattern_start,
             within,

@@ -15,6 +15,7 @@ use super::{DONE, Outcome, Rows, Session};
 use crate::{
     catalog::{FoundFunction, FunctionScope},
     error::PlanError,
+    function_lookup::is_reserved,
     parser::{
         self, Source,
         command::{FunctionAction, FunctionBody, FunctionDdl},
@@ -56,7 +57,7 @@ impl Session {
         let found = FoundFunction { path, scope, function: Arc::new(function) };
         draft.binder(&draft.state(), RuntimeMode::Batch).check_function(&found)?;
         self.catalogs = draft.catalogs;
-        let is_hidden = scope != FunctionScope::System && is_callable(name.last());
+        let is_hidden = scope != FunctionScope::System && is_reserved(name.last());
         let FoundFunction { path, .. } = found;
         let message =
             format!("a built-in function has that name: call yours as `{}.{}`", path.database, path.table);

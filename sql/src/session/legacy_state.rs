@@ -1,11 +1,11 @@
-//! Plans a statement so that it fits the state of an earlier release (`table.exec.legacy-state` and
-//! `table.exec.legacy-volatile-keys`).
+//! Plans a statement so that it fits the state of an earlier release (the options
+//! `table.exec.legacy-*`).
 
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
-    options::{LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
+    options::{LEGACY_NUMERIC_CHOICES, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
 
 use super::Session;
@@ -45,7 +45,36 @@ impl Session {
             }
             stored = manifest.meanings;
         }
-        self.with_legacy_keys(command, job, &stored).await
+        let numeric = Box::pin(self.with_numeric_choices(command, job, &stored)).await;
+        let with_keys = numeric.as_ref().unwrap_or(self).with_legacy_keys(command, job, &stored).await;
+        with_keys.or(numeric)
+    }
+
+    /// Turns `table.exec.legacy-numeric-choices` on if more of the state fits that plan.
+    async fn with_numeric_choices(
+        &self,
+        command: &Command,
+        job: JobId,
+        stored: &[StateMeaning],
+    ) -> Option<Self> {
+        let legacy = self.with_option_on(LEGACY_NUMERIC_CHOICES.name)?;
+        let new_state = self.state();
+        let old_state = legacy.state();
+        let new = self.stream_roots(command, &new_state).await?;
+        let old = legacy.stream_roots(command, &old_state).await?;
+        if new.iter().zip(&old).all(|(new, old)| new.plan.to_string() == old.plan.to_string()) {
+            return None;
+        }
+        let new = self.plan_anew(new, "", job, &new_state, RuntimeMode::Streaming).await.ok()?;
+        let old = legacy.plan_anew(old, "", job, &old_state, RuntimeMode::Streaming).await.ok()?;
+        let fits_better = match stored {
+            [] => old.state_meanings() != new.state_meanings(),
+            _ => fitting_states(old, stored).ok()? > fitting_states(new, stored).ok()?,
+        };
+        fits_better.then(|| {
+            tracing::warn!(%job, "`{}` is on, because the restored state needs it", LEGACY_NUMERIC_CHOICES.name);
+            legacy
+        })
     }
 
     /// No format version tells whether the state has its volatile keys, so both plans are tried.

@@ -25,6 +25,9 @@ const TIME: &str = "window_time";
 /// The names of the window columns, in output order.
 pub const WINDOW_COLUMNS: [&str; 3] = [START, END, TIME];
 
+/// Starts the error for an input that has one of the [`WINDOW_COLUMNS`].
+pub const COLUMN_CONFLICT: &str = "a window function adds a column";
+
 /// The name of the hidden column that holds a TIMESTAMP_LTZ time converted to the session's time zone.
 pub const LOCAL_TIME: &str = "__local_time";
 
@@ -51,9 +54,7 @@ impl WindowTableFunction {
         }
         let mut names = input.schema().fields().iter().map(|field| field.name().as_str());
         if let Some(taken) = names.find(|name| [START, END, TIME].contains(name)) {
-            return plan_err!(
-                "a window function adds a column `{taken}`, but its input already has one: rename it"
-            );
+            return plan_err!("{COLUMN_CONFLICT} `{taken}`, but its input already has one: rename it");
         }
         let mut fields: Vec<_> =
             input.schema().fields().iter().map(|field| (None, Arc::clone(field))).collect();

@@ -19,7 +19,7 @@ use thalweg_plan::{
     tree::{LogicalTree as _, Tree as _},
 };
 
-use super::{WindowKind, interval_ms, with_windows};
+use super::{WINDOW_COLUMNS, WindowKind, interval_ms, with_windows};
 
 /// Adds a window table function below each aggregation that groups by [`GROUP_WINDOW`].
 pub fn add_group_windows(plan: LogicalPlan, has_legacy_keys: bool) -> Result<LogicalPlan> {
@@ -61,10 +61,10 @@ fn windowed_input(aggregate: &Aggregate, has_legacy_keys: bool) -> Result<Option
 
     // The table function drops qualifiers, so they become part of the names while rows pass through it.
     let columns = aggregate.input.schema().columns();
-    let flat = columns.iter().map(|column| Expr::Column(column.clone()).alias(column.flat_name()));
+    let flat = columns.iter().map(|column| Expr::Column(column.clone()).alias(flat_name(column)));
     let mut flat: Vec<Expr> = flat.collect();
     let mut flatten = |expr: &Expr| match expr {
-        Expr::Column(column) => Column::from_name(column.flat_name()),
+        Expr::Column(column) => Column::from_name(flat_name(column)),
         computed => {
             let name = format!("__key_{}", flat.len());
             flat.push(computed.clone().alias(&name));
@@ -85,10 +85,16 @@ fn windowed_input(aggregate: &Aggregate, has_legacy_keys: bool) -> Result<Option
 
     let own = columns
         .into_iter()
-        .map(|column| ident(column.flat_name()).alias_qualified(column.relation, column.name));
+        .map(|column| ident(flat_name(&column)).alias_qualified(column.relation, column.name));
     let bounds = markers.iter().map(|marker| ident(marker.column).alias(&marker.name));
     let columns = own.chain(bounds).chain(volatile_keys).collect();
     Ok(Some(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(windowed))?)))
+}
+
+/// Returns the name of an input column inside the table function.
+fn flat_name(column: &Column) -> String {
+    let name = column.flat_name();
+    if WINDOW_COLUMNS.contains(&name.as_str()) { format!("__input_{name}") } else { name }
 }
 
 /// A call of [`GROUP_WINDOW`].

@@ -88,13 +88,16 @@ pub enum Reference {
         column: usize,
         row: Navigation,
     },
-    /// The name of a row's variable.
+    /// The name of a row's variable. Only in outputs can it have a shift.
     Classifier(Navigation),
     Aggregate {
         function: Aggregate,
         column: usize,
         variables: Variables,
         is_final: bool,
+        /// Whether the argument reads `CLASSIFIER()`. It then has a column for each variable, from `column` on.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        by_variable: bool,
     },
     MatchNumber,
     /// The time at which the match was certain.
@@ -149,7 +152,11 @@ impl Definition {
 impl Reference {
     /// Returns whether Flink has this kind of reference.
     pub fn is_in_flink(&self) -> bool {
-        self.shift() == 0 && !matches!(self, Self::Classifier(_) | Self::MatchNumber)
+        self.shift() == 0
+            && !matches!(
+                self,
+                Self::Classifier(_) | Self::MatchNumber | Self::Aggregate { by_variable: true, .. }
+            )
     }
 
     fn shift(&self) -> i32 {

@@ -11,7 +11,7 @@ use thalweg_library::Result;
 use super::{
     definition::{Aggregate, Navigation, Reference, RowsPerMatch, Variables},
     encoding::{ColumnBuilder, width_of, write_part},
-    registers::{Layout, Position},
+    registers::{Argument, Layout, Position},
     rows::{RowOffset, Rows},
     value::Value,
 };
@@ -125,12 +125,30 @@ impl Output {
                 (Reference::MatchTime, _) => column.push(Value::Integer(found.time.into())),
                 (Reference::IsMatched, _) => column.push(Value::boolean(found.matched.is_some())),
                 (
-                    Reference::Aggregate { function: Aggregate::Collect, column: values, variables, .. },
+                    Reference::Aggregate {
+                        function: Aggregate::Collect,
+                        column: values,
+                        variables,
+                        by_variable,
+                        ..
+                    },
                     DataType::List(element),
                 ) => {
                     let seen = if sees_all { matched } else { &matched[..count] };
-                    let array = collect(found, seen, variables, values, width_of(element.data_type()))?;
+                    let argument = Argument { column: values, by_variable };
+                    let array = collect(found, seen, variables, argument, width_of(element.data_type()))?;
                     column.push(if array.is_empty() { Value::Null } else { Value::Bytes(&array) });
+                }
+                // A row outside the match has no variable.
+                (Reference::Classifier(row), _) if row.shift != 0 => {
+                    let shifted = self.layout.selected_row(index, row, registers).and_then(|selected| {
+                        let at = matched.partition_point(|(earlier, _)| *earlier < selected);
+                        matched.get(at.checked_add_signed(row.shift as isize)?)
+                    });
+                    let variable = shifted.map(|(_, state)| found.states[*state as usize].variable as usize);
+                    column.push(
+                        variable.map_or(Value::Null, |at| Value::Bytes(self.layout.names[at].as_bytes())),
+                    );
                 }
                 _ => column.push(self.layout.read(index, &position)?),
             }
@@ -170,19 +188,19 @@ fn is_final(reference: &Reference) -> bool {
     }
 }
 
-/// Encodes the array of a column's values in the rows of some variables.
+/// Encodes the array of an argument's values in the rows of some variables.
 fn collect(
     found: &Found<'_>,
     seen: &[(RowOffset, StateId)],
     variables: Variables,
-    column: usize,
+    argument: Argument,
     width: usize,
 ) -> Result<Vec<u8>> {
     let mut array = Vec::new();
-    for (row, _) in
+    for (row, state) in
         seen.iter().filter(|(_, state)| variables.contains(found.states[*state as usize].variable))
     {
-        let value = found.rows.value(*row, column)?;
+        let value = argument.value(found.rows, *row, found.states[*state as usize].variable as usize)?;
         write_part(&mut array, |array| {
             value.write(width, array);
             value != Value::Null

@@ -25,7 +25,7 @@ pub struct Layout {
     pub references: Vec<(Reference, usize, DataType)>,
     pub registers: usize,
     columns: Vec<DataType>,
-    names: Vec<String>,
+    pub names: Vec<String>,
 }
 
 /// What some registers keep of the rows of some variables. A row is stored by [`pack`].
@@ -36,9 +36,30 @@ enum Tracker {
     /// The last rows, the wanted one first.
     Last { offset: u32 },
     /// The number of values, and two halves of their sum. A negative number is a row with an error.
-    Total { column: usize, sums: bool },
+    Total { argument: Argument, sums: bool },
     /// The row with the lowest or highest value, or with an error.
-    Extreme { column: usize, wanted: Ordering },
+    Extreme { argument: Argument, wanted: Ordering },
+}
+
+/// The input columns that an aggregate reads, as [`Reference::Aggregate`] gives them.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Argument {
+    pub column: usize,
+    pub by_variable: bool,
+}
+
+impl Argument {
+    /// Returns the value in a row of the variable.
+    #[inline]
+    pub fn value(self, rows: Rows<'_>, row: RowOffset, variable: usize) -> Result<Value<'_>> {
+        rows.value(row, self.column + if self.by_variable { variable } else { 0 })
+    }
+
+    /// Returns the value in a row that a register holds, or NULL if it holds none.
+    #[inline]
+    fn of_packed(self, rows: Rows<'_>, packed: i64) -> Result<Value<'_>> {
+        unpack(packed).map_or(Ok(Value::Null), |(row, variable)| self.value(rows, row, variable))
+    }
 }
 
 /// Where a match is when its references are read.
@@ -85,15 +106,15 @@ impl Layout {
                     own[offset as usize] = packed;
                 }
                 Tracker::Total { .. } if own[0] < 0 => {}
-                Tracker::Total { column, sums } => match rows.value(row, column) {
+                Tracker::Total { argument, sums } => match argument.of_packed(rows, packed) {
                     Ok(Value::Null) => {}
                     Ok(value) => add(own, if sums { value } else { Value::Null }),
                     Err(_) => own[0] = -packed,
                 },
-                Tracker::Extreme { column, wanted } => {
-                    let best = unpack(own[0]).map_or(Ok(Value::Null), |(best, _)| rows.value(best, column));
+                Tracker::Extreme { argument, wanted } => {
+                    let best = argument.of_packed(rows, own[0]);
                     if best.is_ok_and(|best| {
-                        !rows.value(row, column).is_ok_and(|value| !beats(value, best, wanted))
+                        !argument.of_packed(rows, packed).is_ok_and(|value| !beats(value, best, wanted))
                     }) {
                         own[0] = packed;
                     }
@@ -118,11 +139,11 @@ impl Layout {
                 Ok(find(row)
                     .map_or(Value::Null, |(_, variable)| Value::Bytes(self.names[variable].as_bytes())))
             }
-            Reference::Aggregate { function: Aggregate::Min | Aggregate::Max, column, .. } => {
-                value(unpack(at.registers[*first]).map(|(row, _)| row), 0, column)
-            }
-            Reference::Aggregate { function, column, .. } => match at.registers[*first..] {
-                [error, ..] if error < 0 => value(unpack(-error).map(|(row, _)| row), 0, column),
+            Reference::Aggregate {
+                function: Aggregate::Min | Aggregate::Max, column, by_variable, ..
+            } => Argument { column, by_variable }.of_packed(at.rows, at.registers[*first]),
+            Reference::Aggregate { function, column, by_variable, .. } => match at.registers[*first..] {
+                [error, ..] if error < 0 => Argument { column, by_variable }.of_packed(at.rows, -error),
                 [count, ..] if function == Aggregate::Count => Ok(Value::Integer(count.into())),
                 [0, ..] => Ok(Value::Null),
                 ref own => Ok(total(own, function == Aggregate::Average, &self.columns[column], data_type)),
@@ -130,6 +151,11 @@ impl Layout {
             Reference::MatchNumber => Ok(Value::Integer(at.match_number.into())),
             Reference::MatchTime | Reference::IsMatched => Ok(Value::Null),
         }
+    }
+
+    /// Returns the row that a reference's `FIRST` or `LAST` selects.
+    pub fn selected_row(&self, index: usize, row: Navigation, registers: &[i64]) -> Option<RowOffset> {
+        unpack(registers[self.references[index].1 + usize::from(row.is_first)]).map(|(row, _)| row)
     }
 
     fn add(&mut self, variables: Variables, tracker: Tracker) -> usize {
@@ -159,16 +185,17 @@ fn tracker_of(reference: &Reference) -> Option<(Variables, Tracker)> {
                 if row.is_first { Tracker::First { offset } } else { Tracker::Last { offset } },
             ))
         }
-        Reference::Aggregate { function, column, variables, .. } => Some((
-            variables,
-            match function {
-                Aggregate::Count => Tracker::Total { column, sums: false },
-                Aggregate::Sum | Aggregate::Average => Tracker::Total { column, sums: true },
-                Aggregate::Min => Tracker::Extreme { column, wanted: Ordering::Less },
-                Aggregate::Max => Tracker::Extreme { column, wanted: Ordering::Greater },
+        Reference::Aggregate { function, column, variables, by_variable, .. } => {
+            let argument = Argument { column, by_variable };
+            let tracker = match function {
+                Aggregate::Count => Tracker::Total { argument, sums: false },
+                Aggregate::Sum | Aggregate::Average => Tracker::Total { argument, sums: true },
+                Aggregate::Min => Tracker::Extreme { argument, wanted: Ordering::Less },
+                Aggregate::Max => Tracker::Extreme { argument, wanted: Ordering::Greater },
                 Aggregate::Collect => return None,
-            },
-        )),
+            };
+            Some((variables, tracker))
+        }
         _ => None,
     }
 }

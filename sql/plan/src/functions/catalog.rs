@@ -74,6 +74,7 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     for function in aggregate::finishing_functions().into_iter().chain(relational::functions()) {
         registry.register_udf(function.into_udf())?;
     }
+    registry.register_udf(aggregate::match_aggregate().into_udf())?;
     for function in aggregate::functions() {
         registry.register_udaf(function.into_udaf())?;
     }
@@ -145,10 +146,17 @@ pub fn find(name: &str) -> Option<FunctionDoc> {
     names().into_iter().find(|function| function.name.eq_ignore_ascii_case(name))
 }
 
-/// The functions that `ROW(...)`, `MAP[...]`, casts, `IFNULL`, cells of `VALUES` and `SUMMARIZE` are
-/// rewritten to.
-const REWRITE_TARGETS: [&str; 6] =
-    ["named_struct", "make_map", FIT, LEGACY_IF_NULL, "opaque", aggregate::QUARTILES];
+/// The functions that `ROW(...)`, `MAP[...]`, casts, `IFNULL`, cells of `VALUES`, `SUMMARIZE` and measures
+/// are rewritten to.
+const REWRITE_TARGETS: [&str; 7] = [
+    "named_struct",
+    "make_map",
+    FIT,
+    LEGACY_IF_NULL,
+    "opaque",
+    aggregate::QUARTILES,
+    aggregate::MATCH_AGGREGATE,
+];
 
 /// Returns whether a query may call the function `name`, ignoring case.
 ///

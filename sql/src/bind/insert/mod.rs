@@ -58,8 +58,7 @@ enum ColumnSource {
 }
 
 impl Binder<'_> {
-    /// Binds an `INSERT` statement and validates its sink.
-    pub(crate) async fn bind_insert(&self, insert: &Insert) -> Result<InsertInto, PlanError> {
+    pub(super) async fn bind_insert_once(&self, insert: &Insert) -> Result<InsertInto, PlanError> {
         let (path, table) = self.catalogs.get_table(&insert.target)?;
         let at = |error: PlanError| error.at(insert.target.position);
         let mut descriptor = table.descriptor(&path, &insert.hint);

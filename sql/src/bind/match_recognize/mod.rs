@@ -12,8 +12,11 @@
 //! `relation` plans that function. After the analyzer, `lift` moves the columns and conditions into the node.
 
 mod identifiers;
+mod placeholders;
 mod references;
+mod aggregates;
 mod quantifiers;
+mod warnings;
 mod syntax;
 mod relation;
 mod lift;

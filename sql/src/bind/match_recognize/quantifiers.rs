@@ -16,15 +16,6 @@ pub fn choose(definition: &mut Definition, clause: &MatchRecognize, wanted: Quan
         Quantifiers::Flink => has_flink_pattern,
         Quantifiers::Standard => false,
     };
-    for (variable, name) in (0..).zip(&definition.variables) {
-        let is_defined = clause.conditions.iter().any(|(defined, _)| defined == name);
-        if !is_defined && definition.possessive().contains(variable) {
-            tracing::warn!(
-                "`{name}` is greedy and has no definition, so it takes every row and the pattern never \
-                 matches: put `?` after its quantifier"
-            );
-        }
-    }
 }
 
 fn flink_supports_clause(definition: &Definition, clause: &MatchRecognize) -> bool {

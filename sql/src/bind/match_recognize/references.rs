@@ -3,14 +3,18 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, CaseWhen, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArguments, Ident, Spanned as _, Value, VisitorMut, helpers::attached_token::AttachedToken,
+    BinaryOperator, CaseWhen, CastKind, DataType, DuplicateTreatment, Expr, Function, FunctionArg,
+    FunctionArgExpr, FunctionArguments, Ident, Spanned as _, Value, VisitorMut,
+    helpers::attached_token::AttachedToken,
 };
 use thalweg_cep::recognize::{Aggregate, Navigation, Reference, Variables};
 use thalweg_graph::sql_error::{Position, SqlErrorCode};
 use thalweg_plan::{match_recognize::OPERAND, walk, words::NOT_YET};
 
-use super::identifiers::{column, hide_name};
+use super::{
+    identifiers::{column, hide_name},
+    placeholders::{self, CLASSIFIER, MATCH_NUMBER},
+};
 use crate::{
     bind::subqueries::subquery_of,
     error::PlanError,
@@ -41,6 +45,8 @@ const OTHER_MATCH_FUNCTIONS: [&str; 8] =
 pub struct References<'a> {
     /// The variables and subsets.
     pub sets: &'a [(String, Variables)],
+    /// The variables alone.
+    pub variables: &'a [String],
     pub is_aggregate: &'a dyn Fn(&Function) -> bool,
     /// The matcher's input columns, as expressions over the table.
     pub columns: Vec<Expr>,
@@ -83,11 +89,6 @@ impl References<'_> {
                 return Err(invalid(message, expr));
             }
             Expr::Function(function) if function.over.is_some() => return Err(unsupported("`OVER`", expr)),
-            Expr::Function(function)
-                if match_function(function).is_none() && (self.is_aggregate)(function) =>
-            {
-                return Err(unsupported(&format!("the aggregate `{}`", function.name), expr));
-            }
             _ => hide_name(expr),
         }
         Ok(())
@@ -96,7 +97,7 @@ impl References<'_> {
     /// Returns what replaces the expression, unless only its operands change.
     fn replacement(&mut self, expr: &Expr) -> Result<Option<Expr>> {
         if let Expr::Function(function) = expr
-            && match_function(function).is_some()
+            && self.reads_match(function)
         {
             return self.function(expr, function, false).map(Some);
         }
@@ -109,6 +110,9 @@ impl References<'_> {
     }
 
     fn function(&mut self, expr: &Expr, function: &Function, is_final: bool) -> Result<Expr> {
+        if (self.is_aggregate)(function) && !is_plain_aggregate(expr, function) {
+            return self.collected_aggregate(expr, function, is_final);
+        }
         let (name, arguments) = (match_function(function).unwrap_or_default(), arguments_of(expr, function)?);
         let only_in_measures = is_final || ["ARRAY_AGG", "LISTAGG", "MATCH_ROWTIME"].contains(&name);
         if self.defined.is_some() && only_in_measures {
@@ -116,14 +120,13 @@ impl References<'_> {
             return Err(invalid(format!("`{what}` can be in `MEASURES`, but not in `DEFINE`"), expr));
         }
         Ok(match (name, &arguments[..]) {
-            (RUNNING | FINAL, [inner @ Expr::Function(function)]) => {
+            (RUNNING | FINAL, [inner @ Expr::Function(function)]) if self.reads_match(function) => {
                 self.function(inner, function, name == FINAL)?
             }
             ("FIRST" | "LAST" | "PREV" | "NEXT", [_] | [_, _]) | ("CLASSIFIER", [] | [_]) => {
-                match self.navigate(expr, is_final)? {
-                    (Some(of_row), row) => self.navigation(of_row, row),
-                    (None, row) => self.add(Reference::Classifier(row)),
-                }
+                let (value, row) = self.navigate(expr, is_final)?;
+                self.read(value, row)
+                    .ok_or_else(|| unsupported("this use of `CLASSIFIER` in `DEFINE`", expr))?
             }
             ("MATCH_NUMBER", []) => self.add(Reference::MatchNumber),
             ("MATCH_ROWTIME", [] | [Expr::Identifier(_)]) => self.add(Reference::MatchTime),
@@ -146,12 +149,18 @@ impl References<'_> {
             (_, [value]) if let Some((_, function)) = AGGREGATES.iter().find(|(known, _)| *known == name) => {
                 self.aggregate(*function, value, is_final)?
             }
+            (RUNNING | FINAL, _) => {
+                return Err(invalid(
+                    "`RUNNING` and `FINAL` need an aggregate, `FIRST` or `LAST`".to_owned(),
+                    expr,
+                ));
+            }
             _ => return Err(invalid(format!("`{name}` cannot have these arguments"), expr)),
         })
     }
 
-    /// Returns the row that a navigation selects, and what it reads there. `None` is the classifier.
-    fn navigate(&self, expr: &Expr, is_final: bool) -> Result<(Option<Expr>, Navigation)> {
+    /// Returns the row that a navigation selects, and what it reads there.
+    fn navigate(&self, expr: &Expr, is_final: bool) -> Result<(Expr, Navigation)> {
         let Expr::Function(function) = expr else { return self.row_value(expr) };
         let Some(name) = match_function(function) else { return self.row_value(expr) };
         let arguments = arguments_of(expr, function)?;
@@ -163,11 +172,8 @@ impl References<'_> {
             (RUNNING | FINAL, [inner]) if self.defined.is_none() || name == RUNNING => {
                 self.navigate(inner, name == FINAL)
             }
-            ("CLASSIFIER", []) => Ok((None, last_of(Variables::ALL))),
-            ("CLASSIFIER", [Expr::Identifier(name)]) if let Some(set) = self.set(name) => {
-                Ok((None, last_of(set)))
-            }
-            ("FIRST" | "LAST", [inner, offset @ ..]) if nested(inner, &["CLASSIFIER"]) => {
+            ("CLASSIFIER" | "MATCH_NUMBER", _) => self.row_value(expr),
+            ("FIRST" | "LAST", [inner, offset @ ..]) if nested(inner, &["CLASSIFIER", "MATCH_NUMBER"]) => {
                 let (value, row) = self.navigate(inner, false)?;
                 Ok((
                     value,
@@ -175,19 +181,10 @@ impl References<'_> {
                 ))
             }
             ("PREV" | "NEXT", [inner, offset @ ..])
-                if nested(inner, &["CLASSIFIER", "FIRST", "LAST", RUNNING, FINAL]) =>
+                if nested(inner, &["CLASSIFIER", "MATCH_NUMBER", "FIRST", "LAST", RUNNING, FINAL]) =>
             {
                 let ((value, row), offset) = (self.navigate(inner, false)?, offset_of(offset, 1)?);
-                match value {
-                    Some(_) => Ok((
-                        value,
-                        Navigation { shift: offset as i32 * if name == "PREV" { -1 } else { 1 }, ..row },
-                    )),
-                    None if name == "PREV" && row == last_of(Variables::ALL) => {
-                        Ok((None, Navigation { offset, ..row }))
-                    }
-                    None => Err(unsupported("this use of `CLASSIFIER`", expr)),
-                }
+                Ok((value, Navigation { shift: offset as i32 * if name == "PREV" { -1 } else { 1 }, ..row }))
             }
             _ => Err(invalid(
                 format!(
@@ -198,14 +195,85 @@ impl References<'_> {
         }
     }
 
-    fn row_value(&self, expr: &Expr) -> Result<(Option<Expr>, Navigation)> {
-        let message = || {
-            format!(
-                "`{expr}` must read the columns of one variable, without further navigation or aggregates"
-            )
+    fn row_value(&self, expr: &Expr) -> Result<(Expr, Navigation)> {
+        let (variables, value) = self.operand(expr)?;
+        Ok((value, last_of(variables.unwrap_or(Variables::ALL))))
+    }
+
+    /// Returns the variable that an operand of a navigation or an aggregate names, and the operand without it.
+    /// `CLASSIFIER` and `MATCH_NUMBER` become [`placeholders`].
+    pub fn operand(&self, expr: &Expr) -> Result<(Option<Variables>, Expr)> {
+        let mut value = expr.clone();
+        let mut sets = Vec::new();
+        let _: ControlFlow<()> = walk::expressions_mut(&mut value, |part| {
+            let Expr::Function(function) = &*part else { return ControlFlow::Continue(()) };
+            let name = match (match_function(function), arguments_of(part, function).as_deref()) {
+                (Some("MATCH_NUMBER"), Ok([])) => MATCH_NUMBER,
+                (Some("CLASSIFIER"), Ok([])) => CLASSIFIER,
+                (Some("CLASSIFIER"), Ok([Expr::Identifier(name)])) if let Some(set) = self.set(name) => {
+                    sets.push(set);
+                    CLASSIFIER
+                }
+                _ => return ControlFlow::Continue(()),
+            };
+            *part = placeholders::named(name);
+            ControlFlow::Continue(())
+        });
+        let (variables, value) = self.of_one_row(&value).ok_or_else(|| several_rows(expr))?;
+        sets.extend(variables);
+        sets.dedup();
+        if sets.len() > 1 { Err(several_rows(expr)) } else { Ok((sets.pop(), value)) }
+    }
+
+    /// Like [`Self::operand`], but also takes the `*` and `A.*` of `COUNT`.
+    pub fn counted_operand(&self, expr: &Expr) -> Result<(Option<Variables>, Expr)> {
+        let variables = match expr {
+            Expr::Wildcard(_) => None,
+            Expr::QualifiedWildcard(name, _) => {
+                let set =
+                    name.0.first().and_then(|part| self.set(part.as_ident()?)).filter(|_| name.0.len() == 1);
+                Some(set.ok_or_else(|| invalid(format!("`{name}` is no variable of the pattern"), expr))?)
+            }
+            _ => return self.operand(expr),
         };
-        let (variables, value) = self.of_one_row(expr).ok_or_else(|| invalid(message(), expr))?;
-        Ok((Some(value), last_of(variables.unwrap_or(Variables::ALL))))
+        Ok((variables, Expr::value(Value::Boolean(true))))
+    }
+
+    /// Returns an operand's value in a row. `None` if a condition cannot know that row's variable.
+    fn read(&mut self, mut value: Expr, row: Navigation) -> Option<Expr> {
+        if value == placeholders::named(CLASSIFIER) {
+            return self.classifier(row);
+        }
+        if !placeholders::has(&value, CLASSIFIER) && !placeholders::has(&value, MATCH_NUMBER) {
+            return Some(self.navigation(value, row));
+        }
+        let _: ControlFlow<()> = walk::expressions_mut(&mut value, |part| {
+            if matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) {
+                *part = self.navigation(part.clone(), row);
+            }
+            ControlFlow::Continue(())
+        });
+        if placeholders::has(&value, CLASSIFIER) {
+            value = placeholders::replace(value, CLASSIFIER, &self.classifier(row)?);
+        }
+        let has_row = self.navigation(Expr::value(Value::Boolean(true)), row);
+        Some(when(has_row, self.with_match_number(value)))
+    }
+
+    /// Replaces the placeholders of `MATCH_NUMBER` with its column.
+    pub fn with_match_number(&mut self, value: Expr) -> Expr {
+        match placeholders::has(&value, MATCH_NUMBER) {
+            true => placeholders::replace(value, MATCH_NUMBER, &self.add(Reference::MatchNumber)),
+            false => value,
+        }
+    }
+
+    fn classifier(&mut self, mut row: Navigation) -> Option<Expr> {
+        // The rows of a match are consecutive.
+        if row.variables == Variables::ALL && !row.is_first && row.shift < 0 {
+            row = Navigation { offset: row.offset + row.shift.unsigned_abs(), shift: 0, ..row };
+        }
+        (row.shift == 0 || self.defined.is_none()).then(|| self.add(Reference::Classifier(row)))
     }
 
     fn navigation(&mut self, value: Expr, row: Navigation) -> Expr {
@@ -217,17 +285,30 @@ impl References<'_> {
     }
 
     fn aggregate(&mut self, function: Aggregate, value: &Expr, is_final: bool) -> Result<Expr> {
-        let (value, variables) = match value {
-            Expr::Wildcard(_) if function == Aggregate::Count => (None, Variables::ALL),
-            Expr::QualifiedWildcard(name, _) if function == Aggregate::Count => {
-                let set =
-                    name.0.first().and_then(|part| self.set(part.as_ident()?)).filter(|_| name.0.len() == 1);
-                (None, set.ok_or_else(|| invalid(format!("`{name}` is no variable of the pattern"), value))?)
-            }
-            _ => self.row_value(value).map(|(value, row)| (value, row.variables))?,
+        let (variables, value) =
+            if function == Aggregate::Count { self.counted_operand(value)? } else { self.operand(value)? };
+        Ok(self.add_aggregate(function, value, variables.unwrap_or(Variables::ALL), is_final))
+    }
+
+    /// Returns the column that holds an aggregate of an operand, which must not read `MATCH_NUMBER`.
+    pub fn add_aggregate(
+        &mut self,
+        function: Aggregate,
+        value: Expr,
+        variables: Variables,
+        is_final: bool,
+    ) -> Expr {
+        let by_variable = placeholders::has(&value, CLASSIFIER);
+        let column = if by_variable {
+            // A bare literal would be a CHAR with the length of that one name.
+            let of_variable =
+                |name: &String| placeholders::replace(value.clone(), CLASSIFIER, &as_string(text(name)));
+            self.columns.extend(self.variables.iter().map(of_variable));
+            self.columns.len() - self.variables.len()
+        } else {
+            index_in(&mut self.columns, value)
         };
-        let column = index_in(&mut self.columns, value.unwrap_or_else(|| Expr::value(Value::Boolean(true))));
-        Ok(self.add(Reference::Aggregate { function, column, variables, is_final }))
+        self.add(Reference::Aggregate { function, column, variables, is_final, by_variable })
     }
 
     /// If the expression reads at most one row, returns that row's variable and the expression without it.
@@ -235,7 +316,7 @@ impl References<'_> {
         let (mut found, mut expr) = (None, expr.clone());
         let flow = walk::expressions_mut(&mut expr, |part| {
             let variables = match part {
-                Expr::Function(function) if match_function(function).is_some() => {
+                Expr::Function(function) if self.reads_match(function) => {
                     return ControlFlow::Break(());
                 }
                 Expr::Wildcard(_) | Expr::QualifiedWildcard(..) => return ControlFlow::Break(()),
@@ -258,6 +339,10 @@ impl References<'_> {
     /// Returns whether the last row of these variables is the one that is being tested.
     fn is_current(&self, variables: Variables) -> bool {
         self.defined.is_some_and(|defined| defined.0 & variables.0 != 0)
+    }
+
+    fn reads_match(&self, function: &Function) -> bool {
+        match_function(function).is_some() || (self.is_aggregate)(function)
     }
 
     fn set(&self, name: &Ident) -> Option<Variables> {
@@ -315,7 +400,16 @@ pub fn invalid(message: String, expr: &Expr) -> PlanError {
     }
 }
 
-fn unsupported(what: &str, expr: &Expr) -> PlanError {
+/// Returns the error for an operand that reads more than one row.
+pub fn several_rows(expr: &Expr) -> PlanError {
+    invalid(
+        format!("`{expr}` must read the columns of one variable, without further navigation or aggregates"),
+        expr,
+    )
+}
+
+/// Returns the error for something that the clause cannot have yet.
+pub fn unsupported(what: &str, expr: &Expr) -> PlanError {
     let mut error = invalid(format!("{what} {NOT_YET} in `MATCH_RECOGNIZE`"), expr);
     error.sql.code = SqlErrorCode::Unsupported;
     error
@@ -324,6 +418,17 @@ fn unsupported(what: &str, expr: &Expr) -> PlanError {
 fn match_function(function: &Function) -> Option<&'static str> {
     let (name, names) = (function.name.to_string(), AGGREGATES.iter().map(|(name, _)| *name));
     names.chain(OTHER_MATCH_FUNCTIONS).chain([RUNNING, FINAL]).find(|known| known.eq_ignore_ascii_case(&name))
+}
+
+/// Returns whether the matcher computes this call of an aggregate itself.
+fn is_plain_aggregate(expr: &Expr, function: &Function) -> bool {
+    let number = walk::expressions(expr, |part| match part {
+        Expr::Function(call) if match_function(call) == Some("MATCH_NUMBER") => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    let Ok(arguments) = arguments_of(expr, function) else { return false };
+    number.is_continue()
+        && match_function(function).is_some_and(|name| name == "LISTAGG" || arguments.len() < 2)
 }
 
 /// Returns the navigation that does what a window function does.
@@ -345,6 +450,12 @@ fn arguments_of(expr: &Expr, function: &Function) -> Result<Vec<Expr>> {
     {
         return Err(unsupported(&format!("a clause of `{}`", function.name), expr));
     }
+    positional_arguments(expr, function)
+}
+
+/// Returns the arguments of a call, whatever its clauses.
+pub fn positional_arguments(expr: &Expr, function: &Function) -> Result<Vec<Expr>> {
+    let FunctionArguments::List(list) = &function.args else { return Ok(Vec::new()) };
     let argument = |argument: &FunctionArg| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(argument)) => Ok(argument.clone()),
         FunctionArg::Unnamed(FunctionArgExpr::Wildcard) => Ok(Expr::Wildcard(AttachedToken::empty())),
@@ -388,7 +499,18 @@ fn propagates_null(expr: &Expr) -> bool {
     flow.is_continue()
 }
 
-fn text(value: &str) -> Expr {
+fn as_string(value: Expr) -> Expr {
+    Expr::Cast {
+        kind: CastKind::Cast,
+        expr: value.into(),
+        data_type: DataType::String(None),
+        array: false,
+        format: None,
+    }
+}
+
+/// Builds a string literal.
+pub fn text(value: &str) -> Expr {
     Expr::value(Value::SingleQuotedString(value.to_owned()))
 }
 

@@ -27,6 +27,7 @@ use super::{
     identifiers::show_names,
     quantifiers,
     references::{OUTPUT, References, invalid, when},
+    warnings,
 };
 use crate::{
     bind::{functions::UserFunctions, subqueries::query_with},
@@ -98,6 +99,7 @@ impl Rewriter<'_> {
         let (columns, operands, outputs) = Default::default();
         let mut references = References {
             sets: &sets,
+            variables: &variables,
             is_aggregate: self.is_aggregate,
             columns,
             operands,
@@ -144,6 +146,7 @@ impl Rewriter<'_> {
             outputs,
         };
         quantifiers::choose(&mut definition, clause, self.quantifiers);
+        warnings::log(&definition, clause, exprs, self.quantifiers);
         let order =
             clause.order_by.iter().map(|(_, ascends, nulls_first)| (*ascends, *nulls_first)).collect();
         let rest = Clause {

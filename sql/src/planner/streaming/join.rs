@@ -88,7 +88,10 @@ impl Translator<'_> {
             self.key_partitioning(if is_keyed { &left_keys } else { &[] })?;
         let (right_partitioning, _) = self.key_partitioning(if is_keyed { &right_keys } else { &[] })?;
         let schema = Arc::clone(&join.schema);
-        let stream = Stream { updating, ..Stream::new(vertex, schema) };
+        let clocks =
+            [left, right].into_iter().flat_map(|side| side.proctimes.iter().chain(&side.joined_proctimes));
+        let joined_proctimes = clocks.filter(|clock| schema.has_column(clock)).cloned().collect();
+        let stream = Stream { updating, joined_proctimes, ..Stream::new(vertex, schema) };
         let mut on = Vec::with_capacity(left_keys.len());
         for (left_key, right_key) in left_keys.iter().zip(&right_keys) {
             on.push(format!("{left_key} = {right_key}"));

@@ -44,6 +44,8 @@ pub(super) struct Stream {
     pub window_columns: Vec<(Column, WindowBound)>,
     /// The processing time attributes.
     pub proctimes: Vec<Column>,
+    /// The processing times that have passed a regular join. Only a window takes them for attributes.
+    pub joined_proctimes: Vec<Column>,
     /// The TTL from a `STATE_TTL` hint, for the next join or aggregation.
     pub state_ttl_ms: Option<u64>,
 }
@@ -124,6 +126,7 @@ impl Stream {
             pending: None,
             window_columns,
             proctimes,
+            joined_proctimes: Vec::new(),
             state_ttl_ms: None,
         }
     }
@@ -235,6 +238,21 @@ impl Stream {
         exprs.iter().filter(is_proctime).map(|(_, field)| column_of(field)).collect()
     }
 
+    /// Returns whether the column is one of the `joined_proctimes`.
+    pub fn is_joined_proctime(&self, column: &Column) -> bool {
+        let index = self.schema.maybe_index_of_column(column);
+        index.is_some()
+            && self.joined_proctimes.iter().any(|clock| self.schema.maybe_index_of_column(clock) == index)
+    }
+
+    /// Returns the `joined_proctimes` that a projection forwards, under their output names.
+    pub fn project_joined_proctimes(&self, exprs: &[(Expr, QualifiedField)]) -> Vec<Column> {
+        let is_joined = |(expr, field): &&(Expr, QualifiedField)| {
+            time_column(expr, field).is_some_and(|column| self.is_joined_proctime(column))
+        };
+        exprs.iter().filter(is_joined).map(|(_, field)| column_of(field)).collect()
+    }
+
     /// Qualifies all columns with a table alias.
     pub fn aliased(mut self, alias: &TableReference) -> Result<Self> {
         let fields = self.schema.iter().map(|(_, field)| (Some(alias.clone()), Arc::clone(field)));
@@ -246,7 +264,10 @@ impl Stream {
         self.rowtimes = self.rowtimes.iter().map(rename).collect();
         self.window_columns.iter_mut().for_each(|(column, _)| *column = rename(column));
         self.shifted_times.iter_mut().for_each(|(column, _)| *column = rename(column));
-        self.proctimes.iter_mut().for_each(|column| *column = rename(column));
+        self.proctimes
+            .iter_mut()
+            .chain(&mut self.joined_proctimes)
+            .for_each(|column| *column = rename(column));
         if let Some(pending) = self.pending.take() {
             let mut pending = pending.renamed(|column| Ok::<_, DataFusionError>(rename(column)))?;
             for ((qualifier, _), _) in &mut pending.columns {

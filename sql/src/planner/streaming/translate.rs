@@ -378,8 +378,18 @@ impl Translator<'_> {
             (input.project_rowtimes(&output), input.project_window_columns(&output));
         let shifted_times = project_shifted_times(&input, &output);
         let proctimes = input.project_proctimes(&output);
+        let joined_proctimes = input.project_joined_proctimes(&output);
         let schema = schema_of(output.into_iter().map(|(_, field)| field).collect())?;
-        Ok(Stream { schema, rowtimes, shifted_times, pending, window_columns, proctimes, ..input })
+        Ok(Stream {
+            schema,
+            rowtimes,
+            shifted_times,
+            pending,
+            window_columns,
+            proctimes,
+            joined_proctimes,
+            ..input
+        })
     }
 
     /// Makes a projection keep a column that pending windows need, adding it under a hidden name if

@@ -52,9 +52,12 @@ impl Translator<'_> {
     /// time, or shifted to the session's time zone for TIMESTAMP_LTZ.
     pub(super) fn add_window_watermarks(
         &mut self,
-        input: Stream,
+        mut input: Stream,
         function: &WindowTableFunction,
     ) -> Result<Stream, PlanError> {
+        if input.is_joined_proctime(&function.time) {
+            input.proctimes.append(&mut input.joined_proctimes);
+        }
         if input.is_proctime(&function.time) {
             return self.stamp_with_clock(input, function);
         }

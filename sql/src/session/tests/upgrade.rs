@@ -341,6 +341,20 @@ async fn rows_that_were_stored_without_their_random_key_still_fit() {
 }
 
 #[tokio::test]
+async fn a_key_that_chooses_between_text_and_a_number_keeps_its_stored_type() {
+    let query = "SELECT COUNT(*) FROM sales GROUP BY COALESCE(CAST(num AS STRING), 0)";
+    for is_legacy in [false, true] {
+        let running =
+            plan(&format!("SET 'table.exec.legacy-numeric-choices' = '{is_legacy}'; {query}")).await;
+        let mut session = session_after(TABLES).await;
+        running.pass_on_state(&mut session.options);
+        let planned = job(&mut session, query).await;
+        assert_eq!(planned.state_meanings(), running.state_meanings());
+        assert_eq!(planned.options.get(&options::LEGACY_NUMERIC_CHOICES).unwrap(), is_legacy);
+    }
+}
+
+#[tokio::test]
 async fn a_join_that_computes_its_keys_again_has_one_subtask() {
     let query = edited(JOIN, "ON s.item", "ON s.item + RAND_INTEGER(4)");
     for (is_legacy, parallelism) in [(false, 3), (true, 1)] {

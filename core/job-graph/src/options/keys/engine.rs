@@ -132,6 +132,9 @@ keys! {
     /// Whether a stream computes a key such as `RAND_INTEGER(4)` again wherever it is used, which may give
     /// wrong rows. A restore of state that lacks such keys turns it on, unless it is set.
     LEGACY_VOLATILE_KEYS: bool = "table.exec.legacy-volatile-keys", "false";
+    /// Whether `COALESCE`, `IF` and the like of a string and a number give a number in a stream, so that '007'
+    /// becomes 7. A restore of state that holds such numbers turns it on, unless it is set.
+    LEGACY_NUMERIC_CHOICES: bool = "table.exec.legacy-numeric-choices", "false";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";

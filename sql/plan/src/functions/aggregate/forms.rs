@@ -7,7 +7,7 @@ use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, internal_err, plan_err},
     functions::core as df_core,
-    functions_aggregate::{approx_distinct, array_agg, count, string_agg},
+    functions_aggregate::{approx_distinct, array_agg, count, first_last, string_agg},
     logical_expr::{
         AggregateUDF, Expr, ExprSchemable, ScalarUDF, WindowFunctionDefinition, cast,
         expr::{
@@ -17,7 +17,7 @@ use datafusion::{
     },
 };
 
-use super::{distinct::distinct_values, finish, functions, tuple::PACKED_TUPLE};
+use super::{distinct::distinct_values, finish, functions, min_max, tuple::PACKED_TUPLE};
 use crate::{
     canonical_floats::Canonical,
     functions::{builtin::Builtin, canonical::canonical, collection, conversion::cast_expr, math, window},
@@ -159,7 +159,17 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
                 DataType::Int64,
             )
         }
-        "percentile" => percentile(call)?,
+        "percentile" => percentile(call, call.arguments())?,
+        "percentile_cont" => match call.arguments() {
+            [_, fraction, descends] if *descends == lit(true) => {
+                lit(0.0_f64) - percentile(call, &[-argument, fraction.clone()])?
+            }
+            arguments => percentile(call, &arguments[..2])?,
+        },
+        "any_value" if input_type.is_nested() => any_nested_value(call, argument)?,
+        // The smallest value is the same in every run, and can be retracted.
+        "bool_and" | "any_value" => call.with_function(min_max::min(), vec![argument], None),
+        "bool_or" => call.with_function(min_max::max(), vec![argument], None),
         "listagg" => listagg(call, argument)?,
         "collect" => finishing_call("multiset", vec![call.collected(argument, NullTreatment::IgnoreNulls)])?,
         "json_arrayagg" => json_array(call)?,
@@ -257,8 +267,49 @@ fn listagg(call: &Call, strings: Expr) -> Result<Expr> {
     }
 }
 
-fn percentile(call: &Call) -> Result<Expr> {
-    let (number, fraction, frequency) = match call.arguments() {
+/// Lowers a call whose `ORDER BY` DataFusion cannot combine with those of the `others` in its aggregation.
+pub fn with_own_order(call: &AggregateFunction, others: &[&AggregateFunction]) -> Result<Option<Expr>> {
+    let AggregateFunctionParams { args, order_by, distinct, .. } = &call.params;
+    let Some(first_key) = order_by.first() else { return Ok(None) };
+    let is_same =
+        |other: &AggregateFunction| order_by.iter().zip(&other.params.order_by).all(|(a, b)| a == b);
+    let is_reverse = |other: &AggregateFunction| {
+        order_by.iter().zip(&other.params.order_by).all(|(a, b)| *a == b.reverse())
+    };
+    // DataFusion reverses a call to share a sort, and does not turn its distinct values back.
+    let may_be_reversed = *distinct && others.iter().any(|other| !is_same(other) && is_reverse(other));
+    let conflicts =
+        others.iter().any(|other| other.func.name() == "listagg" && !is_same(other) && !is_reverse(other));
+    let sorted = |values: Expr| -> Result<Expr> {
+        let arguments = vec![values, lit(first_key.asc), lit(first_key.nulls_first)];
+        Ok(function(collection::functions(), "array_sort")?.call(arguments))
+    };
+    let separator = args.get(1).cloned().unwrap_or_else(|| text(","));
+    match call.func.name() {
+        "array_agg" if may_be_reversed => sorted(Expr::AggregateFunction(call.clone())).map(Some),
+        "listagg" if (conflicts || may_be_reversed) && separator.as_literal().is_some() => {
+            let values = Call::Group(call).collected(args[0].clone(), NullTreatment::IgnoreNulls);
+            let values = if *distinct { sorted(values)? } else { values };
+            finishing_call("listed_text", vec![values, separator]).map(Some)
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Lowers `ANY_VALUE` for the types that `MIN` may not take.
+fn any_nested_value(call: &Call, value: Expr) -> Result<Expr> {
+    Ok(match call {
+        Call::Group(_) => {
+            call.with_function(first_last::first_value_udaf(), vec![value], Some(NullTreatment::IgnoreNulls))
+        }
+        Call::Window(_) => {
+            call.with_function(declared("percentile_disc")?, vec![value, lit(0.0_f64), lit(false)], None)
+        }
+    })
+}
+
+fn percentile(call: &Call, arguments: &[Expr]) -> Result<Expr> {
+    let (number, fraction, frequency) = match arguments {
         [number, fraction] => (number, fraction, &Expr::Literal(ScalarValue::Int64(Some(1)), None)),
         [number, fraction, frequency] => (number, fraction, frequency),
         _ => return plan_err!("PERCENTILE takes a number, a fraction and a frequency"),
@@ -299,8 +350,8 @@ fn text(value: &str) -> Expr {
     Expr::Literal(ScalarValue::Utf8View(Some(value.to_owned())), None)
 }
 
-fn declared(name: &str) -> Result<Arc<AggregateUDF>> {
-    match functions().into_iter().find(|function| function.name == name) {
+pub fn declared(name: &str) -> Result<Arc<AggregateUDF>> {
+    match functions().into_iter().find(|function| function.names().any(|known| known == name)) {
         Some(function) => Ok(function.into_udaf()),
         None => internal_err!("there is no aggregate {name}"),
     }

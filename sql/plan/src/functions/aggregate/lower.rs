@@ -95,7 +95,7 @@ impl Lowered {
     /// Lowers `calls`, or returns `None` if all can run unchanged. Aliases move to the projection, because
     /// DataFusion's rules only recognize unaliased calls.
     fn of(calls: &[Expr], input: &LogicalPlan) -> Result<Option<Self>> {
-        let forms = calls.iter().map(|call| form(call, input)).collect::<Result<Vec<_>>>()?;
+        let forms = calls.iter().map(|call| form(call, calls, input)).collect::<Result<Vec<_>>>()?;
         let is_named = |call: &Expr| matches!(call, Expr::Alias(_));
         if forms.iter().all(Option::is_none) && !calls.iter().any(is_named) {
             return Ok(None);
@@ -151,9 +151,18 @@ fn unaliased(expr: &Expr) -> &Expr {
     }
 }
 
-fn form(call: &Expr, input: &LogicalPlan) -> Result<Option<Expr>> {
+fn form(call: &Expr, all: &[Expr], input: &LogicalPlan) -> Result<Option<Expr>> {
     match unaliased(call) {
-        Expr::AggregateFunction(call) => forms::lowered(&Call::Group(call), input.schema()),
+        Expr::AggregateFunction(call) => {
+            let others = all.iter().filter_map(|other| match unaliased(other) {
+                Expr::AggregateFunction(other) => Some(other),
+                _ => None,
+            });
+            match forms::with_own_order(call, &Vec::from_iter(others))? {
+                None => forms::lowered(&Call::Group(call), input.schema()),
+                ordered => Ok(ordered),
+            }
+        }
         original @ Expr::WindowFunction(call) => {
             let form =
                 forms::lowered(&Call::Window(call), input.schema())?.unwrap_or_else(|| original.clone());

@@ -15,6 +15,8 @@ pub mod min_max;
 mod sliding_distinct;
 mod float_frame;
 mod declared;
+mod covariance;
+mod discrete_percentile;
 mod percentile;
 mod percentiles;
 mod percentile_search;
@@ -29,6 +31,7 @@ mod finish;
 mod forms;
 mod over_filter;
 mod lower;
+mod of_match;
 
 use std::sync::Arc;
 
@@ -47,12 +50,14 @@ pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
 pub use moving_multiset::moving_multiset;
 pub use moving_percentile::moving_percentile;
+pub use of_match::{MATCH_AGGREGATE, MatchAggregate, match_aggregate};
 pub use percentile_search::PercentileSearch;
 pub use percentiles::{PERCENTILES, PICKED_PERCENTILE, percentiles};
 pub use quartiles::QUARTILES;
 pub use sum::SAFE_PRECISION;
 pub use tuple::PACKED_TUPLE;
 
+use self::covariance::Statistic;
 use super::argument::Kind;
 
 /// The documentation entry of an aggregate or window function that DataFusion implements.
@@ -96,7 +101,7 @@ pub fn documented() -> [DocumentedFunction; 9] {
 
 /// Returns the aggregate functions that are declared here to follow Flink's typing rules.
 pub fn functions() -> Vec<Declared> {
-    [numbers(), collections()].concat()
+    [numbers(), collections(), standard()].concat()
 }
 
 /// Returns the aggregates that only the planner calls, and those that replace DataFusion's.
@@ -180,12 +185,84 @@ fn collections() -> Vec<Declared> {
         .returns(|_| Ok(DataType::Utf8View)),
         Declared::new("single_value", "SINGLE_VALUE(value)", "The only value. Fails if there are several.")
             .takes(one)
-            .returns(|types| {
-                types
-                    .first()
-                    .map_or_else(|| plan_err!("SINGLE_VALUE takes a value"), |value| Ok(value.clone()))
-            }),
+            .returns(first_type),
     ]
+}
+
+/// Returns the aggregates of standard SQL that Flink lacks.
+fn standard() -> Vec<Declared> {
+    let of_pairs = |name, usage, doc, statistic: Statistic| {
+        Declared::new(name, usage, doc)
+            .takes(|given| coerced(given, &[Kind::Double; 2]))
+            .returns(first_type)
+            .run_by(statistic.into_udaf())
+    };
+    vec![
+        Declared::new("any_value", "ANY_VALUE(value)", "One of the values that are not NULL.")
+            .takes(one)
+            .returns(first_type),
+        Declared::new(
+            "bool_and",
+            "BOOL_AND(condition)",
+            "Whether all conditions that are not NULL are true.",
+        )
+        .also(&["every"])
+        .takes(condition)
+        .returns(first_type),
+        Declared::new(
+            "bool_or",
+            "BOOL_OR(condition)",
+            "Whether any condition is true. NULL if all are NULL.",
+        )
+        .takes(condition)
+        .returns(first_type),
+        of_pairs(
+            "corr",
+            "CORR(number1, number2)",
+            "Pearson's correlation coefficient. NULL if either number is constant.",
+            Statistic::Correlation,
+        ),
+        of_pairs(
+            "covar_pop",
+            "COVAR_POP(number1, number2)",
+            "The population covariance of the pairs without a NULL.",
+            Statistic::PopulationCovariance,
+        ),
+        of_pairs(
+            "covar_samp",
+            "COVAR_SAMP(number1, number2)",
+            "The sample covariance. NULL for a single pair.",
+            Statistic::SampleCovariance,
+        ),
+        Declared::new(
+            "percentile_cont",
+            "PERCENTILE_CONT(fraction) WITHIN GROUP (ORDER BY number [DESC])",
+            "The exact percentile at `fraction` (0 to 1), interpolated linearly.",
+        )
+        .takes(|given| coerced(given, &[Kind::Double, Kind::Double, Kind::Boolean]))
+        .returns(first_type),
+        Declared::new(
+            "percentile_disc",
+            "PERCENTILE_DISC(fraction) WITHIN GROUP (ORDER BY value [DESC])",
+            "The first value whose cumulative distribution is at least `fraction`.",
+        )
+        .takes(|given| coerced(given, &[Kind::Any, Kind::Double, Kind::Boolean]))
+        .returns(first_type)
+        .run_by(discrete_percentile::function()),
+    ]
+}
+
+fn coerced(given: &[DataType], kinds: &[Kind]) -> Result<Vec<DataType>> {
+    let types: Option<Vec<_>> = given.iter().zip(kinds).map(|(given, kind)| kind.coerce(given)).collect();
+    types.filter(|_| given.len() == kinds.len()).map_or_else(|| plan_err!("wrong arguments"), Ok)
+}
+
+fn condition(given: &[DataType]) -> Result<Vec<DataType>> {
+    coerced(given, &[Kind::Boolean])
+}
+
+fn first_type(types: &[DataType]) -> Result<DataType> {
+    types.first().cloned().map_or_else(|| plan_err!("a value is needed"), Ok)
 }
 
 /// Accepts one numeric argument and coerces it to a signed type.

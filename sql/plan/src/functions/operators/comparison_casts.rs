@@ -123,7 +123,7 @@ impl AnalyzerRule for CheckedComparisons {
 /// `CommonDecimals` checks the decimals of the functions that return one of their arguments.
 fn compared_arguments<'a>(call: &'a mut ScalarFunction, schema: &DFSchema) -> Vec<&'a mut Expr> {
     let compares = matches!(call.name(), "nullif" | "array_contains" | "array_position" | "array_remove");
-    let chooses = matches!(call.name(), "greatest" | "least" | "coalesce" | "ifnull");
+    let chooses = matches!(call.name(), "greatest" | "least" | "coalesce" | "ifnull" | "if");
     call.args.iter_mut().filter(|it| compares || chooses && is_cast_of_string(it, schema)).collect()
 }
 

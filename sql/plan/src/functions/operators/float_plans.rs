@@ -20,7 +20,7 @@ use datafusion::{
 use super::floats::{FloatRules, cast_columns, type_of, unify, widened_type};
 use crate::tree::{LogicalTree as _, Tree as _};
 
-impl FloatRules {
+impl FloatRules<'_> {
     /// Rewrites a plan that has not been analyzed yet.
     pub fn apply(self, plan: LogicalPlan) -> Result<LogicalPlan> {
         Ok(self.plan(plan, &[])?.data)
@@ -45,10 +45,13 @@ impl FloatRules {
 
     fn expressions(self, plan: LogicalPlan, outer: &[DFSchemaRef]) -> Result<Transformed<LogicalPlan>> {
         let (schema, names) = (merge_schema(&plan.inputs()), NamePreserver::new(&plan));
+        // The schema of `VALUES` is not derived again.
+        let kept_text = self.kept_text.filter(|_| !matches!(plan, LogicalPlan::Values(_)));
+        let rules = Self { kept_text, ..self };
         plan.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             let expr = expr.transform_up(|part| Ok(retype_outer_reference(part, outer)))?;
-            let expr = expr.transform_data(|expr| self.rewrite(expr, &schema))?;
+            let expr = expr.transform_data(|expr| rules.rewrite(expr, &schema))?;
             Ok(expr.update_data(|expr| name.restore(expr)))
         })
     }

@@ -4,7 +4,10 @@
 //! large and small values. So this pass adds the casts before DataFusion's type coercion runs. It does the same
 //! for times of different precisions, which DataFusion cannot compare.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use arrow::datatypes::DataType;
 use datafusion::{
@@ -16,6 +19,7 @@ use datafusion::{
     },
 };
 
+use super::text_choices::keep_text;
 use crate::{
     canonical_floats::Canonical,
     functions::{
@@ -31,14 +35,23 @@ const CHOICES: [&str; 6] = ["coalesce", "ifnull", "nullif", "if", "greatest", "l
 
 /// The rewrite for expressions that mix floating-point numbers with other numbers.
 #[derive(Debug, Clone, Copy)]
-pub struct FloatRules {
+pub struct FloatRules<'a> {
     /// Whether the types of results and join keys may change, which state depends on.
     pub retypes: bool,
+    /// If present, choices between strings and numbers become strings, and this is set when one does.
+    pub kept_text: Option<&'a AtomicBool>,
 }
 
-impl FloatRules {
+impl FloatRules<'_> {
     /// Rewrites an expression and its operands.
     pub fn rewrite(self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+        let Some(kept_text) = self.kept_text else { return self.rewrite_floats(expr, schema) };
+        let expr = keep_text(expr, schema)?;
+        kept_text.fetch_or(expr.transformed, Ordering::Relaxed);
+        expr.transform_data(|expr| self.rewrite_floats(expr, schema))
+    }
+
+    fn rewrite_floats(self, expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         expr.transform_up(|mut expr| {
             if !self.retypes && can_be_join_key(&expr) {
                 return Ok(Transformed::no(expr));
@@ -49,7 +62,7 @@ impl FloatRules {
             {
                 let below = Expr::lt(*value.clone(), *low.clone());
                 let above = Expr::gt(*value.clone(), *high.clone());
-                return Ok(Transformed::yes(self.rewrite(below.or(above), schema)?.data));
+                return Ok(Transformed::yes(self.rewrite_floats(below.or(above), schema)?.data));
             }
             let changed = unify_compared(&mut expr, schema)?
                 | (self.retypes && unify_results(&mut expr, schema))

@@ -5,6 +5,7 @@
 
 mod unscaled;
 mod decimal;
+mod text_choices;
 mod floats;
 mod float_plans;
 mod products;

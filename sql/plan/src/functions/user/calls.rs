@@ -96,7 +96,7 @@ fn overloads_of(expr: &Expr) -> Option<&Overloads> {
     let external = match expr {
         Expr::ScalarFunction(call) => match call.func.inner().downcast_ref::<SqlFunction>() {
             Some(function) => return Some(&function.overloads),
-            None => ExternalFunction::of_scalar(&call.func),
+            None => ExternalFunction::of_scalar(&call.func).filter(|function| !function.reads_arrays()),
         },
         Expr::AggregateFunction(call) => ExternalFunction::of_aggregate(&call.func),
         Expr::WindowFunction(call) => match &call.fun {

@@ -7,13 +7,14 @@ use std::{
 };
 
 use arrow::{
-    array::ArrayRef,
+    array::{ArrayRef, AsArray as _, UInt32Array, new_empty_array},
+    compute::take,
     datatypes::{DataType, Field, FieldRef, Fields},
 };
 use datafusion::{
     common::{Result, ScalarValue, exec_datafusion_err, plan_datafusion_err, tree_node::TreeNodeRecursion},
     logical_expr::{
-        Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, Expr, GroupsAccumulator,
+        Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, EmitTo, Expr, GroupsAccumulator,
         ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
         function::{AccumulatorArgs, StateFieldsArgs},
         lit,
@@ -25,7 +26,17 @@ use datafusion::{
 use thalweg_graph::function::{Code, Description, Kind};
 
 use super::overloads::Overloads;
-use crate::tree::Tree as _;
+use crate::{
+    functions::{
+        conversion::{Session, cast},
+        zone::Zone,
+    },
+    tree::Tree as _,
+};
+
+/// Ends the name of an aggregate function's scalar form, which aggregates the arrays of each row. The measures of
+/// `MATCH_RECOGNIZE` call it.
+pub const OF_ARRAYS: &str = "[]";
 
 /// Calls the code of users' functions for one task.
 pub trait Runner: fmt::Debug + Send + Sync {
@@ -110,6 +121,47 @@ impl ExternalFunction {
         Arc::new(Field::new_list_field(DataType::Struct(fields), true))
     }
 
+    /// Returns the scalar form of this aggregate function: see [`OF_ARRAYS`].
+    pub fn of_arrays(&self) -> Arc<ScalarUDF> {
+        Self { name: format!("{}{OF_ARRAYS}", self.name), ..self.clone() }.into_udf()
+    }
+
+    pub(super) fn reads_arrays(&self) -> bool {
+        self.description.kind == Kind::Aggregate && self.name.ends_with(OF_ARRAYS)
+    }
+
+    /// Each row is a group. The arrays of one row have the same length.
+    fn aggregate_arrays(&self, call: &ScalarFunctionArgs) -> Result<ArrayRef> {
+        if call.number_rows == 0 {
+            return Ok(new_empty_array(call.return_type()));
+        }
+        let choice = self.overloads.choose(&element_types(&types(&call.arg_fields)))?;
+        let parameters = Vec::from_iter(choice.arguments.iter().map(|parameter| parameter.to_arrow()));
+        let session = Session { zone: Zone::of_session(&call.config_options), lenient: false };
+        let mut groups = Vec::new();
+        let mut columns = Vec::new();
+        for (argument, parameter) in call.args.iter().zip(&parameters) {
+            let lists = argument.to_array(call.number_rows)?;
+            let lists = lists
+                .as_list_opt::<i32>()
+                .ok_or_else(|| exec_datafusion_err!("`{}` takes arrays", self.name))?;
+            let mut positions = Vec::new();
+            groups.clear();
+            for (row, ends) in lists.value_offsets().windows(2).enumerate() {
+                positions.extend(ends[0] as u32..ends[1] as u32);
+                groups.resize(positions.len(), row);
+            }
+            columns.push(cast(
+                &take(lists.values(), &UInt32Array::from(positions), None)?,
+                parameter,
+                &session,
+            )?);
+        }
+        let mut accumulators = self.runner()?.groups(self, &parameters)?;
+        accumulators.update_batch(&columns, &groups, None, call.number_rows)?;
+        accumulators.evaluate(EmitTo::All)
+    }
+
     pub(crate) fn encode(&self, bytes: &mut Vec<u8>) -> Result<()> {
         serde_json::to_writer(bytes, &(&self.name, &self.code, &self.description))
             .map_err(|error| plan_datafusion_err!("cannot encode function `{}`: {error}", self.name))
@@ -146,10 +198,14 @@ impl ScalarUDFImpl for ExternalFunction {
     }
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
-        Ok(self.overloads.choose(arguments)?.result.to_arrow())
+        let arguments = if self.reads_arrays() { element_types(arguments) } else { arguments.to_vec() };
+        Ok(self.overloads.choose(&arguments)?.result.to_arrow())
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        if self.reads_arrays() {
+            return self.aggregate_arrays(&call).map(ColumnarValue::Array);
+        }
         let (runner, rows) = (self.runner()?, call.number_rows);
         // The call is that of `empty_result`.
         if self.description.kind == Kind::Aggregate {
@@ -208,6 +264,14 @@ impl AggregateUDFImpl for ExternalFunction {
     fn create_groups_accumulator(&self, call: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>> {
         self.runner()?.groups(self, &types(call.expr_fields))
     }
+}
+
+fn element_types(arrays: &[DataType]) -> Vec<DataType> {
+    let element = |array: &DataType| match array {
+        DataType::List(item) => item.data_type().clone(),
+        other => other.clone(),
+    };
+    arrays.iter().map(element).collect()
 }
 
 fn types(fields: &[FieldRef]) -> Vec<DataType> {

@@ -10,6 +10,6 @@ mod sql;
 mod calls;
 
 pub use calls::UserCalls;
-pub use external::{ExternalFunction, Runner, TaskRunner, calls_user_function};
+pub use external::{ExternalFunction, OF_ARRAYS, Runner, TaskRunner, calls_user_function};
 pub use overloads::{Choice, Overloads};
 pub use sql::SqlFunction;

@@ -1,0 +1,133 @@
+//! Makes a choice between a string and a number a string, as `CASE` does: `COALESCE('007', 0)` is '007'.
+//!
+//! DataFusion converts the string, and scripts rely on that in `COALESCE(text, 0) + 1`. So a choice becomes a
+//! string only where its reader does not need a number.
+
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{DFSchema, Result, ScalarValue, tree_node::Transformed},
+    logical_expr::{BinaryExpr, Case, Expr, ExprSchemable as _, Operator, cast},
+};
+
+use crate::{functions::conversion::cast_parts, tree::Tree as _};
+
+/// The functions that return or count their arguments without computing on them.
+const PASSING: [&str; 13] = [
+    "any_value",
+    "array_agg",
+    "collect",
+    "count",
+    "first_value",
+    "json_array",
+    "json_object",
+    "lag",
+    "last_value",
+    "lead",
+    "listagg",
+    "map_from_arrays",
+    "named_struct",
+];
+
+/// Rewrites the choices in one expression of an operator.
+pub fn keep_text(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    let mut rewritten = expr.transform_up(|mut reader| {
+        let changed = rewrite_operands(&mut reader, schema);
+        Ok(Transformed::new_transformed(reader, changed))
+    })?;
+    rewritten.transformed |= as_text(&mut rewritten.data, schema);
+    Ok(rewritten)
+}
+
+fn rewrite_operands(reader: &mut Expr, schema: &DFSchema) -> bool {
+    let is_cast = cast_parts(reader).is_some();
+    let operands: Vec<&mut Expr> = match reader {
+        Expr::Cast(written) => vec![&mut written.expr],
+        Expr::TryCast(written) => vec![&mut written.expr],
+        Expr::IsNull(value) | Expr::IsNotNull(value) => vec![value],
+        Expr::Like(test) => vec![&mut test.expr],
+        Expr::InList(test) => vec![&mut test.expr],
+        Expr::Between(test) if is_number(&test.low, schema) => vec![&mut test.expr],
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op {
+            Operator::StringConcat | Operator::Eq | Operator::NotEq => vec![left, right],
+            _ if op.negate().is_none() => Vec::new(),
+            // One side stays a number, so that the two are still ordered as numbers.
+            _ => {
+                return is_number(right, schema) && as_text(left, schema)
+                    || is_number(left, schema) && as_text(right, schema);
+            }
+        },
+        Expr::ScalarFunction(call) if is_cast || PASSING.contains(&call.name()) => {
+            call.args.iter_mut().collect()
+        }
+        Expr::AggregateFunction(call) if PASSING.contains(&call.func.name()) => {
+            call.params.args.iter_mut().collect()
+        }
+        Expr::WindowFunction(call) if PASSING.contains(&call.fun.name()) => {
+            call.params.args.iter_mut().take(1).collect()
+        }
+        _ => Vec::new(),
+    };
+    all_as_text(operands, schema)
+}
+
+fn all_as_text(values: Vec<&mut Expr>, schema: &DFSchema) -> bool {
+    values.into_iter().fold(false, |changed, value| as_text(value, schema) | changed)
+}
+
+/// Rewrites `expr` if it is a choice, and the choices whose values it returns. Returns whether any changed.
+fn as_text(expr: &mut Expr, schema: &DFSchema) -> bool {
+    let call = match expr {
+        Expr::Alias(alias) => return as_text(&mut alias.expr, schema),
+        Expr::Case(case) => {
+            let results = case.when_then_expr.iter_mut().map(|(_, result)| &mut **result);
+            return all_as_text(results.chain(case.else_expr.as_deref_mut()).collect(), schema);
+        }
+        Expr::ScalarFunction(call) => call,
+        _ => return false,
+    };
+    match (call.func.name(), &mut call.args[..]) {
+        ("if", [_, values @ ..]) | ("coalesce" | "array_of" | "make_array", values) => unify(values, schema),
+        ("nullif", [value, other])
+            if is_text(value, schema) && is_number(other, schema) && !value.is_volatile() =>
+        {
+            let differs = Expr::eq(value.clone(), other.clone()).is_not_true();
+            *expr = Expr::Case(Case::new(None, vec![(Box::new(differs), Box::new(value.clone()))], None));
+            true
+        }
+        _ => false,
+    }
+}
+
+fn unify(values: &mut [Expr], schema: &DFSchema) -> bool {
+    let mut changed = all_as_text(values.iter_mut().collect(), schema);
+    let Some(number) =
+        values.iter().find_map(|value| value.get_type(schema).ok().filter(DataType::is_numeric))
+    else {
+        return changed;
+    };
+    if values.iter().any(|value| is_text(value, schema) && !spells_number(value, &number)) {
+        for value in values.iter_mut().filter(|value| is_number(value, schema)) {
+            *value = cast(std::mem::take(value), DataType::Utf8View);
+            changed = true;
+        }
+    }
+    changed
+}
+
+/// Returns whether the value is a literal that loses nothing as a `number`. A script's parameters are such.
+fn spells_number(value: &Expr, number: &DataType) -> bool {
+    let Some(text) = value.as_literal().and_then(|literal| literal.try_as_str()?) else { return false };
+    let written = ScalarValue::from(text).cast_to(number).and_then(|value| value.cast_to(&DataType::Utf8));
+    written.is_ok_and(|written| {
+        let written = written.to_string();
+        written.strip_prefix(text).is_some_and(|rest| rest.trim_matches(['.', '0']).is_empty())
+    })
+}
+
+fn is_text(value: &Expr, schema: &DFSchema) -> bool {
+    value.get_type(schema).is_ok_and(|found| found.is_string())
+}
+
+fn is_number(value: &Expr, schema: &DFSchema) -> bool {
+    value.get_type(schema).is_ok_and(|found| found.is_numeric())
+}
