@@ -156,7 +156,7 @@ impl Session {
         if self.options.get(&options::LEGACY_VOLATILE_KEYS)? {
             rows.push(format!("warning: {LEGACY_KEYS_WARNING}"));
         }
-        if self.options.get(&options::LEGACY_RECOMPUTATION)? {
+        if self.options.get(&options::LEGACY_PLAN)? {
             rows.push(format!("warning: {RECOMPUTATION_WARNING}"));
         }
         Rows::of("result", rows).outcome().map_err(PlanError::from)

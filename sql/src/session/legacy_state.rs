@@ -1,12 +1,11 @@
-//! Plans a statement so that it fits the state of an earlier release (`table.exec.legacy-state`,
-//! `table.exec.legacy-volatile-keys` and `table.exec.legacy-recomputation`).
+//! Plans a statement so that it fits the state of an earlier release (the options `table.exec.legacy-*`).
 
 use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
-    options::{LEGACY_RECOMPUTATION, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
+    options::{LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
 use thalweg_plan::tree::LogicalTree as _;
 
@@ -21,7 +20,7 @@ use crate::{
 pub(super) const LEGACY_KEYS_WARNING: &str = "`table.exec.legacy-volatile-keys` is on, so keys that call a \
     function such as `RAND()` are computed again and may give wrong rows: start the job without state";
 
-pub(super) const RECOMPUTATION_WARNING: &str = "`table.exec.legacy-recomputation` is on, so the readers of \
+pub(super) const RECOMPUTATION_WARNING: &str = "`table.exec.legacy-plan` is on, so the readers of \
     a view, a `WITH` query or a subquery's outer rows may get different rows: start the job without state";
 
 impl Session {
@@ -58,7 +57,7 @@ impl Session {
 
     /// Keeps a copy of each shared query for each reader, if the state was written by such a plan.
     async fn with_copies(&self, command: &Command, job: JobId, stored: &[StateMeaning]) -> Option<Self> {
-        let legacy = self.with_option_on(LEGACY_RECOMPUTATION.name)?;
+        let legacy = self.with_option_on(LEGACY_PLAN.name)?;
         let old = Box::pin(legacy.plan_if(may_differ, command, job)).await?;
         let has_copies = match Box::pin(self.plan_if(may_differ, command, job)).await {
             None => true,

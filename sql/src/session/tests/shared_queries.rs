@@ -58,7 +58,7 @@ async fn a_restored_stream_keeps_its_plan() {
     let script = format!("{STREAMING}; {}", read_twice(TOTALS));
     for (is_legacy, aggregations) in [(false, 1), (true, 2)] {
         let running =
-            planned(&format!("SET 'table.exec.legacy-recomputation' = '{is_legacy}'; {script}")).await;
+            planned(&format!("SET 'table.exec.legacy-plan' = '{is_legacy}'; {script}")).await;
         assert_eq!(vertices(&running, "GroupAggregate"), aggregations);
         let mut session = session_after(TABLES).await;
         running.pass_on_state(&mut session.options);
