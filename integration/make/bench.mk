@@ -134,6 +134,7 @@ library-peers:
 .PHONY: bench-ml
 bench-ml: bins library-peers ## Trains on 10 M rows, beside scikit-learn, Spark MLlib and LightGBM (ARGS=--help).
 	$(REQUIRE) java
+	$(LIBRARY_PYTHON) integration/benchmarks/scripts/ml_quality.py "$(THALWEG)"
 	$(LIBRARY_PYTHON) integration/benchmarks/scripts/ml.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-graphs

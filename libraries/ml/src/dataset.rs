@@ -20,6 +20,8 @@ pub struct Dataset {
     pub label: Option<Feature>,
     /// The number of rows of each class.
     pub class_rows: Vec<f64>,
+    /// For each feature, the number of rows of each category, in descending order.
+    pub category_rows: Vec<Vec<f64>>,
     pub totals: Totals,
     /// Has the values as they were read.
     pub sample: Sample,
@@ -209,18 +211,18 @@ impl Reader {
             totals.digest = totals.digest.wrapping_add(digest);
             merged.iter_mut().zip(&other).try_for_each(|(merged, other)| merged.merge(other, &input))?;
         }
-        let (mut features, mut final_codes, mut class_rows) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut features, mut final_codes, mut category_rows) = (Vec::new(), Vec::new(), Vec::new());
         for (merged, own) in merged.iter_mut().zip(&self.statistics) {
             let (feature, codes) = merged.to_feature(&input)?;
             let mut indexes = vec![0.0; codes.len()];
             codes.iter().enumerate().for_each(|(index, code)| indexes[*code] = index as f64);
             let final_code = |(name, _): &(String, u64)| Ok(indexes[merged.code(name, &input)? as usize]);
             final_codes.push(own.categories().iter().map(final_code).collect::<Result<_>>()?);
-            class_rows = codes.iter().map(|code| merged.categories()[*code].1 as f64).collect();
+            category_rows.push(Vec::from_iter(codes.iter().map(|code| merged.categories()[*code].1 as f64)));
             features.push(feature);
         }
         let label = input.label_index.and_then(|_| features.pop());
-        class_rows.retain(|_| label.is_some());
+        let class_rows = input.label_index.and_then(|_| category_rows.pop()).unwrap_or_default();
         if let Some(label) = &label
             && let Some([class]) = label.categories()
         {
@@ -231,6 +233,17 @@ impl Reader {
         }
         let sample = self.sampler.gather(subtask, |row| recode(&final_codes, row, 1))?;
         let Self { blocks, block_rows, .. } = self;
-        Ok(Dataset { input, features, label, class_rows, totals, sample, block_rows, blocks, final_codes })
+        Ok(Dataset {
+            input,
+            features,
+            label,
+            class_rows,
+            category_rows,
+            totals,
+            sample,
+            block_rows,
+            blocks,
+            final_codes,
+        })
     }
 }

@@ -24,6 +24,8 @@ pub struct Sampling {
 pub struct Sample {
     pub block: Vec<f64>,
     pub weights: Vec<f64>,
+    /// The greatest hash, if the sample is full and so may lack rows.
+    pub hash_max: Option<u64>,
 }
 
 /// Keeps the rows of one subtask that may be in the sample.
@@ -83,6 +85,7 @@ impl Sampler {
         Ok(Sample {
             block: block_of(&rows, self.width),
             weights: rows.iter().map(|row| row[self.width]).collect(),
+            hash_max: chosen.last().copied().filter(|_| chosen.len() == self.capacity),
         })
     }
 

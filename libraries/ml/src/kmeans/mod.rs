@@ -1,6 +1,7 @@
 //! K-means.
 
 mod centers;
+mod far_rows;
 mod training;
 
 pub use centers::KMeans;

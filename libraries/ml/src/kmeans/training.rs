@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use thalweg_library::{Result, Subtask};
 
-use super::centers::KMeans;
+use super::{centers::KMeans, far_rows::add_far_rows};
 use crate::{
     dataset::Dataset,
     features::{self, Feature, category, dimensions, with_offsets},
@@ -54,7 +54,7 @@ impl KMeansOptions {
         data.standardize(0.0)?;
         let (mut round, (mut model, mut last_loss)) = match rounds::restore(subtask, data)? {
             Some(restored) => restored,
-            None => match self.cluster_sample(&data.features, std::mem::take(&mut data.sample)) {
+            None => match self.start(subtask, data)? {
                 Some(model) => (0, (model, f64::MAX)),
                 None => refuse!("the data has fewer than {} distinct rows: lower `clusters`", self.clusters),
             },
@@ -78,12 +78,27 @@ impl KMeansOptions {
         }
     }
 
+    /// Collective: returns the first centers, or nothing if too few rows are distinct.
+    fn start(&self, subtask: &mut Subtask, data: &mut Dataset) -> Result<Option<KMeans>> {
+        let mut sample = std::mem::take(&mut data.sample);
+        features::standardize(&data.features, &mut sample.block, sample.weights.len(), 0.0);
+        let Some(centers) = self.choose_centers(&data.features, &sample, &mut Random(self.seed)) else {
+            return Ok(None);
+        };
+        let sample = add_far_rows(subtask, data, sample, &centers, self.seed)?;
+        Ok(self.cluster_standardized(&data.features, &sample))
+    }
+
     /// Returns the best of several clusterings of a sample, or nothing if too few of its rows are distinct.
     pub fn cluster_sample(&self, features: &[Feature], mut sample: Sample) -> Option<KMeans> {
         features::standardize(features, &mut sample.block, sample.weights.len(), 0.0);
+        self.cluster_standardized(features, &sample)
+    }
+
+    fn cluster_standardized(&self, features: &[Feature], sample: &Sample) -> Option<KMeans> {
         let (mut random, mut best, mut least) = (Random(self.seed), None, f64::INFINITY);
         for _ in 0..self.restarts {
-            let (mut model, mut loss) = (self.choose_centers(features, &sample, &mut random)?, f64::MAX);
+            let (mut model, mut loss) = (self.choose_centers(features, sample, &mut random)?, f64::MAX);
             for _ in 0..SAMPLE_ROUNDS_MAX {
                 let mut sums = model.empty_sums();
                 model.add_rows(&mut sums, features, &sample.block, &sample.weights);
@@ -101,7 +116,7 @@ impl KMeansOptions {
 
     /// Chooses rows as centers by k-means++ (Arthur and Vassilvitskii, 2007), each the best of a few draws.
     fn choose_centers(&self, features: &[Feature], sample: &Sample, random: &mut Random) -> Option<KMeans> {
-        let (Sample { block, weights }, draws) = (sample, 2 + (self.clusters as f64).ln() as usize);
+        let (Sample { block, weights, .. }, draws) = (sample, 2 + (self.clusters as f64).ln() as usize);
         let (mut centers, mut distances, mut chances) =
             (Vec::new(), vec![f64::MAX; weights.len()], weights.clone());
         while centers.len() < self.clusters {

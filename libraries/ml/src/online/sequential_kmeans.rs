@@ -101,7 +101,7 @@ impl SequentialKMeans {
             block_of(&rows, features.len()),
             Vec::from_iter(self.first_rows.iter().map(|(_, weight)| *weight)),
         );
-        let sample = Sample { block: block.clone(), weights: weights.clone() };
+        let sample = Sample { block: block.clone(), weights: weights.clone(), hash_max: None };
         let Some(model) = options.cluster_sample(&features, sample) else { return Ok(None) };
         crate::features::standardize(&features, &mut block, rows.len(), 0.0);
         let mut clustered = Self { weights: vec![0.0; options.clusters], ..Self::default() };

@@ -3,6 +3,7 @@
 mod setup;
 mod scikit_learn;
 mod features;
+mod messy_data;
 mod distribution;
 mod bad_input;
 mod model_files;

@@ -1,18 +1,19 @@
-//! Maps the values of each feature to at most 256 bins, so that a value takes one byte.
+//! Maps the values of each feature to a column of at most 256 bins, so that a value takes one byte. A feature
+//! with more categories has several columns.
 
 use super::ensemble::Condition;
-use crate::{
-    features::{Feature, category},
-    sample::Sample,
-};
+use crate::{dataset::Dataset, features::category};
 
-/// The most bins of a feature, with the bin for missing values.
+/// The most bins of a column, with the bin for missing values.
 pub const BINS_MAX: usize = 256;
 
-/// The bins of one feature. The last is for missing values, and for categories too rare for a bin of their
-/// own.
+/// The most categories of a feature that get a bin. Each of their columns takes as long as a feature.
+pub const CATEGORIES_MAX: usize = 16 * (BINS_MAX - 1);
+
+/// The bins of one column. The last is for missing values, and for categories without a bin in this column.
 pub struct Bins {
-    /// The greatest value of each bin but the last.
+    pub feature: usize,
+    /// The greatest value of each bin but the last. Those of categories are consecutive indexes.
     pub bounds: Vec<f64>,
     pub is_categorical: bool,
     /// The index of the first bin in a histogram of all features.
@@ -20,19 +21,34 @@ pub struct Bins {
 }
 
 impl Bins {
-    /// Returns the bins of each feature. `count_max` does not count the bin for missing values.
-    pub fn of_features(features: &[Feature], sample: &Sample, count_max: usize) -> Vec<Self> {
-        let mut next_offset = 0;
-        let bins = |(feature, values): (&Feature, &[f64])| {
-            let bounds = match feature.categories() {
-                Some(categories) => (0..categories.len().min(count_max)).map(|index| index as f64).collect(),
-                None => quantiles(values, &sample.weights, count_max),
+    /// Returns the columns of all features. A number has `count_max` bins at most, besides that for missing
+    /// values. A category needs `category_rows_min` rows for a bin.
+    pub fn of_features(data: &Dataset, count_max: usize, category_rows_min: f64) -> Vec<Self> {
+        let mut columns: Vec<Self> = Vec::new();
+        let sampled = data.sample.block.chunks_exact(data.sample.weights.len());
+        for (feature, (rows, values)) in data.category_rows.iter().zip(sampled).enumerate() {
+            let is_categorical = data.features[feature].categories().is_some();
+            let bounds = if is_categorical {
+                let frequent = rows.partition_point(|rows| *rows >= category_rows_min);
+                Vec::from_iter((0..frequent.clamp(1, CATEGORIES_MAX)).map(|index| index as f64))
+            } else {
+                quantiles(values, &data.sample.weights, count_max)
             };
-            let bins = Self { bounds, is_categorical: feature.categories().is_some(), offset: next_offset };
-            next_offset = bins.end();
-            bins
-        };
-        features.iter().zip(sample.block.chunks_exact(sample.weights.len())).map(bins).collect()
+            for bounds in bounds.chunks(BINS_MAX - 1) {
+                let offset = columns.last().map_or(0, Self::end);
+                columns.push(Self { feature, bounds: bounds.to_vec(), is_categorical, offset });
+            }
+        }
+        columns
+    }
+
+    /// Returns the index of the column from which a condition on a feature was made.
+    pub fn column_of(columns: &[Self], feature: usize, condition: &Condition) -> usize {
+        let first = columns.partition_point(|bins| bins.feature < feature);
+        match condition {
+            Condition::OneOf(indexes) => first + indexes[0] / (BINS_MAX - 1),
+            _ => first,
+        }
     }
 
     /// Returns the index after the last bin in a histogram of all features.
@@ -44,7 +60,8 @@ impl Bins {
     pub fn assign(&self, values: &[f64], bins: &mut [u8]) {
         let missing = self.bounds.len();
         if self.is_categorical {
-            let bin = |value| category(value).map_or(missing, |index| index.min(missing));
+            let first = self.bounds[0] as usize;
+            let bin = |value| category(value).map_or(missing, |index| index.wrapping_sub(first).min(missing));
             return bins.iter_mut().zip(values).for_each(|(slot, value)| *slot = bin(*value) as u8);
         }
         let mut bounds = [f64::MAX; BINS_MAX];
@@ -113,7 +130,7 @@ mod tests {
             let bounds = quantiles(&values, &vec![1.0; values.len()], count_max);
             assert_eq!(bounds.len(), count_max);
             let (bins, mut assigned) =
-                (Bins { bounds, is_categorical: false, offset: 0 }, vec![0; values.len()]);
+                (Bins { feature: 0, bounds, is_categorical: false, offset: 0 }, vec![0; values.len()]);
             bins.assign(&values, &mut assigned);
             for condition in
                 bins.bounds.iter().flat_map(|it| [Condition::AtMost(*it), Condition::MissingOrAtMost(*it)])

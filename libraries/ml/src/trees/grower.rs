@@ -100,12 +100,8 @@ impl Grower {
         for (node, candidate) in candidates.iter_mut().enumerate().filter(|(_, it)| it.left.is_none()) {
             let histogram = std::mem::take(&mut candidate.histogram);
             let Some(split) = candidate.split.as_ref().filter(|_| chosen.contains(&node)) else { continue };
-            let (feature, is_right_smaller) = (split.feature, 2.0 * split.left[ROWS] > candidate.total[ROWS]);
-            divisions.push(Division {
-                node,
-                feature,
-                goes_left: rows.bins[feature].evaluate(&split.left_if),
-            });
+            let is_right_smaller = 2.0 * split.left[ROWS] > candidate.total[ROWS];
+            divisions.push(Division::new(rows.bins, node, split.feature, &split.left_if));
             smaller_children.push(next_left + usize::from(is_right_smaller));
             parents.push((histogram, candidate.depth, is_right_smaller));
             candidate.left = Some(next_left);
@@ -131,11 +127,7 @@ pub fn replay(rows: &mut Rows, score: usize, tree: &[Node]) -> Result<()> {
         match kind {
             Node::Leaf(value) => leaves.push((node, *value)),
             Node::Split { feature, left_if, .. } => {
-                divisions.push(Division {
-                    node,
-                    feature: *feature,
-                    goes_left: rows.bins[*feature].evaluate(left_if),
-                });
+                divisions.push(Division::new(rows.bins, node, *feature, left_if));
             }
         }
     }

@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_bin_takes_more_rows_than_its_packed_count_can_hold() {
-        let bins = [Bins { bounds: vec![0.0], is_categorical: false, offset: 0 }];
+        let bins = [Bins { feature: 0, bounds: vec![0.0], is_categorical: false, offset: 0 }];
         let mut builder = HistogramBuilder::new(&bins, Loss::Squared { label_scale: 1.0 });
         let rows = Vec::from_iter(0..60_000);
         (0..40).for_each(|_| builder.add(&[1; 60_000], &[-0.5; 60_000], &rows));

@@ -8,7 +8,7 @@ use thalweg_library::{Blocks, Result, Subtask};
 
 use super::{
     bins::{BINS_MAX, Bins},
-    ensemble::partition,
+    ensemble::{Condition, partition},
     histogram::{HistogramBuilder, Sums},
 };
 use crate::{dataset::Dataset, loss::Loss};
@@ -24,16 +24,23 @@ const BLOCK_ROWS_MIN: usize = 4096;
 
 /// Sends the rows of a node to two new nodes, which get the next two numbers.
 pub struct Division {
-    pub node: usize,
-    pub feature: usize,
-    pub goes_left: [bool; BINS_MAX],
+    node: usize,
+    column: usize,
+    goes_left: [bool; BINS_MAX],
+}
+
+impl Division {
+    pub fn new(bins: &[Bins], node: usize, feature: usize, left_if: &Condition) -> Self {
+        let column = Bins::column_of(bins, feature, left_if);
+        Self { node, column, goes_left: bins[column].evaluate(left_if) }
+    }
 }
 
 pub struct Rows<'a> {
     pub bins: &'a [Bins],
     pub loss: Loss,
     score_count: usize,
-    /// A byte for each row of one feature after another.
+    /// A byte for each row of one column after another.
     binned: Blocks,
     labels: Blocks,
     /// For each block, one block of `f32` for each score.
@@ -83,9 +90,9 @@ impl<'a> Rows<'a> {
         let (mut binned, mut labels) = (vec![0u8; self.bins.len() * rows], Vec::with_capacity(rows));
         for part in parts {
             let (mut block, part_rows) = (data.take(subtask, part)?, data.block_rows[part]);
-            let (block, part_labels) = block.split_at_mut(self.bins.len() * part_rows);
-            let features = block.chunks_exact(part_rows).zip(binned.chunks_exact_mut(rows));
-            for (bins, (values, binned)) in self.bins.iter().zip(features) {
+            let (block, part_labels) = block.split_at_mut(data.features.len() * part_rows);
+            for (bins, binned) in self.bins.iter().zip(binned.chunks_exact_mut(rows)) {
+                let values = &block[bins.feature * part_rows..][..part_rows];
                 bins.assign(values, &mut binned[labels.len()..][..part_rows]);
             }
             data.label.iter().for_each(|label| label.standardize(part_labels, 0.0));
@@ -142,8 +149,8 @@ impl<'a> Rows<'a> {
                 if ranges.len() == 1 {
                     order.iter_mut().enumerate().for_each(|(row, slot)| *slot = row as u16);
                 }
-                for Division { node, feature, goes_left } in divisions {
-                    let (bins, range) = (&binned[feature * order.len()..], ranges[*node].clone());
+                for Division { node, column, goes_left } in divisions {
+                    let (bins, range) = (&binned[column * order.len()..], ranges[*node].clone());
                     let lefts = partition(&mut order[range.clone()], &mut scratch, |row| {
                         goes_left[usize::from(bins[row])]
                     });

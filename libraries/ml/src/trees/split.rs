@@ -46,14 +46,31 @@ impl LeafRules {
         let own_term = self.term(total);
         let mut search =
             Search { rules: self, total, own_term, gain: own_term * RELATIVE_GAIN_MIN, best: None };
-        for (feature, bins) in bins.iter().enumerate() {
-            let (present, missing) = histogram[bins.offset..bins.end()].split_at(bins.bounds.len());
-            match bins.is_categorical {
-                true => search.try_categories(feature, present),
-                false => search.try_thresholds(feature, &bins.bounds, present, missing[0]),
+        let present = |bins: &Bins| bins.offset..bins.end() - 1;
+        for columns in bins.chunk_by(|a, b| a.feature == b.feature) {
+            if let [bins] = columns
+                && !bins.is_categorical
+            {
+                let missing = histogram[bins.end() - 1];
+                search.try_thresholds(bins.feature, &bins.bounds, &histogram[present(bins)], missing);
+                continue;
+            }
+            let rows = columns.iter().flat_map(present).map(|bin| histogram[bin][ROWS]);
+            let frequent_rows: f64 = rows.filter(|rows| *rows >= self.category_rows_min()).sum();
+            // Missing values and unseen categories go right. Unless enough missing or rare values show where
+            // they belong, that must be the larger side.
+            let has_missing = total[ROWS] - frequent_rows >= self.category_rows_min();
+            let left_rows_max = if has_missing { total[ROWS] } else { total[ROWS] / 2.0 };
+            for bins in columns {
+                search.try_categories(bins, &histogram[present(bins)], left_rows_max);
             }
         }
         search.best
+    }
+
+    /// Returns the rows that a category needs in a node for a split to name it.
+    pub fn category_rows_min(&self) -> f64 {
+        CATEGORY_ROWS_MIN.min(self.rows_min)
     }
 
     /// Returns twice the decrease of the loss that a leaf with these rows achieves.
@@ -92,29 +109,44 @@ impl Search<'_> {
     }
 
     /// The best subset is at one end of the categories in the order of their values (Fisher, 1958).
-    fn try_categories(&mut self, feature: usize, present: &[Sums]) {
-        let rows_min = CATEGORY_ROWS_MIN.min(self.rules.rows_min);
+    fn try_categories(&mut self, bins: &Bins, present: &[Sums], left_rows_max: f64) {
+        let rows_min = self.rules.category_rows_min();
         let mut order = Vec::from_iter((0..present.len()).filter(|index| present[*index][ROWS] >= rows_min));
         order.sort_by(|a, b| self.rules.value(present[*a]).total_cmp(&self.rules.value(present[*b])));
         for _end in 0..2 {
             let mut left = [0.0; 3];
+            let mut best = None;
             for (position, index) in order.iter().enumerate() {
                 left = add(left, present[*index]);
-                self.offer(feature, left, || {
-                    let mut indexes = order[..=position].to_vec();
-                    indexes.sort_unstable();
-                    Condition::OneOf(indexes)
-                });
+                if left[ROWS] <= left_rows_max && self.raise_gain(left) {
+                    best = Some((position, left));
+                }
+            }
+            if let Some((position, left)) = best {
+                let mut indexes =
+                    Vec::from_iter(order[..=position].iter().map(|bin| bins.bounds[*bin] as usize));
+                indexes.sort_unstable();
+                let left_if = Condition::OneOf(indexes);
+                self.best = Some(Split { feature: bins.feature, left_if, left, gain: self.gain });
             }
             order.reverse();
         }
     }
 
     fn offer(&mut self, feature: usize, left: Sums, left_if: impl FnOnce() -> Condition) {
+        if self.raise_gain(left) {
+            self.best = Some(Split { feature, left_if: left_if(), left, gain: self.gain });
+        }
+    }
+
+    /// Returns whether the split with this left side is the best so far, and keeps its gain if so.
+    fn raise_gain(&mut self, left: Sums) -> bool {
         let (rules, right) = (self.rules, subtract(self.total, left));
         let gain = rules.term(left) + rules.term(right) - self.own_term;
-        if gain > self.gain && rules.allow(left) && rules.allow(right) {
-            (self.gain, self.best) = (gain, Some(Split { feature, left_if: left_if(), left, gain }));
+        let is_best = gain > self.gain && rules.allow(left) && rules.allow(right);
+        if is_best {
+            self.gain = gain;
         }
+        is_best
     }
 }

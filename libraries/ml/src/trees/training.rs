@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use thalweg_library::{Result, Subtask};
 
 use super::{
-    bins::{BINS_MAX, Bins},
+    bins::{BINS_MAX, Bins, CATEGORIES_MAX},
     ensemble::{Ensemble, Node},
     grower::{Grower, replay},
     histogram::Sums,
@@ -16,7 +16,7 @@ use crate::{
     loss::Loss,
     options::Options,
     rounds::{self, Outcome},
-    sample::Sampling,
+    sample::{Sample, Sampling},
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -52,7 +52,12 @@ impl BoostingOptions {
 
     /// Collective: trains the model.
     pub fn train(&self, subtask: &mut Subtask, data: &mut Dataset) -> Result<(Ensemble, Outcome)> {
-        let bins = Bins::of_features(&data.features, &std::mem::take(&mut data.sample), self.bins_max);
+        let category_rows_min = self.grower.rules.category_rows_min();
+        let bins = Bins::of_features(data, self.bins_max, category_rows_min);
+        data.sample = Sample::default();
+        if subtask.index() == 0 {
+            warn_of_categories_without_bins(data, category_rows_min);
+        }
         let (loss, initial_scores) = Loss::of(data);
         let scores = initial_scores.len();
         let leaves =
@@ -81,5 +86,22 @@ impl BoostingOptions {
             rounds::end(subtask, round, mean_loss, &ensemble)?;
         }
         Ok((ensemble, Outcome { rounds: Some(round), loss: Some(mean_loss), converged: None }))
+    }
+}
+
+/// A few rare categories are normal, so this warns only if they have most rows or frequent ones are left out.
+fn warn_of_categories_without_bins(data: &Dataset, rows_min: f64) {
+    for (feature, rows) in data.features.iter().zip(&data.category_rows) {
+        let frequent = rows.partition_point(|rows| *rows >= rows_min);
+        let left_out: f64 = rows[frequent.min(CATEGORIES_MAX)..].iter().sum();
+        if frequent > CATEGORIES_MAX || 2.0 * left_out > data.totals.rows as f64 {
+            tracing::warn!(
+                column = feature.name(),
+                "the strings of {left_out} of {} rows count as missing, since boosted trees use the \
+                 {CATEGORIES_MAX} most frequent strings with at least {rows_min} rows: merge rare strings, \
+                 or use a linear model",
+                data.totals.rows
+            );
+        }
     }
 }
