@@ -109,6 +109,7 @@ class OnnxTest(unittest.TestCase):
             ((FOUR, "y DOUBLE"), "the file's output `output_label` is STRING"),
             ((FOUR, "y STRING, p FLOAT"), "is MAP<STRING, FLOAT>"),
             ((FOUR, "x STRING, y STRING, z STRING"), "OUTPUT has 3 columns"),
+            ((FOUR, "output_probability STRING, p ARRAY<FLOAT>"), "in another place than the file"),
         ]:
             _, stderr, code = self.run_query(*arguments)
             self.assertEqual((code, stderr.count(reason)), (1, 1), stderr)

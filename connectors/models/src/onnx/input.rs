@@ -11,7 +11,10 @@ use arrow::{
 use ort::value::{DynValue, Outlet, ValueType};
 use thalweg_connector_core::error::{Error, Result};
 
-use super::element::{arrow_type, cast, invalid, is_convertible, to_tensor};
+use super::{
+    element::{arrow_type, cast, invalid, is_convertible, to_tensor},
+    names::match_columns,
+};
 use crate::predictor::type_name;
 
 /// One input of the file.
@@ -27,38 +30,18 @@ pub struct Input {
 impl Input {
     pub fn match_all(inputs: &[Outlet], declared: &Schema) -> Result<Vec<Self>> {
         let count = declared.fields().len();
-        if inputs.len() != 1 && inputs.len() != count {
+        if let [input] = inputs {
+            return Ok(vec![Self::new(input, declared, (0..count).collect())?]);
+        }
+        if inputs.len() != count {
             let names = Vec::from_iter(inputs.iter().map(Outlet::name)).join("`, `");
             return Err(Error::Invalid(format!(
                 "INPUT has {count} columns, but the file has the inputs `{names}`; declare one column for \
                  each"
             )));
         }
-        let by_name: Option<Vec<_>> =
-            inputs.iter().map(|input| declared.index_of(input.name()).ok()).collect();
-        let is_misplaced = |(position, input): &(usize, &Outlet)| {
-            declared.index_of(input.name()).is_ok_and(|column| column != *position)
-        };
-        if inputs.len() > 1
-            && by_name.is_none()
-            && let Some((_, input)) = inputs.iter().enumerate().find(is_misplaced)
-        {
-            return Err(Error::Invalid(format!(
-                "INPUT has `{}` in another place than the file; use the file's names for all columns, or its \
-                 order",
-                input.name()
-            )));
-        }
-        let columns = |position: usize| match &by_name {
-            _ if inputs.len() == 1 => (0..count).collect(),
-            Some(columns) => vec![columns[position]],
-            None => vec![position],
-        };
-        inputs
-            .iter()
-            .enumerate()
-            .map(|(position, input)| Self::new(input, declared, columns(position)))
-            .collect()
+        let matched = match_columns("INPUT", declared, inputs)?.into_iter().enumerate();
+        matched.map(|(column, input)| Self::new(&inputs[input], declared, vec![column])).collect()
     }
 
     fn new(input: &Outlet, declared: &Schema, columns: Vec<usize>) -> Result<Self> {

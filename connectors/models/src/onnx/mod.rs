@@ -3,6 +3,7 @@
 
 mod element;
 pub mod external_data;
+mod names;
 mod input;
 mod output;
 

@@ -13,7 +13,10 @@ use arrow::{
 use ort::value::{DynMapValueType, DynValue, Outlet, TensorElementType, ValueType};
 use thalweg_connector_core::error::{Error, Result};
 
-use super::element::{arrow_type, cast, from_tensor, invalid, is_convertible};
+use super::{
+    element::{arrow_type, cast, from_tensor, invalid, is_convertible},
+    names::match_columns,
+};
 use crate::predictor::type_name;
 
 /// One output of the file, with the column that it fills.
@@ -28,17 +31,16 @@ pub struct Output {
 impl Output {
     pub fn match_all(outputs: &[Outlet], declared: &Schema) -> Result<Vec<Self>> {
         let columns = declared.fields();
-        let named = |column: &Field| outputs.iter().find(|output| output.name() == column.name());
-        let by_name: Option<Vec<&Outlet>> = columns.iter().map(|column| named(column)).collect();
-        let Some(matched) = by_name.or_else(|| Some(outputs.get(..columns.len())?.iter().collect())) else {
+        if columns.len() > outputs.len() {
             let names = Vec::from_iter(outputs.iter().map(Outlet::name)).join("`, `");
             return Err(Error::Invalid(format!(
                 "OUTPUT has {} columns, but the file has only the outputs `{names}`; declare at most one \
                  column for each",
                 columns.len()
             )));
-        };
-        matched.into_iter().zip(columns).map(|(output, column)| Self::new(output, column)).collect()
+        }
+        let matched = match_columns("OUTPUT", declared, outputs)?;
+        matched.into_iter().zip(columns).map(|(output, column)| Self::new(&outputs[output], column)).collect()
     }
 
     fn new(output: &Outlet, column: &Field) -> Result<Self> {

@@ -8,7 +8,8 @@ use std::{mem::replace, ops::ControlFlow};
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{ExprSchema as _, Result},
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast},
+    functions::math::expr_fn::isnan,
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, cast, not},
 };
 use sqlparser::ast::{ObjectName, TableAlias, TableFactor, VisitorMut};
 use thalweg_graph::RuntimeMode;
@@ -113,7 +114,10 @@ pub fn labels_and_predictions(
         }
     };
     let [label, prediction] = [label, prediction.into()].map(Expr::Column);
-    let is_complete = label.clone().is_not_null().and(prediction.clone().is_not_null());
+    // Training skips such labels too. A prediction that is NaN is the model's fault, and must show.
+    let is_labelled =
+        if of_label.is_floating() { not(isnan(label.clone())) } else { label.clone().is_not_null() };
+    let is_complete = is_labelled.and(prediction.clone().is_not_null());
     let pair = [cast(label, common.clone()).alias("label"), cast(prediction, common).alias("prediction")];
     LogicalPlanBuilder::from(rows).filter(is_complete)?.project(pair)?.build()
 }
