@@ -14,6 +14,8 @@ pub const CLIENT_LOG: &str = concat!(
     ",thalweg_connector_core::outage=warn,thalweg_hadoop::hdfs=warn,thalweg_yarn::hdfs_tokens=warn",
     // An option of an object store that has no effect, and credentials that cannot be renewed.
     ",thalweg_object_stores=warn",
+    // Failed requests and cut answers of a model server, and categories that training leaves out.
+    ",thalweg_models=warn,thalweg_ml=warn",
     // A ticket that is going to expire.
     ",thalweg_kafka::kerberos=warn",
     // A bounded generator that runs as a batch, and state that a restore discards.

@@ -35,6 +35,7 @@ pub fn is_table_secret(name: &str) -> bool {
         && !name.starts_with("fields.")
         && !name.starts_with("statistics.")
         && name != "max-tokens"
+        && name != "max-completion-tokens"
 }
 
 /// Returns whether a table option holds a secret that is not encrypted.

@@ -68,6 +68,25 @@ fn a_model_in_a_folder_keeps_its_newest_versions_and_hides_its_secret() {
 }
 
 #[test]
+fn the_client_warns_of_ignored_requests_and_of_categories_that_trees_leave_out() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let script = format!(
+        "CREATE MODEL chat INPUT (a STRING) OUTPUT (b STRING)
+         WITH ('provider' = 'openai', 'endpoint' = 'http://{}/chat/completions', 'model' = 'm',
+           'timeout' = '10 ms', 'error-handling-strategy' = 'IGNORE');
+         SELECT b FROM ML_PREDICT((SELECT 'hi' AS a), MODEL chat, DESCRIPTOR(a));
+         CREATE MODEL trees WITH ('algorithm' = 'boosted-trees', 'label' = 'y', 'max-iterations' = '1')
+         AS SELECT * FROM (VALUES ('a', 1E0), ('b', 2E0)) t (shop, y);",
+        silent.local_addr().unwrap()
+    );
+    let output = Site::new().run(&["sql", "-e", &script]);
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    for warning in ["its rows get NULL", "2 of 2 rows count as missing"] {
+        assert!(output.stderr.contains(warning), "{}", output.stderr);
+    }
+}
+
+#[test]
 fn a_model_needs_an_allowed_path_and_onnx_its_library() {
     let site = Site::new();
     site.configure("security.paths.allow: $SITE/models");

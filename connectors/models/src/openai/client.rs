@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use chrono::{DateTime, Utc};
 use reqwest::{Response, StatusCode, header::HeaderMap, redirect::Policy};
 use rustls::{ClientConfig, RootCertStore, crypto::ring};
-use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::{
@@ -16,6 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::{
     rate_limit::RateLimit,
+    response::{Output, chat_completion, embeddings},
     settings::{EndpointKind, Settings},
 };
 
@@ -25,25 +25,6 @@ const DELAY_MAX: Duration = Duration::from_secs(8);
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// How much of a server's message an error quotes.
 const MESSAGE_CHARS_MAX: usize = 300;
-
-/// The output for one text.
-#[derive(Clone)]
-pub enum Output {
-    /// The text was NULL, the model has declined, or an error was ignored.
-    Missing,
-    Text(String),
-    Vector(Vec<f32>),
-}
-
-impl Output {
-    pub fn text(&self) -> Option<&str> {
-        if let Self::Text(text) = self { Some(text) } else { None }
-    }
-
-    pub fn vector(&self) -> Option<&[f32]> {
-        if let Self::Vector(vector) = self { Some(vector) } else { None }
-    }
-}
 
 struct AttemptError {
     reason: String,
@@ -115,7 +96,7 @@ impl Client {
             // Waiting for the rate limit is no sign of trouble, so it does not count towards the timeout.
             self.rate_limit.wait().await;
             let (start, attempt_timeout) = (Instant::now(), settings.request_timeout.min(time_left));
-            let failure = match timeout(attempt_timeout, self.send(&body, texts.len())).await {
+            let failure = match timeout(attempt_timeout, self.send(&body, texts)).await {
                 Ok(Ok(outputs)) => return Ok(outputs),
                 Ok(Err(failure)) => {
                     earlier_reason = format!("; an earlier attempt failed with {}", failure.reason);
@@ -179,7 +160,7 @@ impl Client {
         body
     }
 
-    async fn send(&self, body: &Value, count: usize) -> Result<Vec<Output>, AttemptError> {
+    async fn send(&self, body: &Value, texts: &[String]) -> Result<Vec<Output>, AttemptError> {
         let request = self.http.post(self.settings.endpoint.clone()).json(body);
         let response = self
             .settings
@@ -190,16 +171,22 @@ impl Client {
             .await?;
         let (status, retry_after) = (response.status(), retry_after(response.headers()));
         let body = read_body(response).await?;
+        // OpenAI has no embedding for an empty text, but other servers do.
+        if self.settings.endpoint_kind == EndpointKind::Embeddings
+            && matches!(status.as_u16(), 400 | 413 | 422)
+            && texts.iter().all(String::is_empty)
+        {
+            tracing::warn!(model = self.settings.name, "the server refuses empty texts; their rows get NULL");
+            return Ok(vec![Output::Missing; texts.len()]);
+        }
         if !status.is_success() {
             return Err(AttemptError { retry_after, ..self.status_error(status, &body) });
         }
         let outputs = match self.settings.endpoint_kind {
-            EndpointKind::Chat => chat_completion(&body),
-            EndpointKind::Embeddings => embeddings(&body, count),
+            EndpointKind::Chat => chat_completion(&body, &self.settings).map(|output| vec![output]),
+            EndpointKind::Embeddings => embeddings(&body, texts.len()),
         };
-        outputs.map_err(|why| {
-            AttemptError::new(false, format!("the response is not in OpenAI's format: {}", self.redact(&why)))
-        })
+        outputs.map_err(|why| AttemptError::new(false, self.redact(&why)))
     }
 
     fn status_error(&self, status: StatusCode, body: &[u8]) -> AttemptError {
@@ -242,34 +229,6 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let date =
         || (DateTime::parse_from_rfc2822(text("retry-after")?).ok()?.to_utc() - Utc::now()).to_std().ok();
     number("retry-after-ms", 1000.0).or_else(|| number("retry-after", 1.0)).or_else(date)
-}
-
-fn chat_completion(body: &[u8]) -> Result<Vec<Output>, String> {
-    let response: Value = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    let message = &response["choices"][0]["message"];
-    match &message["content"] {
-        Value::String(text) => Ok(vec![Output::Text(text.clone())]),
-        Value::Null if message.is_object() => Ok(vec![Output::Missing]),
-        _ => Err("it has no text in `choices[0].message.content`".to_owned()),
-    }
-}
-
-fn embeddings(body: &[u8], count: usize) -> Result<Vec<Output>, String> {
-    #[derive(Deserialize)]
-    struct List {
-        data: Vec<Embedding>,
-    }
-    #[derive(Deserialize)]
-    struct Embedding {
-        index: usize,
-        embedding: Vec<f32>,
-    }
-    let List { mut data } = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    data.sort_by_key(|item| item.index);
-    if !data.iter().map(|item| item.index).eq(0..count) {
-        return Err(format!("it does not have one embedding for each of the {count} texts"));
-    }
-    Ok(data.into_iter().map(|item| Output::Vector(item.embedding)).collect())
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod settings;
 mod rate_limit;
+mod response;
 mod client;
 
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use tracing::Instrument as _;
 
 pub use self::settings::OPTIONS;
 use self::{
-    client::{Client, Output},
+    client::Client,
+    response::Output,
     settings::{EndpointKind, Settings},
 };
 
@@ -56,7 +58,10 @@ impl OpenAiModel {
     pub async fn predict(&self, texts: &ArrayRef) -> Result<ArrayRef> {
         let texts = cast(texts, &DataType::Utf8View).map_err(|error| Error::Rows(error.into()))?;
         let given = texts.as_string_view().iter().enumerate();
-        let given: Vec<(usize, &str)> = given.filter_map(|(row, text)| Some((row, text?))).collect();
+        let given = given.filter_map(|(row, text)| Some((row, text?)));
+        // A server may refuse a whole request for one empty text.
+        let (empty, given): (Vec<_>, Vec<_>) = given.partition(|(_, text)| text.is_empty());
+        let texts_per_request = self.client.settings.texts_per_request;
         let mut outputs = vec![Output::Missing; texts.len()];
         let mut keep = |ended: Result<Result<Vec<(usize, Output)>>, JoinError>| -> Result<()> {
             let found = ended.map_err(|error| Error::Internal(error.to_string()))??;
@@ -64,7 +69,7 @@ impl OpenAiModel {
             Ok(())
         };
         let (submission, mut requests) = (self.submission.lock().await, JoinSet::new());
-        for part in given.chunks(self.client.settings.texts_per_request) {
+        for part in given.chunks(texts_per_request).chain(empty.chunks(texts_per_request)) {
             let permit = Arc::clone(&self.permits).acquire_owned().await;
             std::iter::from_fn(|| requests.try_join_next()).try_for_each(&mut keep)?;
             let (rows, texts): (Vec<_>, Vec<_>) =

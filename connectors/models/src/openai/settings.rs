@@ -43,6 +43,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     ),
     option("retry-num", Number, "The most retries of a request"),
     option("retry-fallback-strategy", OneOf(&["FAILOVER", "IGNORE"]), "What follows the last retry"),
+    option("max-completion-tokens", Number, "The longest answer, for models that refuse `max-tokens`"),
     option("requests-per-minute", Number, "The rate limit of each worker"),
     option("request-timeout", ValueType::Duration, "The longest wait for one response"),
     option("batch-size", Number, "The most texts in one request for embeddings"),
@@ -180,6 +181,7 @@ fn fields(model: &TableDescriptor, endpoint_kind: EndpointKind) -> Result<Map<St
             ("presence_penalty", decimal("presence-penalty")?),
             ("stop", given.text("stop").map(|text| text.split(',').collect())),
             ("max_tokens", integer("max-tokens")),
+            ("max_completion_tokens", integer("max-completion-tokens")),
             ("seed", integer("seed")),
             (
                 "response_format",

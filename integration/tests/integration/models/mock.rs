@@ -25,6 +25,7 @@ pub enum Fault {
     Status { status: u16, code: &'static str, retry_after: Option<&'static str> },
     Silence,
     Garbage,
+    Body(Value),
 }
 
 pub struct Mock {
@@ -115,6 +116,10 @@ async fn serve(
         }
         Some(Fault::Silence) => std::future::pending().await,
         Some(Fault::Garbage) => return "<html>".into_response(),
+        Some(Fault::Body(body)) => Ok(body),
+        None if body["input"].as_array().is_some_and(|texts| texts.contains(&json!(""))) => {
+            return error(400, "invalid_request", "an input is empty");
+        }
         None if uri.path().ends_with("/embeddings") => serde_json::from_value(body).map(embeddings),
         None => serde_json::from_value(body).map(chat_completion),
     };

@@ -78,6 +78,63 @@ async fn chats_and_embeddings_give_the_same_rows_in_both_modes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_cut_answer_is_a_failure_unless_the_script_asks_for_it() {
+    let mock = Mock::start().await;
+    let mut client = client("BATCH").await;
+    for (options, reason, content, expected) in [
+        ("", "length", "go", None),
+        ("'max-tokens' = '1'", "length", "", None),
+        ("'max-tokens' = '1', 'response-format' = 'json_object'", "length", "{", None),
+        ("'response-format' = 'json_object'", "length", "{}", Some("{}")),
+        ("'max-tokens' = '1'", "length", "go", Some("go")),
+        ("'max-completion-tokens' = '1'", "length", "go", Some("go")),
+        ("'error-handling-strategy' = 'IGNORE'", "length", "go", Some("NULL")),
+        ("", "content_filter", "go", Some("NULL")),
+    ] {
+        let choice = json!({ "finish_reason": reason, "message": { "content": content } });
+        mock.faults.lock().push_back(Fault::Body(json!({ "choices": [choice] })));
+        let script = chat(&mock, options) + ONE_ROW;
+        match expected {
+            Some(answer) => assert_eq!(rows(&mut client, &script).await, [answer], "{options}"),
+            None => assert_contains(&failure(&mut client, &script).await, &["was cut", "`max-tokens`"]),
+        }
+    }
+    assert!(mock.take().iter().any(|(body, _)| body["max_completion_tokens"] == 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn embeddings_allow_an_empty_text_and_a_response_without_index_0() {
+    let mock = Mock::start().await;
+    let script = |second: &str| {
+        format!(
+            "SET 'parallelism.default' = '1';
+             CREATE OR REPLACE MODEL vectors INPUT (a STRING) OUTPUT (vector ARRAY<FLOAT>)
+             WITH ('provider' = 'openai', 'endpoint' = '{}/embeddings', 'api-key' = '{KEY}', 'model' = 's');
+             SELECT n, vector[1]
+             FROM ML_PREDICT((SELECT * FROM (VALUES (1, 'one'), (2, '{second}')) t (n, a)),
+               MODEL vectors, DESCRIPTOR(a))",
+            mock.url
+        )
+    };
+    for mode in ["BATCH", "STREAMING"] {
+        assert_eq!(rows(&mut client(mode).await, &script("")).await, ["1,3.0", "2,NULL"]);
+    }
+    let data = json!([{ "index": 1, "embedding": [8] }, { "embedding": [7] }]);
+    mock.faults.lock().push_back(Fault::Body(json!({ "data": data })));
+    assert_eq!(rows(&mut client("BATCH").await, &script("two")).await, ["1,7.0", "2,8.0"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limit_on_a_stream_limits_the_requests() {
+    let mock = Mock::start().await;
+    let mut client = client("STREAMING").await;
+    client.sql(&format!("{} {}", events(30), chat(&mock, ""))).await.unwrap();
+    assert_eq!(rows(&mut client, &ALL_EVENTS.replace(';', " LIMIT 3 OFFSET 2")).await.len(), 3);
+    assert_eq!(mock.take().len(), 5);
+    assert_eq!(rows(&mut client, &ALL_EVENTS.replace(';', " WHERE answer = '>N29' LIMIT 1")).await, [">N29"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_request_is_retried_when_the_server_says_and_only_if_that_can_help() {
     let (mock, mut client) = (Mock::start().await, client("BATCH").await);
     let limited = Fault::Status { status: 429, code: "rate_limit_exceeded", retry_after: Some("1") };

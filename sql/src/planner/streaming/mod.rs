@@ -18,6 +18,7 @@ mod lookup_join;
 mod lookup_key;
 mod match_recognize;
 mod meaning;
+mod model_limit;
 mod normalize;
 mod optimize;
 mod over;
@@ -132,6 +133,11 @@ pub(super) async fn plan(
     let plans = match legacy_state || options.get(&LEGACY_VOLATILE_KEYS)? {
         true => plans,
         false => plans.into_iter().map(super::volatile_operands::lower).collect::<Result<_, _>>()?,
+    };
+    // The added limit has state, which the plans from before shared queries lack.
+    let plans = match shares_named {
+        true => plans.into_iter().map(model_limit::push_down).collect::<Result<Vec<_>, _>>()?,
+        false => plans,
     };
     let mut shared = SharedSubplans::find(&plans, state).await?;
     let mut translator = Translator {
