@@ -57,3 +57,9 @@ def test_looking_at_a_stream_ends(embedded: Connection, capsys: pytest.CaptureFi
     assert next(endless.order_by("n").limit(2).select("n").execute().collect())["op"] == "+I"
     with pytest.raises(ThalwegError, match="keeps changing"):
         endless.count()
+
+
+def test_an_unbounded_table_stays_unsorted(embedded: Connection) -> None:
+    embedded.execute_sql(TICKS)
+    with pytest.warns(UserWarning, match="`order_by` has no effect"):
+        assert "n" in next(embedded.from_path("endless").order_by("n").select("n").execute().collect())

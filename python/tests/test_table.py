@@ -63,7 +63,7 @@ def rows(db: Connection, orders: Table, _: Table) -> Cases:
     yield pairs.alias("a", "b"), "SELECT * FROM (SELECT id, amount FROM orders) AS t (a, b)"
     yield (
         db.from_elements([(1, "a"), (2, "b")], ["n", "s"]),
-        "WITH t AS (VALUES (CAST(1 AS BIGINT), 'a'), (2, 'b')) SELECT * FROM t AS c (n, s)",
+        "WITH t AS (VALUES (CAST(1L AS BIGINT), 'a'), (2, 'b')) SELECT * FROM t AS c (n, s)",
     )
 
 

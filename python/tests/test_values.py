@@ -84,3 +84,9 @@ def test_a_temporary_view_is_replaced(connection: Connection) -> None:
     assert connection.execute_sql("DROP TEMPORARY VIEW v; SELECT * FROM v").to_arrow().to_pydict() == {
         "n": [0]
     }
+
+
+def test_a_legacy_plan_keeps_the_integers_of_its_state(embedded: Connection) -> None:
+    embedded.set("execution.runtime-mode", "STREAMING")
+    embedded.set("table.exec.legacy-plan", "true")
+    assert embedded.from_elements([(1, -2)], ["a", "b"]).to_arrow().schema.types == [pyarrow.int32()] * 2

@@ -6,6 +6,7 @@ columns, and the result is sorted by those. Joins, groups, views and inserts rea
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -49,6 +50,14 @@ class Order:
         if self.may_aggregate and "GROUP BY" in _refusal(rows):
             return None
         return self.sort(rows.drop_columns(*self.names))
+
+    def result_or(self, unordered: Table) -> Table:
+        """Returns the sorted rows, or `unordered` if only that can run, as with an unbounded table."""
+        rows = self.result()
+        if rows and (reason := _refusal(rows)) and not _refusal(unordered):
+            warnings.warn(f"`order_by` has no effect: {reason}", stacklevel=4)
+            return unordered
+        return rows or unordered
 
     def _with_keys(self) -> Table:
         rows = self.unsorted

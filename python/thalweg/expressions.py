@@ -404,7 +404,8 @@ def _widened(value: object) -> Expression:
             )
     plain = lit(value)
     is_small = isinstance(value, numbers.Integral) and plain._is_integer() and abs(int(value)) <= 2**31
-    return plain.cast("BIGINT") if is_small else plain
+    # By the `L`, the planner knows which casts to leave out for a savepoint that has these integers as INT.
+    return Expression(sql(plain._sql, "L")).cast("BIGINT") if is_small else plain
 
 
 def _values(rows: Iterable[Iterable[object]]) -> Sql:

@@ -281,7 +281,7 @@ class Table:
             return self._query()
         if self._order.rows_max is not None:
             return self.fetch(self._order.rows_max)._query()
-        return (self._order.result() or self)._query()
+        return self._order.result_or(replace(self, _order=None))._query()
 
     def _query(self) -> Sql:
         return self._rest if self._items is None else sql("SELECT ", self._items, " FROM ", self._rest)

@@ -57,7 +57,7 @@ fn state(zone: &str) -> SessionState {
         .with_config(config)
         .with_expr_planners(expr_planners())
         .with_type_planner(Arc::new(Types))
-        .with_analyzer_rule(Arc::new(LowerAggregates))
+        .with_analyzer_rule(Arc::new(LowerAggregates { is_legacy: false }))
         .build();
     register(&mut state).expect("functions are registered");
     state

@@ -13,6 +13,7 @@ use datafusion::{
 };
 use thalweg_graph::{
     Options,
+    job_graph::has_legacy_plan,
     options::{self, MemorySize},
 };
 
@@ -46,10 +47,11 @@ pub fn session_state(options: &Options, runtime: Arc<RuntimeEnv>, threads: u32) 
 /// Creates the session state in which a statement is planned for `target`.
 pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Target) -> SessionState {
     let memory_bytes = memory_bytes(options, &runtime, target);
+    let is_legacy = has_legacy_plan(options);
     let mut analyzer_rules = Analyzer::new().rules;
-    analyzer_rules.insert(0, Arc::new(functions::window::RangeFrames));
+    analyzer_rules.insert(0, Arc::new(functions::window::RangeFrames { is_legacy }));
     analyzer_rules.insert(0, Arc::new(functions::operators::IntervalOrder));
-    analyzer_rules.push(Arc::new(functions::operators::CheckedComparisons));
+    analyzer_rules.push(Arc::new(functions::operators::CheckedComparisons { is_legacy }));
     analyzer_rules.push(Arc::new(functions::conversion::CommonDecimals));
     analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
     analyzer_rules.push(Arc::new(functions::user::UserCalls));
@@ -59,7 +61,7 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
         .with_default_features()
         .with_expr_planners(functions::expr_planners())
         .with_analyzer_rules(analyzer_rules)
-        .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates));
+        .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates { is_legacy }));
     let mut logical = rules::logical_rules();
     let mut physical = match target {
         Target::Embedded { .. } => rules::physical_rules(),

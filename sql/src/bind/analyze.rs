@@ -5,7 +5,7 @@ use datafusion::{
     logical_expr::{InvariantLevel, LogicalPlan},
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
-use thalweg_graph::{RuntimeMode, options};
+use thalweg_graph::{RuntimeMode, job_graph::has_legacy_plan, options};
 use thalweg_plan::functions::user::UserCalls;
 
 use super::{
@@ -13,7 +13,7 @@ use super::{
     mark_joins::{self, JobKind},
     set_operations,
 };
-use crate::{error::PlanError, sharing::keeps_copies};
+use crate::error::PlanError;
 
 impl Binder<'_> {
     /// Runs the rewrites that must precede the analyzer and can change the types of columns.
@@ -56,7 +56,7 @@ impl Binder<'_> {
             plan.check_invariants(InvariantLevel::Executable)?;
             plan
         } else {
-            let is_legacy = self.has_legacy_subqueries();
+            let is_legacy = self.has_legacy_plan();
             let plan = match is_legacy {
                 true => plan,
                 false => self.analyze_if_changed(decorrelate::add_guards(plan, self.state, self.mode)?)?,
@@ -88,9 +88,9 @@ impl Binder<'_> {
         self.has_legacy_state() || self.mode == RuntimeMode::Streaming && is_set
     }
 
-    /// Returns whether the job continues from state in which fewer subqueries have a domain.
-    pub(super) fn has_legacy_subqueries(&self) -> bool {
-        self.mode == RuntimeMode::Streaming && keeps_copies(&self.options())
+    /// Returns whether the job continues from state that needs `table.exec.legacy-plan`.
+    pub(super) fn has_legacy_plan(&self) -> bool {
+        self.mode == RuntimeMode::Streaming && has_legacy_plan(&self.options())
     }
 
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {

@@ -1,12 +1,18 @@
 //! Binds a statement again where a decision must precede the types that it depends on.
 //!
 //! - `COALESCE(text, 0)` in a select list is a string, unless an outer query or the sink needs a number.
+//! - `n + 1L`, a computed default of `LAG` and a typed alias widen a type, unless a reader needs the narrow one.
+//! - `(a, b) = ANY (SELECT * ...)` compares with several columns, unless there is only one.
 //! - A group window becomes a table function, unless its input already has a column such as `window_start`.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    ops::ControlFlow,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use datafusion::logical_expr::LogicalPlan;
-use thalweg_graph::{RuntimeMode, options::LEGACY_PLAN};
+use sqlparser::ast::{Expr, FunctionArguments, Value, VisitMut};
+use thalweg_plan::walk;
 
 use super::{Binder, InsertInto};
 use crate::{
@@ -15,30 +21,54 @@ use crate::{
     window::COLUMN_CONFLICT,
 };
 
-/// The type of a choice between strings and numbers, for a statement and all its views.
+/// Part of DataFusion's error for an alias that names several columns of a query with one.
+const ONE_COLUMN: &str = "table contains 1 columns but";
+
+/// Whether a typing rule applies to a statement and all its views.
 #[derive(Debug, Clone, Copy)]
-pub enum Choices<'a> {
+pub enum Rule<'a> {
     /// No statement is being bound.
     Undecided,
-    /// The flag is set if the statement has such a choice.
-    Text(&'a AtomicBool),
-    Numbers,
+    /// The flag is set if the statement uses the rule.
+    On(&'a AtomicBool),
+    Off,
 }
 
-/// Calls a method of the binder with [`Choices::Text`], and with [`Choices::Numbers`] if that fails. The future
-/// of an async closure could not be declared `Send`.
-macro_rules! with_text_or_numbers {
+/// What earlier attempts have found out about one query.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Attempt {
+    /// No group window may become a table function in the syntax tree.
+    pub marks_windows: bool,
+    /// The subqueries of `ANY` and `ALL` return rows in one column.
+    pub has_row_column: bool,
+}
+
+/// Calls a method of the binder with both rules, and if that fails, without those that the statement uses. The
+/// future of an async closure could not be declared `Send`.
+macro_rules! with_fitting_types {
     ($binder:expr, $method:ident, $statement:expr) => {{
         let kept_text = AtomicBool::new(false);
-        let choices = match $binder.choices {
-            Choices::Undecided => Choices::Text(&kept_text),
-            decided => decided,
+        let widened = AtomicBool::new(false);
+        let first = match $binder.text_choices {
+            Rule::Undecided => {
+                Binder { text_choices: Rule::On(&kept_text), widening: Rule::On(&widened), ..*$binder }
+            }
+            _ => *$binder,
         };
-        let mut binder = Binder { choices, ..*$binder };
-        let mut bound = Box::pin(binder.$method($statement)).await;
-        if bound.is_err() && kept_text.load(Ordering::Relaxed) {
-            binder.choices = Choices::Numbers;
-            bound = Box::pin(binder.$method($statement)).await.inspect(|_| warn_of_numbers()).or(bound);
+        let mut bound = Box::pin(first.$method($statement)).await;
+        for (converts_text, narrows) in [(true, false), (false, true), (true, true)] {
+            let is_useless = converts_text && !kept_text.load(Ordering::Relaxed)
+                || narrows && !widened.load(Ordering::Relaxed);
+            if bound.is_ok() || is_useless {
+                continue;
+            }
+            let binder = Binder {
+                text_choices: if converts_text { Rule::Off } else { first.text_choices },
+                widening: if narrows { Rule::Off } else { first.widening },
+                ..first
+            };
+            let again = Box::pin(binder.$method($statement)).await;
+            bound = again.inspect(|_| warn(converts_text, narrows)).or(bound);
         }
         bound
     }};
@@ -47,44 +77,87 @@ macro_rules! with_text_or_numbers {
 impl Binder<'_> {
     /// Binds a query. The output columns have Flink's names and types.
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
-        with_text_or_numbers!(self, bind_with_group_windows, query)
+        with_fitting_types!(self, bind_in_attempts, query)
     }
 
     /// Binds an `INSERT` statement and validates its sink.
     pub(crate) async fn bind_insert(&self, insert: &Insert) -> Result<InsertInto, PlanError> {
-        with_text_or_numbers!(self, bind_insert_once, insert)
+        with_fitting_types!(self, bind_insert_once, insert)
     }
 
     /// Binds a mutation. The binder must be in batch mode.
     pub(crate) async fn bind_mutation(&self, mutate: &Mutate) -> Result<InsertInto, PlanError> {
-        with_text_or_numbers!(self, bind_mutation_once, mutate)
+        with_fitting_types!(self, bind_mutation_once, mutate)
     }
 
     /// Returns the flag to set when a choice becomes a string, or `None` if choices are numbers.
     pub(super) fn kept_text(&self) -> Option<&AtomicBool> {
+        self.flag_of(self.text_choices)
+    }
+
+    /// Returns whether types are widened, and notes whether the caller has one to widen.
+    pub(super) fn widens(&self, is_used: bool) -> bool {
+        let Some(widened) = self.flag_of(self.widening) else { return false };
+        widened.fetch_or(is_used, Ordering::Relaxed);
+        true
+    }
+
+    fn flag_of<'a>(&self, rule: Rule<'a>) -> Option<&'a AtomicBool> {
         static UNREAD: AtomicBool = AtomicBool::new(false);
-        let is_set = self.options().get(&LEGACY_PLAN).unwrap_or_default();
-        match self.choices {
-            _ if self.has_legacy_keys() || self.mode == RuntimeMode::Streaming && is_set => None,
-            Choices::Undecided => Some(&UNREAD),
-            Choices::Text(flag) => Some(flag),
-            Choices::Numbers => None,
+        match rule {
+            _ if self.has_legacy_plan() => None,
+            Rule::Undecided => Some(&UNREAD),
+            Rule::On(flag) => Some(flag),
+            Rule::Off => None,
         }
     }
 
-    async fn bind_with_group_windows(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
-        match self.bind_query_once(query, false).await {
-            Err(error) if error.sql.message.contains(COLUMN_CONFLICT) => {
-                self.bind_query_once(query, true).await
+    async fn bind_in_attempts(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
+        let mut attempt = Attempt::default();
+        loop {
+            let error = match self.bind_query_once(query, attempt).await {
+                // A view has made its own attempts.
+                Err(error) if !error.sql.message.starts_with("in view") => error,
+                bound => return bound,
+            };
+            if !attempt.marks_windows && error.sql.message.contains(COLUMN_CONFLICT) {
+                attempt.marks_windows = true;
+            } else if !attempt.has_row_column && error.sql.message.contains(ONE_COLUMN) {
+                attempt.has_row_column = true;
+            } else {
+                return Err(error);
             }
-            bound => bound,
         }
     }
 }
 
-fn warn_of_numbers() {
-    tracing::warn!(
-        "the statement needs a number from a function such as `COALESCE` of a string and a number, so all such \
-         calls convert their strings to numbers: give their arguments one type with CAST"
-    );
+/// Returns whether the tree has a literal such as `1L`, or `LAG` or `LEAD` with a default.
+pub fn may_widen(tree: &mut impl VisitMut) -> bool {
+    let found = walk::expressions_mut(tree, |expr| {
+        let widens = match &*expr {
+            Expr::Value(literal) => matches!(literal.value, Value::Number(_, true)),
+            Expr::Function(call) => {
+                call.over.is_some()
+                    && matches!(&call.args, FunctionArguments::List(list) if list.args.len() == 3)
+            }
+            _ => false,
+        };
+        if widens { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    found.is_break()
+}
+
+fn warn(converts_text: bool, narrows: bool) {
+    if converts_text {
+        tracing::warn!(
+            "the statement needs a number from a function such as `COALESCE` of a string and a number, so all \
+             such calls convert their strings to numbers: give their arguments one type with CAST"
+        );
+    }
+    if narrows {
+        tracing::warn!(
+            "the statement needs a narrower type than a literal such as `1L`, a default of `LAG` or `LEAD`, or a \
+             typed alias gives, so these keep the operand's type and may lose digits: CAST the result"
+        );
+    }
 }

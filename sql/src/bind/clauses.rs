@@ -13,6 +13,7 @@ use crate::error::PlanError;
 
 /// Calls that the binder or DataFusion replaces by name, reading only their arguments.
 const REPLACED: [&str; 5] = ["grouping", "grouping_id", "group_id", "descriptor", "unnest"];
+const SKIPPING_NULLS: [&str; 5] = ["array_max", "array_min", "coalesce", "concat_ws", "ifnull"];
 
 /// Checks one expression, whose user function is resolved if it calls one.
 pub fn check(expr: &Expr, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
@@ -31,7 +32,9 @@ fn check_call(call: &Function, state: &SessionState, functions: &UserFunctions) 
     let Some(clause) = first_clause(call) else { return Ok(()) };
     let Some(written) = call.name.0.last().and_then(|part| part.as_ident()) else { return Ok(()) };
     let name = written.value.to_lowercase();
-    let is_dropped = if functions.is_aggregate(call) {
+    let states_default =
+        clause == "IGNORE NULLS" && call.over.is_none() && SKIPPING_NULLS.contains(&name.as_str());
+    let is_dropped = if states_default || functions.is_aggregate(call) {
         false
     } else if functions.is_scalar(call) || REPLACED.contains(&name.as_str()) {
         true

@@ -29,8 +29,8 @@ use thalweg_plan::{
     functions::{
         collection::{by_position, legacy_map_union, with_limited_type},
         is_callable,
-        window::ShiftDefaults,
         user::{ExternalFunction, OF_ARRAYS},
+        window::ShiftDefaults,
     },
     rules::remove_false_keys,
 };
@@ -82,10 +82,14 @@ impl<'a> Context<'a> {
         if has_legacy_state {
             // That state holds the element types that DataFusion gives `ARRAY[...]` and `MAP[...]`.
             expr_planners.insert(0, Arc::new(NestedFunctionPlanner));
-        } else {
-            expr_planners.insert(0, Arc::new(ShiftDefaults));
         }
         Self { state, tables, functions, has_legacy_state, expr_planners, relation_planners }
+    }
+
+    /// Lets the default of `LAG` and `LEAD` widen their type.
+    pub fn with_shift_defaults(mut self, reads_computed: bool) -> Self {
+        self.expr_planners.insert(0, Arc::new(ShiftDefaults { reads_computed }));
+        self
     }
 
     /// Adds the last planner of relations. `with_names` are the names of the statement's `WITH` queries.

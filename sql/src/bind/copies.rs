@@ -14,7 +14,7 @@ use datafusion::{
     execution::SessionState,
     logical_expr::{Expr, Join, LogicalPlan},
 };
-use thalweg_graph::{Options, RuntimeMode};
+use thalweg_graph::{Options, RuntimeMode, job_graph::has_legacy_plan};
 use thalweg_plan::{
     recursion::is_work_table,
     tree::{LogicalTree as _, Tree as _},
@@ -22,7 +22,6 @@ use thalweg_plan::{
 
 use super::decorrelate::outer_columns;
 use crate::sharing::{
-    keeps_copies,
     mark::{self, SharedNode},
     repeatable::is_repeatable,
 };
@@ -60,7 +59,7 @@ impl WithQueries {
 /// uncorrelated parts.
 pub fn mark_rows(plan: LogicalPlan, state: &SessionState, mode: RuntimeMode) -> Result<LogicalPlan> {
     let options = state.config().get_extension::<Options>().unwrap_or_default();
-    let is_legacy = mode == RuntimeMode::Streaming && keeps_copies(&options);
+    let is_legacy = mode == RuntimeMode::Streaming && has_legacy_plan(&options);
     if is_legacy || SharedNode::of(&plan).is_some() || is_repeatable(&plan, mode) {
         return Ok(plan);
     }

@@ -14,8 +14,8 @@ use sqlparser::ast::{
     Ident, ObjectName, TableAliasColumnDef, TableFactor, VisitMut, VisitorMut,
 };
 use thalweg_graph::{
-    RuntimeMode,
     function::{self, Function, Kind},
+    job_graph::has_legacy_plan,
     options::NARROW_BIGINT,
     sql_error::SqlErrorCode,
     table::{TablePath, nearest},
@@ -130,7 +130,8 @@ impl<'a> Binder<'a> {
             Function::External { code, description } => {
                 let mut function = ExternalFunction::new(name.clone(), code.clone(), description.clone())?;
                 // The casts of the arguments are part of what the state of a released stream means.
-                function.overloads.keeps_precision &= self.mode != RuntimeMode::Streaming;
+                function.overloads.keeps_precision &= !self.has_legacy_plan();
+                function.overloads.pairs_by_name &= !self.has_legacy_plan();
                 function.overloads.narrows_bigint = self.options().get(&NARROW_BIGINT)?;
                 match description.kind {
                     Kind::Aggregate => drop(functions.aggregate.insert(name.clone(), function.into_udaf())),
@@ -219,6 +220,10 @@ impl VisitorMut for Resolver<'_> {
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<PlanError> {
+        // In either mode, because the views and tables of a stream are declared in batch mode.
+        if has_legacy_plan(&self.binder.options()) {
+            return ControlFlow::Continue(());
+        }
         clauses::check(expr, self.binder.state, self.functions)
             .map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }

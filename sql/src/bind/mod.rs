@@ -12,6 +12,7 @@ mod context;
 mod depth;
 mod diagnose;
 mod functions;
+mod legacy_integers;
 mod legacy_rows;
 mod row_subqueries;
 mod row_unions;
@@ -109,7 +110,8 @@ pub struct Binder<'a> {
     /// The session's current database. Inside a view, `catalogs` has the view's.
     database: Option<&'a str>,
     name_scope: tables::NameScope<'a>,
-    choices: attempts::Choices<'a>,
+    text_choices: attempts::Rule<'a>,
+    widening: attempts::Rule<'a>,
 }
 
 impl<'a> Binder<'a> {
@@ -128,14 +130,22 @@ impl<'a> Binder<'a> {
             view_depth: 0,
             database: catalogs.current_database.as_deref(),
             name_scope: Default::default(),
-            choices: attempts::Choices::Undecided,
+            text_choices: attempts::Rule::Undecided,
+            widening: attempts::Rule::Undecided,
         }
     }
 
-    /// With `marks_windows`, no group window becomes a table function in the syntax tree.
-    async fn bind_query_once(&self, query: &Query, marks_windows: bool) -> Result<LogicalPlan, PlanError> {
+    async fn bind_query_once(
+        &self,
+        query: &Query,
+        attempt: attempts::Attempt,
+    ) -> Result<LogicalPlan, PlanError> {
         let mut ast = query.ast.clone();
-        typed_aliases::cast(&mut ast)?;
+        let is_legacy = self.has_legacy_plan();
+        if is_legacy {
+            legacy_integers::restore(&mut ast, &self.options());
+        }
+        typed_aliases::cast(&mut ast, &|| self.widens(true))?;
         paths::normalize(&mut ast, self.catalogs);
         with_names::separate(&mut ast);
         recursion::rewrite(&mut ast)?;
@@ -149,24 +159,30 @@ impl<'a> Binder<'a> {
         comma_joins::expose_earlier_tables(&mut ast);
         subqueries::name_anonymous(&mut ast);
         names::name_columns(&mut ast);
+        if !is_legacy {
+            table_counts::rewrite_as_of(&mut ast)?;
+        }
         named_windows::expand(&mut ast)?;
-        group_by::expand(&mut ast, self.state, &functions)?;
+        group_by::expand(&mut ast, self.state, &functions, is_legacy)?;
         call_names::separate(&mut ast, self.state, &functions);
         let written_names = names::output_names(&ast);
         let relation_hints = query_hints::wrap_hinted_tables(&mut ast, &query.hints, self.mode)?;
-        group_windows::rewrite(&mut ast, marks_windows, &|name| {
+        group_windows::rewrite(&mut ast, attempt.marks_windows, &|name| {
             !self.has_legacy_keys() && context::is_volatile(name, self.state, &functions)
         })?;
         let hinted = relations::extract_hinted(&mut ast, &query.hints)?;
         relations::check_lookup_hints(&query.hints.lookups, &hinted)?;
         let (with_queries, with_options): (Vec<_>, _) =
             hinted.into_iter().partition(|table| table.is_with_query);
-        self.rewrite_query_syntax(&mut ast);
+        self.rewrite_query_syntax(&mut ast, attempt.has_row_column);
         set_order::resolve(&mut ast)?;
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables, &functions, self.mode).with_models(models);
-        let context = context.with_queries(relations::cte_names(&ast));
+        let mut context = context.with_queries(relations::cte_names(&ast));
+        if !is_legacy {
+            context = context.with_shift_defaults(self.widens(false));
+        }
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         let suggest = |error| suggest_function(error, self.catalogs);
         self.resolve_names(&mut ast, &planner, &functions).map_err(suggest)?;
@@ -174,6 +190,8 @@ impl<'a> Binder<'a> {
         sort_aliases::hide(&mut ast)?;
         if !self.has_legacy_state() {
             comma_joins::pad_earlier_tables(&mut ast);
+        }
+        if !is_legacy {
             default_frames::write_out(&mut ast, self.mode);
             table_counts::rewrite(&mut ast)?;
         }

@@ -14,14 +14,14 @@ use crate::{error::PlanError, parser::dialect::call};
 
 impl Binder<'_> {
     /// Rewrites the expressions of a query, including its rows, for DataFusion's planner.
-    pub(super) fn rewrite_query_syntax(&self, query: &mut Query) {
+    pub(super) fn rewrite_query_syntax(&self, query: &mut Query, has_row_column: bool) {
         if self.has_legacy_state() {
             legacy_rows::preserve(query);
         } else {
             arrays_as_calls(query);
         }
         self.rewrite_syntax(query);
-        row_subqueries::pack(query);
+        row_subqueries::pack(query, has_row_column);
         long_unions::balance(query);
     }
 

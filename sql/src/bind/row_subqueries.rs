@@ -38,13 +38,14 @@ const PACKED: &str = "__packed";
 const MEMBERS: &str = "__members";
 
 /// Wraps each subquery with several columns that is compared with a row constructor.
-pub fn pack(query: &mut Query) {
+/// `has_row_column` says that those of `ANY` and `ALL` have one, which a `*` does not show.
+pub fn pack(query: &mut Query, has_row_column: bool) {
     let _: ControlFlow<()> = walk::expressions_mut(query, |expr| {
         let (row, subquery) = match expr {
             ast::Expr::InSubquery { expr, subquery, .. } => (expr, subquery),
             ast::Expr::AnyOp { left, right, .. } | ast::Expr::AllOp { left, right, .. } => match &mut **right
             {
-                ast::Expr::Subquery(subquery) => (left, subquery),
+                ast::Expr::Subquery(subquery) if !has_row_column => (left, subquery),
                 _ => return ControlFlow::Continue(()),
             },
             _ => return ControlFlow::Continue(()),

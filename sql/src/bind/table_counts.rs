@@ -1,19 +1,20 @@
 //! Makes `COUNT(t.*)` skip the rows in which an outer join has padded `t`. DataFusion reads it as `COUNT(*)`.
 //!
 //! Such a table gets a constant column, which is NULL only in those rows, and that column is counted.
+//! A lookup or temporal join needs its table as it is, so its key is counted instead.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinOperator, OrderBy, Query, Select,
-    SelectItem, TableFactor, TableWithJoins, Value,
+    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, JoinConstraint,
+    JoinOperator, OrderBy, Query, Select, SelectItem, TableFactor, TableVersion, TableWithJoins, Value,
 };
 
 use super::{
     subqueries::{alias_of, each_select, own_expressions, project},
     unnest::table_name,
 };
-use crate::error::PlanError;
+use crate::{error::PlanError, parser::dialect::call};
 
 const PRESENT: &str = "__present";
 
@@ -22,15 +23,67 @@ pub fn rewrite(query: &mut Query) -> Result<(), PlanError> {
     each_select(query, &mut rewrite_select)
 }
 
-fn rewrite_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
-    let mut padded = Vec::new();
-    for tables in &mut select.from {
-        collect_padded(tables, false, &mut padded);
+/// Rewrites the counts of tables with `FOR SYSTEM_TIME AS OF`, while the query still has that clause.
+pub fn rewrite_as_of(query: &mut Query) -> Result<(), PlanError> {
+    each_select(query, &mut |select: &mut Select, order_by: &mut Option<OrderBy>| {
+        use JoinOperator::{Inner, Join, Left, LeftOuter};
+        let padded: Vec<String> = padded_tables(select).into_iter().map(|(name, _)| name).collect();
+        let mut values = BTreeMap::new();
+        for join in select.from.iter().flat_map(|tables| &tables.joins) {
+            if let TableFactor::Table { version: Some(TableVersion::ForSystemTimeAsOf(time)), .. } =
+                &join.relation
+                && matches!(time, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+                && let Join(on) | Inner(on) | Left(on) | LeftOuter(on) = &join.join_operator
+                && let Some(name) =
+                    padded.iter().find(|name| table_name(&join.relation) == Some(name.as_str()))
+            {
+                values.extend(null_if_padded(name, on).map(|value| (name.clone(), value)));
+            }
+        }
+        replace_counts(select, order_by, &values);
+        Ok(())
+    })
+}
+
+fn null_if_padded(table: &str, constraint: &JoinConstraint) -> Option<Expr> {
+    match constraint {
+        JoinConstraint::Using(keys) => Some(column_of(table, keys.first()?.0.last()?.as_ident()?.clone())),
+        // The side of an unqualified key is not known yet.
+        JoinConstraint::On(condition) => Some(match key_of(table, condition) {
+            Some(key) => key.clone(),
+            None => call("NULLIF", vec![condition.clone(), Expr::value(Value::Boolean(false))]),
+        }),
+        JoinConstraint::Natural | JoinConstraint::None => None,
     }
-    if padded.is_empty() {
-        return Ok(());
+}
+
+fn key_of<'a>(table: &str, condition: &'a Expr) -> Option<&'a Expr> {
+    match condition {
+        Expr::Nested(inner) => key_of(table, inner),
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+            key_of(table, left).or_else(|| key_of(table, right))
+        }
+        Expr::BinaryOp { left, op: BinaryOperator::Eq, right } => [&**left, &**right]
+            .into_iter()
+            .find(|side| matches!(side, Expr::CompoundIdentifier(path) if path[0].value == table)),
+        _ => None,
     }
+}
+
+fn column_of(table: &str, column: Ident) -> Expr {
+    Expr::CompoundIdentifier(vec![Ident::with_quote('`', table), column])
+}
+
+/// Counts the given value of each table instead of its `*`. Returns the tables that are counted.
+fn replace_counts(
+    select: &mut Select,
+    order_by: &mut Option<OrderBy>,
+    values: &BTreeMap<String, Expr>,
+) -> BTreeSet<String> {
     let mut counted = BTreeSet::new();
+    if values.is_empty() {
+        return counted;
+    }
     let mut replace = |expr: &mut Expr| {
         if let Expr::Function(call) = expr
             && let FunctionArguments::List(list) = &mut call.args
@@ -38,17 +91,26 @@ fn rewrite_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result
             && let FunctionArgExpr::QualifiedWildcard(path) = &*argument
             && let Some(table) = path.0.last().and_then(|part| part.as_ident()).cloned()
             && call.name.to_string().trim_matches(['`', '"']).eq_ignore_ascii_case("COUNT")
-            && padded.iter().any(|(name, _)| *name == table.value)
+            && let Some(value) = values.get(&table.value)
         {
-            counted.insert(table.value.clone());
-            *argument = FunctionArgExpr::Expr(Expr::CompoundIdentifier(vec![table, Ident::new(PRESENT)]));
+            counted.insert(table.value);
+            *argument = FunctionArgExpr::Expr(value.clone());
         }
     };
     own_expressions(&mut select.projection, &mut replace);
     own_expressions(&mut select.having, &mut replace);
     own_expressions(&mut select.qualify, &mut replace);
     own_expressions(order_by, &mut replace);
-    for (name, table) in padded.into_iter().filter(|(name, _)| counted.contains(name)) {
+    counted
+}
+
+fn rewrite_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
+    let mut values = BTreeMap::new();
+    for (name, _) in padded_tables(select) {
+        values.insert(name.clone(), column_of(&name, Ident::new(PRESENT)));
+    }
+    let counted = replace_counts(select, order_by, &values);
+    for (name, table) in padded_tables(select).into_iter().filter(|(name, _)| counted.contains(name)) {
         let present =
             SelectItem::ExprWithAlias { expr: Expr::value(Value::Boolean(true)), alias: Ident::new(PRESENT) };
         project(
@@ -58,6 +120,14 @@ fn rewrite_select(select: &mut Select, order_by: &mut Option<OrderBy>) -> Result
         )?;
     }
     Ok(())
+}
+
+fn padded_tables(select: &mut Select) -> Vec<(String, &mut TableFactor)> {
+    let mut padded = Vec::new();
+    for tables in &mut select.from {
+        collect_padded(tables, false, &mut padded);
+    }
+    padded
 }
 
 /// Adds the tables that a join can pad, with their names. `is_padded` says that an enclosing join pads all.

@@ -8,33 +8,33 @@ use thalweg_plan::walk;
 use super::subqueries::{alias_of, project, query_with, select_from};
 use crate::error::PlanError;
 
-/// Rewrites the aliases of all tables and `WITH` queries.
-pub fn cast(query: &mut Query) -> Result<(), PlanError> {
-    walk::nodes_mut(query, &mut Caster).break_value().map_or(Ok(()), Err)
+/// Rewrites the aliases of all tables and `WITH` queries. `applies` is asked for each that has types.
+pub fn cast(query: &mut Query, applies: &dyn Fn() -> bool) -> Result<(), PlanError> {
+    walk::nodes_mut(query, &mut Caster(applies)).break_value().map_or(Ok(()), Err)
 }
 
-struct Caster;
+struct Caster<'a>(&'a dyn Fn() -> bool);
 
-impl VisitorMut for Caster {
+impl VisitorMut for Caster<'_> {
     type Break = PlanError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {
         let Some(with) = &mut query.with else { return ControlFlow::Continue(()) };
         let is_recursive = with.recursive;
-        let cast = with.cte_tables.iter_mut().try_for_each(|cte| cast_with_query(cte, is_recursive));
+        let cast = with.cte_tables.iter_mut().try_for_each(|cte| cast_with_query(cte, is_recursive, self.0));
         cast.map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
 
     fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<PlanError> {
         let Some(alias) = alias_of(factor) else { return ControlFlow::Continue(()) };
-        let Some(items) = take_casts(alias) else { return ControlFlow::Continue(()) };
+        let Some(items) = take_casts(alias).filter(|_| self.0()) else { return ControlFlow::Continue(()) };
         let name = alias.name.clone();
         project(factor, items, name).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
 }
 
-fn cast_with_query(cte: &mut Cte, is_recursive: bool) -> Result<(), PlanError> {
-    let Some(items) = take_casts(&mut cte.alias) else { return Ok(()) };
+fn cast_with_query(cte: &mut Cte, is_recursive: bool, applies: &dyn Fn() -> bool) -> Result<(), PlanError> {
+    let Some(items) = take_casts(&mut cte.alias).filter(|_| applies()) else { return Ok(()) };
     let alias = Some(cte.alias.clone());
     let cast =
         |subquery| select_from(items, TableFactor::Derived { lateral: false, subquery, alias, sample: None });

@@ -11,7 +11,7 @@ use sqlparser::ast::{DataType, VisitMut};
 use thalweg_graph::{Options, SqlError, table::Column};
 use thalweg_plan::functions::{declared::DeclaredTypes, operators::FloatRules, syntax};
 
-use super::{Binder, output_columns};
+use super::{Binder, attempts::may_widen, output_columns};
 
 /// Maps Flink SQL type names to Arrow types. DataFusion consults it before its own defaults.
 #[derive(Debug)]
@@ -33,7 +33,8 @@ impl Binder<'_> {
     /// Prepares the expressions of a query or a computed column for DataFusion's planner.
     pub(super) fn rewrite_syntax(&self, tree: &mut impl VisitMut) {
         syntax::name_database(tree, self.database);
-        syntax::rewrite(tree);
+        let widens_longs = self.widens(may_widen(tree));
+        syntax::Rewriter { is_legacy: self.has_legacy_plan(), widens_longs }.rewrite(tree);
         match self.has_legacy_state() {
             true => syntax::keep_legacy_if_null(tree),
             false => syntax::unify_values(tree),

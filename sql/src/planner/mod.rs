@@ -49,6 +49,7 @@ use thalweg_graph::{
     table::{Column, SinkDescriptor},
 };
 
+pub(crate) use self::recovery::fitting_states;
 pub(crate) use self::recovery::{restore, take_over};
 use self::{
     checks::Checks,
@@ -57,12 +58,11 @@ use self::{
     shared_queries::SharedQueries,
     split_assigner::SplitAssigner,
 };
-pub(crate) use self::{recovery::fitting_states, volatile_operands::has_volatile_call};
 pub use self::{
     recovery::{RestoreOutcome, restore_outcomes},
     stream_report::{changelog_modes, growing},
 };
-use crate::{bind::BoundOperator, error::PlanError, sharing::keeps_copies};
+use crate::{bind::BoundOperator, error::PlanError};
 use thalweg_plan::{
     check::Check,
     connect::Connectors,
@@ -182,7 +182,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
 /// Plans a stream. The readers of a view may need different operators for it, such as a deduplication that only
 /// inserts and a Top-N. Each then keeps its copy.
 async fn stream(request: &PlanRequest<'_>) -> Result<streaming::StreamPlan, PlanError> {
-    if keeps_copies(request.options) {
+    if thalweg_graph::job_graph::has_legacy_plan(request.options) {
         return Box::pin(stream_with(request, false)).await;
     }
     let reason = match Box::pin(stream_with(request, true)).await {

@@ -15,7 +15,7 @@ use thalweg_plan::mutation::Mutation;
 
 use super::{
     DONE, Outcome, Prepared, Rows, Session,
-    legacy_state::{LEGACY_KEYS_WARNING, RECOMPUTATION_WARNING},
+    legacy_state::{LEGACY_KEYS_WARNING, LEGACY_PLAN_WARNING},
 };
 use crate::{
     error::PlanError,
@@ -157,7 +157,7 @@ impl Session {
             rows.push(format!("warning: {LEGACY_KEYS_WARNING}"));
         }
         if self.options.get(&options::LEGACY_PLAN)? {
-            rows.push(format!("warning: {RECOMPUTATION_WARNING}"));
+            rows.push(format!("warning: {LEGACY_PLAN_WARNING}"));
         }
         Rows::of("result", rows).outcome().map_err(PlanError::from)
     }

@@ -1,27 +1,24 @@
 //! Plans a statement so that it fits the state of an earlier release (the options `table.exec.legacy-*`).
 
-use datafusion::{common::tree_node::TreeNodeRecursion, logical_expr::LogicalPlan};
 use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
     options::{LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
-use thalweg_plan::tree::LogicalTree as _;
 
 use super::Session;
 use crate::{
     catalog::{DEFAULT_DATABASE, FIRST_DATABASE},
     parser::{Command, Statement},
-    planner::{Root, RootOutput, fitting_states, has_volatile_call},
-    sharing::repeatable::is_repeatable,
+    planner::{Root, RootOutput, fitting_states},
 };
 
 pub(super) const LEGACY_KEYS_WARNING: &str = "`table.exec.legacy-volatile-keys` is on, so keys that call a \
     function such as `RAND()` are computed again and may give wrong rows: start the job without state";
 
-pub(super) const RECOMPUTATION_WARNING: &str = "`table.exec.legacy-plan` is on, so the readers of \
-    a view, a `WITH` query or a subquery's outer rows may get different rows: start the job without state";
+pub(super) const LEGACY_PLAN_WARNING: &str = "`table.exec.legacy-plan` is on, so the job keeps an earlier \
+    release's plan, which may give wrong rows: start the job without state";
 
 impl Session {
     /// Returns a copy of the session with the option on that the restored state needs, unless the user has set
@@ -50,56 +47,61 @@ impl Session {
             }
             stored = manifest.meanings;
         }
-        let with_copies = Box::pin(self.with_copies(command, job, &stored)).await;
-        let with_keys = with_copies.as_ref().unwrap_or(self).with_legacy_keys(command, job, &stored).await;
-        with_keys.or(with_copies)
+        let (legacy, warning) = Box::pin(self.with_fitting_option(command, job, &stored)).await?;
+        tracing::warn!(%job, "{warning}");
+        Some(legacy)
     }
 
-    /// Keeps a copy of each shared query for each reader, if the state was written by such a plan.
-    async fn with_copies(&self, command: &Command, job: JobId, stored: &[StateMeaning]) -> Option<Self> {
-        let legacy = self.with_option_on(LEGACY_PLAN.name)?;
-        let old = Box::pin(legacy.plan_if(may_differ, command, job)).await?;
-        let has_copies = match Box::pin(self.plan_if(may_differ, command, job)).await {
-            None => true,
-            Some(new) if stored.is_empty() => old.state_meanings() != new.state_meanings(),
-            Some(new) => fit(old, stored)? > fit(new, stored)?,
-        };
-        has_copies.then(|| {
-            tracing::warn!(%job, "{RECOMPUTATION_WARNING}");
-            legacy
-        })
-    }
-
-    /// No format version tells whether the state has its volatile keys, so both plans are tried.
-    async fn with_legacy_keys(&self, command: &Command, job: JobId, stored: &[StateMeaning]) -> Option<Self> {
-        let legacy = self.with_option_on(LEGACY_VOLATILE_KEYS.name)?;
-        let new = Box::pin(self.plan_if(has_volatile_call, command, job)).await?;
-        let old = Box::pin(legacy.plan_if(has_volatile_call, command, job)).await?;
-        let lacks_keys = match stored {
-            // All checkpoints without meanings are older than stored keys.
-            [] => old.state_meanings() != new.state_meanings(),
-            _ => fitting_states(old, stored).ok()? > fitting_states(new, stored).ok()?,
-        };
-        lacks_keys.then(|| {
-            tracing::warn!(%job, "{LEGACY_KEYS_WARNING}");
-            legacy
-        })
-    }
-
-    async fn plan_if(
+    /// No format version tells which plan wrote the state, so all are tried. The newest wins a tie.
+    async fn with_fitting_option(
         &self,
-        test: fn(&LogicalPlan) -> bool,
         command: &Command,
         job: JobId,
-    ) -> Option<JobGraph> {
-        let (state, mode) = (self.state(), RuntimeMode::Streaming);
-        let roots = self.stream_roots(command, &state).await?;
-        let mut plans: Vec<_> = roots.iter().map(|root| &root.plan).collect();
-        let operators = self.binder(&state, mode).bind_operators(&plans).await.ok()?;
-        plans.extend(operators.iter().flat_map(|operator| &operator.inputs));
-        if !plans.into_iter().any(test) {
-            return None;
+        stored: &[StateMeaning],
+    ) -> Option<(Self, &'static str)> {
+        let mut best = Box::pin(self.try_plan(command, job)).await;
+        let mut chosen = None;
+        for (name, warning) in
+            [(LEGACY_PLAN.name, LEGACY_PLAN_WARNING), (LEGACY_VOLATILE_KEYS.name, LEGACY_KEYS_WARNING)]
+        {
+            let best_fit = best.as_ref().and_then(|graph| fit(graph, stored));
+            if best_fit == Some((stored.len(), true)) {
+                break;
+            }
+            let Some(legacy) = self.with_option_on(name) else { continue };
+            let Some(older) = Box::pin(legacy.try_plan(command, job)).await else { continue };
+            let is_better = match &best {
+                // All checkpoints without meanings are older than both options.
+                Some(newer) if stored.is_empty() => older.state_meanings() != newer.state_meanings(),
+                _ => fit(&older, stored) > best_fit,
+            };
+            if is_better {
+                best = Some(older);
+                chosen = Some((legacy, warning));
+            }
         }
+        chosen
+    }
+
+    /// Returns `None` if the statement is refused or is no stream.
+    async fn try_plan(&self, command: &Command, job: JobId) -> Option<JobGraph> {
+        let state = self.state();
+        let (query, inserts) = match command {
+            Command::Insert(insert) => (None, std::slice::from_ref(insert)),
+            Command::StatementSet(inserts) => (None, &inserts[..]),
+            Command::Query(query) => (Some(query), &[][..]),
+            Command::CreateTable(create) => (Some(create.query.as_ref()?), &[][..]),
+            _ => return None,
+        };
+        let mode = match query {
+            Some(query) => self.mode(&[query], &state).ok(),
+            None => self.insert_mode(inserts, &state).ok(),
+        };
+        let mode = mode.filter(|mode| *mode == RuntimeMode::Streaming)?;
+        let roots = match query {
+            Some(_) => self.stream_roots(command, &state).await?,
+            None => self.insert_roots(inserts, &state, mode).await.ok()?,
+        };
         self.plan_anew(roots, "", job, &state, mode).await.ok()
     }
 
@@ -121,18 +123,9 @@ impl Session {
     }
 }
 
-fn may_differ(plan: &LogicalPlan) -> bool {
-    // The option also keeps the earlier plans of subqueries, some of which are joins by now.
-    let search = plan.visit_plans(|node| match node {
-        LogicalPlan::Subquery(_) | LogicalPlan::Join(_) => Ok(TreeNodeRecursion::Stop),
-        _ => Ok(TreeNodeRecursion::Continue),
-    });
-    matches!(search, Ok(TreeNodeRecursion::Stop)) || !is_repeatable(plan, RuntimeMode::Streaming)
-}
-
 /// Returns how many of the `stored` states the job would restore, and whether it needs no others.
-fn fit(graph: JobGraph, stored: &[StateMeaning]) -> Option<(usize, bool)> {
+fn fit(graph: &JobGraph, stored: &[StateMeaning]) -> Option<(usize, bool)> {
     let needed = graph.state_meanings().len();
-    let fitting = fitting_states(graph, stored).ok()?;
+    let fitting = fitting_states(graph.clone(), stored).ok()?;
     Some((fitting, fitting == needed))
 }

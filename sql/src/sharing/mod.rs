@@ -5,16 +5,3 @@
 
 pub mod mark;
 pub mod repeatable;
-
-use thalweg_graph::{
-    Options,
-    options::{LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS},
-};
-
-/// Returns whether a stream must keep its copies, because the state that it restores was written that way.
-pub fn keeps_copies(options: &Options) -> bool {
-    let is_set = options.0.contains_key(LEGACY_PLAN.name);
-    // State without volatile keys is older than shared queries.
-    let key = if is_set { &LEGACY_PLAN } else { &LEGACY_VOLATILE_KEYS };
-    options.get(key).unwrap_or_default() || options.get(&LEGACY_STATE).unwrap_or_default()
-}

@@ -27,10 +27,15 @@ const SETS_MAX: usize = 4096;
 type Sets = Vec<Vec<Expr>>;
 
 /// Rewrites every `GROUP BY` of the query.
-pub fn expand(query: &mut Query, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
+pub fn expand(
+    query: &mut Query,
+    state: &SessionState,
+    functions: &UserFunctions,
+    is_legacy: bool,
+) -> Result<(), PlanError> {
     each_select(query, &mut |select: &mut Select, order_by: &mut Option<OrderBy>| {
         having::group_all(select, order_by, state, functions)?;
-        modifiers::rewrite(select, order_by)?;
+        modifiers::rewrite(select, order_by, is_legacy)?;
         expand_select(select, order_by)?;
         keys::hoist(select, order_by)
     })

@@ -14,7 +14,7 @@ use crate::{
 const HIDDEN_SET: &str = "__hidden_set";
 
 /// Rewrites one `SELECT`. The parser allows at most one modifier.
-pub fn rewrite(select: &mut Select, order_by: &Option<OrderBy>) -> Result<(), PlanError> {
+pub fn rewrite(select: &mut Select, order_by: &Option<OrderBy>, is_legacy: bool) -> Result<(), PlanError> {
     let GroupByExpr::Expressions(items, modifiers) = &mut select.group_by else { return Ok(()) };
     let Some(modifier) = modifiers.pop() else { return Ok(()) };
     let distinct = items.first().and_then(|item| arguments(item, DISTINCT_SETS));
@@ -36,7 +36,7 @@ pub fn rewrite(select: &mut Select, order_by: &Option<OrderBy>) -> Result<(), Pl
                     || contains(order_by, is_key);
                 is_read && !sets.iter().any(|set| set.contains(key))
             });
-            if !keys.is_empty() {
+            if !keys.is_empty() && !is_legacy {
                 keys.push(Expr::value(Value::SingleQuotedString(HIDDEN_SET.to_owned())));
                 sets.push(keys);
                 having::add(&mut select.having, &format!("GROUPING('{HIDDEN_SET}') = 1"))?;

@@ -38,7 +38,7 @@ impl Binder<'_> {
             return Ok(());
         }
         let planned = PlannedSubqueries::default();
-        let moves_aggregates = !self.has_legacy_subqueries();
+        let moves_aggregates = !self.has_legacy_plan();
         let is_aggregate = |call: &Function| {
             let is_builtin =
                 self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase());

@@ -1,9 +1,9 @@
 //! Checks the clauses of queries and of `SELECT`.
 
 use sqlparser::ast::{
-    Cte, Distinct, ExcludeSelectItem, Fetch, GroupByExpr, GroupByWithModifier, IdentWithAlias, LimitClause,
-    NamedWindowDefinition, NamedWindowExpr, Offset, OrderBy, OrderByKind, Query, RenameSelectItem,
-    ReplaceSelectElement, ReplaceSelectItem, Select, SelectFlavor, SelectItem,
+    Cte, Distinct, ExcludeSelectItem, Expr, Fetch, GroupByExpr, GroupByWithModifier, IdentWithAlias,
+    LimitClause, NamedWindowDefinition, NamedWindowExpr, Offset, OrderBy, OrderByKind, Query,
+    RenameSelectItem, ReplaceSelectElement, ReplaceSelectItem, Select, SelectFlavor, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier, Values, WildcardAdditionalOptions,
     With,
 };
@@ -53,7 +53,11 @@ pub(super) fn check(query: &Query) -> Checked {
     };
     if let Some(Fetch { with_ties, percent, quantity }) = fetch {
         refuse_if(*with_ties || *percent, "`FETCH` with `TIES` or `PERCENT`")?;
-        if limit.is_some() && limit != quantity {
+        let rows = |count: &Option<Expr>| {
+            count.as_ref().map_or(Some(1), |count| count.to_string().parse::<u64>().ok())
+        };
+        let is_implied = rows(quantity).is_some_and(|fetched| Some(fetched) <= rows(limit));
+        if limit.is_some() && limit != quantity && !is_implied {
             return Err("the query has both `LIMIT` and `FETCH`: remove one".to_owned());
         }
     }

@@ -6,11 +6,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use datafusion::{
     arrow::datatypes::DataType,
     common::{
-        Column, DFSchema, Result, ScalarValue,
+        Column, DFSchema, JoinType, Result, ScalarValue,
         tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{
-        BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
+        BinaryExpr, Expr, ExprSchemable as _, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
         TableScan, lit,
         utils::{conjunction, disjunction},
         when,
@@ -39,13 +39,18 @@ pub(super) fn apply(
     let condition = conjunction(conditions(&query, scans));
     let mut guarded = query.clone();
     for &at in &kept {
-        // A reader must still be able to drop the rows in which a column is not computed.
-        let mut filters = scans.iter().flat_map(|scan| &scan.filters);
-        let is_tested =
-            filters.any(|filter| filter.column_refs().contains(&all[at]) && can_run_twice(filter, &query));
-        let readers: Vec<TableScan> = scans.iter().filter(|scan| read(scan).contains(&at)).cloned().collect();
-        if !is_tested
-            && readers.len() < scans.len()
+        let mut readers: Vec<TableScan> =
+            scans.iter().filter(|scan| read(scan).contains(&at)).cloned().collect();
+        for reader in &mut readers {
+            // A reader must still drop the rows in which the column is not computed, so only its other filters count.
+            let mut follows_test = false;
+            reader.filters.retain(|filter| {
+                let is_test = filter.column_refs().contains(&all[at]);
+                follows_test |= is_test;
+                !is_test && (!follows_test || cannot_fail(filter, query.schema()))
+            });
+        }
+        if readers.len() < scans.len()
             && let Some(is_read) = conjunction(conditions(&query, &readers))
         {
             guarded = compute_only_if(guarded, at, is_read)?;
@@ -61,7 +66,7 @@ pub(super) fn apply(
     Ok((rows.project(columns)?.build()?, kept.into_iter().collect()))
 }
 
-/// Makes a column of the final select list NULL unless `is_read` holds. A division or a user's function must not
+/// Makes a computed column NULL unless `is_read` holds. A division or a user's function must not
 /// fail on a row that is there only for the readers of other columns.
 fn compute_only_if(plan: LogicalPlan, at: usize, is_read: Expr) -> Result<LogicalPlan> {
     let (mut exprs, mut input) = match &plan {
@@ -70,6 +75,9 @@ fn compute_only_if(plan: LogicalPlan, at: usize, is_read: Expr) -> Result<Logica
             Vec::from_iter(node.input.schema().columns().into_iter().map(Expr::Column)),
             LogicalPlan::clone(&node.input),
         ),
+        LogicalPlan::Filter(_) | LogicalPlan::Join(Join { join_type: JoinType::Inner, .. }) => {
+            return compute_input_only_if(plan, at, &is_read);
+        }
         _ => return Ok(plan),
     };
     let is_read = is_read.transform_up(|part| match &part {
@@ -80,20 +88,51 @@ fn compute_only_if(plan: LogicalPlan, at: usize, is_read: Expr) -> Result<Logica
     });
     let (qualifier, field) = plan.schema().qualified_field(at);
     let value = unaliased(&exprs[at]).clone();
-    // A `CASE` would hide a time attribute.
-    let is_time = matches!(field.data_type(), DataType::Timestamp(..));
-    if let Expr::Column(column) = &value
-        && exprs.iter().filter(|expr| expr.column_refs().contains(column)).count() == 1
-    {
+    let is_read = is_read.data()?;
+    let sources: BTreeSet<Column> = value.column_refs().into_iter().cloned().collect();
+    let mut reads_text = false;
+    for column in &sources {
         let below = input.schema().index_of_column(column)?;
-        input = compute_only_if(input, below, is_read.data()?)?;
-    } else if !is_time && !cannot_fail(&value, input.schema()) {
-        exprs[at] = when(is_read.data()?, value).end()?.alias_qualified(qualifier.cloned(), field.name());
+        reads_text |= input.schema().field(below).data_type().is_string();
+        if exprs.iter().filter(|expr| may_read(expr, column)).count() == 1 {
+            input = compute_only_if(input, below, is_read.clone())?;
+        }
+    }
+    // A `CASE` would hide a time attribute.
+    let is_time = matches!(field.data_type(), DataType::Timestamp(..)) && !reads_text;
+    if !is_time && !cannot_fail(&value, input.schema()) {
+        exprs[at] = when(is_read, value).end()?.alias_qualified(qualifier.cloned(), field.name());
     }
     match plan {
         LogicalPlan::SubqueryAlias(node) => LogicalPlanBuilder::from(input).alias(node.alias)?.build(),
         _ => Projection::try_new(exprs, Arc::new(input)).map(LogicalPlan::Projection),
     }
+}
+
+/// Applies [`compute_only_if`] below a node that only passes the column on.
+fn compute_input_only_if(plan: LogicalPlan, at: usize, is_read: &Expr) -> Result<LogicalPlan> {
+    let column = Column::from(plan.schema().qualified_field(at));
+    let is_needed = plan.expressions().iter().any(|expr| may_read(expr, &column))
+        || plan.inputs().into_iter().any(is_correlated);
+    if is_needed || !cannot_fail(is_read, plan.schema()) {
+        return Ok(plan);
+    }
+    let guarded = plan.map_children(|input| {
+        let can_test = is_read.column_refs().into_iter().all(|tested| input.schema().has_column(tested));
+        match input.schema().maybe_index_of_column(&column) {
+            Some(below) if can_test => compute_only_if(input, below, is_read.clone()).map(Transformed::yes),
+            _ => Ok(Transformed::no(input)),
+        }
+    });
+    guarded.data()?.recompute_schema()
+}
+
+fn is_correlated(input: &LogicalPlan) -> bool {
+    input.exists(|node| Ok(matches!(node, LogicalPlan::Subquery(_)))).unwrap_or(true)
+}
+
+fn may_read(expr: &Expr, column: &Column) -> bool {
+    reads_other_rows(expr) || expr.column_refs().iter().any(|read| read.name == column.name)
 }
 
 /// Returns conditions that hold for each row that some scan needs.
@@ -147,13 +186,17 @@ fn upper_bound(filter: &Expr) -> Option<(&Expr, &ScalarValue)> {
 
 /// The reader applies its filter again, and pushdown copies the expressions of the columns that it reads.
 fn can_run_twice(filter: &Expr, query: &LogicalPlan) -> bool {
-    let reads_other_rows = filter.exists(|part| {
+    !reads_other_rows(filter) && can_copy(filter, query)
+}
+
+fn reads_other_rows(expr: &Expr) -> bool {
+    let found = expr.exists(|part| {
         Ok(matches!(
             part,
             Expr::Exists(_) | Expr::InSubquery(_) | Expr::ScalarSubquery(_) | Expr::OuterReferenceColumn(..)
         ))
     });
-    matches!(reads_other_rows, Ok(false)) && can_copy(filter, query)
+    found.unwrap_or(true)
 }
 
 fn can_copy(expr: &Expr, input: &LogicalPlan) -> bool {

@@ -341,17 +341,52 @@ async fn rows_that_were_stored_without_their_random_key_still_fit() {
 }
 
 #[tokio::test]
-async fn a_key_that_chooses_between_text_and_a_number_keeps_its_stored_type() {
-    let query = "SELECT COUNT(*) FROM sales GROUP BY COALESCE(CAST(num AS STRING), 0)";
-    for is_legacy in [false, true] {
-        let running =
-            plan(&format!("SET 'table.exec.legacy-plan' = '{is_legacy}'; {query}")).await;
-        let mut session = session_after(TABLES).await;
-        running.pass_on_state(&mut session.options);
-        let planned = job(&mut session, query).await;
-        assert_eq!(planned.state_meanings(), running.state_meanings());
-        assert_eq!(planned.options.get(&options::LEGACY_PLAN).unwrap(), is_legacy);
+async fn a_corrected_query_keeps_the_plan_of_its_state() {
+    for query in [
+        "SELECT COUNT(*) FROM sales GROUP BY COALESCE(CAST(num AS STRING), 0)",
+        "SELECT MAX(num * 1000L) FROM sales",
+        "SELECT MAX(name::VARCHAR(2)) FROM items",
+        "SELECT MAX(num * DECIMAL '1.25') FROM sales",
+        "SELECT MAX(n) FROM (SELECT num FROM sales) AS t (n DOUBLE)",
+        "SELECT LAG(num, 1, 0.5) OVER (ORDER BY ts) FROM sales",
+        "SELECT COUNT(i.*) FROM sales s LEFT JOIN items i ON s.item = i.id",
+        "SELECT SUM(num) FROM sales GROUP BY item, num GROUPING SETS ((item))",
+    ] {
+        for is_legacy in [false, true] {
+            let running = plan(&format!("SET 'table.exec.legacy-plan' = '{is_legacy}'; {query}")).await;
+            assert_eq!(needs_legacy_plan(&running, query).await, is_legacy, "{query}");
+        }
     }
+}
+
+#[tokio::test]
+async fn a_running_statement_is_not_refused() {
+    for statement in [
+        "SELECT MAX(ABS(DISTINCT num)) FROM sales",
+        "SELECT SUM(num) OVER (ORDER BY ts RANGE 1 PRECEDING) FROM sales",
+        "INSERT INTO totals SELECT LAG(num, 1, 0.5) OVER (ORDER BY ts) FROM sales",
+    ] {
+        error_of(&mut session_after(TABLES).await, statement).await;
+        let running = plan(&format!("SET 'table.exec.legacy-plan' = 'true'; {statement}")).await;
+        assert!(needs_legacy_plan(&running, statement).await, "{statement}");
+    }
+}
+
+#[tokio::test]
+async fn the_integers_of_a_python_table_keep_their_stored_type() {
+    let query = "SELECT num, n FROM sales JOIN (VALUES (-1), (2)) AS t (n) ON item = n";
+    let widened = edited(query, "-1", "CAST(-1L AS BIGINT)");
+    let script = format!("SET 'table.exec.narrow-bigint' = 'true'; {widened}");
+    assert!(needs_legacy_plan(&plan(query).await, &script).await);
+}
+
+/// Plans the script as a rescale of the job does, which must keep all state.
+async fn needs_legacy_plan(running: &JobGraph, script: &str) -> bool {
+    let mut session = session_after(TABLES).await;
+    running.pass_on_state(&mut session.options);
+    let planned = job(&mut session, script).await;
+    assert_eq!(planned.state_meanings(), running.state_meanings(), "{script}");
+    planned.options.get(&options::LEGACY_PLAN).unwrap()
 }
 
 #[tokio::test]

@@ -22,7 +22,10 @@ use crate::tree::{LogicalTree as _, Tree as _};
 /// Rewrites aggregate functions in terms of primitive ones. The rule runs after type coercion, so it inserts
 /// all the casts that its output needs.
 #[derive(Debug)]
-pub struct LowerAggregates;
+pub struct LowerAggregates {
+    /// Whether `table.exec.legacy-plan` applies.
+    pub is_legacy: bool,
+}
 
 impl AnalyzerRule for LowerAggregates {
     fn name(&self) -> &str {
@@ -35,7 +38,7 @@ impl AnalyzerRule for LowerAggregates {
             // Lowering can make a column nullable, which changes the schemas of the nodes above.
             let plan = if changed { plan.recompute_schema()? } else { plan };
             let lowered = match plan {
-                LogicalPlan::Aggregate(aggregate) => lower_aggregate(aggregate)?,
+                LogicalPlan::Aggregate(aggregate) => lower_aggregate(aggregate, self.is_legacy)?,
                 LogicalPlan::Window(window) => lower_window(window)?,
                 other => Transformed::no(other),
             };
@@ -46,8 +49,9 @@ impl AnalyzerRule for LowerAggregates {
     }
 }
 
-fn lower_aggregate(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
-    let Some(lowered) = Lowered::of(&aggregate.aggr_expr, &aggregate.input)? else {
+fn lower_aggregate(aggregate: Aggregate, is_legacy: bool) -> Result<Transformed<LogicalPlan>> {
+    let others: &[Expr] = if is_legacy { &[] } else { &aggregate.aggr_expr };
+    let Some(lowered) = Lowered::of(&aggregate.aggr_expr, others, &aggregate.input)? else {
         return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
     };
     let Aggregate { input, group_expr, schema, .. } = aggregate;
@@ -56,7 +60,7 @@ fn lower_aggregate(aggregate: Aggregate) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn lower_window(window: Window) -> Result<Transformed<LogicalPlan>> {
-    let Some(lowered) = Lowered::of(&window.window_expr, &window.input)? else {
+    let Some(lowered) = Lowered::of(&window.window_expr, &[], &window.input)? else {
         return Ok(Transformed::no(LogicalPlan::Window(window)));
     };
     let Window { input, schema, .. } = window;
@@ -94,8 +98,9 @@ struct Lowered {
 impl Lowered {
     /// Lowers `calls`, or returns `None` if all can run unchanged. Aliases move to the projection, because
     /// DataFusion's rules only recognize unaliased calls.
-    fn of(calls: &[Expr], input: &LogicalPlan) -> Result<Option<Self>> {
-        let forms = calls.iter().map(|call| form(call, calls, input)).collect::<Result<Vec<_>>>()?;
+    /// The order of a call must not conflict with those of the `others`.
+    fn of(calls: &[Expr], others: &[Expr], input: &LogicalPlan) -> Result<Option<Self>> {
+        let forms = calls.iter().map(|call| form(call, others, input)).collect::<Result<Vec<_>>>()?;
         let is_named = |call: &Expr| matches!(call, Expr::Alias(_));
         if forms.iter().all(Option::is_none) && !calls.iter().any(is_named) {
             return Ok(None);

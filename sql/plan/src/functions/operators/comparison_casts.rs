@@ -79,7 +79,10 @@ fn convert(call: &Call) -> Result<ArrayRef> {
 
 /// The analyzer rule that checks the casts which type coercion has just added.
 #[derive(Debug)]
-pub struct CheckedComparisons;
+pub struct CheckedComparisons {
+    /// Whether `table.exec.legacy-plan` applies.
+    pub is_legacy: bool,
+}
 
 impl AnalyzerRule for CheckedComparisons {
     fn name(&self) -> &str {
@@ -97,6 +100,7 @@ impl AnalyzerRule for CheckedComparisons {
                     let operands = match &mut part {
                         Expr::InSubquery(test) => vec![&mut *test.expr],
                         Expr::SetComparison(test) => vec![&mut *test.expr],
+                        Expr::ScalarFunction(call) if self.is_legacy && call.name() == "if" => Vec::new(),
                         Expr::ScalarFunction(call) => {
                             let arguments = compared_arguments(call, &schema).into_iter();
                             let changed =

@@ -15,9 +15,7 @@ use crate::walk;
 
 /// Rewrites every expression in a statement or query.
 pub fn rewrite<T: VisitMut>(tree: &mut T) {
-    let _: ControlFlow<()> = walk::nodes_mut(tree, &mut Rewriter);
-    let _: ControlFlow<()> = walk::nodes_mut(tree, &mut super::rows::RowRewriter);
-    super::frames::add_markers(tree);
+    Rewriter { is_legacy: false, widens_longs: true }.rewrite(tree);
 }
 
 /// Rewrites a standalone expression, such as the definition of a computed column.
@@ -54,7 +52,24 @@ pub fn keep_legacy_if_null(tree: &mut impl VisitMut) {
     });
 }
 
-struct Rewriter;
+/// The settings of [`rewrite`].
+#[derive(Debug)]
+pub struct Rewriter {
+    /// Whether only `CAST`, `TRY_CAST` and literals of times enforce their type's parameters, as the state of a
+    /// job with `table.exec.legacy-plan` needs.
+    pub is_legacy: bool,
+    /// Whether `1L` is a BIGINT in arithmetic.
+    pub widens_longs: bool,
+}
+
+impl Rewriter {
+    /// Rewrites every expression in a statement or query.
+    pub fn rewrite<T: VisitMut>(mut self, tree: &mut T) {
+        let _: ControlFlow<()> = walk::nodes_mut(tree, &mut self);
+        let _: ControlFlow<()> = walk::nodes_mut(tree, &mut super::rows::RowRewriter);
+        super::frames::add_markers(tree);
+    }
+}
 
 impl VisitorMut for Rewriter {
     type Break = ();
@@ -67,12 +82,13 @@ impl VisitorMut for Rewriter {
                 left,
                 op: BinaryOperator::Plus | BinaryOperator::Minus | BinaryOperator::Multiply,
                 right,
-            } => {
+            } if self.widens_longs => {
                 literal::widen_long(left);
                 literal::widen_long(right);
             }
             Expr::TypedString(typed) => {
-                if let Some(value) = literal::typed(typed) {
+                let is_time = matches!(typed.data_type, DataType::Timestamp(..) | DataType::Time(..));
+                if let Some(value) = literal::typed(typed).filter(|_| is_time || !self.is_legacy) {
                     *expr = value;
                     cast::enforce_limits(expr);
                 }
@@ -87,8 +103,9 @@ impl VisitorMut for Rewriter {
                     *expr = grouping;
                 }
             }
+            Expr::Cast { kind: CastKind::DoubleColon | CastKind::SafeCast, .. } if self.is_legacy => {}
             Expr::Cast { .. } => cast::enforce_limits(expr),
-            Expr::Like { pattern, escape_char, .. } => rewrite_like(pattern, escape_char),
+            Expr::Like { pattern, escape_char, .. } => rewrite_like(pattern, escape_char, self.is_legacy),
             _ => {
                 if let Some(replacement) = as_function(expr) {
                     *expr = replacement;
@@ -212,8 +229,11 @@ fn rename(function: &mut Function, name: &str) {
 
 /// Rewrites a `LIKE` pattern to use DataFusion's backslash escapes. A literal pattern has no escape character
 /// unless `ESCAPE` specifies one.
-fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>) {
-    let escape = escape.take().and_then(|escape| escape.value.into_string()).map(text);
+fn rewrite_like(pattern: &mut Expr, escape: &mut Option<ValueWithSpan>, is_legacy: bool) {
+    let escape = match is_legacy {
+        true => escape.take().map(Expr::Value),
+        false => escape.take().and_then(|escape| escape.value.into_string()).map(text),
+    };
     if let Some(written) = as_text(pattern) {
         let escape = escape.as_ref().and_then(as_text).and_then(|escape| escape.chars().next());
         let mut rewritten = String::new();

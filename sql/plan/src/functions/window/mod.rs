@@ -170,13 +170,17 @@ pub fn integer_argument(arguments: &[Arc<dyn PhysicalExpr>], index: usize) -> Op
 /// Tells each `LAG` and `LEAD` its default, on whose value the result type depends. It must precede the planner
 /// that turns casts into calls.
 #[derive(Debug)]
-pub struct ShiftDefaults;
+pub struct ShiftDefaults {
+    /// Whether a default that is no constant counts too.
+    pub reads_computed: bool,
+}
 
 impl ExprPlanner for ShiftDefaults {
     fn plan_window(&self, mut call: RawWindowExpr) -> Result<PlannerResult<RawWindowExpr>> {
         if let (WindowFunctionDefinition::WindowUDF(function), [_, _, default]) =
             (&call.func_def, &call.args[..])
             && let Some(plain) = function.inner().downcast_ref::<Signed>()
+            && (self.reads_computed || constant(default).is_some())
         {
             let default = constant(default).map_or(ShiftDefault::Computed, ShiftDefault::Constant);
             let variant = Variant::WithDefault(default);

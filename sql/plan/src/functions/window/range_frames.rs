@@ -18,7 +18,7 @@ use datafusion::{
     optimizer::{AnalyzerRule, analyzer::type_coercion::TypeCoercion},
 };
 
-use super::range_offsets::{count_days, exact_key, lacks_unit, written};
+use super::range_offsets::{count_days, exact_key, lacks_unit, legacy_key, written};
 use crate::{
     bare_expr::unaliased,
     tree::{LogicalTree as _, Tree as _},
@@ -26,7 +26,10 @@ use crate::{
 
 /// Rewrites the `RANGE` frames that type coercion would reject, so it must run before that.
 #[derive(Debug)]
-pub struct RangeFrames;
+pub struct RangeFrames {
+    /// Whether `table.exec.legacy-plan` applies.
+    pub is_legacy: bool,
+}
 
 impl AnalyzerRule for RangeFrames {
     fn name(&self) -> &str {
@@ -34,11 +37,11 @@ impl AnalyzerRule for RangeFrames {
     }
 
     fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.rewrite_plans_up(|node| rewrite(node, config)).data()
+        plan.rewrite_plans_up(|node| rewrite(node, config, self.is_legacy)).data()
     }
 }
 
-fn rewrite(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<LogicalPlan>> {
+fn rewrite(plan: LogicalPlan, config: &ConfigOptions, is_legacy: bool) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Window(window) = &plan else { return Ok(Transformed::no(plan)) };
     let calls = window.window_expr.iter().filter_map(|expr| match unaliased(expr) {
         Expr::WindowFunction(call) => Some(&call.params),
@@ -55,9 +58,13 @@ fn rewrite(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<Logi
         return Ok(Transformed::no(plan));
     };
     let offsets: Vec<&str> = ranges.iter().flat_map(|call| written(&call.window_frame)).collect();
-    let key_type = coerced_type(&key, &window.input, config)?;
-    let exact = exact_key(&key, &key_type, &offsets)?;
-    let counts_days = key_type.is_temporal() && offsets.iter().copied().any(lacks_unit);
+    let (exact, counts_days) = if is_legacy {
+        (legacy_key(&key, &key.get_type(window.input.schema())?, &offsets), false)
+    } else {
+        let key_type = coerced_type(&key, &window.input, config)?;
+        let counts_days = key_type.is_temporal() && offsets.iter().copied().any(lacks_unit);
+        (exact_key(&key, &key_type, &offsets)?, counts_days)
+    };
     if exact == key && !counts_days {
         return Ok(Transformed::no(plan));
     }

@@ -74,6 +74,19 @@ pub(super) fn exact_key(key: &Expr, key_type: &DataType, offsets: &[&str]) -> Re
     Ok(wider.map_or_else(|| key.clone(), |wider| cast(key.clone(), wider)))
 }
 
+/// Returns the sort key that the state of a job with `table.exec.legacy-plan` has.
+pub(super) fn legacy_key(key: &Expr, key_type: &DataType, offsets: &[&str]) -> Expr {
+    let max: i64 = match key_type {
+        DataType::Time32(_) | DataType::Time64(_) => return on_first_day(key.clone()),
+        DataType::Int8 => i8::MAX.into(),
+        DataType::Int16 => i16::MAX.into(),
+        DataType::Int32 => i32::MAX.into(),
+        _ => i64::MAX,
+    };
+    let exceeds = offsets.iter().any(|offset| offset.parse().is_ok_and(|offset: i64| offset > max));
+    if exceeds { cast(key.clone(), DataType::Int64) } else { key.clone() }
+}
+
 fn has_part_of_day(offset: &str) -> bool {
     match offset.parse::<f64>() {
         Ok(days) => days.fract() != 0.0,
