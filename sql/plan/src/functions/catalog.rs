@@ -89,7 +89,8 @@ pub fn register(registry: &mut dyn FunctionRegistry) -> Result<()> {
     registry.register_function_rewrite(Arc::new(collection::NestedRewrite))?;
     registry.register_function_rewrite(Arc::new(ComparisonTypes))?;
     registry.register_function_rewrite(Arc::new(FinerConstants))?;
-    registry.register_function_rewrite(Arc::new(CastRewrite))
+    registry.register_function_rewrite(Arc::new(CastRewrite))?;
+    registry.register_function_rewrite(Arc::new(math::RoundingDigits))
 }
 
 /// Returns the expression planners for operators, field accesses and constructors. Ours precede DataFusion's,

@@ -4,6 +4,7 @@ mod simple;
 mod logarithm;
 mod random;
 mod rounding;
+mod rounding_digits;
 
 use arrow::datatypes::DataType;
 use datafusion::{common::Result, functions::math as df};
@@ -15,6 +16,7 @@ use super::{
 };
 
 pub use random::RandomSequence;
+pub use rounding_digits::RoundingDigits;
 
 /// Returns DataFusion's math functions that already behave like Flink's.
 pub fn reused() -> Vec<Reused> {
