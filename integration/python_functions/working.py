@@ -113,3 +113,7 @@ class EvenTotal(Total):
 
     def get_value(self, total: list[int]) -> int | None:  # type: ignore[override]
         return None if total[0] % 2 else total[0]
+
+
+def parsed_digits(text: str) -> int:
+    return int(text)

@@ -11,6 +11,7 @@ use datafusion::{
     logical_expr::{Expr, utils::conjunction},
 };
 use thalweg_connector_core::error::Result;
+use thalweg_plan::short_circuit::{as_condition, short_circuit};
 
 /// Returns whether a filter reads only these columns, and always gives the same result for them.
 pub fn is_on_columns(filter: &Expr, columns: &[String]) -> bool {
@@ -29,6 +30,7 @@ pub fn passing(
     let filter = conjunction(filters.iter().filter(|filter| is_on_columns(filter, &names)).cloned());
     let Some(filter) = filter.filter(|_| !values.is_empty()) else { return Ok(vec![true; values.len()]) };
     let filter = session.create_physical_expr(filter, &DFSchema::try_from(Arc::clone(schema))?)?;
+    let filter = as_condition(&short_circuit(filter, schema)?);
     let column = |index: usize| ScalarValue::iter_to_array(values.iter().map(|row| row[index].clone()));
     let columns = (0..names.len()).map(column).collect::<Result<_, _>>()?;
     let constants = RecordBatch::try_new(Arc::clone(schema), columns).map_err(DataFusionError::from)?;

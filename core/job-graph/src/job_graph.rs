@@ -151,6 +151,9 @@ impl JobGraph {
     /// earlier release made this plan.
     pub fn pass_on_state(&self, options: &mut Options) {
         options.0.insert(crate::options::LEGACY_STATE.name.to_owned(), self.has_legacy_state().to_string());
+        if !self.options.0.contains_key(STATE_MEANINGS) {
+            options.0.insert(crate::options::LEGACY_FILTER_ORDER.name.to_owned(), true.to_string());
+        }
         match self.options.0.get(STATE_MEANINGS) {
             Some(json) => options.0.insert(STATE_MEANINGS.to_owned(), json.clone()),
             None => options.0.insert(crate::options::LEGACY_VOLATILE_KEYS.name.to_owned(), true.to_string()),

@@ -31,6 +31,8 @@ pub mod connect;
 pub mod table_function;
 pub mod match_recognize;
 pub mod functions;
+pub mod fallible;
+pub mod short_circuit;
 pub mod estimate;
 pub mod program;
 pub mod recursion;

@@ -53,13 +53,16 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     analyzer_rules.push(Arc::new(functions::conversion::CommonDecimals));
     analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
     analyzer_rules.push(Arc::new(functions::user::UserCalls));
+    analyzer_rules.push(Arc::new(functions::aggregate::LowerAggregates));
+    if !has_legacy_filter_order(options) {
+        analyzer_rules.push(Arc::new(rules::FallibleOperands));
+    }
     let builder = SessionStateBuilder::new()
         .with_config(session_config(options, target, memory_bytes))
         .with_runtime_env(runtime)
         .with_default_features()
         .with_expr_planners(functions::expr_planners())
-        .with_analyzer_rules(analyzer_rules)
-        .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates));
+        .with_analyzer_rules(analyzer_rules);
     let mut logical = rules::logical_rules();
     let mut physical = match target {
         Target::Embedded { .. } => rules::physical_rules(),
@@ -75,6 +78,12 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     let options = Arc::clone(state.config_options());
     state.execution_props_mut().mark_start_execution(options);
     state
+}
+
+/// Returns whether expressions that may fail must be planned like any others, to fit restored state.
+pub fn has_legacy_filter_order(options: &Options) -> bool {
+    options.get(&options::LEGACY_FILTER_ORDER).unwrap_or_default()
+        || options.get(&options::LEGACY_STATE).unwrap_or_default()
 }
 
 fn session_config(options: &Options, target: Target, memory_bytes: u64) -> SessionConfig {

@@ -6,7 +6,7 @@ use datafusion::{
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
 use thalweg_graph::{RuntimeMode, options};
-use thalweg_plan::functions::user::UserCalls;
+use thalweg_plan::{functions::user::UserCalls, rules::FallibleOperands};
 
 use super::{
     Binder, decorrelate, grouping_sets, lateral,
@@ -46,7 +46,9 @@ impl Binder<'_> {
     fn analyze_without(&self, plan: LogicalPlan, skipped: &str) -> Result<LogicalPlan, PlanError> {
         let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
         let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
-        let mut rules = analyzer.rules.iter().filter(|rule| rule.name() != skipped);
+        // The planner analyzes the plan again, and only then are all its joins known.
+        let skipped = [skipped, FallibleOperands.name()];
+        let mut rules = analyzer.rules.iter().filter(|rule| !skipped.contains(&rule.name()));
         Ok(rules.try_fold(plan, |plan, rule| rule.analyze(plan, config))?)
     }
 

@@ -45,7 +45,9 @@ impl Session {
             }
             stored = manifest.meanings;
         }
-        self.with_legacy_keys(command, job, &stored).await
+        let with_filters = Box::pin(self.with_legacy_filters(command, job, &stored)).await;
+        let with_keys = with_filters.as_ref().unwrap_or(self).with_legacy_keys(command, job, &stored).await;
+        with_keys.or(with_filters)
     }
 
     /// No format version tells whether the state has its volatile keys, so both plans are tried.

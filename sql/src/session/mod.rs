@@ -19,6 +19,7 @@ mod function;
 mod help;
 mod job;
 mod lasting;
+mod legacy_filters;
 mod legacy_state;
 mod mode;
 mod model;

@@ -6,7 +6,8 @@ use datafusion::{
     common::tree_node::{Transformed, TransformedResult as _},
     error::Result,
     physical_plan::{
-        aggregates::AggregateExec, joins::HashJoinExec, projection::ProjectionExec, sorts::sort::SortExec,
+        aggregates::AggregateExec, filter::FilterExec, joins::HashJoinExec, projection::ProjectionExec,
+        sorts::sort::SortExec,
     },
 };
 use thalweg_plan::{
@@ -16,6 +17,7 @@ use thalweg_plan::{
 
 use super::{
     aggregate::{GroupingSets, HashAggregate, StateExchange},
+    filter::Filter,
     join::{HashJoin, ReceivedKeys},
     match_recognize::MatchRecognize,
     measured::measure,
@@ -84,6 +86,8 @@ fn replacement(node: &Plan, is_whole: bool) -> Result<Option<Plan>> {
         Some(OperatorExec::plan(keys, vec![input], node))
     } else if let Some(aggregate) = node.downcast_ref::<AggregateExec>() {
         lower_aggregate(aggregate, node)?
+    } else if let Some(filter) = node.downcast_ref::<FilterExec>() {
+        Filter::of(filter)?.map(|filter| OperatorExec::plan(filter, inputs(), node))
     } else if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
         lower_projection(projection, node)?
     } else if let Some(function) = node.downcast_ref::<TableFunctionExec>() {

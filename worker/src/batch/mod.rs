@@ -12,6 +12,7 @@ mod keys;
 mod spill_file;
 mod partitioner;
 mod project;
+mod filter;
 mod scan;
 mod shared;
 mod sort;

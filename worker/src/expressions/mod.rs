@@ -16,7 +16,7 @@ use datafusion::{
     error::Result,
     physical_expr::PhysicalExprRef,
 };
-use thalweg_plan::tree::Tree as _;
+use thalweg_plan::{short_circuit::short_circuit, tree::Tree as _};
 
 pub use self::path::is_path;
 use self::{
@@ -35,7 +35,7 @@ pub fn lower(expression: PhysicalExprRef, input: &Schema) -> Result<PhysicalExpr
         TimeArithmetic::of,
         Pick::of,
     ];
-    expression
+    short_circuit(expression, input)?
         .transform_up(|node| {
             let faster = kernels.iter().find_map(|of| of(&node, input));
             Ok(faster.map_or(Transformed::no(node), Transformed::yes))

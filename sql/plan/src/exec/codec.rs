@@ -45,6 +45,7 @@ use crate::{
     match_recognize::MatchRecognizeExec,
     program::ProgramExec,
     recursion::RecursionExec,
+    short_circuit::short_circuit,
     table_function::TableFunctionExec,
 };
 
@@ -100,10 +101,10 @@ pub fn encode_expr(expr: &Arc<dyn PhysicalExpr>) -> Result<Bytes> {
     Ok(serialize_physical_expr(expr, &ENCODER)?.encode_to_vec().into())
 }
 
-/// Decodes an expression over columns of `schema`.
+/// Decodes an expression over columns of `schema`, for evaluation.
 pub fn decode_expr(bytes: &[u8], schema: &Schema, context: &TaskContext) -> Result<Arc<dyn PhysicalExpr>> {
     let node = protobuf::PhysicalExprNode::decode(bytes).map_err(invalid)?;
-    parse_physical_expr(&node, context, schema, &FragmentCodec::of(context))
+    short_circuit(parse_physical_expr(&node, context, schema, &FragmentCodec::of(context))?, schema)
 }
 
 /// Encodes a file or file range, with its partition values and statistics, as a split descriptor.

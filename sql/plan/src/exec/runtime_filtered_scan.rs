@@ -33,7 +33,7 @@ use datafusion::{
 use futures::{TryStreamExt, stream};
 
 use super::splits::Scan;
-use crate::estimate::value_range;
+use crate::{estimate::value_range, fallible::may_fail};
 
 /// Rows are filtered in the reader if a filter keeps at most this fraction of the key's value range. On
 /// TPC-H, 0.1% (q17) or less (q18) halves the scan time, and 4% (q21) slows the scan down.
@@ -76,6 +76,8 @@ fn with_row_filters(scan: &Arc<dyn ExecutionPlan>) -> Option<Arc<dyn ExecutionPl
     let statistics = config.statistics();
     let (selective, others): (Vec<_>, Vec<_>) = split_conjunction(&source.filter()?)
         .into_iter()
+        // These are left to the filter above, which has the conditions that guard them.
+        .filter(|filter| !may_fail(filter, source.table_schema().table_schema()))
         .cloned()
         .partition(|filter| is_selective(filter, &statistics));
     if selective.is_empty() {

@@ -22,14 +22,16 @@ use datafusion::{
 
 use guards::{
     CanonicalFloats, ColumnsFirst, GuardedAggregateStatistics, GuardedEmptyRelations, GuardedFilterPushdown,
-    GuardedPushDownFilter, NotInWithoutNulls, NullPeers, NullSafeKeys, PaddedColumns, RemoveFalseKeys,
-    SeparateInLists, SoundOrderings, SoundSimplifications,
+    GuardedProjectionPushdown, NotInWithoutNulls, NullPeers, NullSafeKeys, OrderedPushDownFilter,
+    PaddedColumns, RemoveFalseKeys, SeparateInLists, SoundOrderings, SoundSimplifications,
 };
 
 use crate::functions::operators::ExactComparisons;
 use early_aggregates::EarlyAggregates;
 pub use filter_constants::FilterConstants;
-pub use guards::{canonical_operands, remove_false_keys, with_canonical_keys};
+pub use guards::{
+    FallibleOperands, GuardedPushDownFilter, canonical_operands, remove_false_keys, with_canonical_keys,
+};
 use inner_joins::InnerJoins;
 pub use join_hints::JoinHints;
 pub use join_order::JoinOrder;
@@ -92,7 +94,7 @@ pub fn logical_rules() -> Vec<LogicalRule> {
             "decorrelate_predicate_subquery" => vec![rule, Arc::new(NotInWithoutNulls)],
             "eliminate_cross_join" => vec![Arc::new(NullSafeKeys::Release), rule],
             "push_down_filter" => {
-                vec![Arc::new(GuardedPushDownFilter::default()), Arc::new(NullSafeKeys::Restore)]
+                vec![Arc::new(OrderedPushDownFilter::default()), Arc::new(NullSafeKeys::Restore)]
             }
             "replace_distinct_aggregate"
             | "eliminate_join"
@@ -133,6 +135,9 @@ fn common_rules() -> Vec<Rule> {
     }
     for rule in rules.iter_mut().filter(|rule| rule.name().starts_with("FilterPushdown")) {
         *rule = Arc::new(GuardedFilterPushdown(Arc::clone(rule)));
+    }
+    for rule in rules.iter_mut().filter(|rule| rule.name() == "ProjectionPushdown") {
+        *rule = Arc::new(GuardedProjectionPushdown::default());
     }
     rules.push(Arc::new(RuntimeFilters));
     rules

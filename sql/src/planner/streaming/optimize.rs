@@ -1,6 +1,8 @@
 //! Optimizes the logical plans of a streaming job. It uses the batch rules, except those that need bounded
 //! input.
 
+use std::sync::Arc;
+
 use datafusion::{
     common::{
         Result,
@@ -14,6 +16,7 @@ use thalweg_graph::{Options, options};
 use thalweg_plan::{
     functions::{operators::exact_comparisons, temporal::for_each_batch},
     rules,
+    session_config::has_legacy_filter_order,
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -85,7 +88,13 @@ impl Optimization<'_> {
         state.config_mut().options_mut().optimizer.enable_physical_uncorrelated_scalar_subquery = false;
         let analyzed = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
         let analyzed = analyzed.and_then(read_clock_for_each_batch)?;
-        let rules = rules::logical_rules().into_iter().filter(|rule| self.applies(rule.name())).collect();
+        let mut rules = rules::logical_rules();
+        rules.retain(|rule| self.applies(rule.name()));
+        if has_legacy_filter_order(&state.config().get_extension::<Options>().unwrap_or_default())
+            && let Some(rule) = rules.iter_mut().find(|rule| rule.name() == "push_down_filter")
+        {
+            *rule = Arc::new(rules::GuardedPushDownFilter::default());
+        }
         let optimized = Optimizer::with_rules(rules).optimize(analyzed, &state, |_, _| {})?;
         let optimized = rules::canonical_operands(exact_comparisons(optimized)?.data)?;
         if !self.whole_rows {

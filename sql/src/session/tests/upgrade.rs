@@ -351,3 +351,16 @@ async fn a_join_that_computes_its_keys_again_has_one_subtask() {
         assert_eq!(join.parallelism, parallelism);
     }
 }
+
+#[tokio::test]
+async fn a_restored_join_keeps_the_place_of_its_filter() {
+    let query = format!("{JOIN} WHERE 10 / s.shop > 1");
+    for is_legacy in [false, true] {
+        let running = plan(&format!("SET 'table.exec.legacy-filter-order' = '{is_legacy}'; {query}")).await;
+        let mut session = session_after(TABLES).await;
+        running.pass_on_state(&mut session.options);
+        let planned = job(&mut session, &query).await;
+        assert_eq!(planned.state_meanings(), running.state_meanings());
+        assert_eq!(planned.options.get(&options::LEGACY_FILTER_ORDER).unwrap(), is_legacy);
+    }
+}

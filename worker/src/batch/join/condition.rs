@@ -18,7 +18,7 @@ use datafusion::{
     physical_expr_common::physical_expr::is_volatile,
     physical_plan::joins::utils::JoinFilter,
 };
-use thalweg_plan::tree::Tree as _;
+use thalweg_plan::{fallible::has_user_call, tree::Tree as _};
 
 use super::{
     disjuncts::{binary, disjuncts, literal, without_truth_test},
@@ -176,6 +176,10 @@ impl Filter<'_> {
 
     fn add(&self, condition: &PhysicalExprRef, to: &mut Alternative) -> Option<()> {
         if let Some(Operand { expression, side, .. }) = self.operand(condition) {
+            // The filter may call it for only some of the side's rows.
+            if has_user_call(&expression) {
+                return None;
+            }
             let is_build = side == JoinSide::Left;
             if is_build { &mut to.build_conditions } else { &mut to.probe_conditions }.push(expression);
             return Some(());

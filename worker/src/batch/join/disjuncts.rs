@@ -10,6 +10,7 @@ use datafusion::{
         expressions::{BinaryExpr, CaseExpr, InListExpr, IsNullExpr, Literal, lit},
     },
 };
+use thalweg_plan::fallible::has_user_call;
 
 /// Returns conditions of which one holds wherever `condition` does.
 pub fn disjuncts(
@@ -87,6 +88,10 @@ fn by_branch(
     operator: Operator,
     case: &PhysicalExprRef,
 ) -> Option<Vec<PhysicalExprRef>> {
+    // An index computes each branch for all rows.
+    if has_user_call(case) {
+        return None;
+    }
     let case = case.downcast_ref::<CaseExpr>().filter(|case| case.expr().is_none())?;
     let [(when, then)] = case.when_then_expr() else { return None };
     let unless = combine(when, Operator::IsDistinctFrom, &lit(true));

@@ -39,6 +39,7 @@ use futures::{
     future::{BoxFuture, Shared},
 };
 use parking_lot::Mutex;
+use thalweg_plan::fallible::may_fail;
 
 pub use self::received_keys::ReceivedKeys;
 use self::{
@@ -118,7 +119,7 @@ impl HashJoin {
     }
 
     /// Returns the operator for a cross join or a nested loop join. If no index helps with the filter,
-    /// DataFusion's loop is faster.
+    /// DataFusion's loop is faster. But it has no short circuits, and cannot spill rows whose matches it tracks.
     pub fn without_keys(node: &Plan) -> Option<Self> {
         let join = match node.downcast_ref::<NestedLoopJoinExec>() {
             Some(join) => {
@@ -126,7 +127,11 @@ impl HashJoin {
             }
             None => Join::without_keys(node.downcast_ref::<CrossJoinExec>()?, JoinType::Inner, None, None),
         };
-        (join.filter.is_none() || Alternative::of_filter(&join, usize::MAX).is_some()).then(|| Self {
+        let applies =
+            join.filter.as_ref().is_none_or(|filter| may_fail(filter.expression(), filter.schema()))
+                || join.build_alone().is_some()
+                || Alternative::of_filter(&join, usize::MAX).is_some();
+        applies.then(|| Self {
             join: Arc::new(join),
             shares_build: true,
             keeps_build: false,
@@ -182,6 +187,7 @@ impl BatchOperator for HashJoin {
     fn name(&self) -> &'static str {
         match (self.join.build_keys.is_empty(), &self.join.filter) {
             (false, _) => "HashJoin",
+            (true, Some(_)) if Alternative::of_filter(&self.join, usize::MAX).is_none() => "NestedLoopJoin",
             (true, Some(_)) => "IndexJoin",
             (true, None) => "CrossJoin",
         }

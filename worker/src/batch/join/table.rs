@@ -18,6 +18,7 @@ use datafusion::{
     error::Result, execution::memory_pool::MemoryReservation, physical_expr::PhysicalExprRef,
     physical_plan::joins::utils::JoinFilter,
 };
+use thalweg_plan::short_circuit::as_condition;
 
 use super::{
     condition::Alternative,
@@ -90,7 +91,7 @@ impl Table {
         let matched = (0..tracked).map(|_| AtomicBool::new(false)).collect();
         let lower =
             |filter: &JoinFilter| expressions::lower(Arc::clone(filter.expression()), filter.schema());
-        let filter = join.filter.as_ref().map(lower).transpose()?;
+        let filter = join.filter.as_ref().map(lower).transpose()?.as_ref().map(as_condition);
         Ok(Self { rows, wide, keys, index, by_condition, filter, matched, _reservation: reservation })
     }
 

@@ -16,7 +16,10 @@ use datafusion::{
     execution::async_try_stream,
     physical_expr::{LexOrdering, PhysicalExprRef},
     physical_plan::{
-        ExecutionPlan as _, ExecutionPlanProperties as _, execution_plan::replace_children_if_necessary,
+        ExecutionPlan as _, ExecutionPlanProperties as _,
+        aggregates::AggregateExec,
+        execution_plan::replace_children_if_necessary,
+        joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec},
         sorts::sort::SortExec,
     },
 };
@@ -43,6 +46,14 @@ pub fn lower_sort(sort: &SortExec, node: &Plan) -> Result<Option<Plan>> {
     }
 }
 
+/// A joined batch shares the strings of the whole build side, and the heap reserves them again for each batch.
+fn has_joined_rows(node: &Plan) -> bool {
+    node.is::<HashJoinExec>()
+        || node.is::<NestedLoopJoinExec>()
+        || node.is::<CrossJoinExec>()
+        || !node.is::<AggregateExec>() && node.children().into_iter().any(has_joined_rows)
+}
+
 /// Sorts each partition.
 #[derive(Clone)]
 struct Sort {
@@ -57,7 +68,7 @@ impl Sort {
     fn of(sort: &SortExec) -> Result<Option<Self>> {
         let (ordering, input) = (sort.expr().clone(), sort.input());
         let limit = sort.fetch().unwrap_or(usize::MAX);
-        let applies = limit > HEAP_ROWS_MAX
+        let applies = (limit > HEAP_ROWS_MAX || has_joined_rows(input))
             && !input.schema().fields().is_empty()
             && RowConverter::supports_fields(&order::sort_fields(&ordering, &input.schema())?)
             && !input.equivalence_properties().ordering_satisfy(ordering.clone())?;

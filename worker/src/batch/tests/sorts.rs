@@ -88,3 +88,17 @@ async fn assert_stable_order(keys: &str, rows: &RecordBatch) {
     let stable = expected(planned(", id").await).await;
     assert!(actual(planned("").await, PLENTY_BYTES).await.rows == stable.rows, "{keys}");
 }
+
+#[tokio::test]
+async fn a_small_limit_above_a_join_needs_little_memory() {
+    let rows = table(600, 700, 1);
+    for join in ["JOIN t b ON a.dense = b.dense", "FULL JOIN t b ON a.id + b.id = 500"] {
+        let sql = format!("SELECT a.viewed, b.string FROM t a {join} ORDER BY a.id DESC, b.id LIMIT 4");
+        let planned = async || plan(&sql, config().with_target_partitions(2), &[&rows]).await;
+        let answer = actual(planned().await, LITTLE_BYTES).await;
+        assert!(answer.rows == expected(planned().await).await.rows, "{sql}");
+        let lowered = lower(planned().await, true).unwrap();
+        let shown = datafusion::physical_plan::displayable(lowered.as_ref()).indent(false).to_string();
+        assert!(!shown.contains("TopK") && !shown.contains("JoinExec"), "{shown}");
+    }
+}

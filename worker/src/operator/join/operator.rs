@@ -20,7 +20,10 @@ use datafusion::{
     execution::memory_pool::MemoryReservation,
     physical_expr::PhysicalExpr,
 };
-use thalweg_plan::stream::{JoinKind, changelog::with_weight};
+use thalweg_plan::{
+    short_circuit::as_condition,
+    stream::{JoinKind, changelog::with_weight},
+};
 
 use super::side::{Incoming, SideRows};
 use crate::{
@@ -328,7 +331,7 @@ impl Join {
         let (both, holds) = match &self.filter {
             None => (both, None),
             Some(filter) => {
-                let mask = filter.evaluate(&both)?.into_array(both.num_rows())?;
+                let mask = as_condition(filter).evaluate(&both)?.into_array(both.num_rows())?;
                 let mask = mask.as_boolean_opt().ok_or_else(|| {
                     DataFusionError::Internal("the condition of a join is not of type BOOLEAN".to_owned())
                 })?;

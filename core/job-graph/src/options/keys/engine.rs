@@ -129,6 +129,9 @@ keys! {
     /// Whether a stream is planned to fit the state in checkpoints of format 3 and older, where that differs
     /// from Flink's answers. A restore from such a checkpoint turns it on, unless it is set.
     LEGACY_STATE: bool = "table.exec.legacy-state", "false";
+    /// Whether a stream may evaluate a cast, a division or a user's function before a join or a filter that
+    /// excludes the row. A restore of state from such a plan turns it on, unless it is set.
+    LEGACY_FILTER_ORDER: bool = "table.exec.legacy-filter-order", "false";
     /// Whether a stream computes a key such as `RAND_INTEGER(4)` again wherever it is used, which may give
     /// wrong rows. A restore of state that lacks such keys turns it on, unless it is set.
     LEGACY_VOLATILE_KEYS: bool = "table.exec.legacy-volatile-keys", "false";

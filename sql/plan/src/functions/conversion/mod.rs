@@ -40,7 +40,7 @@ pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;
 pub use nested::map_children;
 pub(crate) use rewrite::cast_call;
-pub use rewrite::{CastRewrite, cast_expr, cast_parts, needs_own};
+pub use rewrite::{CastRewrite, cast_call, cast_expr, cast_parts, needs_own};
 pub use to_text::{Writer, write_double};
 
 /// Returns `TYPEOF` and the internal cast functions.

@@ -2,7 +2,8 @@
 //!
 //! Physical names have no table, so `o.id` and `c.id` are both `id`. DataFusion then filters by the wrong
 //! column. While it runs, a [`PushdownGuardExec`] above each such node holds back the filters on those names.
-//! It also holds back filters on a column such as `RAND() AS r`, which would get a call of their own.
+//! It also holds back filters on a column such as `RAND() AS r`, which would get a call of their own, and
+//! keeps [fallible](crate::fallible) filters above the joins and filters that drop rows before them.
 
 use std::{collections::HashSet, fmt, sync::Arc};
 
@@ -14,20 +15,21 @@ use datafusion::{
     },
     config::ConfigOptions,
     execution::{SendableRecordBatchStream, TaskContext},
-    physical_expr::{PhysicalExprRef, expressions::Column},
+    physical_expr::{PhysicalExprRef, expressions::Column, utils::collect_columns},
     physical_expr_common::physical_expr::is_volatile,
     physical_optimizer::PhysicalOptimizerRule,
     physical_plan::{
         DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties,
         aggregates::AggregateExec,
+        filter::FilterExec,
         filter_pushdown::{ChildFilterDescription, FilterDescription, FilterPushdownPhase},
         joins::HashJoinExec,
-        projection::ProjectionExec,
+        projection::{ProjectionExec, make_with_child, try_embed_projection},
         union::UnionExec,
     },
 };
 
-use crate::tree::Tree as _;
+use crate::{fallible::may_fail, tree::Tree as _};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -65,7 +67,7 @@ fn add_guard(node: Plan) -> Transformed<Plan> {
         let volatile = projection.expr().iter().filter(|column| is_volatile(&column.expr));
         held_back.extend(volatile.map(|column| column.alias.clone()));
     }
-    if held_back.is_empty() {
+    if held_back.is_empty() && !node.is::<FilterExec>() && !node.is::<HashJoinExec>() {
         return Transformed::no(node);
     }
     let columns = 0..schema.fields().len();
@@ -73,7 +75,11 @@ fn add_guard(node: Plan) -> Transformed<Plan> {
     Transformed::yes(Arc::new(PushdownGuardExec { input: node, allowed }))
 }
 
-fn remove_guard(node: Plan) -> Transformed<Plan> {
+pub(super) fn has_fallible_column(projection: &ProjectionExec) -> bool {
+    projection.expr().iter().any(|column| may_fail(&column.expr, &projection.input().schema()))
+}
+
+pub(super) fn remove_guard(node: Plan) -> Transformed<Plan> {
     match node.downcast_ref::<PushdownGuardExec>() {
         Some(guard) => Transformed::yes(Arc::clone(&guard.input)),
         None => Transformed::no(node),
@@ -122,11 +128,12 @@ fn unpaired_semi_join_keys(join: &HashJoinExec) -> Vec<String> {
     join.on().iter().filter_map(unpaired).collect()
 }
 
-/// Passes on only the filters whose columns are all `allowed`. It is removed before the plan runs.
+/// Passes on only the filters whose columns are all `allowed`, and no filter or projection that may fail. It
+/// is removed before the plan runs.
 #[derive(Debug)]
-struct PushdownGuardExec {
-    input: Plan,
-    allowed: HashSet<usize>,
+pub(super) struct PushdownGuardExec {
+    pub input: Plan,
+    pub allowed: HashSet<usize>,
 }
 
 impl DisplayAs for PushdownGuardExec {
@@ -163,13 +170,30 @@ impl ExecutionPlan for PushdownGuardExec {
         internal_err!("{} was left in the plan", self.name())
     }
 
+    fn try_swapping_with_projection(&self, projection: &ProjectionExec) -> Result<Option<Plan>> {
+        let unguarded = make_with_child(projection, &self.input)?;
+        let Some(projection) = unguarded.downcast_ref::<ProjectionExec>() else { return Ok(None) };
+        if !has_fallible_column(projection) {
+            return self.input.try_swapping_with_projection(projection);
+        }
+        match self.input.downcast_ref::<FilterExec>() {
+            Some(filter) => try_embed_projection(projection, filter),
+            None => Ok(None),
+        }
+    }
+
     fn gather_filters_for_pushdown(
         &self,
         _: FilterPushdownPhase,
         filters: Vec<PhysicalExprRef>,
         _: &ConfigOptions,
     ) -> Result<FilterDescription> {
-        let allowed = self.allowed.clone();
+        let mut allowed = self.allowed.clone();
+        for column in
+            filters.iter().filter(|filter| may_fail(filter, &self.schema())).flat_map(collect_columns)
+        {
+            allowed.remove(&column.index());
+        }
         let child = ChildFilterDescription::from_child_with_allowed_indices(&filters, allowed, &self.input)?;
         Ok(FilterDescription::new().with_child(child))
     }

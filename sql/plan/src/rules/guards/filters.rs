@@ -13,7 +13,7 @@ use datafusion::{
 
 use crate::tree::{LogicalTree as _, Tree as _};
 
-/// Takes the place of DataFusion's `push_down_filter`.
+/// DataFusion's `push_down_filter` without those faults. It still moves conditions that may fail.
 #[derive(Debug, Default)]
 pub struct GuardedPushDownFilter(PushDownFilter);
 

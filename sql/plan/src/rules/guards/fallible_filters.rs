@@ -1,0 +1,191 @@
+//! Keeps filter pushdown from giving a [fallible](crate::fallible) condition rows that the query excludes.
+//!
+//! Such conditions come after all others, keep their written order, and stay above joins.
+
+use std::sync::Arc;
+
+use datafusion::{
+    common::{DFSchema, JoinType, Result, tree_node::Transformed},
+    logical_expr::{
+        Expr, Filter, Join, LogicalPlan, TableProviderFilterPushDown,
+        utils::{conjunction, merge_schema, split_conjunction, split_conjunction_owned},
+    },
+    optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
+};
+
+use super::filters::GuardedPushDownFilter;
+use crate::{fallible::is_fallible, tree::Tree as _};
+
+/// Takes the place of DataFusion's `push_down_filter`.
+#[derive(Debug, Default)]
+pub struct OrderedPushDownFilter(GuardedPushDownFilter);
+
+impl OptimizerRule for OrderedPushDownFilter {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.0.apply_order()
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        let (conditions, input) = split_filters(&plan);
+        let (fallible, safe): (Vec<_>, Vec<_>) =
+            conditions.into_iter().partition(|condition| is_fallible(condition, input.schema()));
+        if fallible.is_empty() {
+            return self.push(plan, config);
+        }
+        // A condition that must move takes those before it along, since they may guard it.
+        let required = fallible.iter().rposition(|condition| is_required_in(input, condition));
+        let mut pushed = self.push(filtered(input.clone(), safe)?, config)?.data;
+        for (position, condition) in fallible.into_iter().enumerate() {
+            pushed = self.push_fallible(pushed, condition, Some(position) <= required, config)?;
+        }
+        Ok(Transformed::yes(pushed))
+    }
+}
+
+impl OrderedPushDownFilter {
+    /// Applies DataFusion's rule, but not to the fallible conditions of a join's `ON`.
+    fn push(&self, mut plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        let input = split_filters(&plan).1;
+        let LogicalPlan::Join(join @ Join { filter: Some(on), null_aware: false, .. }) = input else {
+            return self.0.rewrite(plan, config);
+        };
+        let schema = merge_schema(&input.inputs());
+        let (held, others): (Vec<_>, Vec<_>) =
+            split_conjunction_owned(on.clone()).into_iter().partition(|part| {
+                is_fallible(part, &schema) && (reads_both_sides(join, part) || !is_required_in(input, part))
+            });
+        if held.is_empty() {
+            return self.0.rewrite(plan, config);
+        }
+        if let Some(join) = join_below_filters(&mut plan) {
+            join.filter = conjunction(others);
+        }
+        let mut plan = self.0.rewrite(plan, config)?.data;
+        if let Some(join) = join_below_filters(&mut plan) {
+            join.filter = conjunction(join.filter.take().into_iter().chain(held));
+        }
+        Ok(Transformed::yes(plan))
+    }
+
+    /// Filters `plan` by one more condition, which moves down by at most one node.
+    fn push_fallible(
+        &self,
+        plan: LogicalPlan,
+        condition: Expr,
+        is_required: bool,
+        config: &dyn OptimizerConfig,
+    ) -> Result<LogicalPlan> {
+        let (earlier, input) = split_filters(&plan);
+        let moves = is_required
+            || match input {
+                LogicalPlan::TableScan(_) => true,
+                LogicalPlan::Join(join) => earlier.is_empty() && keeps_rows_for(join, &condition),
+                _ => earlier.is_empty(),
+            };
+        let pushed = match input.clone() {
+            input if !moves => filtered(input, vec![condition])?,
+            // DataFusion would also derive a condition for each side from an `OR`.
+            LogicalPlan::Join(mut join)
+                if join.join_type == JoinType::Inner
+                    && reads_both_sides(&join, &condition)
+                    && is_plain(&condition) =>
+            {
+                join.filter = conjunction(join.filter.take().into_iter().chain([condition]));
+                LogicalPlan::Join(join)
+            }
+            input => self.push(filtered(input, vec![condition])?, config)?.data,
+        };
+        let (later, input) = split_filters(&pushed);
+        // A random condition keeps a filter of its own, so that those below it can still move.
+        if !moves && earlier.iter().any(Expr::is_volatile) {
+            return filtered(plan, later);
+        }
+        filtered(input.clone(), [earlier, later].concat())
+    }
+}
+
+/// Returns whether a condition depends on nothing but the columns of its row.
+pub(super) fn is_plain(condition: &Expr) -> bool {
+    use Expr::{Exists, InSubquery, OuterReferenceColumn, ScalarSubquery, SetComparison};
+    let reads_more = |part: &Expr| {
+        Ok(matches!(
+            part,
+            Exists(_) | InSubquery(_) | OuterReferenceColumn(..) | ScalarSubquery(_) | SetComparison(_)
+        ))
+    };
+    !condition.is_volatile() && !condition.exists(reads_more).unwrap_or(true)
+}
+
+/// Returns whether the condition must move into `plan`: it replaces a cross product, prunes partitions, or may
+/// itself be the guard of a join key or a computed column.
+fn is_required_in(plan: &LogicalPlan, condition: &Expr) -> bool {
+    let columns = condition.column_refs();
+    let shares_column =
+        |value: &Expr| value.column_refs().iter().any(|its| columns.iter().any(|own| own.name == its.name));
+    let requires = |node: &LogicalPlan| {
+        Ok(match node {
+            LogicalPlan::Join(join) if join.on.is_empty() => reads_both_sides(join, condition),
+            LogicalPlan::Join(join) => join.on.iter().any(|(left, right)| {
+                is_fallible(left, join.left.schema()) || is_fallible(right, join.right.schema())
+            }),
+            LogicalPlan::Projection(projection) => projection
+                .expr
+                .iter()
+                .any(|value| shares_column(value) && is_fallible(value, projection.input.schema())),
+            LogicalPlan::TableScan(scan) => {
+                is_plain(condition)
+                    && columns.iter().all(|column| scan.source.schema().index_of(&column.name).is_ok())
+                    && scan.source.supports_filters_pushdown(&[condition])?
+                        == [TableProviderFilterPushDown::Exact]
+            }
+            _ => false,
+        })
+    };
+    plan.exists(requires).unwrap_or(false)
+}
+
+/// A left join emits all left rows, but DataFusion copies a condition on its keys to the right side.
+fn keeps_rows_for(join: &Join, condition: &Expr) -> bool {
+    matches!(join.join_type, JoinType::Left | JoinType::LeftMark)
+        && !reads(condition, join.right.schema())
+        && join.on.iter().all(|(key, _)| key.column_refs().is_disjoint(&condition.column_refs()))
+}
+
+fn reads_both_sides(join: &Join, condition: &Expr) -> bool {
+    reads(condition, join.left.schema()) && reads(condition, join.right.schema())
+}
+
+fn reads(condition: &Expr, side: &DFSchema) -> bool {
+    condition.column_refs().into_iter().any(|column| side.has_column(column))
+}
+
+/// Returns the conditions of the filters at the top of the plan, lowest first, and the node below them.
+fn split_filters(plan: &LogicalPlan) -> (Vec<Expr>, &LogicalPlan) {
+    let LogicalPlan::Filter(filter) = plan else { return (Vec::new(), plan) };
+    let (mut conditions, input) = split_filters(&filter.input);
+    for condition in split_conjunction(&filter.predicate) {
+        if condition.is_volatile() || !conditions.contains(condition) {
+            conditions.push(condition.clone());
+        }
+    }
+    (conditions, input)
+}
+
+fn join_below_filters(plan: &mut LogicalPlan) -> Option<&mut Join> {
+    match plan {
+        LogicalPlan::Filter(filter) => join_below_filters(Arc::make_mut(&mut filter.input)),
+        LogicalPlan::Join(join) => Some(join),
+        _ => None,
+    }
+}
+
+fn filtered(input: LogicalPlan, conditions: Vec<Expr>) -> Result<LogicalPlan> {
+    match conjunction(conditions) {
+        Some(all) => Filter::try_new(all, Arc::new(input)).map(LogicalPlan::Filter),
+        None => Ok(input),
+    }
+}

@@ -1,0 +1,169 @@
+//! Prepares the [fallible](crate::fallible) expressions of a plan for the optimizer and the operators.
+
+use datafusion::{
+    common::{
+        DFSchema, Result, ScalarValue,
+        config::ConfigOptions,
+        tree_node::{Transformed, TransformedResult as _},
+    },
+    functions::core::nullif,
+    logical_expr::{
+        Case, Expr, ExprSchemable as _, LogicalPlan, Operator, binary_expr,
+        expr_rewriter::NamePreserver,
+        lit, try_cast,
+        utils::{merge_schema, split_conjunction},
+    },
+    optimizer::AnalyzerRule,
+};
+
+use super::fallible_filters::is_plain;
+use crate::{
+    fallible::{DIVISIONS, is_fallible},
+    functions::conversion::{cast_call, cast_parts},
+    tree::{LogicalTree as _, Tree as _},
+};
+
+/// The most terms of an operand that [`logic_as_case`] repeats. Each level of nesting doubles them.
+const REPEATED_TERMS_MAX: usize = 200;
+
+/// Must run after type coercion. A second run changes nothing.
+#[derive(Debug)]
+pub struct FallibleOperands;
+
+impl AnalyzerRule for FallibleOperands {
+    fn name(&self) -> &str {
+        "fallible_operands"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let mut is_changed = false;
+        let plan = plan.rewrite_plans_up(|node| {
+            let node = rewrite_node(node)?;
+            is_changed |= node.transformed;
+            // A column may have become nullable.
+            if is_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
+        });
+        plan.data()
+    }
+}
+
+fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let has_join = || node.exists(|below| Ok(matches!(below, LogicalPlan::Join(_))));
+    let rewrite: fn(Expr, &DFSchema) -> Result<Transformed<Expr>> = match &node {
+        LogicalPlan::Filter(_) if has_join()? => add_lenient_copies,
+        LogicalPlan::Join(join) if join.on.is_empty() && !join.null_aware => add_lenient_copies,
+        LogicalPlan::Aggregate(_) => filter_arguments,
+        LogicalPlan::Sort(_) | LogicalPlan::Window(_) => logic_as_case,
+        _ => return Ok(Transformed::no(node)),
+    };
+    let schema = merge_schema(&node.inputs());
+    let names = NamePreserver::new(&node);
+    node.rewrite_expressions(|expr| {
+        if !is_fallible(&expr, &schema) {
+            return Ok(Transformed::no(expr));
+        }
+        let name = names.save(&expr);
+        Ok(rewrite(expr, &schema)?.update_data(|expr| name.restore(expr)))
+    })
+}
+
+/// A fallible condition stays above joins. A copy that is NULL instead of failing drops rows before them.
+fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    let conditions = split_conjunction(&predicate);
+    let mut copies = Vec::new();
+    for &condition in &conditions {
+        let may_be_key = matches!(condition, Expr::BinaryExpr(test)
+            if matches!(test.op, Operator::Eq | Operator::IsNotDistinctFrom)
+                && test.left.any_column_refs()
+                && test.right.any_column_refs());
+        if may_be_key || !is_plain(condition) || !is_fallible(condition, schema) {
+            continue;
+        }
+        let copy = condition.clone().transform_up(|part| lenient(part, schema).map(Transformed::yes));
+        let copy = copy.data()?.is_not_false();
+        if !is_fallible(&copy, schema) && !conditions.contains(&&copy) {
+            copies.push(copy);
+        }
+    }
+    let has_copies = !copies.is_empty();
+    Ok(Transformed::new_transformed(copies.into_iter().fold(predicate, Expr::and), has_copies))
+}
+
+/// Makes a cast or a division return NULL where it would fail.
+fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    if !is_fallible(&expr, schema) {
+        return Ok(expr);
+    }
+    if let Some((value, target, _)) = cast_parts(&expr) {
+        return Ok(match &expr {
+            Expr::ScalarFunction(_) => cast_call(value, &target, true)?.unwrap_or_else(|| expr.clone()),
+            _ => try_cast(value.clone(), target),
+        });
+    }
+    let divisor = match &mut expr {
+        Expr::BinaryExpr(binary) if matches!(binary.op, Operator::Divide | Operator::Modulo) => {
+            Some(binary.right.as_mut())
+        }
+        Expr::ScalarFunction(call) if DIVISIONS.contains(&call.name()) => call.args.last_mut(),
+        _ => None,
+    };
+    if let Some(divisor) = divisor
+        && let Ok(zero) = ScalarValue::new_zero(&divisor.get_type(schema)?)
+    {
+        *divisor = nullif().call(vec![divisor.clone(), lit(zero)]);
+    }
+    Ok(expr)
+}
+
+/// An aggregate computes its arguments before it applies its `FILTER`.
+fn filter_arguments(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    expr.transform_up(|mut part| {
+        let Expr::AggregateFunction(call) = &mut part else { return Ok(Transformed::no(part)) };
+        let Some(filter) = call.params.filter.as_deref_mut().filter(|filter| !filter.is_volatile()) else {
+            return Ok(Transformed::no(part));
+        };
+        *filter = logic_as_case(filter.clone(), schema)?.data;
+        let sort_keys = call.params.order_by.iter_mut().map(|key| &mut key.expr);
+        for value in call.params.args.iter_mut().chain(sort_keys) {
+            let is_filtered = matches!(&*value, Expr::Case(found)
+                if found.expr.as_deref() == Some(&*filter) && found.else_expr.is_none());
+            if !is_filtered && is_fallible(value, schema) {
+                *value = branch_on(filter.clone(), vec![(true, value.clone())], None);
+            }
+        }
+        Ok(Transformed::yes(part))
+    })
+}
+
+/// Does the work of [`short_circuit`](crate::short_circuit) where DataFusion's operators evaluate expressions.
+fn logic_as_case(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    expr.transform_up(|part| match part {
+        Expr::BinaryExpr(logic)
+            if logic.op.is_logic_operator()
+                && logic.left.as_literal().is_none()
+                && is_small(&logic.right)
+                && is_fallible(&logic.right, schema) =>
+        {
+            let decisive = logic.op == Operator::Or;
+            let if_null = binary_expr(lit(ScalarValue::Boolean(None)), logic.op, (*logic.right).clone());
+            let branches = vec![(decisive, lit(decisive)), (!decisive, *logic.right)];
+            Ok(Transformed::yes(branch_on(*logic.left, branches, Some(if_null))))
+        }
+        other => Ok(Transformed::no(other)),
+    })
+}
+
+/// Returns `CASE condition WHEN TRUE THEN ...`, which the simplifier does not turn into `AND` and `OR`.
+fn branch_on(condition: Expr, branches: Vec<(bool, Expr)>, otherwise: Option<Expr>) -> Expr {
+    let branches = branches.into_iter().map(|(truth, value)| (Box::new(lit(truth)), Box::new(value)));
+    Expr::Case(Case::new(Some(Box::new(condition)), branches.collect(), otherwise.map(Box::new)))
+}
+
+fn is_small(expr: &Expr) -> bool {
+    let mut terms = 0;
+    let is_large = expr.exists(|_| {
+        terms += 1;
+        Ok(terms > REPEATED_TERMS_MAX)
+    });
+    !is_large.unwrap_or(true)
+}
