@@ -6,8 +6,8 @@ use std::sync::Arc;
 use datafusion::{
     config::ConfigOptions,
     execution::{
-        SessionState, SessionStateBuilder, config::SessionConfig, memory_pool::MemoryLimit,
-        runtime_env::RuntimeEnv,
+        FunctionRegistry as _, SessionState, SessionStateBuilder, config::SessionConfig,
+        memory_pool::MemoryLimit, runtime_env::RuntimeEnv,
     },
     optimizer::Analyzer,
 };
@@ -55,13 +55,16 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     analyzer_rules.push(Arc::new(functions::conversion::CommonDecimals));
     analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
     analyzer_rules.push(Arc::new(functions::user::UserCalls));
+    analyzer_rules.push(Arc::new(functions::aggregate::LowerAggregates { is_legacy }));
+    if !is_legacy {
+        analyzer_rules.push(Arc::new(rules::FallibleOperands));
+    }
     let builder = SessionStateBuilder::new()
         .with_config(session_config(options, target, memory_bytes))
         .with_runtime_env(runtime)
         .with_default_features()
         .with_expr_planners(functions::expr_planners())
-        .with_analyzer_rules(analyzer_rules)
-        .with_analyzer_rule(Arc::new(functions::aggregate::LowerAggregates { is_legacy }));
+        .with_analyzer_rules(analyzer_rules);
     let mut logical = rules::logical_rules();
     let mut physical = match target {
         Target::Embedded { .. } => rules::physical_rules(),
@@ -73,6 +76,10 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     }
     let mut state = builder.with_optimizer_rules(logical).with_physical_optimizer_rules(physical).build();
     functions::register(&mut state).expect("registering the built-in functions cannot fail");
+    if !is_legacy {
+        let digits = Arc::new(functions::math::RoundingDigits);
+        state.register_function_rewrite(digits).expect("a session state takes any rewrite");
+    }
     // Fixes the value of `CURRENT_TIMESTAMP` and similar functions for this statement.
     let options = Arc::clone(state.config_options());
     state.execution_props_mut().mark_start_execution(options);

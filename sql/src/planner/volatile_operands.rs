@@ -7,7 +7,7 @@ use std::sync::Arc;
 use datafusion::{
     common::{
         Result,
-        tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
+        tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{Expr, LogicalPlan, Projection, Volatility, expr_rewriter::NamePreserver, ident},
 };
@@ -36,15 +36,6 @@ pub(super) fn is_volatile(expr: &Expr) -> bool {
             if call.func.signature().volatility == Volatility::Volatile && call.name() != PROCTIME))
     };
     expr.exists(is_volatile_call).unwrap_or(true)
-}
-
-/// Returns whether the plan or one of its subqueries calls a function such as `RAND()`.
-pub fn has_volatile_call(plan: &LogicalPlan) -> bool {
-    let search = plan.visit_plans(|node| match node.expressions().iter().any(Expr::is_volatile) {
-        true => Ok(TreeNodeRecursion::Stop),
-        false => Ok(TreeNodeRecursion::Continue),
-    });
-    !matches!(search, Ok(TreeNodeRecursion::Continue))
 }
 
 fn has_volatile_operand(node: &LogicalPlan) -> bool {

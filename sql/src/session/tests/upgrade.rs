@@ -345,6 +345,7 @@ async fn a_corrected_query_keeps_the_plan_of_its_state() {
     for query in [
         "SELECT COUNT(*) FROM sales GROUP BY COALESCE(CAST(num AS STRING), 0)",
         "SELECT MAX(num * 1000L) FROM sales",
+        "SELECT s.num, i.name FROM sales s JOIN items i ON s.item = i.id WHERE 10 / s.shop > 1",
         "SELECT MAX(name::VARCHAR(2)) FROM items",
         "SELECT MAX(num * DECIMAL '1.25') FROM sales",
         "SELECT MAX(n) FROM (SELECT num FROM sales) AS t (n DOUBLE)",

@@ -135,8 +135,8 @@ keys! {
     /// Whether a stream computes a key such as `RAND_INTEGER(4)` again wherever it is used, which may give
     /// wrong rows. A restore of state that lacks such keys turns it on, unless it is set.
     LEGACY_VOLATILE_KEYS: bool = "table.exec.legacy-volatile-keys", "false";
-    /// Whether a stream keeps an earlier release's plan for shared queries, subqueries, window frames and mixed
-    /// types, which may give wrong rows. A restore of state that needs it turns it on, unless it is set.
+    /// Whether a stream keeps an earlier release's plan where a correction has changed its state, which may
+    /// give wrong rows. A restore of state that needs it turns it on, unless it is set.
     LEGACY_PLAN: bool = "table.exec.legacy-plan", "false";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
