@@ -11,7 +11,7 @@
 # Inputs   CI runs the suite again when the content of these paths has changed. It never picks one without any.
 
 control='Cargo.toml Cargo.lock rust-toolchain.toml core scheduler worker deploy/Cargo.toml deploy/src'
-engine="$control sql hadoop connectors libraries web client server cli"
+engine="$control sql hadoop connectors libraries user-code program web client server cli"
 platforms='deploy/yarn deploy/mesos deploy/kubernetes'
 harness="$engine integration/Cargo.toml integration/src integration/services integration/tests/services"
 manual='README.md docs examples bin conf integration/manual'

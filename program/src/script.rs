@@ -7,10 +7,10 @@ use std::{collections::BTreeSet, fmt};
 
 use anyhow::{Context as _, Result, ensure};
 use arrow::datatypes::{DataType, Field, Fields, TimeUnit};
-use thalweg_graph::{BUILD_ID, Options, options::PIPELINE_NAME};
+use thalweg_graph::{Options, options::PIPELINE_NAME, program_protocol};
 use thalweg_plan::program::{
-    BROADCAST_COLUMN, BUILD, CONNECTOR, DEFINITION, Distribution, Executable, KEY_COLUMN, OperatorDefinition,
-    OperatorInput, OperatorWork, StateDefinition, TIME_COLUMN,
+    BROADCAST_COLUMN, CONNECTOR, DEFINITION, Distribution, Executable, KEY_COLUMN, OperatorDefinition,
+    OperatorInput, OperatorWork, PROTOCOL, StateDefinition, TIME_COLUMN,
 };
 
 use crate::{
@@ -166,8 +166,11 @@ impl ScriptWriter<'_> {
             signature: self.layout.signature(operator),
             work,
         };
-        let options =
-            [("connector", CONNECTOR), (BUILD, BUILD_ID), (DEFINITION, &serde_json::to_string(&definition)?)];
+        let options = [
+            ("connector", CONNECTOR),
+            (PROTOCOL, &program_protocol::VERSION.to_string()),
+            (DEFINITION, &serde_json::to_string(&definition)?),
+        ];
         let options = options.map(|(name, value)| format!("'{name}' = {}", literal(value))).join(",\n  ");
         Ok(format!("CREATE TEMPORARY TABLE {} ({columns}) WITH (\n  {options}\n)", self.table(id)))
     }

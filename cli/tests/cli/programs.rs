@@ -9,7 +9,7 @@ use std::{
 
 use ::thalweg::remote::Method;
 use serde_json::{Value, json};
-use thalweg_graph::BUILD_ID;
+use thalweg_graph::{BUILD_ID, program_protocol};
 
 use crate::{
     executables::Caller,
@@ -156,7 +156,7 @@ fn a_program_runs_in_its_own_process_and_reports_what_is_wrong() {
 }
 
 #[test]
-fn a_cluster_without_the_right_or_of_another_build_refuses_a_program() {
+fn a_cluster_without_the_right_or_with_an_older_protocol_refuses_a_program() {
     let totals = Totals::new();
     let _job_manager = totals.site.start_server("jobmanager", &["jobmanager"]);
     let refusal =
@@ -164,9 +164,24 @@ fn a_cluster_without_the_right_or_of_another_build_refuses_a_program() {
     assert!(!refusal.contains("uploading"), "{refusal}");
 
     let script = totals.succeed(&[&["script"], &FILES]).stdout;
-    totals.site.write("old.sql", &script.replace(BUILD_ID, "0.0.1+old"));
-    let refusal = totals.site.run(&["run", "old.sql"]).stderr;
-    assert!(refusal.contains("0.0.1+old") && refusal.contains(BUILD_ID), "{refusal}");
+    totals.site.write("new.sql", &script.replace(&protocol_option(), "'protocol' = '999'"));
+    let refusal = totals.site.run(&["run", "new.sql"]).stderr;
+    assert!(refusal.contains("needs protocol version 999"), "{refusal}");
+}
+
+fn protocol_option() -> String {
+    format!("'protocol' = '{}'", program_protocol::VERSION)
+}
+
+#[test]
+fn the_script_of_an_earlier_build_is_planned() {
+    let totals = Totals::new();
+    let script = totals.succeed(&[&["script"], &FILES]).stdout;
+    assert!(script.contains(&protocol_option()), "{script}");
+    let old = script.replace(&protocol_option(), "'build' = '0.1.0+encoding-62629b61'");
+    totals.site.write("old.sql", &old.replace("EXECUTE STATEMENT SET", "EXPLAIN STATEMENT SET"));
+    let explained = totals.site.run(&[&["sql", "-f", "old.sql"], &FILES[..]].concat());
+    assert!(explained.stdout.contains("Program"), "{}", explained.stderr);
 }
 
 #[test]

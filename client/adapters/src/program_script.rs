@@ -1,7 +1,7 @@
 //! How a JobManager gets the script of an uploaded program: both ends of the command `program-script`.
 //!
 //! The request and the response are one frame of JSON each, so that no parameter is on a command line. Every
-//! build must understand them, because only the script tells which build an executable is.
+//! build must understand them, because only the script tells which protocol version an executable speaks.
 
 use std::{fs::File, io, os::fd::AsFd as _, path::Path, process::Command};
 

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::Value;
-use thalweg_graph::BUILD_ID;
+use thalweg_graph::program_protocol;
 use thalweg_scheduler::{
     artifact_store::{Error, executables::id_of},
     digest::{Digest, Hasher},
@@ -55,7 +55,7 @@ impl Rest {
         path: &Path,
         progress: impl FnOnce(&str),
     ) -> Result<(String, Digest)> {
-        self.check_build().await?;
+        self.check_protocol().await?;
         let artifacts: Artifacts = self.get("/jars").await?;
         if let Some(refusal) = &artifacts.executables.refusal {
             bail!("{refusal}");
@@ -79,16 +79,12 @@ impl Rest {
         Ok((url.with_context(|| format!("`{name}` was removed right after its upload; try again"))?, digest))
     }
 
-    /// The planner refuses another build too, but only after the upload, and only if it knows of programs.
-    async fn check_build(&self) -> Result<()> {
+    /// The planner refuses a newer program too, but only after the upload, and only if it knows of programs.
+    async fn check_protocol(&self) -> Result<()> {
         let environment: Value = self.get("/jobmanager/environment").await?;
-        let cluster = environment["process"]["build"].as_str().unwrap_or("unknown");
-        ensure!(
-            cluster == BUILD_ID,
-            "the program is built with Thalweg {BUILD_ID}, and the cluster runs {cluster}: build the program \
-             with the cluster's version, or run it as an application"
-        );
-        Ok(())
+        // A cluster that states no version runs only the programs of its own build.
+        let cluster = u32::deserialize(&environment["process"]["programProtocol"]).unwrap_or(0);
+        program_protocol::check(program_protocol::VERSION, cluster).map_err(anyhow::Error::msg)
     }
 }
 

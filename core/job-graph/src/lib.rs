@@ -26,6 +26,7 @@ pub mod explain;
 pub mod profile;
 pub mod sql_error;
 pub mod function;
+pub mod program_protocol;
 pub mod catalog;
 pub mod status;
 pub mod task;

@@ -1,9 +1,10 @@
-//! Checks that `BUILD_ID` changes whenever one build might not understand another's plans or messages.
+//! Checks that `BUILD_ID` changes whenever one build might not understand another's plans or messages, and
+//! the version of the program protocol whenever its types do.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
 use datafusion::{DATAFUSION_VERSION, execution::SessionStateBuilder};
-use thalweg_graph::BUILD_ID;
+use thalweg_graph::{BUILD_ID, program_protocol};
 use thalweg_integration::checkout;
 
 /// The folders whose types travel between JobManagers and workers.
@@ -11,6 +12,24 @@ const FOLDERS: [&str; 4] = ["core", "sql", "connectors", "worker"];
 
 /// Raise this for a change that neither a type nor a name shows, such as a new argument of a function.
 const REVISION: u32 = 1;
+
+/// Where the types of the program protocol are, each with a text that selects their definitions.
+const PROGRAM_TYPES: &[(&str, &str)] = &[
+    ("client/adapters/src/program_script.rs", ""),
+    ("sql/plan/src/program/definition.rs", ""),
+    ("user-code/functions/src/ipc.rs", ""),
+    ("worker/src/program", ""),
+    ("core/job-graph/src/failure.rs", "enumFailureKind{"),
+    ("core/job-graph/src/function.rs", "enumKind{"),
+    ("core/job-graph/src/function.rs", "structDescription{"),
+    ("core/job-graph/src/function.rs", "structSignature{"),
+    ("core/job-graph/src/options/mod.rs", "structOptions("),
+    ("worker/src/state/chunk.rs", "structChunkId("),
+    ("worker/src/watermark.rs", "structWatermark("),
+];
+
+/// The fingerprint of each version of the program protocol. Those of released versions never change.
+const PROGRAM_FINGERPRINTS: &[(u32, &str)] = &[(1, "22be77d0")];
 
 /// Collects the definitions of the serialized types in a source tree, without comments and spacing.
 fn serialized_types(path: &Path, found: &mut BTreeSet<String>) {
@@ -53,5 +72,23 @@ fn the_build_id_names_the_encoding() {
         BUILD_ID,
         format!("{}+encoding-{fingerprint:08x}", env!("CARGO_PKG_VERSION")),
         "update `BUILD_ID`, and list the last release's in `EARLIER_BUILD_IDS` if its plans still decode"
+    );
+}
+
+#[test]
+fn the_program_protocol_changes_only_with_its_version() {
+    let mut parts = BTreeSet::new();
+    for (path, wanted) in PROGRAM_TYPES {
+        let mut found = BTreeSet::new();
+        serialized_types(&checkout::root().join(path), &mut found);
+        found.retain(|definition| definition.contains(wanted));
+        assert!(!found.is_empty(), "`{path}` has no `{wanted}`");
+        parts.extend(found);
+    }
+    let fingerprint = format!("{:08x}", crc32fast::hash(Vec::from_iter(parts).join("\n").as_bytes()));
+    assert_eq!(
+        PROGRAM_FINGERPRINTS.last(),
+        Some(&(program_protocol::VERSION, fingerprint.as_str())),
+        "add a version, and keep the earlier ones working: see docs/internals/formats.md"
     );
 }

@@ -14,6 +14,7 @@ use thalweg_graph::{
     table::{TableDescriptor, nearest},
 };
 use thalweg_plan::{
+    functions::zone::Zone,
     program::{self, OperatorDefinition, OperatorInput, ProgramNode, fits},
     sql_type::SqlType,
     tree::LogicalTree as _,
@@ -92,7 +93,8 @@ impl Binder<'_> {
         for text in input.broadcast.iter().chain([&input.query]) {
             plans.push(self.bind_query(&parse_query(text)?).await?);
         }
-        let main = plans.pop().map(|plan| select_columns(plan, input)).transpose()?;
+        let zone = Zone::of_session(self.state.config_options());
+        let main = plans.pop().map(|plan| select_columns(plan, input, zone)).transpose()?;
         plans.extend(main);
         Ok(plans)
     }
@@ -118,7 +120,7 @@ fn note_operators(plan: &LogicalPlan, found: &mut BTreeMap<u32, BoundOperator>) 
 
 /// Selects the columns that the operator's row type has. They keep their types, because a cast would end a time
 /// attribute; the operator converts them.
-fn select_columns(plan: LogicalPlan, input: &OperatorInput) -> Result<LogicalPlan, PlanError> {
+fn select_columns(plan: LogicalPlan, input: &OperatorInput, zone: Zone) -> Result<LogicalPlan, PlanError> {
     let Ok(DataType::Struct(wanted)) = input.columns.parse().map(|row: SqlType| row.to_arrow()) else {
         return Err(invalid(format!("`{}` is not a row type", input.columns)));
     };
@@ -142,18 +144,28 @@ fn select_columns(plan: LogicalPlan, input: &OperatorInput) -> Result<LogicalPla
                 field.name()
             )));
         };
-        check_type(schema.field(found), field)?;
+        check_type(schema.field(found), field, zone)?;
         columns.push(Expr::Column(schema.qualified_field(found).into()).alias(field.name()));
     }
     Ok(LogicalPlanBuilder::from(plan).project(columns)?.build()?)
 }
 
-fn check_type(column: &Field, field: &Field) -> Result<(), PlanError> {
+fn check_type(column: &Field, field: &Field, zone: Zone) -> Result<(), PlanError> {
     if fits(column.data_type(), field.data_type()) {
         return Ok(());
     }
+    let mut advice = "change the field's type, or cast the column";
+    if let DataType::Timestamp(unit, Some(_)) = column.data_type()
+        && fits(&DataType::Timestamp(*unit, None), field.data_type())
+    {
+        // The field gets the time in UTC. In another zone, writing it back would give another instant.
+        if ["Z", "UTC", "GMT", "Etc/UTC"].map(Zone::named).contains(&Some(zone)) {
+            return Ok(());
+        }
+        advice = "make the field a `DateTime<Utc>`, or set `table.local-time-zone` to `UTC`";
+    }
     Err(invalid(format!(
-        "column `{}` is {}, which the field `{}` of type {} cannot hold: change the field's type, or cast the column",
+        "column `{}` is {}, which the field `{}` of type {} cannot hold: {advice}",
         column.name(),
         type_name(column.data_type()),
         field.name(),

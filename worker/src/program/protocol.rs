@@ -1,7 +1,7 @@
 //! The messages between a worker and the child process of a program's operator.
 //!
-//! The first part of a frame is a [`Request`] or a [`Response`], and the other parts are its batches. Both sides
-//! have the same build, which the planner has checked.
+//! The first part of a frame is a [`Request`] or a [`Response`], and the other parts are its batches. The child
+//! may be of an earlier build, and these types are encoded by position: see [`thalweg_graph::program_protocol`].
 
 use std::{io, path::PathBuf, sync::Arc};
 

@@ -264,3 +264,18 @@ fn asynchronous_calls_overlap_up_to_their_capacity_and_are_retried() {
         run.streaming().output::<Vec<usize>>("squares").run().unwrap().rows::<Vec<usize>>("squares").unwrap();
     assert_eq!(squares, [Vec::from_iter((0..4 * CAPACITY).map(|number| number * number))]);
 }
+
+#[test]
+fn a_timestamp_reads_an_instant_if_the_session_is_in_utc() {
+    let run = |zone: &str| {
+        let run = TestRun::new(|env| {
+            env.sql::<Timestamp>("SELECT TO_TIMESTAMP_LTZ(1500, 3)")?
+                .map(Timestamp::as_millis)
+                .insert_into("results")
+        });
+        run.option("table.local-time-zone", zone).output::<i64>("results").run()
+    };
+    assert_eq!(run("UTC").unwrap().rows::<i64>("results").unwrap(), [1_500]);
+    let refusal = format!("{:#}", run("Asia/Tokyo").err().unwrap());
+    assert!(refusal.contains("DateTime<Utc>"), "{refusal}");
+}

@@ -58,6 +58,9 @@ pub struct Environment {
 struct Process {
     version: &'static str,
     build: &'static str,
+    /// The newest protocol version of the programs that the cluster runs.
+    #[serde(rename = "programProtocol")]
+    program_protocol: u32,
     os: &'static str,
     arch: &'static str,
     pid: u32,
@@ -68,6 +71,7 @@ pub async fn environment() -> Json<Environment> {
     let process = Process {
         version: env!("CARGO_PKG_VERSION"),
         build: thalweg_graph::BUILD_ID,
+        program_protocol: thalweg_graph::program_protocol::VERSION,
         os: std::env::consts::OS,
         arch: std::env::consts::ARCH,
         pid: std::process::id(),

@@ -3,14 +3,14 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use thalweg_graph::{BUILD_ID, table::TableDescriptor};
+use thalweg_graph::{program_protocol, table::TableDescriptor};
 
 /// The connector of the tables that stand for operators.
 pub const CONNECTOR: &str = thalweg_graph::catalog::PROGRAM_CONNECTOR;
 /// The table option with the [`OperatorDefinition`] as JSON.
 pub const DEFINITION: &str = "operator";
-/// The table option with the build that wrote the script.
-pub const BUILD: &str = "build";
+/// The table option with the version of the [`program_protocol`] that the program speaks.
+pub const PROTOCOL: &str = "protocol";
 
 /// The column with each row's event time, in what an operator reads and writes.
 pub const TIME_COLUMN: &str = "$time";
@@ -112,15 +112,13 @@ pub struct ProgramSpec {
 impl OperatorDefinition {
     /// Reads the definition from a table of the connector [`CONNECTOR`]. The error is a message for the user.
     pub fn of(table: &TableDescriptor) -> Result<Self, String> {
-        let (Some(build), Some(json)) = (table.options.get(BUILD), table.options.get(DEFINITION)) else {
+        let Some(json) = table.options.get(DEFINITION) else {
             return Err(format!("connector `{CONNECTOR}` is only for the scripts that programs write"));
         };
-        if build != BUILD_ID {
-            return Err(format!(
-                "the program was built with Thalweg `{build}`, and this cluster is `{BUILD_ID}`: build the \
-                 program with the cluster's version, or run it as an application"
-            ));
-        }
+        let version =
+            table.options.get(PROTOCOL).map_or(Ok(program_protocol::FIRST_VERSION), |text| text.parse());
+        let version = version.map_err(|error| format!("option `{PROTOCOL}` is invalid: {error}"))?;
+        program_protocol::check(version, program_protocol::VERSION)?;
         serde_json::from_str(json).map_err(|error| format!("option `{DEFINITION}` is invalid: {error}"))
     }
 

@@ -10,8 +10,8 @@ mod node;
 mod exec;
 
 pub use definition::{
-    BROADCAST_COLUMN, BUILD, CONNECTOR, DEFINITION, Distribution, Executable, KEY_COLUMN, OperatorDefinition,
-    OperatorInput, OperatorWork, ProgramSpec, StateDefinition, TIME_COLUMN,
+    BROADCAST_COLUMN, CONNECTOR, DEFINITION, Distribution, Executable, KEY_COLUMN, OperatorDefinition,
+    OperatorInput, OperatorWork, PROTOCOL, ProgramSpec, StateDefinition, TIME_COLUMN,
 };
 pub use exec::{ProgramExec, ProgramRunner, RunOperator};
 pub use fits::fits;
