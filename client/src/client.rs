@@ -67,6 +67,7 @@ pub enum JobError {
 impl Client {
     /// Starts an engine in this process, without opening ports. Requires a multi-threaded tokio runtime.
     pub async fn embedded(options: Options) -> Result<Client> {
+        let options = options.with_current_names();
         let embedded = Embedded::start(&options).await?;
         let session = embedded.session(options);
         Ok(Client {
@@ -87,7 +88,7 @@ impl Client {
     pub fn connect(rest: Rest, options: Options) -> BoxFuture<'static, Result<Client>> {
         Box::pin(async move {
             let remote = Remote::over(rest.clone()).await?;
-            let session = remote.session(options)?;
+            let session = remote.session(options.with_current_names())?;
             Ok(Client {
                 session,
                 backend: Box::new(remote),

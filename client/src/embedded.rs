@@ -96,7 +96,8 @@ impl Embedded {
     }
 
     /// Creates a SQL session that plans jobs for this process.
-    pub fn session(&self, mut options: Options) -> Session {
+    pub fn session(&self, options: Options) -> Session {
+        let mut options = options.with_current_names();
         // A local directory is a safe default here, because there are no remote workers.
         let folder = options.0.entry(options::CHECKPOINT_DIR.name.to_owned()).or_default();
         if folder.is_empty() {

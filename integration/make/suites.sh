@@ -35,7 +35,7 @@ checkouts        | test     |  1 | integration/make/cargo_test.sh | |
 runner           | test     |  1 | integration/make/run_test.sh   | |
 
 hdfs             | services |  5 | services 3 hdfs::              | hadoop | $harness $queries
-yarn             | services | 12 | services 3 yarn::              | hadoop jq strip python-tools javac | $harness deploy/yarn $manual user-code
+yarn             | services | 12 | services 3 yarn::              | hadoop jq strip python-tools javac | $harness deploy/yarn $manual
 kerberos         | services | 10 | services 4 kerberos::          | hadoop hbase javac openssl kafka jq strip $kerberos | $harness deploy/yarn $manual
 hadoop-sites     | services | 15 | services 2 hadoop_sites::      | hadoop java8 strip $kerberos | $harness deploy/yarn
 mapreduce        | services |  3 | services 2 mapreduce::         | hadoop mapreduce javac python-tools | $harness $python
@@ -49,14 +49,14 @@ hbase            | services |  3 | services 3 hbase::             | hbase javac 
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
 mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector ; all_drivers services 3 mongodb:: | mongodb openssl | $harness
 oracle-db        | services | 20 | all_drivers unit_tests jdbc ; all_drivers services 1 oracle_db:: | oracle postgres openssl | $harness
-event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness program user-code examples/programs
+event-driven     | services |  6 | services 1 event_driven::      | kafka postgres | $harness examples/programs
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
-python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python user-code python integration/python_functions examples/functions
+python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python python integration/python_functions examples/functions
 tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
 
 drivers          | all      |  8 | drivers                        | | $engine $platforms
-sql-matrix       | all      | 12 | sql_matrix                     | | $engine user-code $queries integration/src integration/tests/integration
+sql-matrix       | all      | 12 | sql_matrix                     | | $engine $queries integration/src integration/tests/integration
 budget           | all      |  1 | budget                         | thalweg strip |
 manual           | all      | 25 | all_drivers services 2 manual:: | hive-metastore iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
 sink-kills       | all      | 25 | all_drivers services 1 sink_kills:: | minio mongodb mysql oracle postgres curl openssl |
@@ -65,7 +65,7 @@ kubernetes       | all      | 15 | services 2 kubernetes::        | root kuberne
 ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf
 released         | all      |  5 | released                       | thalweg python3 | $engine $platforms integration/released
 differential     | all      |  5 | differential                   | thalweg python-tools | $harness $queries $python $manual integration/differential
-java             | all      |  6 | java_functions                 | thalweg python-tools javac mvn java8 | $engine user-code integration/differential integration/services/flink
+java             | all      |  6 | java_functions                 | thalweg python-tools javac mvn java8 | $engine integration/differential integration/services/flink
 tpcds            | all      |  4 | tpcds                          | thalweg python-tools java mvn | $engine $python integration/benchmarks/scripts
 airflow          | all      |  5 | airflow                        | thalweg airflow-tools openssl | $engine deploy/airflow
 python           | all      |  5 | python_package                 | thalweg python-tools strip | $engine $python python examples docs/programs integration/sql/table_api.sql

@@ -42,7 +42,9 @@ impl Env {
     /// Sets an option of the job, such as `execution.checkpointing.interval`, unless the command line or the
     /// configuration sets it.
     pub fn set(&self, name: &str, value: impl Display) {
-        self.graph.borrow_mut().options.0.insert(name.to_owned(), value.to_string());
+        let value = value.to_string();
+        let name = thalweg_graph::options::current_name(name, &value);
+        self.graph.borrow_mut().options.0.insert(name.to_owned(), value);
     }
 
     /// Returns the value of `-P name=value`. SQL reads it as `@name`.

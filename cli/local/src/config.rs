@@ -120,12 +120,15 @@ pub fn key_and_value(text: &str) -> Result<(String, String), String> {
 
 /// Reads, merges and validates the options from all sources.
 pub fn load(args: &ConfigArgs) -> Result<Config> {
-    let mut options = match find(args.config.as_deref())? {
+    let file = match find(args.config.as_deref())? {
         Some(path) => read(&path)?,
         None => BTreeMap::new(),
     };
-    options.extend(parse_environment(&env::var(options::ENVIRONMENT).unwrap_or_default())?);
-    options.extend(args.define.iter().cloned());
+    let environment = parse_environment(&env::var(options::ENVIRONMENT).unwrap_or_default())?;
+    let Options(mut options) = Options(file)
+        .with_current_names()
+        .overridden_by(&Options::from_iter(environment))
+        .overridden_by(&Options::from_iter(args.define.clone()));
     let mut warnings = map_flink_names(&mut options);
     warnings.extend(check(&options)?);
     Ok(Config { options: Options(options), warnings })
@@ -135,7 +138,7 @@ pub fn load(args: &ConfigArgs) -> Result<Config> {
 pub fn defined(args: &ConfigArgs) -> Options {
     let mut options = args.define.iter().cloned().collect();
     map_flink_names(&mut options);
-    Options(options).of_jobs()
+    Options(options).with_current_names().of_jobs()
 }
 
 /// Parses the value of [`options::ENVIRONMENT`].
@@ -235,13 +238,17 @@ fn parse_flink_conf(text: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Renames Flink options to their equivalents here and returns warnings. A value set under our name wins.
+/// Renames the Flink options that only processes read, and returns warnings. A value set under our name wins.
 fn map_flink_names(options: &mut BTreeMap<String, String>) -> Vec<String> {
     let mut warnings = map_memory(options);
     let renamed = [
         (options::REST_ADDRESS.name, "jobmanager.rpc.address"),
         (options::REST_PORT.name, "rest.bind-port"),
-        (options::RESTART_STRATEGY.name, "restart-strategy"),
+        (options::KERBEROS_KEYTAB.name, "security.keytab"),
+        (options::KERBEROS_PRINCIPAL.name, "security.principal"),
+        (options::KERBEROS_FILE_SYSTEMS.name, "yarn.security.kerberos.additionalFileSystems"),
+        (options::TOKEN_RENEWAL_RATIO.name, "security.kerberos.tokens.renewal.time-ratio"),
+        (options::TOKEN_RETRY_BACKOFF.name, "security.kerberos.tokens.renewal.retry.backoff"),
         (options::KUBERNETES_IMAGE.name, "kubernetes.container.image"),
         (options::KUBERNETES_POD_TEMPLATE.name, "kubernetes.pod-template-file"),
         (options::KUBERNETES_JOB_MANAGER_CPU.name, "kubernetes.jobmanager.cpu"),
@@ -294,7 +301,7 @@ fn check(options: &BTreeMap<String, String>) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     let mut without_effect = Vec::new();
     for (name, value) in options {
-        if options::check(name, value)? || is_open_ended(name) {
+        if options::check(name, value)? || is_open_ended(name) || options::is_harmless(name) {
             continue;
         }
         match options::nearest(name) {
@@ -419,11 +426,18 @@ mod tests {
     #[test]
     fn the_command_line_wins_over_the_file() {
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("config.yaml"), "rest:\n  port: 1\nparallelism.default: 3\n").unwrap();
-        let define = vec![("rest.port".to_owned(), "2".to_owned())];
+        fs::write(
+            folder.path().join("config.yaml"),
+            "rest:\n  port: 1\nparallelism.default: 3\nrestart-strategy.type: fixed-delay\n",
+        )
+        .unwrap();
+        let define = Vec::from_iter(pairs(&[("rest.port", "2"), ("restart-strategy", "none")]));
         let args = ConfigArgs { config: Some(folder.path().to_owned()), define };
         let config = load(&args).unwrap();
-        assert_eq!(config.options.0, pairs(&[("parallelism.default", "3"), ("rest.port", "2")]));
+        assert_eq!(
+            config.options.0,
+            pairs(&[("parallelism.default", "3"), ("rest.port", "2"), ("restart-strategy.type", "none")])
+        );
         assert!(load(&ConfigArgs { config: Some(folder.path().join("none")), define: vec![] }).is_err());
     }
 }

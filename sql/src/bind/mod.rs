@@ -59,6 +59,7 @@ mod row_changes;
 mod procedure;
 mod hive_view;
 mod inputs;
+pub(crate) mod flink_options;
 
 use datafusion::{
     execution::SessionState,
@@ -124,6 +125,7 @@ impl<'a> Binder<'a> {
         let mut ast = query.ast.clone();
         paths::normalize(&mut ast, self.catalogs);
         recursion::rewrite(&mut ast)?;
+        self.apply_options(&mut ast)?;
         let mut functions = functions::UserFunctions::default();
         self.resolve_functions(&mut ast, &mut functions)?;
         match_recognize::rewrite(&mut ast, self.state, &functions)?;
@@ -160,6 +162,7 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
+        self.refuse_unimplemented_options(query, &plan)?;
         let plan = crate::window::add_group_windows(plan, self.has_legacy_keys())?;
         let plan = self.rewrite_types(self.type_work_tables(plan)?)?;
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;

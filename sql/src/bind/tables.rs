@@ -20,6 +20,7 @@ use datafusion::{
 use sqlparser::ast;
 use thalweg_graph::{
     RuntimeMode,
+    options::CDC_EVENTS_DUPLICATE,
     sql_error::SqlErrorCode,
     table::{Column, TableDescriptor, TablePath},
 };
@@ -167,6 +168,7 @@ impl Binder<'_> {
         if upserts {
             schema = with_nullable_non_keys(&schema, &descriptor.primary_key);
         }
+        let is_normalized = upserts || self.has_duplicate_events(&descriptor)?;
         let schema = Arc::new(schema);
         let provider = match self.operator(&mut descriptor, &schema)? {
             Some(operator) => operator,
@@ -178,7 +180,7 @@ impl Binder<'_> {
         };
         self.declared().add_table(&provider, columns);
         let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });
-        if watermark.is_none() && !upserts && table.columns.iter().all(is_physical) {
+        if watermark.is_none() && !is_normalized && table.columns.iter().all(is_physical) {
             return Ok(provider);
         }
         let plan = self.at_table(path).with_computed(path, table, provider)?;
@@ -186,8 +188,24 @@ impl Binder<'_> {
             Some(watermark) => self.at_table(path).with_watermark(plan, watermark, &descriptor)?,
             None => plan,
         };
-        let plan = if upserts { normalized(plan, &descriptor.primary_key)? } else { plan };
+        let plan = if is_normalized { normalized(plan, &descriptor.primary_key)? } else { plan };
         Ok(Arc::new(ViewTable::new(plan, None)))
+    }
+
+    /// Returns whether the table is a changelog whose repeated events must be dropped.
+    fn has_duplicate_events(&self, table: &TableDescriptor) -> Result<bool, PlanError> {
+        let repeats = self.mode == RuntimeMode::Streaming
+            && self.options().get(&CDC_EVENTS_DUPLICATE)?
+            && !self.has_legacy_keys()
+            && self.connectors.source_changes(table)? == ChangelogMode::All;
+        if repeats && table.primary_key.is_empty() {
+            tracing::warn!(
+                "`{}` has no effect on table `{}`, which has no primary key",
+                CDC_EVENTS_DUPLICATE.name,
+                table.path
+            );
+        }
+        Ok(repeats && !table.primary_key.is_empty())
     }
 
     fn with_watermark(

@@ -5,7 +5,7 @@ use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
-    options::{LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
+    options::{CDC_EVENTS_DUPLICATE, LEGACY_CAST, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
 
 use super::Session;
@@ -45,7 +45,47 @@ impl Session {
             }
             stored = manifest.meanings;
         }
-        self.with_legacy_keys(command, job, &stored).await
+        match self.with_legacy_keys(command, job, &stored).await {
+            Some(legacy) => Some(legacy),
+            None => Box::pin(self.without_ignored_options(command, job, &stored)).await,
+        }
+    }
+
+    /// Earlier releases ignored these options, so state may have been written without them.
+    async fn without_ignored_options(
+        &self,
+        command: &Command,
+        job: JobId,
+        stored: &[StateMeaning],
+    ) -> Option<Self> {
+        let mut legacy = self.clone();
+        let mut ignored = vec![CDC_EVENTS_DUPLICATE.name, LEGACY_CAST.name];
+        ignored.retain(|name| legacy.options.0.remove(*name).is_some());
+        if ignored.is_empty() {
+            return None;
+        }
+        let (new_empty, new_restored) = Box::pin(self.count_states(command, job, stored)).await?;
+        let (old_empty, old_restored) = Box::pin(legacy.count_states(command, job, stored)).await?;
+        // State that only the new plan finds shows that the options were in effect.
+        (old_empty < new_empty && old_restored >= new_restored).then(|| {
+            tracing::warn!(%job, ?ignored, "these options stay off, as the state was written without them");
+            legacy
+        })
+    }
+
+    /// Returns how many stateful operators would start empty, and how many would get their state.
+    async fn count_states(
+        &self,
+        command: &Command,
+        job: JobId,
+        stored: &[StateMeaning],
+    ) -> Option<(usize, usize)> {
+        let state = self.state();
+        let roots = self.stream_roots(command, &state).await?;
+        let graph = self.plan_anew(roots, "", job, &state, RuntimeMode::Streaming).await.ok()?;
+        let all = graph.state_meanings().len();
+        let fitting = fitting_states(graph, stored).ok()?;
+        Some((all.saturating_sub(fitting), fitting))
     }
 
     /// No format version tells whether the state has its volatile keys, so both plans are tried.

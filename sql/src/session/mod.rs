@@ -114,6 +114,7 @@ pub struct Session {
 impl Session {
     /// Opens a session with Flink's default catalog and database.
     pub fn new(connectors: Arc<dyn Connectors>, options: Options, target: Target) -> Self {
+        let options = options.with_current_names();
         let mut session = Self {
             connectors,
             catalogs: Catalogs::default(),

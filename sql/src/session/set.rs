@@ -10,6 +10,7 @@ use thalweg_plan::functions::zone::Zone;
 
 use super::{DONE, Outcome, Rows, Session, lasting::Restatement};
 use crate::{
+    bind::flink_options,
     catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, Name},
     deep_stack,
     error::{PlanError, did_you_mean},
@@ -26,7 +27,7 @@ impl Session {
         let warning = |statement: &Statement| {
             let text = match statement.command().ok()? {
                 Command::Set(Some(setting)) if Restatement::parse(&setting).is_none() => {
-                    no_effect(&setting.key, check(&setting.key, &setting.value).ok()?)?
+                    no_effect(options::current_name(&setting.key, &setting.value), &setting.value)?
                 }
                 Command::Explain(_) | Command::Show(_) | Command::Describe(_) => {
                     "a submitted script does not print this statement's result: run it with `thalweg sql`"
@@ -46,22 +47,23 @@ impl Session {
             return self.restate(restatement).map(|()| DONE);
         }
         let Some(Setting { key, value, position }) = setting else { return self.list_options() };
+        let key = options::current_name(&key, &value).to_owned();
         if options::is_operators(&key) || key.starts_with(options::OWNER) {
             let text = format!("`{key}` can only be set in the process configuration, not by a session");
             return Err(SqlError::new(SqlErrorCode::InvalidOption, text).at(position));
         }
         // Flink accepts such a `SET` too, and ignores it.
         if options::is_object_store(&key) {
-            return Ok(Outcome::Ok { message: no_effect(&key, true) });
+            return Ok(Outcome::Ok { message: no_effect(&key, &value) });
         }
         if let Some(name) = key.strip_prefix(parameters::PREFIX) {
             let text =
                 format!("parameters are bound before a script starts: give this one with `-P {name}=...`");
             return Err(SqlError::new(SqlErrorCode::InvalidOption, text).at(position));
         }
-        let known = check(&key, &value)
+        check(&key, &value)
             .map_err(|error| SqlError::new(SqlErrorCode::InvalidOption, error.to_string()).at(position))?;
-        let message = no_effect(&key, known);
+        let message = no_effect(&key, &value);
         if key == options::LOCAL_TIME_ZONE.name {
             check_zone(&value).map_err(|error| error.sql.at(position))?;
         }
@@ -84,11 +86,10 @@ impl Session {
             self.set_keys.clear();
             return Ok(DONE);
         };
-        self.set_keys.remove(&key);
-        match self.initial.0.get(&key) {
-            Some(value) => self.options.0.insert(key, value.clone()),
-            None => self.options.0.remove(&key),
-        };
+        for key in options::aliased_by(&key).map(str::to_owned).into_iter().chain([key]) {
+            self.set_keys.remove(&key);
+            self.options.set_or_remove(&key, self.initial.0.get(&key).map(String::as_str));
+        }
         Ok(DONE)
     }
 
@@ -130,12 +131,19 @@ pub(super) fn check_zone(value: &str) -> Result<(), PlanError> {
 }
 
 /// An unknown option is only a warning, because Flink scripts set many options that do not apply here.
-fn no_effect(key: &str, is_known: bool) -> Option<String> {
+fn no_effect(key: &str, value: &str) -> Option<String> {
     if options::is_object_store(key) {
         return Some(format!(
             "`{key}` has no effect in a session; set it in `config.yaml` or `THALWEG_OPTIONS`"
         ));
     }
-    (!is_known)
+    if let Some(Err(error)) = options::aliased_by(key).map(|option| check(option, value)) {
+        return Some(format!("`{key}` has no effect, because {error}"));
+    }
+    if flink_options::is_unimplemented(key) {
+        let is_default = ["default", "false"].iter().any(|word| value.eq_ignore_ascii_case(word));
+        return (!is_default).then(|| format!("option `{key}` is not implemented and has no effect"));
+    }
+    (check(key, value) == Ok(false) && !options::is_harmless(key))
         .then(|| format!("option `{key}` is not known and has no effect{}", did_you_mean(nearest(key))))
 }

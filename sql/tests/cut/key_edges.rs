@@ -101,3 +101,15 @@ async fn a_blocking_probe_side_makes_the_build_side_and_its_keys_blocking() {
         assert_eq!(graph.outputs(build).map(|edge| edge.kind).collect::<Vec<_>>(), [kind; 2]);
     }
 }
+
+#[tokio::test]
+async fn a_side_with_strings_is_broadcast_only_below_the_threshold() {
+    let tables = Tables::generate();
+    let sql = "SELECT a.n_comment, b.n_comment FROM nation a JOIN nation b ON a.n_nationkey = b.n_nationkey";
+    // The 25 rows would fit into 1 kB if their comments were short.
+    for (threshold, mode) in [("0", "Partitioned"), ("1kb", "Partitioned"), ("1mb", "CollectLeft")] {
+        let graph = plan(&tables, sql, (thalweg_graph::options::BROADCAST_THRESHOLD.name, threshold)).await;
+        let wanted = format!("HashJoinExec: mode={mode}");
+        assert!(graph.vertices.iter().any(|vertex| vertex.fragment.display.contains(&wanted)), "{threshold}");
+    }
+}

@@ -124,6 +124,12 @@ choices! {
         Ignore = "IGNORE",
     }
 
+    /// Whether `CAST` works as it did before Flink 1.15.
+    LegacyCast expects "`ENABLED` or `DISABLED`" {
+        Enabled = "ENABLED",
+        Disabled = "DISABLED",
+    }
+
     /// Whose meaning the quantifiers of `MATCH_RECOGNIZE` have.
     Quantifiers expects "`AUTO`, `FLINK` or `STANDARD`" {
         Auto = "AUTO",

@@ -9,8 +9,10 @@ use crate::secret::masked_value;
 
 mod choice;
 mod keys;
+mod flink;
 
 pub use choice::*;
+pub use flink::{aliased_by, current_name, is_harmless};
 pub use keys::*;
 
 pub use crate::option_value::{MemorySize, Percent, Value};
@@ -131,10 +133,10 @@ impl Options {
         self
     }
 
-    /// Merges two sets of options. Values in `other` win.
+    /// Merges two sets of options. Values in `other` win, also those under an alias.
     pub fn overridden_by(&self, other: &Options) -> Options {
         let mut merged = self.clone();
-        merged.0.extend(other.0.iter().map(|(key, value)| (key.clone(), value.clone())));
+        merged.0.extend(other.clone().with_current_names().0);
         merged
     }
 }

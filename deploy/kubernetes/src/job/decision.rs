@@ -3,7 +3,7 @@
 //! Each change of the spec ends the run and starts another, which goes on from the state that the first has
 //! left. There is no clock and no I/O here.
 
-use thalweg_graph::{JobStatus, options};
+use thalweg_graph::{JobStatus, Options, options};
 
 use super::{
     resource::{Check, End, Outcome, Run, State, Status, Stop, Submission, ThalwegJob, UpgradeMode},
@@ -128,7 +128,8 @@ impl Decision<'_> {
         self.status.error.clone_from(&stop.failure);
         let is_due = matches!(self.seen.savepoint, Savepoint::NotRequested) && self.seen.now >= stop.retry_at;
         // The new spec's directory counts, so that a wrong one in the running job can be corrected.
-        let directory = spec.configuration.get(options::SAVEPOINT_DIR.name).cloned();
+        let directory =
+            Options(spec.configuration.clone()).with_current_names().0.remove(options::SAVEPOINT_DIR.name);
         is_due.then(|| Action::Stop { job: job.id, trigger: self.resource.trigger(run), directory })
     }
 
@@ -225,8 +226,11 @@ impl Decision<'_> {
 
     /// Returns whether the spec can be submitted, and shows why not. `None` means that it must be checked.
     fn verdict(&mut self) -> Option<bool> {
-        let (spec, option) = (&self.resource.spec, options::RECOVERY_PATH.name);
-        self.status.error = if spec.script.contains(option) || spec.configuration.contains_key(option) {
+        let spec = &self.resource.spec;
+        let is_set =
+            |option: &&str| spec.script.contains(*option) || spec.configuration.contains_key(*option);
+        let set = [options::RECOVERY_PATH.name, "execution.savepoint.path"].into_iter().find(is_set);
+        self.status.error = if let Some(option) = set {
             Some(format!("`{option}` would make every change start from the same state; use `savepointPath`"))
         } else {
             let check = self.status.check.as_ref();

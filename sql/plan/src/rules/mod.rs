@@ -1,6 +1,7 @@
 //! The optimizer rules that this crate adds to DataFusion's, and the order in which they run.
 
 mod cardinality;
+mod broadcast_threshold;
 mod early_aggregates;
 mod filter_constants;
 mod guards;
@@ -27,6 +28,7 @@ use guards::{
 };
 
 use crate::functions::operators::ExactComparisons;
+use broadcast_threshold::BroadcastThreshold;
 use early_aggregates::EarlyAggregates;
 pub use filter_constants::FilterConstants;
 pub use guards::{canonical_operands, remove_false_keys, with_canonical_keys};
@@ -63,6 +65,7 @@ pub(crate) const REQUIRED: &[&str] = &[
     "columns_first",
     "OutputRequirements",
     "join_selection",
+    "broadcast_threshold",
     "join_hints",
     "partitionwise_unions",
     "unmatched_build_rows",
@@ -144,6 +147,8 @@ pub fn physical_rules_for_cutting() -> Vec<Rule> {
     let at = before_requirements(&rules);
     let ours: [Rule; 2] = [Arc::new(PartitionwiseUnions), Arc::new(UnmatchedBuildRows)];
     rules.splice(at..at, ours);
+    let hints = rules.iter().position(|rule| rule.name() == "join_hints").unwrap_or(at);
+    rules.insert(hints, Arc::new(BroadcastThreshold));
     rules
 }
 

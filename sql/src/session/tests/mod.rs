@@ -14,6 +14,7 @@ mod mini_batch;
 mod errors;
 mod mode;
 mod model;
+mod flink_options;
 mod parameters;
 mod query;
 mod row_changes;
@@ -66,6 +67,10 @@ impl Connectors for StubConnectors {
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         table.options.get("path").is_none_or(|path| path != ENDLESS)
+    }
+
+    fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode, SqlError> {
+        Ok(if table.connector() == "cdc" { ChangelogMode::All } else { ChangelogMode::Append })
     }
 
     async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError> {

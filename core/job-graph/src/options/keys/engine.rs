@@ -132,6 +132,13 @@ keys! {
     /// Whether a stream computes a key such as `RAND_INTEGER(4)` again wherever it is used, which may give
     /// wrong rows. A restore of state that lacks such keys turns it on, unless it is set.
     LEGACY_VOLATILE_KEYS: bool = "table.exec.legacy-volatile-keys", "false";
+    /// Whether a changelog may repeat its events. A stream then keeps the latest row for each primary key of
+    /// such a table, and drops the repetitions.
+    CDC_EVENTS_DUPLICATE: bool = "table.exec.source.cdc-events-duplicate", "false";
+    /// With `ENABLED`, a `CAST` in a query gives NULL instead of an error, and does not cut a `VARCHAR`.
+    LEGACY_CAST: LegacyCast = "table.exec.legacy-cast-behaviour", "DISABLED";
+    /// Limit of a batch query that ends with `ORDER BY` and has none. -1 means all rows.
+    SORT_DEFAULT_LIMIT: i32 = "table.exec.sort.default-limit", "-1";
     /// Table that receives late rows from windows and joins. It has four columns: operator, event time,
     /// watermark, and the row as JSON. By default late rows are only counted.
     LATE_ROWS_TABLE: String = "table.exec.late-rows.table", "";

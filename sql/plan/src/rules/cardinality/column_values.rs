@@ -28,12 +28,14 @@ pub struct ColumnValues {
     pub allowed: f64,
     /// The smallest and the largest value, as a [`number`].
     pub bounds: Option<(f64, f64)>,
+    /// The average size of a value, if its table states it.
+    pub bytes: Option<f64>,
 }
 
 impl ColumnValues {
     /// Describes a column of which nothing is known. It is taken to be unique.
     pub fn unknown(source: Source) -> Self {
-        Self { source, domain: source.rows, allowed: source.rows, bounds: None }
+        Self { source, domain: source.rows, allowed: source.rows, bounds: None, bytes: None }
     }
 
     /// Describes a column by its statistics. Without a distinct count, it has each value of its range.
@@ -48,7 +50,8 @@ impl ColumnValues {
             .or(bounds.map(|(min, max)| max - min + 1.0))
             .unwrap_or(source.rows)
             .clamp(1.0, source.rows);
-        Self { source, domain, allowed: domain, bounds }
+        let bytes = statistics.byte_size.get_value().map(|bytes| *bytes as f64 / source.rows);
+        Self { source, domain, allowed: domain, bounds, bytes }
     }
 
     /// Describes an expression over `columns`, which a node with the rows of `source` computes.
@@ -56,7 +59,7 @@ impl ColumnValues {
         match Vec::from_iter(collect_columns(expression)).as_slice() {
             [] => Self { domain: 1.0, allowed: 1.0, ..Self::unknown(source) },
             [only] if expression.children().is_empty() => columns[only.index()],
-            [only] => Self { bounds: None, ..columns[only.index()] },
+            [only] => Self { bounds: None, bytes: None, ..columns[only.index()] },
             _ => Self::unknown(source),
         }
     }

@@ -122,6 +122,10 @@ fn from_statistics(node: &Plan) -> Option<Cardinality> {
     let rows = *statistics.num_rows.get_value()? as f64;
     let columns =
         statistics.column_statistics.iter().map(|column| ColumnValues::of(column, source(node, rows)));
+    // Other nodes may change the number of rows and leave the sizes of the columns as they were.
+    let is_whole_scan = node.children().is_empty() && node.fetch().is_none();
+    let columns =
+        columns.map(|column| ColumnValues { bytes: column.bytes.filter(|_| is_whole_scan), ..column });
     Some(with_unknown_columns(node, rows, columns.collect()))
 }
 
@@ -139,7 +143,8 @@ fn united(node: &Plan, inputs: &[Rc<Cardinality>]) -> Cardinality {
             inputs.iter().map(|input| count(&input.columns[column])).fold(1.0, f64::max)
         };
         let (domain, allowed) = (most(|values| values.domain), most(ColumnValues::distinct));
-        ColumnValues { source: source(node, rows), domain, allowed, bounds: None }
+        let bytes = inputs.iter().filter_map(|input| input.columns[column].bytes).reduce(f64::max);
+        ColumnValues { source: source(node, rows), domain, allowed, bounds: None, bytes }
     });
     Cardinality { rows, columns: columns.collect() }
 }

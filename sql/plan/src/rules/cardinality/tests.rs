@@ -13,6 +13,7 @@ fn column(id: usize, rows: f64, rows_left: f64, values: f64) -> ColumnValues {
         domain: values,
         allowed: values,
         bounds: Some((1.0, values)),
+        bytes: None,
     }
 }
 

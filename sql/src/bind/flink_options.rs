@@ -1,0 +1,155 @@
+//! Flink's options that change what a query means. Each is applied to the syntax tree, or refuses the queries
+//! whose results it would change.
+
+use std::ops::ControlFlow;
+
+use datafusion::{
+    common::tree_node::TreeNodeRecursion,
+    logical_expr::{self, ExprSchemable as _, LogicalPlan, Operator, utils::merge_schema},
+};
+use sqlparser::ast::{
+    self, AccessExpr, BinaryOperator, CastKind, DataType, Expr, Ident, LimitClause, Subscript, Value,
+};
+use thalweg_graph::{
+    RuntimeMode,
+    job_graph::inherited_meanings,
+    options::{LEGACY_CAST, LegacyCast, RECOVERY_PATH, SORT_DEFAULT_LIMIT},
+    sql_error::SqlErrorCode,
+};
+use thalweg_plan::{
+    tree::{LogicalTree as _, Tree as _},
+    walk,
+};
+
+use super::Binder;
+use crate::{error::PlanError, parser::command::Query};
+
+const DIALECT: &str = "table.sql-dialect";
+const EARLY_FIRE: &str = "table.exec.emit.early-fire.enabled";
+const LATE_FIRE: &str = "table.exec.emit.late-fire.enabled";
+
+/// Returns whether an option changes results in Flink, and is only checked here.
+pub(crate) fn is_unimplemented(name: &str) -> bool {
+    name == DIALECT || name.starts_with("table.exec.emit.")
+}
+
+impl Binder<'_> {
+    /// Applies the options for legacy casts and for a default limit.
+    pub(super) fn apply_options(&self, query: &mut ast::Query) -> Result<(), PlanError> {
+        let options = self.options();
+        if options.get(&LEGACY_CAST)? == LegacyCast::Enabled && !self.has_legacy_keys() {
+            let _: ControlFlow<()> = walk::expressions_mut(query, |expr| {
+                if let Expr::Cast { kind, data_type, .. } = expr {
+                    *kind = CastKind::TryCast;
+                    if matches!(data_type, DataType::Varchar(_)) {
+                        *data_type =
+                            DataType::Custom(vec![Ident::with_quote('`', "STRING")].into(), Vec::new());
+                    }
+                }
+                ControlFlow::Continue(())
+            });
+        }
+        let rows = options.get(&SORT_DEFAULT_LIMIT)?;
+        let lacks_limit = query.order_by.is_some() && query.limit_clause.is_none() && query.fetch.is_none();
+        if rows > 0 && lacks_limit && self.mode == RuntimeMode::Batch && self.view_depth == 0 {
+            let limit = Some(Expr::value(Value::Number(rows.to_string(), false)));
+            query.limit_clause = Some(LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() });
+        }
+        Ok(())
+    }
+
+    /// Refuses a query whose result an unimplemented option would change. `plan` is not analyzed yet.
+    pub(super) fn refuse_unimplemented_options(
+        &self,
+        query: &Query,
+        plan: &LogicalPlan,
+    ) -> Result<(), PlanError> {
+        let options = self.options();
+        let is_stream = self.mode == RuntimeMode::Streaming;
+        // A job that has state must be able to continue as it began.
+        if !options.0.keys().any(|name| is_unimplemented(name))
+            || !options.get(&RECOVERY_PATH)?.is_empty()
+            || !inherited_meanings(&options).is_empty()
+        {
+            return Ok(());
+        }
+        let is = |name: &str, value: &str| {
+            options.0.get(name).is_some_and(|set| set.trim().eq_ignore_ascii_case(value))
+        };
+        let refuse = |name: &str, effect: &str| {
+            let message = format!("option `{name}` is not supported, and would {effect}: remove the option");
+            Err(PlanError::new(SqlErrorCode::Unsupported, message))
+        };
+        if is_stream && contains(query, is_group_window) {
+            if is(LATE_FIRE, "true") {
+                return refuse(LATE_FIRE, "add late rows to this query's windows");
+            }
+            // Early results of a bounded input are all replaced by the final ones.
+            if is(EARLY_FIRE, "true") && self.unbounded(query)?.is_some() {
+                return refuse(EARLY_FIRE, "emit this query's windows before they end");
+            }
+        }
+        // A view was checked in the dialect in which it was created.
+        if is(DIALECT, "hive") && self.view_depth == 0 {
+            if contains(query, is_index) {
+                return refuse(DIALECT, "count this query's array indexes from 0");
+            }
+            if contains(query, is_division) && divides_integers(plan)? {
+                return refuse(DIALECT, "keep the fraction where this query divides or averages integers");
+            }
+        }
+        Ok(())
+    }
+}
+
+fn contains(query: &Query, is_wanted: fn(&Expr) -> bool) -> bool {
+    let visit =
+        |expr: &Expr| if is_wanted(expr) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
+    walk::expressions(&*query.ast, visit).is_break()
+}
+
+fn calls(expr: &Expr, name: &str) -> bool {
+    matches!(expr, Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case(name))
+}
+
+/// The table functions of the same names have no early or late results in Flink.
+fn is_group_window(expr: &Expr) -> bool {
+    (calls(expr, "TUMBLE") || calls(expr, "HOP")) && !expr.to_string().to_uppercase().contains("DESCRIPTOR(")
+}
+
+fn is_index(expr: &Expr) -> bool {
+    let Expr::CompoundFieldAccess { access_chain, .. } = expr else { return false };
+    access_chain.iter().any(|access| match access {
+        AccessExpr::Subscript(Subscript::Index { index: Expr::Value(index) }) => {
+            matches!(index.value, Value::Number(..))
+        }
+        _ => false,
+    })
+}
+
+fn is_division(expr: &Expr) -> bool {
+    matches!(expr, Expr::BinaryOp { op: BinaryOperator::Divide, .. }) || calls(expr, "AVG")
+}
+
+fn divides_integers(plan: &LogicalPlan) -> Result<bool, PlanError> {
+    let mut found = false;
+    plan.visit_plans(|node| {
+        let schema = merge_schema(&node.inputs());
+        let is_integer = |expr: &logical_expr::Expr| expr.get_type(&schema).is_ok_and(|it| it.is_integer());
+        node.visit_expressions(|expr| {
+            found |= expr.exists(|part| {
+                Ok(match part {
+                    logical_expr::Expr::BinaryExpr(binary) => {
+                        binary.op == Operator::Divide && is_integer(part)
+                    }
+                    logical_expr::Expr::AggregateFunction(call) => {
+                        call.func.name() == "avg" && call.params.args.first().is_some_and(is_integer)
+                    }
+                    _ => false,
+                })
+            })?;
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })?;
+    Ok(found)
+}
