@@ -70,6 +70,7 @@ mod procedure;
 mod hive_view;
 mod inputs;
 mod attempts;
+pub(crate) mod flink_options;
 
 use datafusion::{
     execution::SessionState,
@@ -149,6 +150,7 @@ impl<'a> Binder<'a> {
         paths::normalize(&mut ast, self.catalogs);
         with_names::separate(&mut ast);
         recursion::rewrite(&mut ast)?;
+        self.apply_options(&mut ast)?;
         let mut functions = functions::UserFunctions::default();
         self.resolve_functions(&mut ast, &mut functions)?;
         within_group::rewrite(&mut ast, self.state)?;
@@ -200,6 +202,7 @@ impl<'a> Binder<'a> {
         depth::check(&plan)?;
         let plan = scopes::connect_outer_aggregates(plan)?;
         let plan = self.choose_clause_once(plan)?;
+        self.refuse_unimplemented_options(query, &plan)?;
         let plan = crate::window::add_group_windows(plan, self.has_legacy_keys())?;
         let plan = self.rewrite_types(self.type_work_tables(plan)?)?;
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;

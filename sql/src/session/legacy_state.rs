@@ -4,7 +4,7 @@ use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
-    options::{LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
+    options::{CDC_EVENTS_DUPLICATE, LEGACY_CAST, LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
 };
 
 use super::Session;
@@ -108,6 +108,8 @@ impl Session {
     /// Returns `None` if the option is set.
     fn with_option_on(&self, name: &str) -> Option<Self> {
         let mut session = self.clone();
+        // Earlier releases ignored these options.
+        session.options.0.retain(|key, _| ![CDC_EVENTS_DUPLICATE.name, LEGACY_CAST.name].contains(&key.as_str()));
         session.options.0.insert(name.to_owned(), true.to_string()).is_none().then_some(session)
     }
 
