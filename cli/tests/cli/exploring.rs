@@ -113,6 +113,33 @@ fn csv_is_read_as_people_save_it() {
 }
 
 #[test]
+fn the_options_that_warnings_name_read_a_spreadsheet() {
+    let site = Site::new();
+    site.write("sales/1.csv", "paid; amount\n31.12.2023; 7,25\n  \n2.1.2024; 1.250,5\n1.1.2024; n/a\n;\n");
+    let query = "SELECT COUNT(*) AS n, MAX(paid) AS p, MAX(amount) AS a FROM 'sales'";
+    let options = [
+        "'csv.date-format' = 'dd.MM.yyyy'",
+        "'csv.decimal-separator' = ','",
+        "'csv.thousands-separator' = '.'",
+        "'csv.trim-spaces' = 'true'",
+        "'csv.null-literal' = 'n/a'",
+        "'csv.ignore-blank-rows' = 'true'",
+    ];
+    let warnings = site.run(&["sql", "-e", query]).stderr;
+    for words in options.into_iter().chain(["column `paid`", "column `amount`"]) {
+        assert!(warnings.contains(words), "{words}: {warnings}");
+    }
+    let options = options.join(", ");
+    let read = site.run(&["sql", "-o", "csv", "-e", &format!("{query} /*+ OPTIONS({options}) */")]);
+    assert_eq!(read.stdout, "n,p,a\n3,2024-01-02,1250.5\n", "{}", read.stderr);
+    assert!(!read.stderr.contains("WARN"), "{}", read.stderr);
+
+    let sink = table("sales", "(amount DOUBLE)", &format!("'format' = 'csv', {options}"));
+    let refusal = error(&site, &format!("{sink} INSERT INTO sales VALUES (1.125)"));
+    assert!(refusal.contains("`csv.decimal-separator` cannot be written"), "{refusal}");
+}
+
+#[test]
 fn the_shown_declaration_reads_the_same_rows() {
     let site = Site::new();
     site.write("sales/region=eu/1.csv", "Sales\nid\tname\n1\ta\n");

@@ -7,7 +7,7 @@ use thalweg_connector_core::{
     lookup::FULL_CACHE_OPTIONS,
     options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
 };
-use thalweg_formats::{FileFormat, malformed};
+use thalweg_formats::{FileFormat, csv, malformed};
 use thalweg_graph::{options::MemorySize, table::TableDescriptor};
 use thalweg_plan::connect::INFERRED_COLUMNS;
 
@@ -108,6 +108,7 @@ impl FilesystemOptions {
         let known: Vec<OptionSpec> =
             OPTIONS.iter().chain(FULL_CACHE_OPTIONS).chain(formats).copied().collect();
         options::check(CONNECTOR, given.0, &known)?;
+        csv::check_notation(given)?;
         let MemorySize(target_file_bytes) =
             given.value("sink.rolling-policy.file-size").unwrap_or(MemorySize(128 << 20));
         let default_partition_name = given

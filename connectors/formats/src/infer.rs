@@ -51,7 +51,15 @@ pub async fn infer(
             )))
         }
         (FileFormat::Csv, _) => {
-            of_text(&mut CsvSample::new(CsvOptions::of(options)), first, skips_malformed).await
+            let mut sample = CsvSample::new(CsvOptions::of(options));
+            let schema = of_text(&mut sample, first, skips_malformed).await?;
+            if let [file, others @ ..] = first {
+                let others = if others.is_empty() { "" } else { " and the other files" };
+                for warning in sample.warnings() {
+                    tracing::warn!("in `{}`{others}, {warning}", file.url);
+                }
+            }
+            Ok(schema)
         }
         (FileFormat::Json, _) => of_text(&mut JsonSample::default(), first, skips_malformed).await,
         _ => of_stored_schemas(format, files, skips_malformed).await,

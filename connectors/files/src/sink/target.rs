@@ -56,6 +56,7 @@ impl Target {
         let row_schema = row_schema(sink, &table, arriving)?;
         if options.format == FileFormat::Csv {
             csv::check_columns(&row_schema)?;
+            csv::check_writable(TableOptions(&sink.table.options))?;
         } else if !matches!(options.format, FileFormat::Parquet | FileFormat::Json) {
             // An encoder checks its options and columns.
             let stored = table.project(&in_files).map_err(|error| Error::Rows(error.into()))?;

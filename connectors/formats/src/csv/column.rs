@@ -5,7 +5,7 @@ use arrow::{
     datatypes::{DataType, FieldRef},
 };
 
-use super::{fields::Splitter, index::Index, options::CsvOptions};
+use super::{advice, fields::Splitter, index::Index, notation::Notation, options::CsvOptions};
 use crate::{
     bad_values::{BadValues, no_value},
     inferred,
@@ -21,13 +21,20 @@ pub struct Column {
     may_be_hex: bool,
     null: Option<String>,
     empty_is_null: bool,
+    /// Set if values of the column's type have a local notation.
+    notation: Option<Notation>,
     values: Box<dyn ScalarBuilder>,
 }
 
 impl Column {
     pub fn new(field: FieldRef, position: Option<usize>, options: &CsvOptions, spelling: Spelling) -> Self {
         let (is_string, is_binary) = (field.data_type().is_string(), *field.data_type() == DataType::Binary);
+        let is_local = match field.data_type() {
+            DataType::Date32 | DataType::Timestamp(..) => options.notation.has_local_dates(),
+            other => other.is_numeric() && options.notation.has_local_numbers(),
+        };
         Self {
+            notation: is_local.then(|| options.notation.clone()),
             position,
             is_string,
             may_be_hex: spelling.may_be_hex && is_binary,
@@ -52,6 +59,10 @@ impl Column {
             return (0..index.records()).try_for_each(|_| self.push_null());
         };
         index.find_cells(text.as_bytes(), position, cells);
+        // The fast path would take the point of `1.250` for a decimal point.
+        if self.notation.is_some() {
+            cells.fill(Cell::Other);
+        }
         // The literal may well be a usual spelling too.
         if let Some(literal) = &self.null {
             self.mark_nulls(text, cells, literal);
@@ -94,19 +105,41 @@ impl Column {
         if Some(text) == self.null.as_deref() || text.is_empty() && self.empty_is_null {
             return self.push_null();
         }
-        let name = self.field.name();
-        let is_bad = self.may_be_hex && bad_values.is_hex(name, text)
-            || bad_values.would_lose(self.field.data_type(), text);
-        if !is_bad && self.values.push(text) {
+        let is_pushed = match &self.notation {
+            None => self.push_value(text, bad_values),
+            Some(notation) if self.field.data_type().is_numeric() => {
+                let number = notation.number(text);
+                number.is_some_and(|number| self.push_value(&number, bad_values))
+            }
+            Some(notation) => {
+                let converted = notation.date_time(text);
+                self.push_value(converted.as_deref().unwrap_or(text), bad_values)
+            }
+        };
+        if is_pushed {
             return Ok(());
         }
-        let hint = if text.eq_ignore_ascii_case(name) {
-            " (a header needs `csv.header`, and lines above it `csv.skip-rows`)"
-        } else {
-            ""
-        };
-        bad_values.tolerate(name, self.field.data_type(), text).map_err(|reason| reason + hint)?;
+        let tolerated = bad_values.tolerate(self.field.name(), self.field.data_type(), text);
+        tolerated.map_err(|reason| self.with_hint(reason, text))?;
         self.push_null()
+    }
+
+    #[inline]
+    fn push_value(&mut self, text: &str, bad_values: &mut BadValues) -> bool {
+        let is_bad = self.may_be_hex && bad_values.is_hex(self.field.name(), text)
+            || bad_values.would_lose(self.field.data_type(), text);
+        !is_bad && self.values.push(text)
+    }
+
+    #[cold]
+    fn with_hint(&self, reason: String, text: &str) -> String {
+        if text.eq_ignore_ascii_case(self.field.name()) {
+            return reason + " (a header needs `csv.header`, and lines above it `csv.skip-rows`)";
+        }
+        match self.notation.is_none().then(|| advice::for_notation(&[text])).flatten() {
+            Some(advice) => format!("{reason} (it may have {advice})"),
+            None => reason,
+        }
     }
 
     pub fn push_null(&mut self) -> Result<(), String> {

@@ -19,6 +19,7 @@ use super::{
     fields::Splitter,
     header::{Header, Layout, Matching, announced_delimiter, check_delimiter},
     index::Index,
+    notation::check_notation,
     options::{CsvOptions, rows_may_span_lines},
 };
 use crate::{
@@ -90,6 +91,7 @@ impl CsvDecoder {
 
     /// Like [`Self::new`], with all of a table's options.
     pub fn of(options: TableOptions<'_>, file: &Schema, wanted: &[usize]) -> Result<Self> {
+        check_notation(options)?;
         let mut csv = CsvOptions::of(options);
         // Positions in old checkpoints count the records that span lines as one row.
         csv.multi_line |= options.is_set(LEGACY_ROWS.name);
@@ -243,6 +245,8 @@ impl DecodeRecords for CsvDecoder {
     fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String> {
         let (mut text, mut rows, mut index) = (utf8(block)?, self.start(), self.index());
         let mut to_split = 1;
+        // Otherwise a line of spaces is a valid row, which the positions in checkpoints count.
+        let skips_spaces = self.layout.width > 1 && !self.bad_values.are_null;
         while !text.is_empty() {
             if let Some(index) = &mut index {
                 let indexed = index.add(text.as_bytes(), 0..text.len());
@@ -253,7 +257,9 @@ impl DecodeRecords for CsvDecoder {
                 }
             }
             for _ in 0..to_split {
-                if self.splitter.find_record(&mut text, self.empty_is_record) {
+                if self.splitter.find_record(&mut text, self.empty_is_record)
+                    && !self.splitter.skip_blank(&mut text, skips_spaces)
+                {
                     self.push_record(&mut text, &mut rows)?;
                 }
             }

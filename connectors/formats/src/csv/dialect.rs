@@ -10,8 +10,8 @@ use thalweg_connector_core::options::TableOptions;
 use super::{
     fields::Splitter,
     header::announced_delimiter,
-    infer::{type_of, widen},
     options::{CsvOptions, SKIP_ROWS},
+    types::{type_of, widen},
 };
 
 /// If several fit equally well, the first wins: a comma is more often part of a value than a tab or a
@@ -99,7 +99,7 @@ fn records(mut text: &str, options: &CsvOptions) -> Vec<Record> {
         let mut record = Record::new();
         let value = |field: &str| match options.null_literal.as_deref() == Some(field) {
             true => String::new(),
-            false => field.trim().to_owned(),
+            false => options.notation.convert(field.trim()).unwrap_or_else(|| field.trim().to_owned()),
         };
         if text.starts_with(['\r', '\n']) || options.allow_comments && text.starts_with('#') {
             text = past_first_line(text);

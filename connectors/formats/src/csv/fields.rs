@@ -10,6 +10,8 @@ use crate::records::Quoting;
 pub struct Splitter {
     quoting: Quoting,
     multi_line: bool,
+    trims_spaces: bool,
+    ignores_blank_rows: bool,
     null_literal: Option<String>,
     /// For each byte, whether it interrupts a field without quotes.
     is_special: [bool; 256],
@@ -24,7 +26,15 @@ impl Splitter {
             is_special[usize::from(byte)] = byte.is_ascii();
         }
         let (multi_line, null_literal) = (options.multi_line, options.null_literal.clone());
-        Self { quoting, multi_line, null_literal, is_special, unescaped: String::new() }
+        Self {
+            quoting,
+            multi_line,
+            trims_spaces: options.trims_spaces,
+            ignores_blank_rows: options.ignores_blank_rows,
+            null_literal,
+            is_special,
+            unescaped: String::new(),
+        }
     }
 
     /// Skips comments, and empty lines unless they are records. Returns whether a record follows.
@@ -42,6 +52,28 @@ impl Splitter {
         }
     }
 
+    /// Consumes a line that `csv.ignore-blank-rows` skips, or with `skips_spaces` one of only spaces. Returns
+    /// whether there was one.
+    pub fn skip_blank(&self, text: &mut &str, skips_spaces: bool) -> bool {
+        if (skips_spaces || self.ignores_blank_rows)
+            && let Some(rest) = self.past_blank(text, self.ignores_blank_rows)
+        {
+            *text = rest;
+            return true;
+        }
+        false
+    }
+
+    /// Returns the text behind the first line, if that has only spaces, and delimiters where allowed.
+    pub fn past_blank<'a>(&self, text: &'a str, allows_delimiters: bool) -> Option<&'a str> {
+        let is_blank = |byte: &u8| match *byte == self.quoting.delimiter {
+            true => allows_delimiters,
+            false => matches!(byte, b' ' | b'\t'),
+        };
+        let rest = &text[text.bytes().take_while(is_blank).count()..];
+        matches!(rest.as_bytes(), [] | [b'\n' | b'\r', ..]).then(|| past_line_end(rest))
+    }
+
     /// Consumes one record, calls `visit` with the position and text of each field, and returns their number.
     pub fn split(&mut self, text: &mut &str, visit: impl FnMut(usize, &str)) -> Result<usize, String> {
         if self.multi_line {
@@ -57,6 +89,7 @@ impl Splitter {
         loop {
             match (text.as_bytes(), self.quoting.quote) {
                 ([first, ..], Some(quote)) if *first == quote => visit(fields, self.quoted(text, quote)?),
+                _ if self.trims_spaces => visit(fields, self.trimmed(text)?),
                 _ => visit(fields, self.plain(text)),
             }
             fields += 1;
@@ -73,6 +106,21 @@ impl Splitter {
         }
         *text = past_line_end(text);
         Ok(fields)
+    }
+
+    /// Consumes a field that may have spaces around it.
+    fn trimmed<'a: 'b, 'b>(&'b mut self, text: &mut &'a str) -> Result<&'b str, String> {
+        let delimiter = char::from(self.quoting.delimiter);
+        let is_space = |space: char| matches!(space, ' ' | '\t' | '\u{a0}') && space != delimiter;
+        *text = text.trim_start_matches(is_space);
+        match self.quoting.quote.filter(|quote| text.as_bytes().first() == Some(quote)) {
+            // The search for the ends of records takes such a quote for text.
+            Some(_) if self.multi_line => {
+                Err("a field has spaces before its quote (set `csv.multi-line` to `false`)".to_owned())
+            }
+            Some(quote) => self.quoted(text, quote),
+            None => Ok(self.plain(text).trim_end_matches(is_space)),
+        }
     }
 
     fn plain<'a: 'b, 'b>(&'b mut self, text: &mut &'a str) -> &'b str {

@@ -52,13 +52,13 @@ struct Marks {
 }
 
 impl Index {
-    /// Returns `None` for a dialect in which one byte has two meanings.
+    /// Returns `None` for a dialect in which one byte has two meanings, or whose spaces need the `Splitter`.
     pub fn new(options: &CsvOptions, width: usize, empty_is_record: bool) -> Option<Self> {
         let (starts, records, is_escaped) = Default::default();
         let (quoting, single_lines) = (options.quoting(), if options.multi_line { 0 } else { !0 });
         let index =
             Self { quoting, single_lines, width, empty_is_record, starts, used: 0, records, is_escaped };
-        quoting.is_unambiguous().then_some(index)
+        (quoting.is_unambiguous() && !options.trims_spaces && !options.ignores_blank_rows).then_some(index)
     }
 
     pub fn records(&self) -> usize {

@@ -1,18 +1,20 @@
 //! Infers a table's columns from CSV files. A column whose values agree on no type is `STRING`.
 
-use arrow::{
-    compute::kernels::cast_utils::string_to_datetime,
-    datatypes::{DataType, Field, Fields, TimeUnit},
-};
-use chrono::Utc;
+use arrow::datatypes::{DataType, Field, Fields};
 
 use super::{
+    advice::Examples,
     decode::wrong_width,
     fields::Splitter,
     header::{Header, announced_delimiter, check_delimiter},
-    options::CsvOptions,
+    options::{CsvOptions, IGNORE_BLANK_ROWS, TRIM_SPACES},
+    types::{type_in, widen},
 };
 use crate::{bad_values::utf8, records::Framing, sample::Sample};
+
+/// More columns than this are only counted in the warnings.
+const WARNED_COLUMNS_MAX: usize = 20;
+const TOTAL_LABELS: [&str; 4] = ["total", "totals", "grand total", "sum"];
 
 /// The columns seen so far.
 pub struct CsvSample {
@@ -23,6 +25,8 @@ pub struct CsvSample {
     file: Option<(Header, Vec<usize>)>,
     /// The rows above the current file's header that have not been read yet.
     rows_to_skip: usize,
+    has_blank_rows: bool,
+    ends_with_totals: bool,
 }
 
 struct Column {
@@ -31,11 +35,46 @@ struct Column {
     data_type: DataType,
     /// Whether the header has only a trailing separator here. Without values, that is no column.
     is_trailing: bool,
+    examples: Examples,
 }
 
 impl CsvSample {
     pub fn new(options: CsvOptions) -> Self {
-        Self { splitter: Splitter::new(&options), options, columns: Vec::new(), file: None, rows_to_skip: 0 }
+        Self {
+            splitter: Splitter::new(&options),
+            options,
+            columns: Vec::new(),
+            file: None,
+            rows_to_skip: 0,
+            has_blank_rows: false,
+            ends_with_totals: false,
+        }
+    }
+
+    /// Lists the columns and rows that are probably not read as their author meant them.
+    pub fn warnings(&self) -> Vec<String> {
+        let warning = |column: &Column| {
+            let advice = column.examples.advice(&self.options)?;
+            let name = column.name.trim().escape_debug();
+            Some(format!("column `{name}` is read as STRING and compares as text, because {advice}"))
+        };
+        let mut warnings: Vec<String> = self.columns.iter().filter_map(warning).collect();
+        if warnings.len() > WARNED_COLUMNS_MAX {
+            let count = warnings.len();
+            warnings.truncate(WARNED_COLUMNS_MAX);
+            warnings.push(format!("in all, {count} columns are read as STRING for such reasons"));
+        }
+        if self.has_blank_rows {
+            warnings.push(format!(
+                "lines of only separators or spaces are read as empty rows; to skip them, set \
+                 '{IGNORE_BLANK_ROWS}' = 'true'"
+            ));
+        }
+        if self.ends_with_totals {
+            warnings
+                .push("the last row seems to hold totals, and is read as data; exclude it with WHERE".into());
+        }
+        warnings
     }
 
     fn add_header(&mut self, header: Header) {
@@ -44,7 +83,12 @@ impl CsvSample {
         for (position, name) in header.names.iter().enumerate() {
             targets.push(known.iter().position(|known| *known == Some(position)).unwrap_or_else(|| {
                 let is_trailing = position >= header.width;
-                self.columns.push(Column { name: name.clone(), data_type: DataType::Null, is_trailing });
+                self.columns.push(Column {
+                    name: name.clone(),
+                    data_type: DataType::Null,
+                    is_trailing,
+                    examples: Examples::default(),
+                });
                 self.columns.len() - 1
             }));
         }
@@ -83,13 +127,32 @@ impl Sample for CsvSample {
         if !self.splitter.find_record(&mut text, false) {
             return Ok(());
         }
+        if self.splitter.skip_blank(&mut text, header.width > 1) {
+            self.has_blank_rows |= self.options.ignore_parse_errors && !self.options.ignores_blank_rows;
+            return Ok(());
+        }
+        self.has_blank_rows |= self.splitter.past_blank(text, true).is_some();
+        let line = text;
         let mut types = Vec::with_capacity(targets.len());
         let null = self.options.null_literal.as_deref();
-        self.splitter.split(&mut text, |_, text| {
-            types.push(if Some(text) == null { DataType::Null } else { type_of(text) });
+        self.splitter.split(&mut text, |position, text| {
+            let found =
+                if Some(text) == null { DataType::Null } else { type_in(&self.options.notation, text) };
+            if let Some(target) = targets.get(position) {
+                self.columns[*target].examples.add(text, &found);
+            }
+            if position == 0 {
+                self.ends_with_totals = TOTAL_LABELS.iter().any(|label| label.eq_ignore_ascii_case(text));
+            }
+            types.push(found);
         })?;
         if types.len() < header.width || types.iter().skip(targets.len()).any(|surplus| !surplus.is_null()) {
-            return Err(wrong_width(header.width, types.len()));
+            let reason = wrong_width(header.width, types.len());
+            let spaced_quote = format!("{} \"", char::from(self.options.delimiter));
+            return Err(match !self.options.trims_spaces && line.contains(&spaced_quote) {
+                true => format!("{reason} (a space before a quote needs `{TRIM_SPACES}`)"),
+                false => reason,
+            });
         }
         for (found, target) in types.into_iter().zip(targets) {
             widen(&mut self.columns[*target].data_type, found);
@@ -104,47 +167,5 @@ impl Sample for CsvSample {
             data_type => Some(Field::new(&column.name, data_type.clone(), true)),
         };
         self.columns.iter().filter_map(field).collect()
-    }
-}
-
-/// Returns the narrowest type that holds a field.
-pub(super) fn type_of(text: &str) -> DataType {
-    let unsigned = text.strip_prefix('-').unwrap_or(text);
-    match unsigned.as_bytes() {
-        _ if text.is_empty() => DataType::Null,
-        [_, _, _, _, b'-', _, _, b'-', ..] if string_to_datetime(&Utc, text).is_ok() => temporal_type(text),
-        // Postal codes and long identifiers would lose digits as numbers.
-        [b'0', b'0'..=b'9', ..] => DataType::Utf8,
-        digits if digits.iter().all(u8::is_ascii_digit) => {
-            text.parse::<i64>().map_or(DataType::Utf8, |_| DataType::Int64)
-        }
-        [b'0'..=b'9' | b'.', ..] | b"NaN" | b"nan" | b"inf" | b"Infinity" if text.parse::<f64>().is_ok() => {
-            DataType::Float64
-        }
-        _ if text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false") => DataType::Boolean,
-        _ => DataType::Utf8,
-    }
-}
-
-fn temporal_type(text: &str) -> DataType {
-    let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
-    match fraction.bytes().take_while(u8::is_ascii_digit).count() {
-        0 if text.len() == "2024-01-02".len() => DataType::Date32,
-        0 => DataType::Timestamp(TimeUnit::Second, None),
-        1..=3 => DataType::Timestamp(TimeUnit::Millisecond, None),
-        4..=6 => DataType::Timestamp(TimeUnit::Microsecond, None),
-        _ => DataType::Timestamp(TimeUnit::Nanosecond, None),
-    }
-}
-
-/// Makes `known` hold values of the type `found` too.
-pub(super) fn widen(known: &mut DataType, found: DataType) {
-    use DataType::{Date32, Float64, Int64, Null, Timestamp, Utf8};
-    match (&*known, &found) {
-        _ if *known == found => {}
-        (_, Null) | (Float64, Int64) | (Timestamp(..), Date32) => {}
-        (Null, _) | (Int64, Float64) | (Date32, Timestamp(..)) => *known = found,
-        (Timestamp(one, _), Timestamp(other, _)) => *known = Timestamp(*one.max(other), None),
-        _ => *known = Utf8,
     }
 }

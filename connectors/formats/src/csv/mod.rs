@@ -1,6 +1,9 @@
 //! CSV as defined by RFC 4180, with Flink's options.
 
+mod notation;
 mod options;
+mod types;
+mod advice;
 mod fields;
 mod header;
 mod index;
@@ -13,7 +16,8 @@ mod encode;
 pub use self::options::{SKIP_ROWS, has_clear_syntax};
 pub use self::{
     decode::CsvDecoder,
-    options::{CsvOptions, check_columns, rows_may_span_lines},
+    notation::check_notation,
+    options::{CsvOptions, check_columns, check_writable, rows_may_span_lines},
 };
 pub(super) use self::{
     dialect::{Dialect, FirstRow},

@@ -6,6 +6,7 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 
+use super::notation::{DATE_FORMAT, DECIMAL_SEPARATOR, Notation, THOUSANDS_SEPARATOR, TIMESTAMP_FORMAT};
 use crate::{
     records::{Framing, Quoting},
     schema::type_text,
@@ -13,6 +14,8 @@ use crate::{
 
 /// The option for rows above the header, such as a title.
 pub const SKIP_ROWS: &str = "csv.skip-rows";
+pub const TRIM_SPACES: &str = "csv.trim-spaces";
+pub const IGNORE_BLANK_ROWS: &str = "csv.ignore-blank-rows";
 
 /// The `csv.*` options, shared by the reader and the writer.
 #[derive(Debug, Clone)]
@@ -34,6 +37,11 @@ pub struct CsvOptions {
     pub header: bool,
     /// The rows to skip at the start of a file, before any header. Empty ones count.
     pub skip_rows: usize,
+    /// Whether spaces and tabs around a field are removed.
+    pub trims_spaces: bool,
+    /// Whether to skip lines of only delimiters and spaces.
+    pub ignores_blank_rows: bool,
+    pub notation: Notation,
 }
 
 impl CsvOptions {
@@ -47,9 +55,12 @@ impl CsvOptions {
             allow_comments: options.is_set("csv.allow-comments"),
             ignore_parse_errors: options.is_set("csv.ignore-parse-errors"),
             null_literal: options.text("csv.null-literal").map(str::to_owned),
-            multi_line: options.value("csv.multi-line").unwrap_or(true),
+            multi_line: options.value("csv.multi-line").unwrap_or(!options.is_set(TRIM_SPACES)),
             header: options.is_set("csv.header"),
             skip_rows: options.value::<u64>(SKIP_ROWS).unwrap_or(0).min(u32::MAX.into()) as usize,
+            trims_spaces: options.is_set(TRIM_SPACES),
+            ignores_blank_rows: options.is_set(IGNORE_BLANK_ROWS),
+            notation: Notation::of(options),
         }
     }
 
@@ -78,6 +89,19 @@ pub fn rows_may_span_lines(options: TableOptions<'_>) -> bool {
 /// Returns whether records can be found from the middle of a file, even if they span lines.
 pub fn has_clear_syntax(options: TableOptions<'_>) -> bool {
     CsvOptions::of(options).quoting().is_unambiguous()
+}
+
+/// Rejects the options that only readers follow, because the table would not read back what it wrote.
+pub fn check_writable(options: TableOptions<'_>) -> Result<()> {
+    let notation = [DECIMAL_SEPARATOR, THOUSANDS_SEPARATOR, DATE_FORMAT, TIMESTAMP_FORMAT];
+    let flag = [TRIM_SPACES, IGNORE_BLANK_ROWS].into_iter().find(|name| options.is_set(name));
+    match notation.into_iter().find(|name| options.contains_key(*name)).or(flag) {
+        None => Ok(()),
+        Some(name) => Err(Error::Unsupported(format!(
+            "a table with `{name}` cannot be written, because the option applies only to reading; declare \
+             another table without it"
+        ))),
+    }
 }
 
 /// Rejects nested column types, which CSV cannot represent.

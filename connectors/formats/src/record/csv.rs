@@ -12,7 +12,7 @@ use thalweg_connector_core::{
 
 use super::{DecodeRecords, Decoded, EncodeRecords};
 use crate::{
-    csv::{CsvDecoder, CsvOptions, CsvWriter, check_columns},
+    csv::{CsvDecoder, CsvOptions, CsvWriter, check_columns, check_writable},
     records::{Quoting, Scanner},
 };
 
@@ -52,6 +52,7 @@ impl CsvRecordEncoder {
     /// Creates the encoder. Fails if a column has a nested type.
     pub fn new(options: TableOptions<'_>, schema: &SchemaRef) -> Result<Self> {
         check_columns(schema)?;
+        check_writable(options)?;
         Ok(Self { writer: CsvWriter::new(options), quoting: CsvOptions::of(options).quoting() })
     }
 }

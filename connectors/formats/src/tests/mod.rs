@@ -2,6 +2,7 @@
 
 mod avro;
 mod csv;
+mod csv_notation;
 mod files;
 mod inferred;
 mod json;
