@@ -86,6 +86,12 @@ class Node:
         parts = [part.duckdb_sql() for part in self.parts]
         return None if form is None or None in parts else form.format(*parts)
 
+    def is_sorted(self) -> bool:
+        """Returns whether the rule ends with `ORDER BY`, and so fixes the order of the rows."""
+        form = _flink_form(self.rule)
+        before, found, _ = form.rpartition("ORDER BY")
+        return bool(found) and before.count("(") == before.count(")")
+
     def reductions(self) -> Iterator["Node"]:
         """Yields copies in which one node is replaced by a descendant or by its simplest form."""
         if self.simplest:
@@ -133,6 +139,12 @@ def queries(seed: int, language: Language = SMALL) -> list[Node]:
     """Returns the queries of a seed."""
     randoms = (Random(f"query {seed} {index}") for index in range(QUERIES_PER_SEED))
     return [_Expander(random, language).expand("query", "_", random.randint(1, 3)) for random in randoms]
+
+
+def each_query(seed: int, language: Language) -> list[Node]:
+    """Returns one query for each rule named `query`."""
+    expander = _Expander(Random(f"each query {seed}"), language)
+    return [expander.apply("query", "_", rule, 1) for rule in language.grammar["query"]]
 
 
 class _Expander:

@@ -71,53 +71,6 @@ _RELATIONS: list[Rule] = [
     *["SELECT * FROM (SELECT *" + _FROM + " ORDER BY {sort_key}" + _ALL + " {limit}) b"] * 2,
 ]
 
-_FEW = "(SELECT * FROM ({relation}) c ORDER BY " + _ALL + " LIMIT 30) a"
-_FEW_IDS = "(SELECT id, MIN(k) AS k FROM " + _FEW + " GROUP BY id) a"
-_PICKED = "(SELECT t.id, t.k FROM picked t) b"
-_AHEAD = "SUM(MOD(k, 50)) OVER (ORDER BY id ROWS BETWEEN CURRENT ROW AND 2 FOLLOWING)"
-# The last digits of these sums depend on the order of the rows.
-_FLOAT_SUMS = "SELECT MOD(id, 97) AS id, SUM(id / 7e0) AS v FROM {table} GROUP BY MOD(id, 97)"
-
-# Queries that a rewrite changes if it reverses or cuts a window, evaluates an excluded row, or computes
-# rows twice.
-_REWRITTEN: list[Rule] = [
-    "SELECT id, {window_aggregate} OVER (w ORDER BY id{direction}) AS v FROM "
-    + _FEW
-    + " WINDOW w AS (PARTITION BY {partition})",
-    "SELECT id, {ordered_call} OVER (ORDER BY id{direction}) AS v, {rank} OVER (ORDER BY id{direction}) AS n"
-    " FROM " + _FEW_IDS,
-    "SELECT {window_aggregate} OVER (ORDER BY id{direction}) AS v FROM "
-    + _FEW
-    + " ORDER BY v{direction} LIMIT 3",
-    f"SELECT id, {_AHEAD} AS v FROM (SELECT id, {_AHEAD} AS k FROM {_FEW_IDS}) b ORDER BY id LIMIT 3",
-    "SELECT COUNT(*) OVER (ORDER BY id{direction}) AS n FROM "
-    + _FEW_IDS
-    + " GROUP BY ROLLUP (id, k) HAVING COUNT(*) > 0",
-    "SELECT id, {window_aggregate} OVER (ORDER BY MOD(id, 7) RANGE 2 PRECEDING EXCLUDE {excluded}) AS v"
-    " FROM " + _FEW,
-    "SELECT a.id, {scalar} AS v FROM " + _FEW,
-    (
-        "SELECT a.id, CASE WHEN MOD(a.id, 3) <> 0 THEN (SELECT COUNT(*) / MOD(a.id, 3)"
-        f" FROM {_PICKED} WHERE b.id {{compare}} a.id) END AS v FROM {_FEW}"
-    ),
-    (
-        f"SELECT a.id, b.k FROM {_FEW} {{join}} {_PICKED}"
-        " ON a.id = b.id OR CASE WHEN MOD(b.id, 3) <> 0 THEN a.k = 28 / MOD(b.id, 3) END"
-    ),
-    (
-        f"SELECT a.id, b.k FROM {_FEW} JOIN {_PICKED}"
-        " ON {not}EXISTS (SELECT 1 FROM picked t WHERE t.id = b.id AND t.k {compare} a.k)"
-    ),
-    (
-        "SELECT COUNT(*) AS n, COUNT(m) AS m FROM (SELECT (SELECT MAX(b.n) FROM (VALUES (-1), (9)) b (n)"
-        " WHERE b.n <= a.v) AS m FROM ({unrepeatable}) a) c"
-    ),
-    (
-        "WITH w AS ({unrepeatable}) SELECT COUNT(*) AS n FROM w a JOIN w b ON a.id = b.id WHERE a.v <> b.v",
-        "SELECT 0",
-    ),
-]
-
 _GRAMMAR: Grammar = {
     # The rows of a query that ends with `ORDER BY` are compared in their order.
     "query": [
@@ -132,17 +85,7 @@ _GRAMMAR: Grammar = {
         "SELECT {distinct}{T@a} AS v" + _FROM + " ORDER BY v{direction} {limit}",
         "SELECT {distinct}{T@t} AS v FROM {table} t{where@t} ORDER BY v{direction} {limit}",
         "SELECT {extreme}({T@a}) AS v" + _FROM + " GROUP BY {partition} ORDER BY v{direction} {limit}",
-        *["{rewritten}"] * 4,
     ],
-    "rewritten": _REWRITTEN,
-    "ordered_call": ["SUM(k)", ("LISTAGG(CAST(k AS STRING), '>')", "string_agg(k, '>')"), "ARRAY_AGG(id)"],
-    "excluded": ["CURRENT ROW", "GROUP", "TIES"],
-    "scalar": [
-        f"(SELECT CASE WHEN 1 {{compare}} 1 THEN 7 ELSE MAX(b.k) END FROM {_PICKED} WHERE b.id = a.{{key}})",
-        f"(SELECT COUNT(*) FROM {_PICKED} WHERE CAST(b.{{key}} AS BOOLEAN) = (a.k > 1))",
-    ],
-    "unrepeatable": [_FLOAT_SUMS, "SELECT id, {random} AS v FROM {table} GROUP BY id"],
-    "random": [("RAND()", "random()")],
     "relation": _RELATIONS,
     "table": ["orders", "orders", "copied", "copied", "customers", "picked"],
     "key": ["k", "id"],

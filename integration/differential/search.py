@@ -21,6 +21,7 @@ import thalweg
 from answer import TEST_DIR, Answer
 from generator import SMALL, Node
 from large_queries import LARGE
+from rewrite_queries import REWRITES
 from slt import Record
 from verdicts import NEW_FAULT, Difference, Report, shown
 
@@ -47,6 +48,7 @@ LARGE_WAYS = {
     "batch at parallelism 7": BATCH
     | {"parallelism.default": "7", "taskmanager.memory.process.size": "256mb"},
 }
+REWRITE_WAYS = {way: SMALL_WAYS[way] for way in ("batch", "parallel batch", "unoptimised batch")}
 SET_MODE = "SET 'execution.runtime-mode' = '{}'"
 SEEDS_PER_ROUND = 2
 RESTORES = "restores"
@@ -123,7 +125,7 @@ class Trial:
 def _normalized(query: Node, answer: Answer) -> Answer:
     """Numbers the rows of a sorted result. Drops the sign of zero, because a group keeps either zero."""
     rows = (tuple("0.0" if cell == "-0.0" else cell for cell in row) for row in answer.rows)
-    if "ORDER BY" in query.rule:
+    if query.is_sorted():
         rows = ((f"#{number:05}", *row) for number, row in enumerate(rows))
     return replace(answer, rows=tuple(rows))
 
@@ -155,20 +157,34 @@ def large_trial(binary: Path, seed: int, special_floats: bool, folder: Path) -> 
     return trial
 
 
+def rewrite_trial(binary: Path, seed: int, report: Report) -> None:
+    """Tries each rule of `rewrite_queries.py` once. DuckDB must answer, because all ways may share a fault."""
+    queries = generator.each_query(seed, REWRITES)
+    with tempfile.TemporaryDirectory() as folder:
+        tables = large_tables.tables(seed, Path(folder), special_floats=False)
+        trial = Trial(binary, REWRITE_WAYS, tables.declarations, duck.Database(tables.duckdb))
+        for query in queries:
+            if error := trial.duckdb.answer(query).error:
+                raise SystemExit(f"DuckDB cannot answer (seed {seed}): {error}\n{query.duckdb_sql()}")
+        trial.run(f"seed {seed}, rewrites", queries, report)
+
+
 def run_round(arguments: argparse.Namespace, first_seed: int, report: Report) -> None:
     """Tries a few seeds, then hands the queries on the small tables to the restore test."""
     with tempfile.TemporaryDirectory() as tests:
         for seed in range(first_seed, first_seed + SEEDS_PER_ROUND):
             special_floats = _has_special_floats(arguments, seed)
-            if arguments.only != "large":
+            if arguments.only in (None, "small"):
                 records = small_trial(arguments.binary, seed, special_floats, report)
                 text = "\n".join(["control substitution on\n", *map(str, records)])
                 Path(tests, f"seed_{seed}.slt").write_text(text, encoding="utf-8")
-            if arguments.only != "small":
+            if arguments.only in (None, "large"):
                 queries = generator.queries(seed, LARGE.with_special_floats() if special_floats else LARGE)
                 with tempfile.TemporaryDirectory() as folder:
                     trial = large_trial(arguments.binary, seed, special_floats, Path(folder))
                     trial.run(f"seed {seed}, large tables", queries, report)
+            if arguments.only in (None, "rewrites"):
+                rewrite_trial(arguments.binary, seed, report)
         if arguments.restore:
             run_restore_test(arguments.restore, tests, report)
 
@@ -203,7 +219,7 @@ def main() -> int:
     parser.add_argument("binary", type=lambda path: Path(path).resolve())
     parser.add_argument("--seed", type=int, default=0, help="the first seed")
     parser.add_argument("--time", type=int, default=0, help="seconds after which no further round starts")
-    parser.add_argument("--only", choices=["small", "large"], help="use only these tables")
+    parser.add_argument("--only", choices=["small", "large", "rewrites"], help="run only these queries")
     parser.add_argument("--plain-floats", action="store_true", help="leave out NaN, the infinities and -0.0")
     parser.add_argument(
         "--tables", type=Path, help="only print the first seed's tables, kept in this new directory"
@@ -213,7 +229,7 @@ def main() -> int:
     if arguments.tables:
         print_tables(arguments, arguments.tables.resolve())
         return 0
-    if arguments.only == "large":
+    if arguments.only in ("large", "rewrites"):
         arguments.restore = None
     report, start = Report(), time.monotonic()
     for seed in itertools.count(arguments.seed, SEEDS_PER_ROUND):
