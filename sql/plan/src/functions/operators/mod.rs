@@ -13,6 +13,7 @@ mod comparison_casts;
 mod interval;
 mod interval_order;
 mod timestamps;
+mod xor;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -43,6 +44,7 @@ pub fn functions() -> Vec<Builtin> {
             .takes(&two)
             .returns_by(decimal::product_type),
         products::function(),
+        xor::function(),
         comparison_casts::function(),
         Builtin::internal("interval_times", interval::times)
             .takes(&[Kind::Any, Kind::Integer])
@@ -64,6 +66,10 @@ impl ExprPlanner for FlinkOperators {
         schema: &DFSchema,
     ) -> Result<PlannerResult<RawBinaryExpr>> {
         use BinaryOperator::{Divide, Minus, Multiply, Plus};
+        if expr.op == BinaryOperator::BitwiseXor {
+            expr.left = xor::checked(expr.left, schema);
+            expr.right = xor::checked(expr.right, schema);
+        }
         if !matches!(expr.op, Divide | Multiply | Plus | Minus) {
             unify_times(&mut expr, schema);
             let operator = match &expr.op {

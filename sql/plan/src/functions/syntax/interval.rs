@@ -1,7 +1,7 @@
 //! Expands multi-unit interval literals for DataFusion. For example, `INTERVAL '1 02:03' DAY TO MINUTE`
 //! becomes `INTERVAL '1 DAY 02 HOUR 03 MINUTE'`.
 
-use sqlparser::ast::{DateTimeField, Interval};
+use sqlparser::ast::{DateTimeField, Expr, Interval, UnaryOperator};
 
 use super::{as_text, text};
 
@@ -13,12 +13,31 @@ const UNITS: [&str; 6] = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"];
 pub fn rewrite(interval: &mut Interval) {
     interval.leading_precision = None;
     interval.fractional_seconds_precision = None;
+    // DataFusion would apply a sign before the quotes only to the first unit.
+    if let Expr::UnaryOp { op: UnaryOperator::Minus, expr } = &*interval.value
+        && let Some(value) = as_text(expr)
+    {
+        let negated = match interval.leading_field {
+            Some(_) => negate(value.trim()),
+            None => value.split_whitespace().map(negate).collect::<Vec<_>>().join(" "),
+        };
+        *interval.value = text(negated);
+    }
     let (Some(first), Some(last)) = (&interval.leading_field, &interval.last_field) else { return };
     let written = as_text(&interval.value).and_then(|value| expand(value, first, last));
     if let Some(written) = written {
         *interval.value = text(written);
         interval.leading_field = None;
         interval.last_field = None;
+    }
+}
+
+/// Changes the sign of a number, and leaves the name of a unit as it is.
+fn negate(word: &str) -> String {
+    match word.strip_prefix('-') {
+        Some(number) => number.to_owned(),
+        None if word.starts_with(char::is_alphabetic) => word.to_owned(),
+        None => format!("-{}", word.trim_start_matches('+')),
     }
 }
 

@@ -48,12 +48,16 @@ pub fn untype_frame(frame: &mut WindowFrame) {
     }
 }
 
-/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` or `TIME '10:11:12'` into a cast.
-pub fn time(literal: &TypedString) -> Option<Expr> {
+/// Converts a literal such as `TIMESTAMP '2020-01-05 10:11:12.5'` or `DECIMAL '1.5'` into a cast to a type
+/// that holds its digits.
+pub fn as_cast(literal: &TypedString) -> Option<Expr> {
     let Value::SingleQuotedString(text) = &literal.value.value else { return None };
     let data_type = match literal.data_type {
         DataType::Timestamp(digits, zone) => DataType::Timestamp(digits.or(Some(second_digits(text))), zone),
         DataType::Time(digits, zone) => DataType::Time(digits.or(Some(second_digits(text))), zone),
+        DataType::Decimal(ExactNumberInfo::None)
+        | DataType::Dec(ExactNumberInfo::None)
+        | DataType::Numeric(ExactNumberInfo::None) => DataType::Decimal(decimal_digits(text)?),
         _ => return None,
     };
     Some(cast(Expr::Value(literal.value.clone()), data_type))
@@ -63,6 +67,17 @@ pub fn time(literal: &TypedString) -> Option<Expr> {
 pub fn instant(written: String) -> Expr {
     let (name, digits) = (vec![Ident::new("TIMESTAMP_LTZ")], second_digits(&written).to_string());
     cast(text(written), DataType::Custom(name.into(), vec![digits]))
+}
+
+/// Returns the precision and scale of a number, unless the default DECIMAL(10, 0) holds it.
+fn decimal_digits(text: &str) -> Option<ExactNumberInfo> {
+    let number = text.trim().trim_start_matches(['+', '-', '0']);
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let exponent = i64::from(exponent.parse::<i32>().ok()?);
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let whole = (whole.len() as i64 + exponent).clamp(0, 38);
+    let scale = (fraction.len() as i64 - exponent).clamp(0, 38 - whole);
+    (scale > 0 || whole > 10).then_some(ExactNumberInfo::PrecisionAndScale((whole + scale) as u64, scale))
 }
 
 fn second_digits(text: &str) -> u64 {

@@ -63,8 +63,8 @@ impl VisitorMut for Rewriter {
             Expr::Value(_) => literal::type_number(expr),
             Expr::UnaryOp { op: UnaryOperator::Minus, .. } => literal::type_min_integer(expr),
             Expr::TypedString(typed) => {
-                if let Some(time) = literal::time(typed) {
-                    *expr = time;
+                if let Some(converted) = literal::as_cast(typed) {
+                    *expr = converted;
                     cast::enforce_limits(expr);
                 }
             }

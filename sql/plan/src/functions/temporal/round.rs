@@ -66,9 +66,14 @@ fn round(call: &Call, round: impl Fn(NaiveDateTime, Unit) -> Option<NaiveDateTim
     let mut units = Prepared::new(call.text(1)?);
     let zone = Zone::of_session(call.config);
     let date_times = DateTimes::of(&call.column(0)?, zone)?;
+    let is_time = matches!(call.return_type, DataType::Time32(_) | DataType::Time64(_));
     let mut rounded = |row: usize| {
         let Some(date_time) = date_times.get(row)? else { return Ok(None) };
         let Some(&mut unit) = units.try_get(row, Unit::named)? else { return Ok(None) };
+        // A TIME has no date to round. Flink leaves it as it is for DAY.
+        if is_time && (matches!(unit, Unit::Day | Unit::Week) || unit.months().is_some()) {
+            return Ok(Some(date_time));
+        }
         let out_of_range = || exec_datafusion_err!("cannot round `{date_time}` to {unit:?}");
         round(date_time, unit).map(Some).ok_or_else(out_of_range)
     };
