@@ -28,6 +28,7 @@ use thalweg_plan::{
     words::NOT_YET,
 };
 
+use super::decorrelate::outer_columns;
 use crate::error::PlanError;
 
 /// Name prefix of the generated correlation key columns.
@@ -107,6 +108,14 @@ fn pull_up_predicates(
         return Ok(Transformed::no(subquery));
     }
     let Some(Decorrelated { plan: keyed, keys }) = Decorrelated::of(plan, names)? else {
+        // The references may all belong to a `LATERAL` join within the subquery.
+        let reads_outer_row = |node: &LogicalPlan| match node {
+            LogicalPlan::Limit(_) | LogicalPlan::Window(_) => Ok(!outer_columns(node)?.is_empty()),
+            _ => Ok(false),
+        };
+        if !plan.exists(reads_outer_row)? {
+            return Ok(Transformed::no(subquery));
+        }
         let message = format!("with `table.exec.legacy-state`, this correlated `LIMIT` or `OVER` {NOT_YET}");
         return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("LIMIT").into_datafusion());
     };
