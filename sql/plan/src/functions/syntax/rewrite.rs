@@ -88,7 +88,7 @@ impl VisitorMut for Rewriter {
             }
             Expr::TypedString(typed) => {
                 let is_time = matches!(typed.data_type, DataType::Timestamp(..) | DataType::Time(..));
-                if let Some(value) = literal::typed(typed).filter(|_| is_time || !self.is_legacy) {
+                if let Some(value) = literal::as_cast(typed).filter(|_| is_time || !self.is_legacy) {
                     *expr = value;
                     cast::enforce_limits(expr);
                 }
