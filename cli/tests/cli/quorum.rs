@@ -301,8 +301,8 @@ fn a_job_manager_alone_keeps_its_schedules_in_a_private_directory_of_its_port() 
     let job_manager = site.start_server("jobmanager", &["jobmanager"]);
     let said = add_schedule(&site, &[]);
     assert!(said.contains("is kept. ") && !said.contains("restart"), "{said}");
-    let folders: Vec<_> =
-        fs::read_dir(site.path("home/.local/state/thalweg")).unwrap().map(Result::unwrap).collect();
+    let entries = fs::read_dir(site.path("home/.local/state/thalweg")).unwrap().map(Result::unwrap);
+    let folders: Vec<_> = entries.filter(|entry| entry.path().is_dir()).collect();
     assert_eq!(folders.len(), 1);
     assert_eq!(folders[0].metadata().unwrap().permissions().mode() & 0o777, 0o700);
 

@@ -316,6 +316,6 @@ fn a_run_that_was_open_in_the_copy_fails_and_pauses_its_schedule() {
     restore(&site, Restore::Command);
     let _restored = site.start_server("restored", &["jobmanager"]);
     let runs = site.stdout(&["schedule", "runs", "nightly"]);
-    assert!(runs.contains("paused, because") && runs.contains("this run may have committed"), "{runs}");
+    assert!(runs.contains("paused, because") && runs.contains("this run may have written"), "{runs}");
     assert!(site.stdout(&["list", "-a"]).contains("FAILED"));
 }
