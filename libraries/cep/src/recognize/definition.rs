@@ -77,6 +77,8 @@ pub struct Navigation {
 }
 
 /// A value that depends on the match. `column` is an index among the matcher's input columns.
+///
+/// Stored plans encode variants and fields by position, so the only compatible change is a new last variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Serialize, Deserialize)]
 pub enum Reference {
     /// Of the row that is being tested or returned, or of one `shift` rows away.
@@ -95,15 +97,19 @@ pub enum Reference {
         column: usize,
         variables: Variables,
         is_final: bool,
-        /// Whether the argument reads `CLASSIFIER()`. It then has a column for each variable, from `column` on.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        by_variable: bool,
     },
     MatchNumber,
     /// The time at which the match was certain.
     MatchTime,
     /// False for a row that `WITH UNMATCHED ROWS` adds.
     IsMatched,
+    /// An aggregate whose argument reads `CLASSIFIER()`. It has a column for each variable, from `column` on.
+    AggregateByVariable {
+        function: Aggregate,
+        column: usize,
+        variables: Variables,
+        is_final: bool,
+    },
 }
 
 /// The aggregates over a match. All but `Collect` leave out NULL.
@@ -153,10 +159,7 @@ impl Reference {
     /// Returns whether Flink has this kind of reference.
     pub fn is_in_flink(&self) -> bool {
         self.shift() == 0
-            && !matches!(
-                self,
-                Self::Classifier(_) | Self::MatchNumber | Self::Aggregate { by_variable: true, .. }
-            )
+            && !matches!(self, Self::Classifier(_) | Self::MatchNumber | Self::AggregateByVariable { .. })
     }
 
     fn shift(&self) -> i32 {
@@ -171,7 +174,9 @@ impl Reference {
         Ok(match self {
             Self::Current { column, .. } | Self::Column { column, .. } => columns[*column].clone(),
             Self::Classifier(_) => DataType::Utf8,
-            Self::Aggregate { function, column, .. } => function.data_type(&columns[*column])?,
+            Self::Aggregate { function, column, .. } | Self::AggregateByVariable { function, column, .. } => {
+                function.data_type(&columns[*column])?
+            }
             Self::MatchNumber => DataType::Int64,
             Self::MatchTime => time.clone(),
             Self::IsMatched => DataType::Boolean,

@@ -125,17 +125,17 @@ impl Output {
                 (Reference::MatchTime, _) => column.push(Value::Integer(found.time.into())),
                 (Reference::IsMatched, _) => column.push(Value::boolean(found.matched.is_some())),
                 (
-                    Reference::Aggregate {
+                    Reference::Aggregate { function: Aggregate::Collect, column: values, variables, .. }
+                    | Reference::AggregateByVariable {
                         function: Aggregate::Collect,
                         column: values,
                         variables,
-                        by_variable,
                         ..
                     },
                     DataType::List(element),
                 ) => {
                     let seen = if sees_all { matched } else { &matched[..count] };
-                    let argument = Argument { column: values, by_variable };
+                    let argument = Argument::of(reference, values);
                     let array = collect(found, seen, variables, argument, width_of(element.data_type()))?;
                     column.push(if array.is_empty() { Value::Null } else { Value::Bytes(&array) });
                 }
@@ -183,7 +183,8 @@ fn is_final(reference: &Reference) -> bool {
     match reference {
         Reference::Column { row: Navigation { is_final, .. }, .. }
         | Reference::Classifier(Navigation { is_final, .. })
-        | Reference::Aggregate { is_final, .. } => *is_final,
+        | Reference::Aggregate { is_final, .. }
+        | Reference::AggregateByVariable { is_final, .. } => *is_final,
         _ => false,
     }
 }

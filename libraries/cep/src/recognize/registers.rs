@@ -41,14 +41,20 @@ enum Tracker {
     Extreme { argument: Argument, wanted: Ordering },
 }
 
-/// The input columns that an aggregate reads, as [`Reference::Aggregate`] gives them.
+/// The input columns that an aggregate reads.
 #[derive(Clone, Copy, PartialEq)]
 pub struct Argument {
-    pub column: usize,
-    pub by_variable: bool,
+    column: usize,
+    by_variable: bool,
 }
 
 impl Argument {
+    /// Returns the argument of an aggregate whose first column is `column`.
+    #[inline]
+    pub fn of(aggregate: &Reference, column: usize) -> Self {
+        Self { column, by_variable: matches!(aggregate, Reference::AggregateByVariable { .. }) }
+    }
+
     /// Returns the value in a row of the variable.
     #[inline]
     pub fn value(self, rows: Rows<'_>, row: RowOffset, variable: usize) -> Result<Value<'_>> {
@@ -139,11 +145,12 @@ impl Layout {
                 Ok(find(row)
                     .map_or(Value::Null, |(_, variable)| Value::Bytes(self.names[variable].as_bytes())))
             }
-            Reference::Aggregate {
-                function: Aggregate::Min | Aggregate::Max, column, by_variable, ..
-            } => Argument { column, by_variable }.of_packed(at.rows, at.registers[*first]),
-            Reference::Aggregate { function, column, by_variable, .. } => match at.registers[*first..] {
-                [error, ..] if error < 0 => Argument { column, by_variable }.of_packed(at.rows, -error),
+            Reference::Aggregate { function, column, .. }
+            | Reference::AggregateByVariable { function, column, .. } => match at.registers[*first..] {
+                [best, ..] if matches!(function, Aggregate::Min | Aggregate::Max) => {
+                    Argument::of(reference, column).of_packed(at.rows, best)
+                }
+                [error, ..] if error < 0 => Argument::of(reference, column).of_packed(at.rows, -error),
                 [count, ..] if function == Aggregate::Count => Ok(Value::Integer(count.into())),
                 [0, ..] => Ok(Value::Null),
                 ref own => Ok(total(own, function == Aggregate::Average, &self.columns[column], data_type)),
@@ -185,8 +192,9 @@ fn tracker_of(reference: &Reference) -> Option<(Variables, Tracker)> {
                 if row.is_first { Tracker::First { offset } } else { Tracker::Last { offset } },
             ))
         }
-        Reference::Aggregate { function, column, variables, by_variable, .. } => {
-            let argument = Argument { column, by_variable };
+        Reference::Aggregate { function, column, variables, .. }
+        | Reference::AggregateByVariable { function, column, variables, .. } => {
+            let argument = Argument::of(reference, column);
             let tracker = match function {
                 Aggregate::Count => Tracker::Total { argument, sums: false },
                 Aggregate::Sum | Aggregate::Average => Tracker::Total { argument, sums: true },

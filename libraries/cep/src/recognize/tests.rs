@@ -317,7 +317,7 @@ fn reference(may_be_final: bool) -> impl Strategy<Value = Reference> {
             Reference::Column { column: 0, row: Navigation { variables, is_first, offset, is_final, shift } }
         }),
         4 => (rows(), prop::sample::select(&[Count, Sum, Average, Min, Max][..])).prop_map(|((variables, is_final), function)| {
-            Reference::Aggregate { function, column: 0, variables, is_final, by_variable: false }
+            Reference::Aggregate { function, column: 0, variables, is_final }
         }),
         1 => Just(Reference::MatchNumber),
     ]
@@ -401,7 +401,6 @@ fn a_pattern_that_explodes_is_stopped() {
     let sum = Reference::Aggregate {
         function: Aggregate::Sum,
         column: 0,
-        by_variable: false,
         variables: Variables(1),
         is_final: false,
     };

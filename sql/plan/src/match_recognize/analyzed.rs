@@ -64,7 +64,8 @@ impl AnalyzedMatch {
         match definition.outputs.iter().chain(&definition.operands).nth(reference)? {
             Reference::Current { column, .. }
             | Reference::Column { column, .. }
-            | Reference::Aggregate { function: Aggregate::Min | Aggregate::Max, column, .. } => {
+            | Reference::Aggregate { function: Aggregate::Min | Aggregate::Max, column, .. }
+            | Reference::AggregateByVariable { function: Aggregate::Min | Aggregate::Max, column, .. } => {
                 Some(keys + order.len() + column)
             }
             _ => None,

@@ -60,3 +60,22 @@ pub fn time_type(order: &DataType) -> Option<DataType> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use thalweg_cep::recognize::{Aggregate, Reference, Variables};
+
+    #[test]
+    fn the_references_of_a_stored_plan_keep_their_encoding() {
+        let stored: [u8; 7] = [3, 1, 5, 2, 0, 4, 6];
+        let sum = Reference::Aggregate {
+            function: Aggregate::Sum,
+            column: 5,
+            variables: Variables(2),
+            is_final: false,
+        };
+        let references = [sum, Reference::MatchNumber, Reference::IsMatched];
+        assert_eq!(postcard::from_bytes::<[Reference; 3]>(&stored).unwrap(), references);
+        assert_eq!(postcard::to_stdvec(&references).unwrap(), stored);
+    }
+}

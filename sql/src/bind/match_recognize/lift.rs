@@ -18,7 +18,7 @@ use thalweg_plan::{
 };
 
 use super::{relation::invalid, syntax::CONDITION};
-use crate::bind::type_name;
+use crate::{bind::type_name, sharing::mark};
 
 /// Gives each match in the plan its final node.
 pub fn lift(plan: LogicalPlan, declared: &DeclaredTypes) -> Result<LogicalPlan> {
@@ -78,7 +78,7 @@ fn lift_one(
 fn input_of(analyzed: &AnalyzedMatch) -> Result<(LogicalPlan, Vec<Expr>)> {
     let (mut exprs, table) = match &analyzed.input {
         LogicalPlan::SubqueryAlias(alias)
-            if let LogicalPlan::Projection(projection) = alias.input.as_ref() =>
+            if let LogicalPlan::Projection(projection) = without_mark(&alias.input) =>
         {
             (
                 Vec::from_iter(projection.expr.iter().cloned().map(Expr::unalias)),
@@ -116,4 +116,12 @@ fn input_of(analyzed: &AnalyzedMatch) -> Result<(LogicalPlan, Vec<Expr>)> {
     let columns = columns.into_iter().map(&mut over_input).collect::<Result<_>>()?;
     let input = input.into_iter().enumerate().map(|(index, expr)| expr.alias(name(index))).collect();
     Ok((LogicalPlan::Projection(Projection::try_new(input, table)?), columns))
+}
+
+/// The input is a `WITH` query that only the match reads, so it needs no mark.
+fn without_mark(input: &LogicalPlan) -> &LogicalPlan {
+    match input {
+        LogicalPlan::SubqueryAlias(alias) if mark::is_named(input) => alias.input.as_ref(),
+        other => other,
+    }
 }

@@ -298,17 +298,16 @@ impl References<'_> {
         variables: Variables,
         is_final: bool,
     ) -> Expr {
-        let by_variable = placeholders::has(&value, CLASSIFIER);
-        let column = if by_variable {
-            // A bare literal would be a CHAR with the length of that one name.
-            let of_variable =
-                |name: &String| placeholders::replace(value.clone(), CLASSIFIER, &as_string(text(name)));
-            self.columns.extend(self.variables.iter().map(of_variable));
-            self.columns.len() - self.variables.len()
-        } else {
-            index_in(&mut self.columns, value)
-        };
-        self.add(Reference::Aggregate { function, column, variables, is_final, by_variable })
+        if !placeholders::has(&value, CLASSIFIER) {
+            let column = index_in(&mut self.columns, value);
+            return self.add(Reference::Aggregate { function, column, variables, is_final });
+        }
+        // A bare literal would be a CHAR with the length of that one name.
+        let of_variable =
+            |name: &String| placeholders::replace(value.clone(), CLASSIFIER, &as_string(text(name)));
+        let column = self.columns.len();
+        self.columns.extend(self.variables.iter().map(of_variable));
+        self.add(Reference::AggregateByVariable { function, column, variables, is_final })
     }
 
     /// If the expression reads at most one row, returns that row's variable and the expression without it.
