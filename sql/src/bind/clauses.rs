@@ -1,9 +1,10 @@
 //! Refuses the clauses that would be dropped for some kinds of function, or in some sessions. The parser's
-//! `support` check knows neither.
+//! `support` check knows neither. Under `table.exec.legacy-plan` they are dropped, as an earlier release did.
 
 use datafusion::execution::SessionState;
 use sqlparser::ast::{
-    DuplicateTreatment, Expr, Function, FunctionArgumentClause, FunctionArguments, NullTreatment,
+    DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
+    FunctionArguments, NullTreatment,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::{functions::zone::Zone, words::NOT_YET};
@@ -18,7 +19,16 @@ const SKIPPING_NULLS: [&str; 5] = ["array_max", "array_min", "coalesce", "concat
 /// Checks one expression, whose user function is resolved if it calls one.
 pub fn check(expr: &Expr, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
     match expr {
-        Expr::Function(call) => check_call(call, state, functions),
+        Expr::Function(call) => check_arguments(call).and_then(|()| check_call(call, state, functions)),
+        Expr::Like { escape_char: Some(escape), .. } | Expr::ILike { escape_char: Some(escape), .. } => {
+            let text = escape.value.clone().into_string();
+            // Hive and MySQL write the backslash twice.
+            if text.is_some_and(|text| text.chars().count() <= 1 || text == r"\\") {
+                return Ok(());
+            }
+            let message = format!("ESCAPE takes one character, not {escape}");
+            Err(PlanError::new(SqlErrorCode::Invalid, message).about("ESCAPE"))
+        }
         Expr::AtTimeZone { time_zone, .. } if !is_session_zone(time_zone, state) => {
             let message =
                 format!("`AT TIME ZONE` {NOT_YET} for another zone than the session's: use `CONVERT_TZ`");
@@ -26,6 +36,26 @@ pub fn check(expr: &Expr, state: &SessionState, functions: &UserFunctions) -> Re
         }
         _ => Ok(()),
     }
+}
+
+fn check_arguments(call: &Function) -> Result<(), PlanError> {
+    let message = if call.parameters != FunctionArguments::None {
+        format!("a second list of arguments {NOT_YET}")
+    } else if let FunctionArguments::List(list) = &call.args
+        && list.duplicate_treatment == Some(DuplicateTreatment::Distinct)
+        && list.args.iter().any(is_wildcard)
+    {
+        format!("`DISTINCT *` in a call {NOT_YET}: use a list of columns, or `SELECT DISTINCT` in a subquery")
+    } else {
+        return Ok(());
+    };
+    Err(PlanError::new(SqlErrorCode::Unsupported, message).about(call.name.to_string()))
+}
+
+fn is_wildcard(argument: &FunctionArg) -> bool {
+    let (FunctionArg::Unnamed(arg) | FunctionArg::Named { arg, .. } | FunctionArg::ExprNamed { arg, .. }) =
+        argument;
+    !matches!(arg, FunctionArgExpr::Expr(_))
 }
 
 fn check_call(call: &Function, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {

@@ -32,7 +32,7 @@ use super::{Binder, clauses, subqueries::subquery_of, table_functions::is_table_
 use crate::{
     catalog::{DEFAULT_CATALOG, DEFAULT_DATABASE, FoundFunction, FunctionScope},
     error::PlanError,
-    parser::{self, dialect::call},
+    parser::{self, dialect::call, fetch},
 };
 
 /// How deep SQL functions may call each other.
@@ -210,6 +210,17 @@ struct Resolver<'a> {
 impl VisitorMut for Resolver<'_> {
     type Break = PlanError;
 
+    fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<PlanError> {
+        if fetch::conflicts_with_limit(query) {
+            if !self.ignores_clauses() {
+                let message = "the query has both `LIMIT` and `FETCH`: remove one";
+                return ControlFlow::Break(invalid(message.to_owned(), "FETCH"));
+            }
+            fetch::into_limit(query);
+        }
+        ControlFlow::Continue(())
+    }
+
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<PlanError> {
         self.table_factor(factor).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
@@ -220,8 +231,7 @@ impl VisitorMut for Resolver<'_> {
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<PlanError> {
-        // In either mode, because the views and tables of a stream are declared in batch mode.
-        if has_legacy_plan(&self.binder.options()) {
+        if self.ignores_clauses() {
             return ControlFlow::Continue(());
         }
         clauses::check(expr, self.binder.state, self.functions)
@@ -230,6 +240,11 @@ impl VisitorMut for Resolver<'_> {
 }
 
 impl Resolver<'_> {
+    /// In either mode, because the views and tables of a stream are declared in batch mode.
+    fn ignores_clauses(&self) -> bool {
+        has_legacy_plan(&self.binder.options())
+    }
+
     fn table_factor(&mut self, factor: &mut TableFactor) -> Result<(), PlanError> {
         let (call, mut alias, with_ordinality) = match &*factor {
             TableFactor::TableFunction { expr: Expr::Function(call), alias } => {
@@ -246,6 +261,10 @@ impl Resolver<'_> {
             },
             TableFactor::Table { name, args: Some(args), alias, with_ordinality, .. } => {
                 (call_of(name, &args.args)?, alias.clone(), *with_ordinality)
+            }
+            TableFactor::Table { with_ordinality: true, .. } if !self.ignores_clauses() => {
+                let message = format!("`WITH ORDINALITY` after a table {NOT_YET}: use `ROW_NUMBER`");
+                return Err(PlanError::new(SqlErrorCode::Unsupported, message).about("ORDINALITY"));
             }
             _ => return Ok(()),
         };

@@ -49,6 +49,8 @@ fn rewrite_call(call: &mut Function, state: &SessionState) -> Result<(), &'stati
         _ if state.aggregate_functions().contains_key(&name) => {
             list.clauses.push(FunctionArgumentClause::OrderBy(order));
         }
+        // `clauses` has refused this, unless a restored stream has it.
+        _ if state.scalar_functions().contains_key(&name) => {}
         _ => {
             return Err(
                 "takes no `WITHIN GROUP`, which is for aggregates such as `LISTAGG` and `PERCENTILE_CONT`",

@@ -10,6 +10,7 @@ pub mod command;
 mod precedence;
 mod source;
 mod limits;
+pub(crate) mod fetch;
 mod scalar_subquery;
 pub mod match_recognize;
 pub mod dialect;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, ops::ControlFlow};
 
 use sqlparser::{
-    ast::{self, LimitClause, VisitorMut},
+    ast::{self, VisitorMut},
     parser::ParserError,
     tokenizer::Location,
 };
@@ -12,6 +12,7 @@ use thalweg_plan::walk;
 use super::{Parsed, StatementParser};
 use crate::parser::{
     command::{Command, Query},
+    fetch,
     hint::{self, Hints},
     support,
 };
@@ -64,18 +65,10 @@ impl VisitorMut for FetchAsLimit {
     type Break = ();
 
     fn pre_visit_query(&mut self, query: &mut ast::Query) -> ControlFlow<()> {
-        fetch_as_limit(query);
+        // The binder refuses a conflict, unless a restored stream has it.
+        if !fetch::conflicts_with_limit(query) {
+            fetch::into_limit(query);
+        }
         ControlFlow::Continue(())
     }
-}
-
-fn fetch_as_limit(query: &mut ast::Query) {
-    let Some(fetch) = query.fetch.take() else { return };
-    let limit = fetch.quantity.or_else(|| Some(ast::Expr::value(ast::Value::Number("1".to_owned(), false))));
-    query.limit_clause = Some(match query.limit_clause.take() {
-        Some(LimitClause::LimitOffset { offset, limit_by, .. }) => {
-            LimitClause::LimitOffset { limit, offset, limit_by }
-        }
-        _ => LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() },
-    });
 }

@@ -12,7 +12,7 @@ pub(super) fn check(call: &Function) -> Checked {
     let Function {
         name,
         uses_odbc_syntax: _,
-        parameters,
+        parameters: _,
         args,
         filter: _,
         null_treatment: _,
@@ -20,7 +20,6 @@ pub(super) fn check(call: &Function) -> Checked {
         within_group,
     } = call;
     check_name(name)?;
-    refuse_if(*parameters != FunctionArguments::None, "a second list of arguments")?;
     check_sort_keys(within_group)?;
     match over {
         None | Some(WindowType::NamedWindow(_)) => {}
@@ -32,11 +31,8 @@ pub(super) fn check(call: &Function) -> Checked {
             suggest("a query as the list of arguments", "a scalar subquery, for example with `ARRAY_AGG`")
         }
         FunctionArguments::List(FunctionArgumentList { duplicate_treatment, args, clauses }) => {
-            let is_distinct = match duplicate_treatment {
-                None | Some(DuplicateTreatment::All) => false,
-                Some(DuplicateTreatment::Distinct) => true,
-            };
-            args.iter().try_for_each(|argument| check_argument(argument, is_distinct))?;
+            let (None | Some(DuplicateTreatment::All | DuplicateTreatment::Distinct)) = duplicate_treatment;
+            args.iter().try_for_each(check_argument)?;
             clauses.iter().try_for_each(check_clause)
         }
     }
@@ -49,14 +45,11 @@ pub(super) fn check_name(ObjectName(parts): &ObjectName) -> Checked {
     })
 }
 
-pub(super) fn check_argument(argument: &FunctionArg, is_distinct: bool) -> Checked {
+pub(super) fn check_argument(argument: &FunctionArg) -> Checked {
     let (FunctionArg::Unnamed(arg)
     | FunctionArg::Named { name: _, arg, operator: _ }
     | FunctionArg::ExprNamed { name: _, arg, operator: _ }) = argument;
     match arg {
-        FunctionArgExpr::Wildcard | FunctionArgExpr::QualifiedWildcard(_) if is_distinct => {
-            suggest("`DISTINCT *` in a call", "a list of columns, or a subquery with `SELECT DISTINCT`")
-        }
         FunctionArgExpr::Expr(_) | FunctionArgExpr::Wildcard | FunctionArgExpr::QualifiedWildcard(_) => {
             Ok(())
         }

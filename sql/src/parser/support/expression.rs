@@ -54,10 +54,9 @@ pub(super) fn check(expr: &Expr) -> Checked {
         Expr::Value(value) | Expr::TypedString(TypedString { data_type: _, value, uses_odbc_syntax: _ }) => {
             check_literal(value)
         }
-        Expr::Like { negated: _, any, expr: _, pattern: _, escape_char }
-        | Expr::ILike { negated: _, any, expr: _, pattern: _, escape_char } => {
-            refuse_if(*any, "`LIKE ANY`")?;
-            escape_char.iter().try_for_each(check_escape)
+        Expr::Like { negated: _, any, expr: _, pattern: _, escape_char: _ }
+        | Expr::ILike { negated: _, any, expr: _, pattern: _, escape_char: _ } => {
+            refuse_if(*any, "`LIKE ANY`")
         }
         Expr::Cast { kind, expr: _, data_type: _, array, format } => {
             let (CastKind::Cast | CastKind::TryCast | CastKind::SafeCast | CastKind::DoubleColon) = kind;
@@ -120,14 +119,5 @@ fn check_literal(ValueWithSpan { value, span: _ }: &ValueWithSpan) -> Checked {
         | Value::TripleDoubleQuotedRawStringLiteral(_)
         | Value::QuoteDelimitedStringLiteral(_)
         | Value::NationalQuoteDelimitedStringLiteral(_) => suggest("this form of string", "single quotes"),
-    }
-}
-
-/// Hive and MySQL write the backslash twice.
-fn check_escape(escape: &ValueWithSpan) -> Checked {
-    let text = escape.value.clone().into_string();
-    match text.is_some_and(|text| text.chars().count() <= 1 || text == r"\\") {
-        true => Ok(()),
-        false => Err(format!("ESCAPE takes one character, not {escape}")),
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! These files name every variant and every field of the nodes, so that a new one breaks the build. A field
 //! that is matched with `_` is used by the binder, or only records the spelling, unless its whole node is
-//! refused. What depends on a function's kind or on the session is in `bind/clauses.rs`. Statements other
-//! than queries have our own grammar, and bring only their queries and expressions here.
+//! refused. What depends on a function's kind or on the session is in `bind/clauses.rs`, as are the clauses
+//! that a restored stream may keep. Statements other than queries have our own grammar, and bring only their
+//! queries and expressions here.
 #![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
 mod call;

@@ -1,9 +1,9 @@
 //! Checks the clauses of queries and of `SELECT`.
 
 use sqlparser::ast::{
-    Cte, Distinct, ExcludeSelectItem, Expr, Fetch, GroupByExpr, GroupByWithModifier, IdentWithAlias,
-    LimitClause, NamedWindowDefinition, NamedWindowExpr, Offset, OrderBy, OrderByKind, Query,
-    RenameSelectItem, ReplaceSelectElement, ReplaceSelectItem, Select, SelectFlavor, SelectItem,
+    Cte, Distinct, ExcludeSelectItem, Fetch, GroupByExpr, GroupByWithModifier, IdentWithAlias, LimitClause,
+    NamedWindowDefinition, NamedWindowExpr, Offset, OrderBy, OrderByKind, Query, RenameSelectItem,
+    ReplaceSelectElement, ReplaceSelectItem, Select, SelectFlavor, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier, Values, WildcardAdditionalOptions,
     With,
 };
@@ -37,29 +37,21 @@ pub(super) fn check(query: &Query) -> Checked {
             OrderByKind::All(_) => refuse("`ORDER BY ALL`")?,
         }
     }
-    let limit = match limit_clause {
+    match limit_clause {
         Some(LimitClause::LimitOffset {
-            limit,
+            limit: _,
             offset: None | Some(Offset { value: _, rows: _ }),
             limit_by,
         }) => {
             refuse_if(!limit_by.is_empty(), "`LIMIT BY`")?;
-            limit
         }
         Some(LimitClause::OffsetCommaLimit { offset: _, limit: _ }) => {
             return suggest("`LIMIT m, n`", "`LIMIT n OFFSET m`");
         }
-        None => &None,
-    };
-    if let Some(Fetch { with_ties, percent, quantity }) = fetch {
+        None => {}
+    }
+    if let Some(Fetch { with_ties, percent, quantity: _ }) = fetch {
         refuse_if(*with_ties || *percent, "`FETCH` with `TIES` or `PERCENT`")?;
-        let rows = |count: &Option<Expr>| {
-            count.as_ref().map_or(Some(1), |count| count.to_string().parse::<u64>().ok())
-        };
-        let is_implied = rows(quantity).is_some_and(|fetched| Some(fetched) <= rows(limit));
-        if limit.is_some() && limit != quantity && !is_implied {
-            return Err("the query has both `LIMIT` and `FETCH`: remove one".to_owned());
-        }
     }
     refuse_if(!locks.is_empty(), "`FOR UPDATE`")?;
     refuse_if(for_clause.is_some(), "`FOR XML | JSON`")?;

@@ -15,7 +15,7 @@ const TABLE_FUNCTIONS: &[&str] = &["VECTOR_SEARCH", "FROM_CHANGELOG", "TO_CHANGE
 pub(super) fn check(factor: &TableFactor) -> Checked {
     let alias = match factor {
         TableFactor::Table {
-            name, alias, args, with_hints, version, with_ordinality, partitions, json_path, sample,
+            name, alias, args, with_hints, version, with_ordinality: _, partitions, json_path, sample,
             index_hints,
         } => {
             if let Some(TableFunctionArgs { args, settings }) = args {
@@ -23,8 +23,6 @@ pub(super) fn check(factor: &TableFactor) -> Checked {
                 refuse_if(version.is_some(), "`FOR SYSTEM_TIME AS OF` after a function")?;
                 refuse_if(settings.is_some(), "`SETTINGS`")?;
                 check_function(name, args)?;
-            } else if *with_ordinality {
-                suggest("`WITH ORDINALITY` after a table", "`ROW_NUMBER`")?;
             }
             call::check_name(name)?;
             version.iter().try_for_each(check_version)?;
@@ -150,7 +148,7 @@ fn check_table_call(call: &Expr) -> Checked {
 fn check_function(name: &ObjectName, arguments: &[FunctionArg]) -> Checked {
     match known_name(name, TABLE_FUNCTIONS) {
         Some(name) => refuse(&format!("the table function `{name}`")),
-        None => arguments.iter().try_for_each(|argument| call::check_argument(argument, false)),
+        None => arguments.iter().try_for_each(call::check_argument),
     }
 }
 

@@ -17,8 +17,8 @@ fn no_pattern_skips_a_field_or_a_variant() {
 
 #[test]
 fn every_statement_with_an_expression_is_checked() {
-    const CALL: &str = "ABS(1)(2)";
-    const REFUSAL: &str = "a second list of arguments";
+    const CALL: &str = "ABS(1 LIMIT 2)";
+    const REFUSAL: &str = "`LIMIT 2` in this call";
     for statement in [
         "SELECT (SELECT #)",
         "CREATE VIEW v AS SELECT #",

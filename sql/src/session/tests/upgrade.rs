@@ -364,6 +364,12 @@ async fn a_corrected_query_keeps_the_plan_of_its_state() {
 async fn a_running_statement_is_not_refused() {
     for statement in [
         "SELECT MAX(ABS(DISTINCT num)) FROM sales",
+        "SELECT MAX(ABS(num) WITHIN GROUP (ORDER BY num)) FROM sales",
+        "SELECT SUM(3)(num) FROM sales",
+        "SELECT COUNT(DISTINCT s.*) FROM sales s",
+        "SELECT MAX(num) FROM sales WITH ORDINALITY",
+        "SELECT num FROM sales ORDER BY num LIMIT 1 FETCH FIRST 2 ROWS ONLY",
+        "SELECT COUNT(*) FROM items WHERE name LIKE 'a' ESCAPE '!?'",
         "SELECT SUM(num) OVER (ORDER BY ts RANGE 1 PRECEDING) FROM sales",
         "INSERT INTO totals SELECT LAG(num, 1, 0.5) OVER (ORDER BY ts) FROM sales",
     ] {
