@@ -35,6 +35,7 @@ mod rest;
 mod rolling_restart;
 mod savepoints;
 mod schedules;
+mod shared_queries;
 mod sql;
 mod state_on_disk;
 mod stream_kill;

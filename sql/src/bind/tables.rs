@@ -47,7 +47,7 @@ use crate::{
         self, Command, Source,
         command::{MUTATION_TARGET, Query},
     },
-    sharing::mark,
+    sharing::{changing_table, mark},
 };
 
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -182,7 +182,7 @@ impl Binder<'_> {
             None => {
                 let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
                 self.declared().add_read(path);
-                with_statistics(provider, TableStatistics::of(table)?)
+                changing_table::mark(with_statistics(provider, TableStatistics::of(table)?), &descriptor)
             }
         };
         self.declared().add_table(&provider, columns);

@@ -17,18 +17,22 @@ use datafusion::{
     },
 };
 use thalweg_plan::{
+    exec::ConnectorSourceExec,
     fingerprint::has_volatile,
     functions::user::{ExternalFunction, calls_user_function},
     tree::Tree as _,
 };
 
-use crate::sharing::repeatable::ignores_order;
+use crate::sharing::{changing_table::may_change, repeatable::ignores_order};
 
 /// Returns whether every run of the fragment produces the same rows.
 pub(super) fn is_deterministic(plan: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let varies = plan.exists(|node| {
         Ok(has_volatile(node)?
             || calls_user_function(node)?
+            || node
+                .downcast_ref::<ConnectorSourceExec>()
+                .is_some_and(|source| may_change(&source.scan.table))
             || has_user_aggregate(node)
             || (depends_on_order(node) && !inputs_ordered(node)))
     })?;

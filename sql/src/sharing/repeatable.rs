@@ -1,7 +1,7 @@
 //! Proves that a plan gives the same rows each time it runs, in whatever order its input arrives.
 //!
 //! Only what is listed here is repeatable, so a new operator or aggregate is shared until it is added. Tables
-//! are taken to have the same rows for each scan of one job.
+//! outside databases are taken to have the same rows for each scan of one job.
 
 use datafusion::{
     arrow::datatypes::DataType,
@@ -25,7 +25,7 @@ use thalweg_plan::{
     versions::AsOf,
 };
 
-use super::mark::SharedNode;
+use super::{changing_table, mark::SharedNode};
 use crate::window::WindowTableFunction;
 
 /// Returns whether two copies of a bound plan are certain to give the same rows.
@@ -73,8 +73,8 @@ fn is_pure_builtin(function: &ScalarUDF) -> bool {
 
 fn is_repeatable_node(node: &LogicalPlan, mode: RuntimeMode) -> bool {
     match node {
-        LogicalPlan::TableScan(_)
-        | LogicalPlan::Values(_)
+        LogicalPlan::TableScan(scan) => !changing_table::is_marked(scan),
+        LogicalPlan::Values(_)
         | LogicalPlan::EmptyRelation(_)
         | LogicalPlan::Projection(_)
         | LogicalPlan::Filter(_)

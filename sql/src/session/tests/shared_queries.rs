@@ -6,6 +6,7 @@ use super::*;
 
 const TABLES: &str = "
     CREATE TABLE t (id BIGINT, amount DOUBLE) WITH ('connector' = 'x', 'path' = '/a');
+    CREATE TABLE accounts (id BIGINT, n BIGINT) WITH ('connector' = 'jdbc', 'path' = '/c');
     CREATE TABLE ids (id BIGINT) WITH ('connector' = 'x', 'path' = '/b');";
 const STREAMING: &str = "SET 'execution.runtime-mode' = 'STREAMING'";
 const TOTALS: &str = "SELECT id, SUM(amount) AS n FROM t GROUP BY id";
@@ -30,6 +31,7 @@ fn vertices(graph: &JobGraph, name: &str) -> usize {
 async fn only_repeatable_views_are_computed_again() {
     for (query, is_shared) in [
         (TOTALS, true),
+        ("SELECT id, n FROM accounts", true),
         ("SELECT id, RAND() AS n FROM t", true),
         ("SELECT id, amount AS n FROM t LIMIT 5", true),
         ("SELECT id, ROW_NUMBER() OVER (ORDER BY amount) AS n FROM t", true),
@@ -57,8 +59,7 @@ async fn readers_of_different_ranks_share_a_top_n() {
 async fn a_restored_stream_keeps_its_plan() {
     let script = format!("{STREAMING}; {}", read_twice(TOTALS));
     for (is_legacy, aggregations) in [(false, 1), (true, 2)] {
-        let running =
-            planned(&format!("SET 'table.exec.legacy-plan' = '{is_legacy}'; {script}")).await;
+        let running = planned(&format!("SET 'table.exec.legacy-plan' = '{is_legacy}'; {script}")).await;
         assert_eq!(vertices(&running, "GroupAggregate"), aggregations);
         let mut session = session_after(TABLES).await;
         running.pass_on_state(&mut session.options);
