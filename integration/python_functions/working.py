@@ -117,3 +117,13 @@ class EvenTotal(Total):
 
 def parsed_digits(text: str) -> int:
     return int(text)
+
+
+ZEROS_SEEN: list[int] = []
+
+
+def unless_zero_seen(number: int) -> int:
+    """Shows a call in later results, because a join ignores an exception in its index."""
+    if number == 0:
+        ZEROS_SEEN.append(number)
+    return -1 if ZEROS_SEEN else number

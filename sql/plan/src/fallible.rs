@@ -1,7 +1,7 @@
 //! Tells which expressions must not be evaluated for rows that the query excludes: those that fail for some
 //! values, and calls of users' functions.
 
-use arrow::datatypes::Schema;
+use arrow::datatypes::{DataType, Schema, TimeUnit};
 use datafusion::{
     common::{DFSchema, ScalarValue, tree_node::TreeNodeRecursion},
     logical_expr::{
@@ -57,10 +57,15 @@ const CHECK_PARAMETERS: &[&str] = &[
 
 /// Like [`may_fail`], for a logical expression whose types are coerced. Does not look into subqueries.
 pub fn is_fallible(expr: &Expr, input: &DFSchema) -> bool {
+    if matches!(expr, Expr::AggregateFunction(call) if ExternalFunction::of_aggregate(&call.func).is_some()) {
+        return true;
+    }
     let is_candidate = |part: &Expr| {
         Ok(match part {
-            Expr::BinaryExpr(binary) => matches!(binary.op, Operator::Divide | Operator::Modulo),
-            other => matches!(other, Expr::ScalarFunction(_) | Expr::Cast(_)),
+            Expr::BinaryExpr(binary) => {
+                matches!(binary.op, Operator::Divide | Operator::Modulo | Operator::Plus | Operator::Minus)
+            }
+            other => matches!(other, Expr::ScalarFunction(_) | Expr::Cast(_) | Expr::AggregateFunction(_)),
         })
     };
     if !expr.exists(is_candidate).unwrap_or(true) {
@@ -101,7 +106,7 @@ fn may_fail_given(expr: &PhysicalExprRef, input: &Schema, nonzero: Option<&Physi
                 && may_be_zero(without_casts(divisor))
                 && !expr.data_type(input).is_ok_and(|result| result.is_floating())
         }
-        None => checks_arguments(expr, input) && reads_columns(expr),
+        None => (checks_arguments(expr, input) || may_overflow(expr, input)) && reads_columns(expr),
     };
     refuses || is_user_call(expr) || expr.children().into_iter().any(fails)
 }
@@ -122,6 +127,31 @@ fn checks_arguments(expr: &PhysicalExprRef, input: &Schema) -> bool {
         Some((name, arguments)) if name.starts_with("json_") => {
             arguments.iter().filter_map(literal).any(|value| value.try_as_str() == Some(Some("ERROR")))
         }
+        _ => false,
+    }
+}
+
+/// Arithmetic on numbers wraps around or gives NULL. Adding a constant interval does not count: it fails only
+/// at the end of a type's range, and the bounds of interval joins must move freely.
+fn may_overflow(expr: &PhysicalExprRef, input: &Schema) -> bool {
+    let type_of = |value: &PhysicalExprRef| value.data_type(input).unwrap_or(DataType::Null);
+    // Nanoseconds cover only the years 1677 to 2262.
+    let has_nanos =
+        |value: &PhysicalExprRef| matches!(type_of(value), DataType::Timestamp(TimeUnit::Nanosecond, _));
+    if let Some(cast) = expr.downcast_ref::<CastExpr>() {
+        return has_nanos(expr) && !has_nanos(cast.expr());
+    }
+    if let Some(binary) = expr.downcast_ref::<BinaryExpr>() {
+        return matches!(binary.op(), Operator::Plus | Operator::Minus)
+            && [binary.left(), binary.right()]
+                .into_iter()
+                .any(|operand| matches!(type_of(operand), DataType::Interval(_)) && reads_columns(operand));
+    }
+    match call(expr) {
+        Some(("cast_to", [value, _])) => has_nanos(expr) && !has_nanos(value),
+        // A checked cast to the common type of several decimals.
+        Some(("cast_to" | COMPARISON_CAST, [_, _, _])) => matches!(type_of(expr), DataType::Decimal128(..)),
+        Some(("timestampadd", [_, count, _])) => reads_columns(count),
         _ => false,
     }
 }

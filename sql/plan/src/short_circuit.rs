@@ -1,11 +1,11 @@
-//! `AND` and `OR` that evaluate their right operand only for the rows that the left one leaves undecided.
+//! `AND`, `OR` and `COALESCE` that evaluate their right operand only for the rows that the left leaves undecided.
 //! DataFusion does so only for some batches. Plans keep its operators, which are replaced just before they run.
 
 use std::{fmt, sync::Arc};
 
 use arrow::{
     array::{Array as _, BooleanArray, RecordBatch},
-    compute::{and_kleene, or_kleene},
+    compute::{and_kleene, is_null, kernels::zip::zip, or_kleene},
     datatypes::{DataType, Schema},
 };
 use datafusion::{
@@ -16,14 +16,14 @@ use datafusion::{
     },
     logical_expr::{ColumnarValue, Operator},
     physical_expr::{
-        PhysicalExpr, PhysicalExprRef,
+        PhysicalExpr, PhysicalExprRef, ScalarFunctionExpr,
         expressions::{BinaryExpr, CaseExpr},
     },
 };
 
 use crate::{fallible::may_fail, tree::Tree as _};
 
-/// Replaces each `AND` and `OR` whose right operand may fail. The result cannot be encoded.
+/// Replaces each `AND`, `OR` and `coalesce_once` whose right operand may fail. The result cannot be encoded.
 pub fn short_circuit(expr: PhysicalExprRef, input: &Schema) -> Result<PhysicalExprRef> {
     expr.transform_up(|node| {
         if let Some(binary) = node.downcast_ref::<BinaryExpr>()
@@ -42,6 +42,12 @@ pub fn short_circuit(expr: PhysicalExprRef, input: &Schema) -> Result<PhysicalEx
                 case.when_then_expr().iter().map(|(when, then)| (as_condition(when), Arc::clone(then)));
             let replacement = CaseExpr::try_new(None, branches.collect(), case.else_expr().cloned())?;
             return Ok(Transformed::yes(Arc::new(replacement) as PhysicalExprRef));
+        }
+        if let Some(call) = node.downcast_ref::<ScalarFunctionExpr>()
+            && let ("coalesce_once", [_, replacement]) = (call.name(), call.args())
+            && may_fail(replacement, input)
+        {
+            return Ok(Transformed::yes(Arc::new(Coalesce(call.args().to_vec())) as PhysicalExprRef));
         }
         Ok(Transformed::no(node))
     })
@@ -107,5 +113,47 @@ impl PhysicalExpr for ShortCircuit {
 impl fmt::Display for ShortCircuit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "({} {} {})", self.operands[0], self.operator, self.operands[1])
+    }
+}
+
+/// Has a volatile value, which a `CASE` would evaluate twice, and its replacement.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Coalesce(Vec<PhysicalExprRef>);
+
+impl PhysicalExpr for Coalesce {
+    fn data_type(&self, input: &Schema) -> Result<DataType> {
+        self.0[0].data_type(input)
+    }
+
+    fn nullable(&self, _: &Schema) -> Result<bool> {
+        Ok(true)
+    }
+
+    fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
+        let value = self.0[0].evaluate(batch)?.into_array(batch.num_rows())?;
+        let missing = is_null(&value)?;
+        if missing.true_count() == 0 {
+            return Ok(ColumnarValue::Array(value));
+        }
+        let replacement = self.0[1].evaluate_selection(batch, &missing)?.into_array(batch.num_rows())?;
+        Ok(ColumnarValue::Array(zip(&missing, &replacement, &value)?))
+    }
+
+    fn children(&self) -> Vec<&PhysicalExprRef> {
+        self.0.iter().collect()
+    }
+
+    fn with_new_children(self: Arc<Self>, operands: Vec<PhysicalExprRef>) -> Result<PhysicalExprRef> {
+        Ok(Arc::new(Self(operands)))
+    }
+
+    fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{self}")
+    }
+}
+
+impl fmt::Display for Coalesce {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "coalesce_once({}, {})", self.0[0], self.0[1])
     }
 }

@@ -28,8 +28,8 @@ use guards::{
 };
 
 use crate::functions::operators::ExactComparisons;
-pub use cardinality::estimated_rows;
 use broadcast_threshold::BroadcastThreshold;
+pub use cardinality::estimated_rows;
 use early_aggregates::EarlyAggregates;
 pub use filter_constants::FilterConstants;
 pub use guards::{
@@ -109,6 +109,8 @@ pub fn logical_rules() -> Vec<LogicalRule> {
         };
         rules.extend(guarded);
     }
+    rules.push(Arc::new(guards::FallibleKeys::IntoFilter));
+    rules.push(Arc::new(guards::FallibleKeys::Guard));
     rules.push(Arc::new(CanonicalFloats::All));
     rules
 }

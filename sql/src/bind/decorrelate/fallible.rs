@@ -1,12 +1,18 @@
 //! Finds the parts of a subquery that can fail the job or call a user's function, and so must not be evaluated
 //! for more rows than the query asks for.
 
+use std::collections::HashMap;
+
 use datafusion::{
-    common::{DFSchema, tree_node::TreeNodeRecursion},
-    logical_expr::{BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, utils::merge_schema},
+    arrow::datatypes::Field,
+    common::{
+        Column, DFSchema,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
+    logical_expr::{Expr, ExprSchemable as _, LogicalPlan, utils::merge_schema},
 };
 use thalweg_plan::{
-    functions::user::ExternalFunction,
+    fallible::is_fallible,
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -33,27 +39,20 @@ fn node_may_fail(node: &LogicalPlan) -> bool {
     node.expressions().iter().any(|expr| may_fail(expr, &schema))
 }
 
-/// Returns whether an expression may fail for some rows, or calls a user's function.
+/// Applies [`is_fallible`] with outer references and scalar subqueries as columns. A second row also fails.
 pub fn may_fail(expr: &Expr, schema: &DFSchema) -> bool {
-    let varies = |value: &Expr| value.any_column_refs() || value.contains_outer();
-    let found = expr.exists(|part| {
-        Ok(match part {
-            Expr::BinaryExpr(BinaryExpr { op: Operator::Divide | Operator::Modulo, right, .. }) => {
-                varies(right) && !right.get_type(schema)?.is_floating()
-            }
-            Expr::ScalarFunction(call) => match (call.name(), &call.args[..]) {
-                _ if ExternalFunction::of_scalar(&call.func).is_some() => true,
-                ("decimal_divide" | "mod", [_, divisor]) => varies(divisor),
-                ("cast_to", [value, _]) => varies(value) && !value.get_type(schema)?.is_numeric(),
-                ("element", _) => true,
-                ("get_field" | "coalesce", _) => false,
-                // Many functions refuse some arguments, which a condition on the outer row may exclude.
-                _ => part.contains_outer(),
-            },
-            Expr::AggregateFunction(call) => ExternalFunction::of_aggregate(&call.func).is_some(),
-            Expr::ScalarSubquery(nested) => may_have_many_rows(&nested.subquery),
-            _ => false,
-        })
+    let mut extended = schema.clone();
+    let mut has_many_rows = false;
+    let local = expr.clone().transform_up(|part| {
+        match &part {
+            Expr::ScalarSubquery(nested) => has_many_rows |= may_have_many_rows(&nested.subquery),
+            Expr::OuterReferenceColumn(..) => {}
+            _ => return Ok(Transformed::no(part)),
+        }
+        let name = format!("$value{}", extended.fields().len());
+        let field = Field::new(&name, part.get_type(schema)?, true);
+        extended.merge(&DFSchema::from_unqualified_fields(vec![field].into(), HashMap::new())?);
+        Ok(Transformed::yes(Expr::Column(Column::new_unqualified(name))))
     });
-    found.unwrap_or(true)
+    has_many_rows || local.ok().is_none_or(|local| is_fallible(&local.data, &extended))
 }

@@ -1,24 +1,19 @@
 //! Narrows a shared query to the columns and rows that some reader needs. So partitions are still pruned, and
 //! a model is not asked about a row that every reader drops.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use datafusion::{
-    arrow::datatypes::DataType,
-    common::{
-        Column, DFSchema, JoinType, Result, ScalarValue,
-        tree_node::{Transformed, TransformedResult as _},
-    },
+    common::{Column, Result, ScalarValue},
     logical_expr::{
-        BinaryExpr, Expr, ExprSchemable as _, Join, LogicalPlan, LogicalPlanBuilder, Operator, Projection,
-        TableScan, lit,
+        BinaryExpr, Expr, LogicalPlan, LogicalPlanBuilder, Operator, TableScan, lit,
         utils::{conjunction, disjunction},
-        when,
     },
 };
 use thalweg_graph::RuntimeMode;
-use thalweg_plan::{bare_expr::unaliased, tree::Tree as _};
+use thalweg_plan::{fallible::is_fallible, tree::Tree as _};
 
+use super::fallible_columns::{self, Read, depends_on_fallible};
 use crate::sharing::repeatable::has_repeatable_calls;
 
 /// Returns the query for its optimized `scans`, and the indices of the columns that it keeps, in order.
@@ -37,26 +32,8 @@ pub(super) fn apply(
         columns.push(lit(true));
     }
     let condition = conjunction(conditions(&query, scans));
-    let mut guarded = query.clone();
-    for &at in &kept {
-        let mut readers: Vec<TableScan> =
-            scans.iter().filter(|scan| read(scan).contains(&at)).cloned().collect();
-        for reader in &mut readers {
-            // A reader must still drop the rows in which the column is not computed, so only its other filters count.
-            let mut follows_test = false;
-            reader.filters.retain(|filter| {
-                let is_test = filter.column_refs().contains(&all[at]);
-                follows_test |= is_test;
-                !is_test && (!follows_test || cannot_fail(filter, query.schema()))
-            });
-        }
-        if readers.len() < scans.len()
-            && let Some(is_read) = conjunction(conditions(&query, &readers))
-        {
-            guarded = compute_only_if(guarded, at, is_read)?;
-        }
-    }
-    let mut rows = LogicalPlanBuilder::from(guarded);
+    let reads = scans.iter().flat_map(|scan| reads_of(&query, &scan.filters, read(scan))).collect();
+    let mut rows = LogicalPlanBuilder::from(fallible_columns::guard(query, reads)?);
     if let Some(condition) = condition {
         rows = rows.filter(condition)?;
     }
@@ -66,73 +43,20 @@ pub(super) fn apply(
     Ok((rows.project(columns)?.build()?, kept.into_iter().collect()))
 }
 
-/// Makes a computed column NULL unless `is_read` holds. A division or a user's function must not
-/// fail on a row that is there only for the readers of other columns.
-fn compute_only_if(plan: LogicalPlan, at: usize, is_read: Expr) -> Result<LogicalPlan> {
-    let (mut exprs, mut input) = match &plan {
-        LogicalPlan::Projection(node) => (node.expr.clone(), LogicalPlan::clone(&node.input)),
-        LogicalPlan::SubqueryAlias(node) => (
-            Vec::from_iter(node.input.schema().columns().into_iter().map(Expr::Column)),
-            LogicalPlan::clone(&node.input),
-        ),
-        LogicalPlan::Filter(_) | LogicalPlan::Join(Join { join_type: JoinType::Inner, .. }) => {
-            return compute_input_only_if(plan, at, &is_read);
-        }
-        _ => return Ok(plan),
-    };
-    let is_read = is_read.transform_up(|part| match &part {
-        Expr::Column(column) => {
-            Ok(Transformed::yes(unaliased(&exprs[plan.schema().index_of_column(column)?]).clone()))
-        }
-        _ => Ok(Transformed::no(part)),
-    });
-    let (qualifier, field) = plan.schema().qualified_field(at);
-    let value = unaliased(&exprs[at]).clone();
-    let is_read = is_read.data()?;
-    let sources: BTreeSet<Column> = value.column_refs().into_iter().cloned().collect();
-    let mut reads_text = false;
-    for column in &sources {
-        let below = input.schema().index_of_column(column)?;
-        reads_text |= input.schema().field(below).data_type().is_string();
-        if exprs.iter().filter(|expr| may_read(expr, column)).count() == 1 {
-            input = compute_only_if(input, below, is_read.clone())?;
+/// A reader needs the columns of each filter where the earlier filters hold. So it still drops the right rows.
+fn reads_of(query: &LogicalPlan, filters: &[Expr], columns: Vec<usize>) -> Vec<Read> {
+    let (fallible, safe): (Vec<&Expr>, Vec<&Expr>) =
+        filters.iter().partition(|filter| depends_on_fallible(filter, query));
+    let mut reads = Vec::new();
+    let mut conditions = Vec::new();
+    for (at, filter) in safe.into_iter().chain(fallible).enumerate() {
+        reads.extend(Read::all_in(filter, query.schema(), &conditions));
+        if can_run_twice(filter, query) && (conditions.len() == at || !is_fallible(filter, query.schema())) {
+            conditions.push(filter.clone());
         }
     }
-    // A `CASE` would hide a time attribute.
-    let is_time = matches!(field.data_type(), DataType::Timestamp(..)) && !reads_text;
-    if !is_time && !cannot_fail(&value, input.schema()) {
-        exprs[at] = when(is_read, value).end()?.alias_qualified(qualifier.cloned(), field.name());
-    }
-    match plan {
-        LogicalPlan::SubqueryAlias(node) => LogicalPlanBuilder::from(input).alias(node.alias)?.build(),
-        _ => Projection::try_new(exprs, Arc::new(input)).map(LogicalPlan::Projection),
-    }
-}
-
-/// Applies [`compute_only_if`] below a node that only passes the column on.
-fn compute_input_only_if(plan: LogicalPlan, at: usize, is_read: &Expr) -> Result<LogicalPlan> {
-    let column = Column::from(plan.schema().qualified_field(at));
-    let is_needed = plan.expressions().iter().any(|expr| may_read(expr, &column))
-        || plan.inputs().into_iter().any(is_correlated);
-    if is_needed || !cannot_fail(is_read, plan.schema()) {
-        return Ok(plan);
-    }
-    let guarded = plan.map_children(|input| {
-        let can_test = is_read.column_refs().into_iter().all(|tested| input.schema().has_column(tested));
-        match input.schema().maybe_index_of_column(&column) {
-            Some(below) if can_test => compute_only_if(input, below, is_read.clone()).map(Transformed::yes),
-            _ => Ok(Transformed::no(input)),
-        }
-    });
-    guarded.data()?.recompute_schema()
-}
-
-fn is_correlated(input: &LogicalPlan) -> bool {
-    input.exists(|node| Ok(matches!(node, LogicalPlan::Subquery(_)))).unwrap_or(true)
-}
-
-fn may_read(expr: &Expr, column: &Column) -> bool {
-    reads_other_rows(expr) || expr.column_refs().iter().any(|read| read.name == column.name)
+    reads.extend(columns.into_iter().map(|column| Read { column, conditions: conditions.clone() }));
+    reads
 }
 
 /// Returns conditions that hold for each row that some scan needs.
@@ -148,7 +72,7 @@ fn conditions(query: &LogicalPlan, scans: &[TableScan]) -> Vec<Expr> {
     for scan in scans {
         let filters = scan.filters.iter().enumerate().skip(prefix);
         let usable = filters.filter(|(at, filter)| {
-            (*at == 0 || cannot_fail(filter, query.schema())) && can_run_twice(filter, query)
+            (*at == 0 || !is_fallible(filter, query.schema())) && can_run_twice(filter, query)
         });
         others.push(usable.map(|(_, filter)| filter.clone()).collect());
     }
@@ -215,27 +139,4 @@ fn can_copy_column(plan: &LogicalPlan, column: &Column) -> bool {
         }
         _ => inputs.all(|input| can_copy_column(input, column)),
     }
-}
-
-fn cannot_fail(filter: &Expr, schema: &DFSchema) -> bool {
-    use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
-    let may_fail = filter.exists(|part| {
-        Ok(match part {
-            Expr::Column(_)
-            | Expr::Literal(..)
-            | Expr::Not(_)
-            | Expr::IsNull(_)
-            | Expr::IsNotNull(_)
-            | Expr::InList(_)
-            | Expr::Like(_) => false,
-            Expr::BinaryExpr(binary) => !matches!(
-                binary.op,
-                And | Or | Eq | NotEq | Lt | LtEq | Gt | GtEq | IsDistinctFrom | IsNotDistinctFrom
-            ),
-            // Comparisons widen integers.
-            Expr::Cast(cast) => !cast.expr.get_type(schema)?.is_integer(),
-            _ => true,
-        })
-    });
-    matches!(may_fail, Ok(false))
 }

@@ -4,6 +4,7 @@
 //! optimized after its readers, for the columns and rows that they `demand`. In a batch job it then gets a
 //! vertex with blocking edges, and in a stream its operators get several consumers.
 
+mod fallible_columns;
 mod demand;
 mod table;
 
@@ -14,7 +15,7 @@ use datafusion::{
         Result,
         tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
-    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Projection, TableScan},
+    logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Projection, TableScan, utils::split_conjunction},
     physical_plan::ExecutionPlan,
 };
 use thalweg_graph::RuntimeMode;
@@ -185,11 +186,23 @@ fn count_copies(plan: &LogicalPlan, copies: &mut HashMap<String, Copies>) -> Res
 
 /// Adds the plan's scans of each query to its list.
 fn collect_scans(plan: &LogicalPlan, scans: &mut [Vec<TableScan>]) -> Result<()> {
+    let mut last_filter = None;
     plan.visit_plans(|node| {
+        if let LogicalPlan::Filter(filter) = node {
+            last_filter = Some(filter.clone());
+        }
         if let Some((at, scan)) = scanned_query(node)
             && let Some(list) = scans.get_mut(at)
         {
-            list.push(scan.clone());
+            let mut scan = scan.clone();
+            // Pushdown leaves the filters out of a scan with a `fetch`.
+            if let Some(filter) = last_filter.take()
+                && std::ptr::eq(Arc::as_ptr(&filter.input), node)
+                && scan.fetch.is_some()
+            {
+                scan.filters = split_conjunction(&filter.predicate).into_iter().cloned().collect();
+            }
+            list.push(scan);
         }
         Ok(TreeNodeRecursion::Continue)
     })?;

@@ -23,9 +23,15 @@ use super::source_reuse::SharedSources;
 use crate::planner::{read_fields, shared_queries::SharedQueries};
 
 /// The optimizer rules that streaming skips. The first relies on ordered or bounded input. The second would
-/// hide the keys by which Top-N and windows are recognized. The last two would change what stored state means.
-const BATCH_ONLY: &[&str] =
-    &["push_down_limit", "canonical_floats", "sound_batch_simplifications", "exact_comparisons"];
+/// hide the keys by which Top-N and windows are recognized. The next two would change what stored state means.
+/// The last needs an index on a join's filter.
+const BATCH_ONLY: &[&str] = &[
+    "push_down_limit",
+    "canonical_floats",
+    "sound_batch_simplifications",
+    "exact_comparisons",
+    "fallible_keys_into_filter",
+];
 
 /// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
 /// joins, window joins and Top-N are recognized.
@@ -86,6 +92,9 @@ impl Optimization<'_> {
     fn applies(&self, rule: &str) -> bool {
         let given = self.state.config().get_extension::<Options>().unwrap_or_default();
         if NEWER_THAN_LEGACY_STATE.contains(&rule) && given.get(&options::LEGACY_STATE).unwrap_or_default() {
+            return false;
+        }
+        if rule == "guard_fallible_keys" && has_legacy_plan(&given) {
             return false;
         }
         let is_enabled = self.state.optimizers().iter().any(|enabled| enabled.name() == rule);

@@ -82,14 +82,18 @@ impl Alternative {
 
     /// Returns `None` if an index gains nothing from the join's filter.
     pub fn of_filter(join: &Join, rows_per_key: usize) -> Option<Vec<Self>> {
-        let filter = Filter(join.filter.as_ref()?);
+        let mut filter = Filter { source: join.filter.as_ref()?, indexes_user_calls: false };
+        filter.indexes_user_calls = join.build_keys.is_empty()
+            && split_conjunction(filter.source.expression())
+                .into_iter()
+                .all(|conjunct| has_user_call(conjunct) && filter.operand(conjunct).is_none());
         let mut common = Self::of_keys(join);
-        filter.add_all(filter.0.expression(), &mut common);
+        filter.add_all(filter.source.expression(), &mut common);
         let is_indexed = !common.bounds().is_empty() || common.build_keys.len() > join.build_keys.len();
         let splits_not_equal =
             !join.emits_pairs() && !common.has_two_bounds() && rows_per_key > NOT_EQUAL_ROWS_PER_KEY_MAX;
         let mut all = vec![common];
-        for conjunct in split_conjunction(filter.0.expression()) {
+        for conjunct in split_conjunction(filter.source.expression()) {
             let disjuncts = disjuncts(conjunct, splits_not_equal, &|part| filter.operand(part).is_some());
             let split = |alternative: &Self| {
                 let is_split = disjuncts.len() > 1 && (all.len() == 1 || !alternative.has_two_bounds());
@@ -166,7 +170,11 @@ struct Difference {
     wraps_at: f64,
 }
 
-struct Filter<'a>(&'a JoinFilter);
+struct Filter<'a> {
+    source: &'a JoinFilter,
+    /// An index calls a user's function for all rows of a side, so the join must have no condition that guards it.
+    indexes_user_calls: bool,
+}
 
 impl Filter<'_> {
     /// Adds the conjuncts of `condition`, and returns whether any was of use.
@@ -223,7 +231,7 @@ impl Filter<'_> {
         element: &PhysicalExprRef,
         to: &mut Alternative,
     ) -> Option<()> {
-        let (array, element) = (self.operand(array)?, self.operand(element)?);
+        let (array, element) = (self.indexed(array)?, self.indexed(element)?);
         let is_item =
             matches!(&array.data_type, DataType::List(item) if *item.data_type() == element.data_type);
         (is_item && element.is_flat() && array.side != element.side && to.array_key.is_none()).then(|| {
@@ -269,14 +277,14 @@ impl Filter<'_> {
     }
 
     fn operand(&self, expression: &PhysicalExprRef) -> Option<Operand> {
-        let sources = self.0.column_indices();
+        let sources = self.source.column_indices();
         let columns = collect_columns(expression);
         let mut sides = columns.iter().map(|column| sources[column.index()].side);
         let side =
             sides.next().filter(|side| sides.all(|other| other == *side) && !is_volatile(expression))?;
-        let data_type = expression.data_type(self.0.schema()).ok()?;
+        let data_type = expression.data_type(self.source.schema()).ok()?;
         let of_side =
-            expressions::lower(Arc::clone(expression), self.0.schema()).ok()?.transform_up(|part| {
+            expressions::lower(Arc::clone(expression), self.source.schema()).ok()?.transform_up(|part| {
                 Ok(match part.downcast_ref::<Column>() {
                     Some(column) => Transformed::yes(Arc::new(Column::new(
                         column.name(),
@@ -288,9 +296,13 @@ impl Filter<'_> {
         Some(Operand { expression: of_side.ok()?.data, side, data_type })
     }
 
+    fn indexed(&self, expression: &PhysicalExprRef) -> Option<Operand> {
+        self.operand(expression).filter(|_| self.indexes_user_calls || !has_user_call(expression))
+    }
+
     /// Returns two comparable operands, one of each side.
     fn operands(&self, one: &PhysicalExprRef, other: &PhysicalExprRef) -> Option<(Operand, Operand)> {
-        let (one, other) = (self.operand(one)?, self.operand(other)?);
+        let (one, other) = (self.indexed(one)?, self.indexed(other)?);
         (one.side != other.side && one.data_type == other.data_type && one.is_flat()).then_some((one, other))
     }
 

@@ -154,7 +154,7 @@ fn logic_as_case(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
 }
 
 /// Returns `CASE condition WHEN TRUE THEN ...`, which the simplifier does not turn into `AND` and `OR`.
-fn branch_on(condition: Expr, branches: Vec<(bool, Expr)>, otherwise: Option<Expr>) -> Expr {
+pub(super) fn branch_on(condition: Expr, branches: Vec<(bool, Expr)>, otherwise: Option<Expr>) -> Expr {
     let branches = branches.into_iter().map(|(truth, value)| (Box::new(lit(truth)), Box::new(value)));
     Expr::Case(Case::new(Some(Box::new(condition)), branches.collect(), otherwise.map(Box::new)))
 }
