@@ -48,6 +48,7 @@ pub static FILES: &[(&str, &[u8])] = files![
     "views/sql/editor.js",
     "views/sql/gateway.js",
     "views/sql/query.js",
+    "views/sql/redeclare.js",
     "views/sql/results.js",
     "views/sql/sql.js",
     "views/workers.js",
