@@ -4,11 +4,13 @@ import dataclasses
 import functools
 from collections import namedtuple
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any, TypedDict
 
 import pandas
 import pyarrow
 import pytest
+from rig import eventually
 
 from thalweg import Connection, JobError, call, col, udaf, udf, udtf
 
@@ -126,3 +128,16 @@ def test_a_class_is_opened(embedded: Connection) -> None:
     assert embedded.sql_query("SELECT 1").join_lateral(call(udtf(Repeat), 1)).count() == 2
     embedded.set("pipeline.global-job-parameters", "step:5")
     assert results(embedded, udf(Add), 1) == [6]
+
+
+def test_a_class_is_closed(connection: Connection, tmp_path: Path) -> None:
+    class Last:
+        def eval(self, n: int) -> int:
+            self.last = n
+            return n
+
+        def close(self) -> None:
+            (tmp_path / str(self.last)).touch()
+
+    assert results(connection, udf(Last), 7) == [7]
+    eventually((tmp_path / "7").exists)

@@ -36,6 +36,8 @@ pub enum Request {
     },
     /// Has a batch whose column has the type of the results. `result` is that type in SQL, for errors.
     Open { kind: Kind, result: String },
+    /// Calls the function's `close`. Only a child that has answered `Open` with `has_close` gets it.
+    Close,
     /// Has the arguments.
     Call,
     /// Has the accumulators, each row's group and whether it is a retraction, and the arguments.
@@ -50,6 +52,8 @@ pub enum Request {
 pub struct Response {
     pub description: Option<Description>,
     pub error: Option<Fault>,
+    #[serde(default, skip_serializing)]
+    pub has_close: bool,
 }
 
 /// An [`Error`] as the child reports it.
@@ -60,9 +64,11 @@ pub struct Fault {
     pub row: Option<usize>,
 }
 
-/// A child process that has loaded its function.
+/// A child process that has loaded its function. Dropping it calls the function's `close`.
 pub struct Process {
     child: Child,
+    name: String,
+    needs_close: bool,
 }
 
 impl Process {
@@ -78,7 +84,7 @@ impl Process {
             Child::spawn(&format!("function `{}`", source.name), command, Limits::of(&source.options)?);
         let child = child
             .map_err(|error| Error::invalid(format!("cannot start `{program}`: {error}; {not_started}")))?;
-        let mut process = Self { child };
+        let mut process = Self { child, name: source.name.clone(), needs_close: false };
         let (response, _) = process.ask(load, &[])?;
         Ok((process, response.description.ok_or_else(|| Error::invalid("its process did not describe it"))?))
     }
@@ -88,7 +94,7 @@ impl Process {
         let result = SqlType::from_arrow(&overload.result).map_err(Error::invalid)?;
         let result = result.child(0).filter(|_| overload.kind == Kind::Table).unwrap_or(&result).to_string();
         let model = batch(&[new_null_array(&overload.result, 1)], 1)?;
-        self.ask(&Request::Open { kind: overload.kind, result }, &[model])?;
+        self.needs_close = self.ask(&Request::Open { kind: overload.kind, result }, &[model])?.0.has_close;
         Ok(Box::new(self))
     }
 
@@ -101,7 +107,10 @@ impl Process {
         for batch in batches {
             parts.push(rows::encode(batch)?);
         }
-        let mut parts = self.child.call(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>())?.into_iter();
+        let answered = self.child.call(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        // A child that has not answered is killed.
+        self.needs_close &= answered.is_ok();
+        let mut parts = answered?.into_iter();
         let response: Response = serde_json::from_slice(&parts.next().unwrap_or_default())
             .map_err(|error| Error::invalid(format!("its process gave no valid answer: {error}")))?;
         match response.error {
@@ -121,6 +130,16 @@ impl Process {
     fn accumulators(&mut self, request: &Request, batches: &[RecordBatch]) -> Result<BinaryArray, Error> {
         let column = self.column(request, batches)?;
         column.as_binary_opt().cloned().ok_or_else(|| Error::invalid("its process returned no accumulators"))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        if self.needs_close
+            && let Err(error) = self.ask(&Request::Close, &[])
+        {
+            tracing::warn!("`close` of function `{}` failed: {error}", self.name);
+        }
     }
 }
 

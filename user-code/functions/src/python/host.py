@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import faulthandler
 import importlib
 import inspect
 import io
@@ -21,6 +22,7 @@ from typing import Any
 
 NO_ROW = 2**64 - 1
 MESSAGE_CHARS_MAX = 1000
+CLOSE_TIMEOUT_S = 10
 # Accumulators are in checkpoints, which must outlive an upgrade of Python.
 PICKLE_PROTOCOL = 4
 # Parts of the names of files that lie between this one and the user's in a traceback.
@@ -65,15 +67,16 @@ class Host:
         except ModuleNotFoundError as error:
             raise missing(error.name) from None
         self.function = self.fields["function"]
-        return {
+        description = {
             "kind": self.fields["kind"],
             "signatures": self.fields["signatures"],
             "is_deterministic": self.fields["deterministic"],
             "can_merge": hasattr(self.function, "merge"),
             "can_retract": hasattr(self.function, "retract"),
         }
+        return {"description": description}
 
-    def open(self, model: Any, kind: str, result: str) -> None:
+    def open(self, model: Any, kind: str, result: str) -> dict[str, Any]:
         if kind != self.fields["kind"]:
             raise Invalid(f"it is no longer a {kind} function: create it again")
         self.type, self.sql_type = model.schema.field(0).type, result
@@ -83,6 +86,7 @@ class Host:
         ):
             self.function = self.function()
         call_open(self.function, self.context)
+        self.close_method: Any = getattr(self.function, "close", None)
         if kind != "aggregate" and not callable(self.function):
             self.function = self.function.eval
         self.is_mutable = any(
@@ -94,6 +98,16 @@ class Host:
             import asyncio
 
             self.loop = asyncio.new_event_loop()
+        return {"has_close": inspect.ismethod(self.close_method)}
+
+    def close(self) -> dict[str, Any]:
+        faulthandler.dump_traceback_later(CLOSE_TIMEOUT_S, exit=True)
+        closing = self.close_method()
+        if inspect.isawaitable(closing):
+            import asyncio
+
+            (self.loop or asyncio.new_event_loop()).run_until_complete(closing)
+        return {}
 
     def call(self, arguments: Any) -> Any:
         if self.fields["func_type"] != "general":
@@ -348,8 +362,8 @@ def answer(host: Host, request: dict[str, Any], parts: list[bytearray]) -> list[
             raise missing(error.name) from None
     batches = [pa.ipc.open_stream(pa.py_buffer(part)).read_next_batch() for part in parts]
     result = getattr(host, request.pop("request"))(*batches, **request)
-    if result is None or isinstance(result, dict):
-        return [json.dumps({"description": result}).encode()]
+    if isinstance(result, dict):
+        return [json.dumps(result).encode()]
     batch, sink = (pa.RecordBatch.from_arrays([result], ["result"]), pa.BufferOutputStream())
     with pa.ipc.new_stream(sink, batch.schema) as writer:
         writer.write_batch(batch)

@@ -28,7 +28,7 @@ pub fn serve() -> io::Result<()> {
         let (response, rows) =
             answer(request, &mut instance, &progress).unwrap_or_else(|Error { kind, message, row }| {
                 let fault = Fault { message, is_thrown: kind != FailureKind::Deterministic, row };
-                (Response { description: None, error: Some(fault) }, None)
+                (Response { error: Some(fault), ..Response::default() }, None)
             });
         let response = serde_json::to_vec(&response)?;
         frame::write(
@@ -52,7 +52,7 @@ fn answer(
             let (description, created) =
                 create(&identifier, &options.unwrap_or_default(), Arc::clone(progress))?;
             *instance = Some(created);
-            return Ok((Response { description: Some(description), error: None }, None));
+            return Ok((Response { description: Some(description), ..Response::default() }, None));
         }
         (Request::Open { .. }, ..) => return Ok((Response::default(), None)),
         (Request::Call, Some(instance), [arguments]) => instance.call(arguments)?,
