@@ -63,3 +63,9 @@ def test_an_unbounded_table_stays_unsorted(embedded: Connection) -> None:
     embedded.execute_sql(TICKS)
     with pytest.warns(UserWarning, match="`order_by` has no effect"):
         assert "n" in next(embedded.from_path("endless").order_by("n").select("n").execute().collect())
+
+
+def test_the_order_of_sql_text_holds(embedded: Connection) -> None:
+    best = embedded.sql_query("SELECT s FROM (VALUES ('a', 1), ('b', 4), ('c', 2)) t (s, n) ORDER BY n DESC")
+    assert names(best.select(col("s").upper_case())) == "BCA"
+    assert names(best.filter(col("s") != "b").limit(1)) == "c"

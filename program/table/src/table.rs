@@ -101,7 +101,7 @@ impl Table {
         }
     }
 
-    /// Sorts the rows. As in SQL, only the result, `offset` and `fetch` depend on the order.
+    /// Sorts the rows. The order holds through filters, changes of columns, `offset` and `fetch`.
     pub fn order_by(&self, keys: impl IntoIterator<Item = Expr>) -> Table {
         self.up_to(&Stage::Distinct).followed_by(Sql::from(" ORDER BY ") + expr::keys(keys), Stage::OrderBy)
     }

@@ -41,12 +41,14 @@ pub struct Attempt {
     pub marks_windows: bool,
     /// The subqueries of `ANY` and `ALL` return rows in one column.
     pub has_row_column: bool,
+    /// The rows go to the client, which sees their order.
+    pub is_result: bool,
 }
 
 /// Calls a method of the binder with both rules, and if that fails, without those that the statement uses. The
 /// future of an async closure could not be declared `Send`.
 macro_rules! with_fitting_types {
-    ($binder:expr, $method:ident, $statement:expr) => {{
+    ($binder:expr, $method:ident, $($argument:expr),+) => {{
         let kept_text = AtomicBool::new(false);
         let widened = AtomicBool::new(false);
         let first = match $binder.text_choices {
@@ -55,7 +57,7 @@ macro_rules! with_fitting_types {
             }
             _ => *$binder,
         };
-        let mut bound = Box::pin(first.$method($statement)).await;
+        let mut bound = Box::pin(first.$method($($argument),+)).await;
         for (converts_text, narrows) in [(true, false), (false, true), (true, true)] {
             let is_useless = converts_text && !kept_text.load(Ordering::Relaxed)
                 || narrows && !widened.load(Ordering::Relaxed);
@@ -67,7 +69,7 @@ macro_rules! with_fitting_types {
                 widening: if narrows { Rule::Off } else { first.widening },
                 ..first
             };
-            let again = Box::pin(binder.$method($statement)).await;
+            let again = Box::pin(binder.$method($($argument),+)).await;
             bound = again.inspect(|_| warn(converts_text, narrows)).or(bound);
         }
         bound
@@ -77,7 +79,12 @@ macro_rules! with_fitting_types {
 impl Binder<'_> {
     /// Binds a query. The output columns have Flink's names and types.
     pub(crate) async fn bind_query(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
-        with_fitting_types!(self, bind_in_attempts, query)
+        with_fitting_types!(self, bind_in_attempts, query, false)
+    }
+
+    /// Binds a query whose rows go to the client.
+    pub(crate) async fn bind_result(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
+        with_fitting_types!(self, bind_in_attempts, query, true)
     }
 
     /// Binds an `INSERT` statement and validates its sink.
@@ -112,8 +119,8 @@ impl Binder<'_> {
         }
     }
 
-    async fn bind_in_attempts(&self, query: &Query) -> Result<LogicalPlan, PlanError> {
-        let mut attempt = Attempt::default();
+    async fn bind_in_attempts(&self, query: &Query, is_result: bool) -> Result<LogicalPlan, PlanError> {
+        let mut attempt = Attempt { is_result, ..Attempt::default() };
         loop {
             let error = match self.bind_query_once(query, attempt).await {
                 // A view has made its own attempts.

@@ -37,6 +37,7 @@ mod check;
 mod names;
 mod set_order;
 mod sort_aliases;
+mod step_order;
 mod table_counts;
 mod typed_aliases;
 mod partitions;
@@ -197,9 +198,14 @@ impl<'a> Binder<'a> {
             default_frames::write_out(&mut ast, self.mode);
             table_counts::rewrite(&mut ast)?;
         }
+        let has_ordered_steps = !is_legacy && step_order::mark(&mut ast);
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
+        let plan = match has_ordered_steps {
+            true => step_order::apply(plan, attempt.is_result && self.unbounded(query)?.is_none())?,
+            false => plan,
+        };
         let plan = scopes::connect_outer_aggregates(plan)?;
         let plan = self.choose_clause_once(plan)?;
         self.refuse_unimplemented_options(query, &plan)?;

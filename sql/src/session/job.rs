@@ -78,7 +78,7 @@ impl Session {
         state: &SessionState,
         mode: RuntimeMode,
     ) -> Result<Root, PlanError> {
-        let plan = self.binder(state, mode).bind_query(query).await?;
+        let plan = self.binder(state, mode).bind_result(query).await?;
         let columns = self.binder(state, mode).declared_columns(&plan)?;
         let live = mode == RuntimeMode::Streaming && self.has_continuous_result(query, state)?;
         Ok(Root { plan, output: RootOutput::Result { columns, live } })
