@@ -68,6 +68,12 @@ pub trait Jobs: Send + Sync {
         None
     }
 
+    /// Returns the warnings that a cluster has logged about a job's result.
+    #[doc(hidden)]
+    async fn warnings(&self, _job: JobId) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Requests cancellation without waiting for the job to end.
     async fn cancel(&self, job: JobId) -> Result<()>;
 

@@ -179,6 +179,10 @@ impl Jobs for SessionJobs {
         self.rest.time_zone(job).await
     }
 
+    async fn warnings(&self, job: JobId) -> Vec<String> {
+        self.rest.warnings(job).await
+    }
+
     async fn cancel(&self, job: JobId) -> Result<()> {
         self.rest.cancel(job).await
     }

@@ -135,3 +135,16 @@ class SameRowsTest(unittest.TestCase):
         ]:
             self.assertIn("exists already", editor(script, script))
         self.assertIn("exists already", editor("CREATE VIEW v AS SELECT 1; CREATE VIEW v AS SELECT 2"))
+
+    def test_the_first_page_has_the_warnings_of_planning(self):
+        file = Path(self.enterContext(tempfile.TemporaryDirectory())) / "sales.csv"
+        file.write_text("id;amount\n1;7,25\n2;12,50\n")
+        session = f"/v4/sessions/{rest(PORT, '/v4/sessions', {})['sessionHandle']}"
+        # The log holds back repeats, but not those of another statement.
+        for _ in range(2):
+            started = rest(PORT, f"{session}/statements", {"statement": f"SELECT * FROM '{file}'"})
+            page = {"nextResultUri": f"{session}/operations/{started['operationHandle']}/result/0"}
+            while "results" not in page:
+                page = rest(PORT, page["nextResultUri"])
+            self.assertIn("column `amount`", page["warnings"][0])
+            self.assertEqual(rest(PORT, f"/v1/jobs/{page['jobID']}/warnings")["planning"], page["warnings"])

@@ -340,3 +340,12 @@ def test_schedules_need_a_cluster(embedded: Connection) -> None:
         embedded.schedules()
     with pytest.raises(thalweg.ThalwegError, match="cluster"):
         embedded.schedule("s").trigger()
+
+
+def test_a_cluster_passes_on_warnings(
+    address: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "sales.csv").write_text("id;amount\n1;7,25\n2;12,50\n")
+    with thalweg.connect(address) as connection:
+        connection.from_file(tmp_path / "sales.csv").to_arrow()
+    assert capfd.readouterr().err.count("column `amount` is read as STRING") == 1

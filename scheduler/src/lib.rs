@@ -35,7 +35,8 @@ pub use shared_folder::SharedFolder;
 use thalweg_scheduler_core::testing;
 pub use thalweg_scheduler_core::{
     access, audit, blocking, catalogs, checkpoint_storage, clock, committer, digest, disk, environment,
-    graph_schemas, graph_store, history, log_ring, memory_budget, planner, shared_folder, token_issuer, view,
+    graph_schemas, graph_store, history, log_ring, log_warnings, memory_budget, planner, shared_folder,
+    token_issuer, view,
 };
 pub use thalweg_scheduler_dispatcher::{dispatcher, result_store, worker_gateway};
 pub use thalweg_scheduler_jobs::{autoscaler, diagnosis, explain_analyze, job_master, resource_manager};

@@ -13,6 +13,7 @@ use std::{
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
 use futures::{FutureExt as _, future::BoxFuture};
+use tracing::{Instrument as _, Span};
 
 use crate::counters::Counter;
 
@@ -36,10 +37,11 @@ pub async fn charge_polls<T>(cpu_ns: Option<Arc<Counter>>, future: impl Future<O
 /// Returns `work` for another thread, which will charge the counter that this thread charges now.
 pub fn inherit<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
     let cpu_ns = charged();
-    move || charge(cpu_ns.as_ref(), work)
+    let span = Span::current();
+    move || span.in_scope(|| charge(cpu_ns.as_ref(), work))
 }
 
-/// Has the tasks that DataFusion spawns from now on inherit their counter.
+/// Has the tasks that DataFusion spawns from now on inherit their counter, and the span that names their job.
 pub fn follow_spawned_tasks() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -55,10 +57,7 @@ type Erased = Box<dyn Any + Send>;
 
 impl JoinSetTracer for Inheritance {
     fn trace_future(&self, future: BoxFuture<'static, Erased>) -> BoxFuture<'static, Erased> {
-        match charged() {
-            None => future,
-            cpu_ns => charge_polls(cpu_ns, future).boxed(),
-        }
+        charge_polls(charged(), future).in_current_span().boxed()
     }
 
     fn trace_block(&self, work: Box<dyn FnOnce() -> Erased + Send>) -> Box<dyn FnOnce() -> Erased + Send> {

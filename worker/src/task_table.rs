@@ -31,6 +31,7 @@ use tracing::Instrument as _;
 
 use crate::{
     attempts::{Attempts, Task},
+    cpu_time,
     exchange::Exchange,
     leader::Leader,
     leader_tokens::LeaderTokens,
@@ -116,6 +117,7 @@ impl TaskTable {
         slots: u32,
         cipher: Option<Cipher>,
     ) -> Self {
+        cpu_time::follow_spawned_tasks();
         pool.shares().slots = slots as usize;
         let leader = Arc::new(Leader::default());
         let tokens = Arc::new(LeaderTokens::new(Arc::clone(&leader), cipher));

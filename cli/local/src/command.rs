@@ -20,8 +20,8 @@ pub const CLIENT_LOG: &str = concat!(
     ",thalweg_kafka::kerberos=warn",
     // A bounded generator that runs as a batch, and state that a restore discards.
     ",thalweg_sql::session::mode=warn,thalweg_sql::planner::recovery=warn",
-    // A pattern that may match other rows than its author expects.
-    ",thalweg_sql::bind::match_recognize=warn",
+    // A pattern, a type or a hint that may work otherwise than its author expects.
+    ",thalweg_sql::bind=warn",
     // The client reports a failed job itself.
     ",thalweg_scheduler_dispatcher::dispatcher::driver=off",
 );

@@ -23,7 +23,7 @@ use thalweg_client::{
     remote::{Refusal, Rest},
     rows::Rows,
 };
-use thalweg_console::{output::changelog, report, submission};
+use thalweg_console::{output::changelog, report, submission, warnings::WarningPrinter};
 use thalweg_graph::{JobId, SqlError, checkpoint::AfterBarrier};
 use thalweg_local::sql::{CANCEL_TIMEOUT, cancel_open_jobs};
 use thalweg_process::interrupt::{Interrupted, Shutdown};
@@ -115,6 +115,7 @@ struct Server {
     jobs: Arc<dyn Jobs>,
     cluster: Option<Rest>,
     results: Mutex<BTreeMap<JobId, Rows>>,
+    warnings: Mutex<WarningPrinter>,
     /// The id of the request that was interrupted last.
     interrupted: watch::Sender<u64>,
 }
@@ -221,6 +222,7 @@ impl Server {
             client: Mutex::new(client),
             cluster,
             results: Mutex::default(),
+            warnings: Mutex::default(),
             interrupted: watch::Sender::new(0),
         })
     }
@@ -351,7 +353,13 @@ impl Server {
         let progress = self.jobs.watch(job).await?;
         let last = progress.try_fold(None, |_, now| async { Ok(Some(now)) }).await?;
         let last = last.with_context(|| format!("the JobManager reported no status for job `{job}`"))?;
+        self.print_warnings(job).await;
         ended(job, last.status, last.failure.clone())
+    }
+
+    async fn print_warnings(&self, job: JobId) {
+        let warnings = self.jobs.warnings(job).await;
+        self.warnings.lock().await.print(job, warnings);
     }
 
     async fn cancel(&self, job: JobId) -> Result<()> {
@@ -361,6 +369,7 @@ impl Server {
         if progress.try_next().await?.is_some_and(|now| !now.status.is_terminal()) {
             requested?;
             progress.count().await;
+            self.print_warnings(job).await;
         }
         Ok(())
     }

@@ -130,3 +130,28 @@ fn start_member(site: &Site, member: u32, port: u16) -> Process {
     let directory = format!("high-availability.raft.dir={}", site.path(&name).display());
     site.start(&name, &["jobmanager", "-D", &port, "-D", &id, "-D", &directory])
 }
+
+#[test]
+fn an_attached_client_prints_the_warnings_of_planning_and_of_tasks_once() {
+    let cluster = Cluster::start("");
+    let site = &cluster.site;
+    let _worker = worker(site, "worker", 1);
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    site.write("sales.csv", "id,amount\n1,\"7,25\"\n2,\"12,50\"\n");
+    let script = format!(
+        "CREATE TABLE sales
+         WITH ('connector' = 'filesystem', 'format' = 'csv', 'csv.header' = 'true', 'path' = '{}');
+         CREATE MODEL chat INPUT (a STRING) OUTPUT (b STRING)
+         WITH ('provider' = 'openai', 'endpoint' = 'http://{}/chat/completions', 'model' = 'm',
+           'timeout' = '10 ms', 'error-handling-strategy' = 'IGNORE');
+         SELECT b FROM ML_PREDICT((SELECT MAX(amount) AS a FROM sales), MODEL chat, DESCRIPTOR(a));",
+        site.path("sales.csv").display(),
+        silent.local_addr().unwrap()
+    );
+    site.write("warned.sql", &script);
+    let output = site.run(&["run", &site.path("warned.sql").to_string_lossy()]);
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    for warning in ["column `amount`", "its rows get NULL"] {
+        assert_eq!(output.stderr.matches(warning).count(), 1, "{}", output.stderr);
+    }
+}

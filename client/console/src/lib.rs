@@ -6,6 +6,7 @@ pub mod output;
 pub mod report;
 pub mod progress;
 pub mod notices;
+pub mod warnings;
 pub mod terminal;
 pub mod submission;
 pub mod runner;

@@ -29,6 +29,7 @@ use crate::{
     progress::{Bars, QUIET_TIME, print_written},
     report, submission,
     terminal::EchoGuard,
+    warnings::{self, WarningPrinter},
 };
 
 mod print;
@@ -208,6 +209,7 @@ fn is_text(schema: &Schema) -> bool {
 pub struct JobMonitor {
     jobs: Arc<dyn Jobs>,
     shutdown: Shutdown,
+    warnings: WarningPrinter,
 }
 
 /// The earlier name of [`JobMonitor`].
@@ -216,7 +218,7 @@ pub type Follower = JobMonitor;
 impl JobMonitor {
     /// Installs the signal handlers. Must be called inside a tokio runtime.
     pub fn new(jobs: Arc<dyn Jobs>) -> io::Result<Self> {
-        Ok(Self { jobs, shutdown: Shutdown::listen()? })
+        Ok(Self { jobs, shutdown: Shutdown::listen()?, warnings: WarningPrinter::default() })
     }
 
     /// Prints a query's rows: as they arrive for a live result, otherwise once the job has finished.
@@ -274,8 +276,16 @@ impl JobMonitor {
         let has_screen = started.is_some() && screen(notation, options)?.is_some();
         let is_wanted = |diagnosis: &Diagnosis| !has_screen || diagnosis.status != JobStatus::Running;
         let printing = notices::during(self.jobs.clone(), job, is_wanted, printing);
+        let warning = async {
+            let mut logged = warnings::watch(self.jobs.clone(), job);
+            while !has_screen && let Some(warnings) = logged.next().await {
+                self.warnings.print(job, warnings);
+            }
+            std::future::pending::<Result<()>>().await
+        };
         let outcome = tokio::select! {
             printed = printing => printed,
+            never = warning => never,
             _ = self.shutdown.requested() => {
                 interruptible(&mut self.shutdown, self.jobs.cancel(job)).await?;
                 return self.show(job, progress, Until::Canceled).await.map(drop);
@@ -305,6 +315,7 @@ impl JobMonitor {
         let mut cancelling = until == Until::Canceled;
         let mut last: Option<Arc<JobProgress>> = None;
         let mut news = notices::watch(self.jobs.clone(), job);
+        let mut logged = warnings::watch(self.jobs.clone(), job);
         loop {
             tokio::select! {
                 next = progress.next() => {
@@ -326,6 +337,10 @@ impl JobMonitor {
                     Some(bars) => bars.print_above(|| notices::print(&diagnosis)),
                     None => notices::print(&diagnosis),
                 },
+                Some(warnings) = logged.next() => match &bars {
+                    Some(bars) => bars.print_above(|| self.warnings.print(job, warnings)),
+                    None => self.warnings.print(job, warnings),
+                },
                 _ = self.shutdown.requested() => {
                     if cancelling {
                         return Err(Interrupted.into());
@@ -336,6 +351,7 @@ impl JobMonitor {
             }
         }
         bars.iter_mut().for_each(Bars::clear);
+        self.warnings.print(job, self.jobs.warnings(job).await);
         match last {
             Some(last) if cancelling && last.status.is_terminal() => {
                 eprintln!("[INFO] Job {job} was asked to cancel and ended as {}.", last.status);

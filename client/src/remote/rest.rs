@@ -23,6 +23,7 @@ use thalweg_scheduler::{
     MemberAddress, QuorumStatus, ScriptRequest,
     diagnosis::Diagnosis,
     log_ring::MergedLog,
+    log_warnings::JobWarnings,
     view::{Ownership, VertexEventTime},
 };
 
@@ -308,6 +309,15 @@ impl Rest {
         self.get(&format!("/jobs/{job}/logs")).await
     }
 
+    /// Returns no warnings if the cluster is too old or does not answer, since a result must not depend on them.
+    async fn job_warnings(&self, job: JobId) -> JobWarnings {
+        const TIMEOUT: Duration = Duration::from_secs(1);
+        match tokio::time::timeout(TIMEOUT, self.get::<JobWarnings>(&format!("/jobs/{job}/warnings"))).await {
+            Ok(Ok(warnings)) => warnings,
+            _ => JobWarnings::default(),
+        }
+    }
+
     /// Returns whether a savepoint is among a job's recent checkpoints.
     #[doc(hidden)]
     pub async fn has_savepoint(&self, job: JobId) -> Result<bool> {
@@ -589,6 +599,11 @@ impl Jobs for Rest {
 
     async fn why(&self, job: JobId) -> Result<Diagnosis> {
         self.get(&format!("/jobs/{job}/why")).await
+    }
+
+    async fn warnings(&self, job: JobId) -> Vec<String> {
+        let JobWarnings { planning, tasks } = self.job_warnings(job).await;
+        [planning, tasks].concat()
     }
 
     async fn time_zone(&self, job: JobId) -> Option<String> {

@@ -15,6 +15,7 @@ pub mod shared_folder;
 pub mod access;
 pub mod audit;
 pub mod log_ring;
+pub mod log_warnings;
 pub mod view;
 pub mod catalogs;
 pub mod planner;

@@ -14,6 +14,7 @@ use thalweg_graph::{JobId, Options, VertexOutput};
 use thalweg_plan::table_as;
 use thalweg_scheduler::DispatcherHandle;
 use thalweg_sql::{Outcome, Session, Statement};
+use tracing::Instrument as _;
 
 use crate::{
     cluster::Cluster,
@@ -44,7 +45,9 @@ impl Backend for LocalBackend {
         let mut draft = session.clone();
         let own_options = draft.replace_options(session.options().overridden_by(&options.without_owner()));
         let connectors = &self.cluster.connectors.for_owner(session.options().owner());
-        let outcome = execute_checked(&mut draft, connectors, statement, job_id::random()).await?;
+        let job = job_id::random();
+        let span = tracing::warn_span!("planning", %job);
+        let outcome = execute_checked(&mut draft, connectors, statement, job).instrument(span).await?;
         draft.replace_options(own_options);
         *session = draft;
         let Outcome::Job(mut graph) = outcome else { return Ok(None) };

@@ -105,7 +105,8 @@ impl Session {
                 };
                 session.cluster.dispatcher.on_behalf_of(&session.owner).audit_statement(&request.text, None);
                 session.check_rules().await?;
-                let answer = runner.run(&operation, request).await;
+                let span = tracing::warn_span!("planning", operation = %operation.handle);
+                let answer = tracing::Instrument::instrument(runner.run(&operation, request), span).await;
                 *session.latest.lock() = Arc::new(runner.session().clone());
                 if let Ok((outcome, _)) = &answer
                     && let Kind::Insert { job, .. } | Kind::Query { job, .. } = outcome.kind

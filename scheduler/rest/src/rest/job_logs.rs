@@ -11,6 +11,7 @@ use thalweg_graph::{JobId, failure::chain};
 use thalweg_rpc::{JobLog, call::call};
 use thalweg_scheduler_core::{
     log_ring::{self, LogGap, LogLine, MergedLog},
+    log_warnings::{self, JobWarnings},
     view::JobDetails,
 };
 use tokio::time::timeout;
@@ -19,6 +20,8 @@ use super::{api::Api, error::ApiError, ids::JobPath};
 
 /// How long each process has to answer. They are all asked at once.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Shorter, because clients ask for the warnings before they show a result.
+const WARNINGS_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// A process's label, and its lines or the reason why there are none.
 type ProcessLog = (String, Result<JobLog, String>);
@@ -46,6 +49,21 @@ pub async fn merged(State(api): State<Api>, JobPath(job): JobPath) -> Result<Jso
     // A text starts with its time in microseconds, which decides among the events of one millisecond.
     merged.lines.sort_by(|one, two| (one.time, &one.text).cmp(&(two.time, &two.text)));
     Ok(Json(merged))
+}
+
+/// Reads only the logs of the leader and of the job's own workers.
+pub async fn warnings(State(api): State<Api>, JobPath(job): JobPath) -> Result<Json<JobWarnings>, ApiError> {
+    let details = api.dispatcher.job(job).await?;
+    let logs = api.gateway.logs();
+    let answers =
+        join_all(details.workers.iter().map(|worker| logs.read(worker, job, WARNINGS_TIMEOUT))).await;
+    let events = answers.into_iter().flatten().flat_map(|log| log.events);
+    let of_workers: String = events.map(|(_, text)| text + "\n").collect();
+    let id = job.to_string();
+    Ok(Json(JobWarnings {
+        planning: log_warnings::in_span(&String::from_utf8_lossy(&api.log.contents()), "planning", &id),
+        tasks: log_warnings::in_span(&of_workers, "task", &id),
+    }))
 }
 
 async fn of_job_managers(api: &Api, job: JobId) -> Vec<ProcessLog> {

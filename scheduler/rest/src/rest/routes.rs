@@ -100,6 +100,7 @@ fn table() -> Vec<Route> { vec![
     route("get", "/jobs/{jobid}/restore-point", "Returns the checkpoint or savepoint from which another job would go on.", checkpoints::restore_point),
     route("get", "/jobs/{jobid}/why", "Explains why a job waits, restarts, is slow or late, or has failed.", jobs::why),
     route("get", "/jobs/{jobid}/logs", "Returns the log lines about a job from all JobManagers and workers.", job_logs::merged),
+    route("get", "/jobs/{jobid}/warnings", "Returns the logged warnings about a job's result.", job_logs::warnings),
     route("get", "/jobs/{jobid}/jobmanager/config", "Returns the options of a job's JobManager.", job_manager::config_of_job),
     route("get", "/jobs/{jobid}/jobmanager/environment", "Returns the version and process details of a job's JobManager.", job_manager::environment_of_job),
     unsupported("get", "/jobs/{jobid}/jobmanager/log-url", NO_JOB_LOG),

@@ -69,7 +69,7 @@ async fn every_response_matches_its_openapi_schema() {
             continue;
         }
         // The fake worker serves no log. The integration test `rest` checks this route with a real one.
-        if path == "/jobs/{jobid}/logs" {
+        if path == "/jobs/{jobid}/logs" || path == "/jobs/{jobid}/warnings" {
             continue;
         }
         let mut schema = schema.clone();

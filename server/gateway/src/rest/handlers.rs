@@ -17,7 +17,9 @@ use thalweg_client::completion::{Names, suggestions};
 use thalweg_graph::{Options, options};
 use thalweg_plan::session_config::session_zone;
 use thalweg_scheduler::{
+    LogRing,
     access::Caller,
+    log_warnings,
     rest::{JsonBody, OptionalJsonBody},
 };
 use tokio::time::{Instant, timeout_at};
@@ -226,9 +228,15 @@ pub async fn result(
     let body = threads::run(async move {
         let pages = operation.attachments.get::<tokio::sync::Mutex<Pages>>();
         let page = pages.lock().await.page(&operation, &outcome, token, &encoders, deadline).await?;
-        page_body(&outcome, &page, format, page_uri(&uri, token + 1))
+        let warnings = if token == 0 { warnings_of(&operation) } else { Vec::new() };
+        page_body(&outcome, &page, format, page_uri(&uri, token + 1), warnings)
     });
     Ok(([(header::CONTENT_TYPE, "application/json")], body.await?).into_response())
+}
+
+fn warnings_of(operation: &Operation) -> Vec<String> {
+    let log = LogRing::of_process().contents();
+    log_warnings::in_span(&String::from_utf8_lossy(&log), "planning", &operation.handle.to_string())
 }
 
 /// Returns the request's path and query with another token. The router has removed the prefix `/v1`.
@@ -239,7 +247,13 @@ fn page_uri(uri: &Uri, token: u64) -> String {
     format!("{version}{pages}/{token}{query}")
 }
 
-fn page_body(outcome: &Outcome, page: &Page, row_format: RowFormat, next: String) -> Result<Vec<u8>> {
+fn page_body(
+    outcome: &Outcome,
+    page: &Page,
+    row_format: RowFormat,
+    next: String,
+    warnings: Vec<String>,
+) -> Result<Vec<u8>> {
     /// What follows the rows: the ends of `data`, of `results` and of the page.
     const END: &[u8] = b"]}}";
     let column = |field: &FieldRef| {
@@ -257,6 +271,7 @@ fn page_body(outcome: &Outcome, page: &Page, row_format: RowFormat, next: String
         is_query_result: Some(matches!(outcome.kind, Kind::Query { .. })),
         job_id: job.map(|job| job.to_string()),
         result_kind: Some(if outcome.kind == Kind::Done { "SUCCESS" } else { "SUCCESS_WITH_CONTENT" }),
+        warnings: (!warnings.is_empty()).then_some(warnings),
         results: Some(GatewayRows { columns, row_format, data: Vec::new() }),
     };
     let head = serde_json::to_vec(&without_rows).map_err(internal)?;

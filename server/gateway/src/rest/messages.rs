@@ -112,6 +112,9 @@ pub struct GatewayResultPage {
     /// `SUCCESS` or `SUCCESS_WITH_CONTENT`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result_kind: Option<&'static str>,
+    /// The warnings of planning, on the first page. Flink does not have this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warnings: Option<Vec<String>>,
     // Last, like `data` within it, so that encoded rows can be appended to the text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub results: Option<GatewayRows>,

@@ -6,7 +6,7 @@ import { ApiError, call, send } from '../../lib/api.js';
 /**
  * @typedef {{ name: string, logicalType: { type: string } }} ResultColumn
  * @typedef {{ kind: string, fields: (string | null)[] }} Change
- * @typedef {{ nextResultUri?: string, jobID?: string, resultKind?: string,
+ * @typedef {{ nextResultUri?: string, jobID?: string, resultKind?: string, warnings?: string[],
  *   results?: { columns: ResultColumn[], data: Change[] } }} ResultPage
  */
 

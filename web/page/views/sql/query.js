@@ -1,7 +1,7 @@
 // Runs the statements of a script one after another, and keeps the result of the last one.
 
 /** @import { Change, ResultColumn } from './gateway.js' */
-import { ApiError } from '../../lib/api.js';
+import { ApiError, call } from '../../lib/api.js';
 import { redraw } from '../../lib/dom.js';
 import { messageOf } from '../../lib/format.js';
 import { statements } from '../../lib/sql.js';
@@ -9,6 +9,8 @@ import { execute } from './gateway.js';
 import { redeclaring } from './redeclare.js';
 
 export const ROWS_MAX = 50_000;
+const WARNINGS_MAX = 100;
+const WARNINGS_POLL_MS = 10_000;
 const NUMBERS = ['TINYINT', 'SMALLINT', 'INTEGER', 'BIGINT', 'FLOAT', 'DOUBLE', 'DECIMAL'];
 
 /** @typedef {(string | null)[]} Row */
@@ -67,6 +69,7 @@ export class Result {
 /**
  * @typedef {object} Run
  * @property {Result} result
+ * @property {Set<string>} warnings Of all statements.
  * @property {number} started
  * @property {number | null} ended
  * @property {AbortController} stop
@@ -85,31 +88,54 @@ export async function runScript(script, from = 0, to = script.length) {
   if (all.length === 0) return;
   query.run?.stop.abort();
   /** @type {Run} */
-  const run = { result: new Result(), started: Date.now(), ended: null, stop: new AbortController(), error: null };
+  const run = {
+    result: new Result(), warnings: new Set(), started: Date.now(), ended: null,
+    stop: new AbortController(), error: null,
+  };
   query.run = run;
   redraw();
   /** @type {Set<string>} */
   const declared = new Set();
   for (const { text, start } of all) {
     if (run.stop.signal.aborted) break;
-    const result = (run.result = new Result());
+    run.result = new Result();
     // With the lines and columns before it, the positions in errors are those of the editor.
     const before = script.slice(0, from + start).split('\n');
     const padded = '\n'.repeat(before.length - 1) + ' '.repeat([...before[before.length - 1]].length) + text;
+    const polling = setInterval(() => readWarnings(run), WARNINGS_POLL_MS);
     try {
-      await redeclaring(text, declared, () => execute(padded, (page) => accept(result, page), run.stop.signal));
+      await redeclaring(text, declared, () => execute(padded, (page) => accept(run, page), run.stop.signal));
     } catch (error) {
       if (!run.stop.signal.aborted) run.error = locate(error, script);
       break;
+    } finally {
+      clearInterval(polling);
+      readWarnings(run);
     }
   }
   run.ended = Date.now();
   redraw();
 }
 
-/** @type {(result: Result, page: import('./gateway.js').ResultPage) => boolean} */
-function accept(result, { results, jobID = '', resultKind }) {
+/** @param {Run} run */
+async function readWarnings(run) {
+  if (!run.result.job) return;
+  // The statement itself reports a cluster that is out of reach.
+  const found = await call('GET', `/jobs/${run.result.job}/warnings`).catch(() => null);
+  addWarnings(run, found?.tasks);
+  redraw();
+}
+
+/** @type {(run: Run, texts?: string[]) => void} */
+function addWarnings({ warnings }, texts = []) {
+  for (const text of texts) if (warnings.size < WARNINGS_MAX) warnings.add(text);
+}
+
+/** @type {(run: Run, page: import('./gateway.js').ResultPage) => boolean} */
+function accept(run, { results, jobID = '', resultKind, warnings }) {
   if (!results) return true;
+  const { result } = run;
+  addWarnings(run, warnings);
   Object.assign(result, { columns: results.columns, job: jobID });
   result.hasContent = resultKind === 'SUCCESS_WITH_CONTENT';
   for (const change of results.data) if (!result.isFull) result.apply(change);

@@ -36,6 +36,7 @@ export function resultsView() {
         button('Download CSV', download, { disabled: !hasRows }))),
     result?.isFull &&
       notice('warning', `The query was stopped after ${count(ROWS_MAX)} rows. Insert a larger result into a table.`),
+    [...(run?.warnings ?? [])].map((text) => notice('warning', text)),
     body(run));
 }
 

@@ -20,6 +20,7 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
 };
+use tracing::Instrument as _;
 
 use super::{
     super::{DispatcherHandle, Error, input::Input},
@@ -157,10 +158,10 @@ impl Runner {
                 None => self.acquire_permit().await,
             };
             let is_kept = job.is_some_and(|job| kept.contains(&job));
-            let running = match planned || is_kept {
-                true => opened.replay(index, job.unwrap_or(JobId(0))),
-                false => opened.run(index, job.unwrap_or(JobId(0))),
-            };
+            let id = job.unwrap_or(JobId(0));
+            let running = if planned || is_kept { opened.replay(index, id) } else { opened.run(index, id) };
+            // The warnings of DDL reach the client with those of the next job.
+            let running = running.instrument(tracing::warn_span!("planning", job = %jobs[0].job));
             let outcome = match self.resumption {
                 Some(_) => running.await,
                 None => releasing_if_slow(running, &mut held).await,
