@@ -118,13 +118,7 @@ async fn joins_run_or_are_refused() {
         assert_eq!(text(&client.sql(&self_joins(15)).await.unwrap()), "3", "{deployment}");
         // The client takes half a minute to plan this unoptimised.
         if matches!(deployment, Deployment::Embedded(_)) || is_whole_matrix() {
-            assert_fails(
-                &mut client,
-                deployment,
-                &self_joins(150),
-                &["operators nest", "write the inner ones"],
-            )
-            .await;
+            assert_eq!(text(&client.sql(&self_joins(150)).await.unwrap()), "3", "{deployment}");
         }
         assert_fails(&mut client, deployment, &self_joins(500), &["the query has 500 joins, at most 200"])
             .await;

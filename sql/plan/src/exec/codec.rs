@@ -33,6 +33,7 @@ use thalweg_graph::EdgeId;
 use super::{
     ConnectorScan, ConnectorSourceExec, ExchangeSourceExec, PartitionwiseUnionExec, RuntimeFilteredScanExec,
     SharedExec, VerdictExec, ViolationsExec,
+    flat_plan::FlatPlan,
     key_filter::KeyFilterExec,
     nesting::{self, encode_decodable},
     splits::{self, Scan, ScanSettings},
@@ -55,7 +56,15 @@ pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
     let encoded = DeduplicatingProtoConverter {}.execution_plan_to_proto(&stripped, &ENCODER);
     let encoded = encoded.or_else(|error| nesting::explain(error, plan))?;
-    Ok(encode_decodable(&FragmentMessage { plan: Some(encoded), scans }, plan)?.into())
+    let mut message = FragmentMessage { plan: Some(encoded), scans, operators: Vec::new() };
+    let nested = encode_decodable(&message, plan);
+    if nested.is_ok() || !nesting::can_flatten(plan) {
+        return Ok(nested?.into());
+    }
+    let flat = FlatPlan::default();
+    message.plan = Some(flat.execution_plan_to_proto(&stripped, &ENCODER)?);
+    message.operators = flat.operators.take();
+    Ok(encode_decodable(&message, plan)?.into())
 }
 
 /// Returns bytes that are equal for identical plans over the same files. They are only for comparison.
@@ -64,7 +73,7 @@ pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
 pub fn identity(plan: &Arc<dyn ExecutionPlan>) -> Result<Bytes> {
     let (stripped, scans) = splits::strip(plan)?;
     let stripped = DefaultPhysicalProtoConverter {}.execution_plan_to_proto(&stripped, &ENCODER)?;
-    let mut identity = FragmentMessage { plan: Some(stripped), scans }.encode_to_vec();
+    let mut identity = FragmentMessage { plan: Some(stripped), scans, operators: Vec::new() }.encode_to_vec();
     splits::for_each_scan(plan, &mut |scan| {
         match scan {
             Scan::Files(config) => {
@@ -92,7 +101,11 @@ pub fn decode(bytes: &[u8], context: &TaskContext) -> Result<Arc<dyn ExecutionPl
     let plan = required(message.plan, "plan")?;
     let codec = FragmentCodec::of(context);
     let decode_context = PhysicalPlanDecodeContext::new(context, &codec);
-    let plan = DeduplicatingProtoConverter {}.proto_to_execution_plan(&plan, &decode_context)?;
+    let plan = if message.operators.is_empty() {
+        DeduplicatingProtoConverter {}.proto_to_execution_plan(&plan, &decode_context)?
+    } else {
+        FlatPlan::of(message.operators).proto_to_execution_plan(&plan, &decode_context)?
+    };
     splits::restore_settings(&plan, &message.scans, context)
 }
 
@@ -265,6 +278,9 @@ struct FragmentMessage {
     plan: Option<protobuf::PhysicalPlanNode>,
     #[prost(message, repeated, tag = "2")]
     scans: Vec<ScanSettings>,
+    /// The operators of a [`FlatPlan`]. Empty if they are nested in `plan`.
+    #[prost(message, repeated, tag = "3")]
+    operators: Vec<protobuf::PhysicalPlanNode>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -16,6 +16,7 @@ mod verdict;
 
 pub mod splits;
 mod nesting;
+mod flat_plan;
 mod frame_codec;
 pub mod codec;
 pub mod own_partition;

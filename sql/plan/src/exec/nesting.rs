@@ -15,6 +15,9 @@ use super::splits::{self, Scan};
 /// Operators and types that nest no deeper than this together leave most of the limit to expressions.
 const DEPTH_HARMLESS: usize = 16;
 
+/// A task decodes and polls its operators recursively, so its stack limits their depth.
+const OPERATOR_DEPTH_MAX: usize = 512;
+
 /// A part of each error about a plan that nests too deep.
 pub const TOO_DEEP: &str = "too deep to send to a task";
 
@@ -32,8 +35,14 @@ pub(super) fn explain<T>(error: DataFusionError, plan: &Arc<dyn ExecutionPlan>) 
     if error.to_string().contains(TOO_DEEP) { too_deep(plan) } else { Err(error) }
 }
 
+/// Returns whether the plan is deep enough to gain from a flat encoding, but not too deep to run.
+pub(super) fn can_flatten(plan: &Arc<dyn ExecutionPlan>) -> bool {
+    (DEPTH_HARMLESS..=OPERATOR_DEPTH_MAX).contains(&operator_depth(plan))
+}
+
 fn too_deep<T>(plan: &Arc<dyn ExecutionPlan>) -> Result<T> {
-    let (operators, (levels, column)) = (operator_depth(plan), deepest_column(plan)?);
+    let operators = if can_flatten(plan) { 1 } else { operator_depth(plan) };
+    let (levels, column) = deepest_column(plan)?;
     if operators + levels <= DEPTH_HARMLESS {
         plan_err!("an expression nests {TOO_DEEP}; compute it in steps that are written to tables")
     } else if levels > operators {

@@ -75,7 +75,7 @@ async fn inlined_functions_do_not_add_up_to_a_deeper_expression() {
 }
 
 #[tokio::test]
-async fn explain_falls_back_from_window_functions_that_nest_too_deep() {
+async fn explain_plans_a_long_chain_of_window_functions() {
     let mut session =
         session_after("CREATE VIEW r AS SELECT * FROM (VALUES (1, 2), (2, 3)) AS r (id, k)").await;
     let counts =
