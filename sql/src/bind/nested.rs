@@ -7,7 +7,10 @@ use datafusion::{
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
 use sqlparser::ast::{Expr, Query};
-use thalweg_plan::{functions::collection::MapEquality, walk};
+use thalweg_plan::{
+    functions::collection::{MapEquality, sort_map_keys},
+    walk,
+};
 
 use super::{Binder, legacy_rows, long_unions, row_subqueries, row_unions, unnest};
 use crate::{error::PlanError, parser::dialect::call};
@@ -32,6 +35,7 @@ impl Binder<'_> {
             // The state of a join on maps is keyed by unsorted maps.
             return Ok(plan);
         }
+        let plan = if self.has_legacy_plan() { plan } else { sort_map_keys(plan)? };
         Ok(ApplyFunctionRewrites::new(vec![Arc::new(MapEquality)])
             .analyze(plan, self.state.config_options())?)
     }

@@ -7,10 +7,13 @@ use arrow::{
     array::ArrayRef,
     datatypes::{DataType, FieldRef},
 };
-use datafusion::{common::Result, logical_expr::type_coercion::binary::type_union_resolution};
+use datafusion::{
+    common::{Result, exec_err},
+    logical_expr::type_coercion::binary::type_union_resolution,
+};
 
 use crate::functions::{
-    argument::Call,
+    argument::{Call, type_name},
     conversion::{self, Session},
     date_time::common_time,
     zone::Zone,
@@ -55,6 +58,39 @@ pub fn named_like(given: &DataType, model: &DataType) -> DataType {
             Struct(given.iter().zip(model).map(field).collect())
         }
         _ => given.clone(),
+    }
+}
+
+/// Casts a column to a common type. Fails if a string in it would lose digits as a number.
+pub fn converted_exactly(column: &ArrayRef, target: &DataType, call: &Call) -> Result<ArrayRef> {
+    let result = converted(column, target, call)?;
+    let exact = with_fractions(column.data_type(), target);
+    let lenient = Session { zone: Zone::of_session(call.config), lenient: true };
+    if exact != *target
+        && *conversion::cast(column, &exact, &lenient)? != *conversion::cast(&result, &exact, &lenient)?
+    {
+        return exec_err!(
+            "a string would lose digits in {}, the common type of a collection's elements; cast them to a \
+             type that holds their values",
+            type_name(target)
+        );
+    }
+    Ok(result)
+}
+
+/// Returns `target` with a wide decimal wherever it makes an exact number of a string in `given`.
+fn with_fractions(given: &DataType, target: &DataType) -> DataType {
+    use DataType::{Decimal128, List, Map, Struct};
+    let field = |(given, target): (&FieldRef, &FieldRef)| {
+        let data_type = with_fractions(given.data_type(), target.data_type());
+        Arc::new(target.as_ref().clone().with_data_type(data_type))
+    };
+    match (given, target) {
+        (List(given), List(target)) => List(field((given, target))),
+        (Map(given, _), Map(target, sorted)) => Map(field((given, target)), *sorted),
+        (Struct(given), Struct(target)) => Struct(given.iter().zip(target).map(field).collect()),
+        _ if given.is_string() && (target.is_integer() || target.is_decimal()) => Decimal128(38, 18),
+        _ => target.clone(),
     }
 }
 

@@ -11,7 +11,7 @@ use arrow::{
 use datafusion::common::{Result, plan_err};
 
 use super::{
-    common_type::{common_type, converted},
+    common_type::{common_type, converted_exactly},
     lists::{build, range},
     typing::{self, list_of},
 };
@@ -20,7 +20,7 @@ use crate::functions::{
     builtin::Builtin,
 };
 
-/// `array_of(element, ...)`: an array of the elements, converted to their common type.
+/// `array_of(element, ...)`: an array of the elements, converted_exactly to their common type.
 pub fn array_of() -> Builtin {
     Builtin::internal("array_of", gather).takes_many(&[Kind::Any]).returns_by(|types| {
         let Some(common) = common_type(types) else {
@@ -36,7 +36,7 @@ pub fn array_of() -> Builtin {
 
 fn gather(call: &Call) -> Result<ArrayRef> {
     let item = typing::item_of(call.return_type)?;
-    let columns = (0..call.count()).map(|index| converted(&call.column(index)?, &item, call));
+    let columns = (0..call.count()).map(|index| converted_exactly(&call.column(index)?, &item, call));
     let columns = columns.collect::<Result<Vec<_>>>()?;
     let all = concat(&columns.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
     let DataType::List(field) = call.return_type else {

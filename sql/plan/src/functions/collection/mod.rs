@@ -18,6 +18,7 @@ mod set;
 mod subscript;
 mod planner;
 mod rewrite;
+mod map_keys;
 
 use arrow::datatypes::DataType;
 use datafusion::functions_nested as df;
@@ -31,6 +32,7 @@ use typing::{
 pub use choice::by_position;
 pub use common_type::common_type;
 pub use keys::Comparable;
+pub use map_keys::sort_map_keys;
 pub(crate) use planner::NestedSyntax;
 pub use rewrite::{MapEquality, NestedRewrite};
 pub use row::{field_of, with_names_of};

@@ -135,7 +135,8 @@ fn hide_fields(choice: &mut Expr, schema: &DFSchema) -> Result<()> {
     Ok(())
 }
 
-fn wrap(value: &mut Expr, function: Builtin) {
+/// Passes the value to `function`, unless it is such a call already.
+pub(super) fn wrap(value: &mut Expr, function: Builtin) {
     if !is_call(value, &function) {
         *value = function.into_udf().call(vec![std::mem::take(value)]);
     }

@@ -40,6 +40,17 @@ pub const COMPARISON_CAST: &str = "comparison_cast";
 /// The type in which a string is compared with an exact number. Holds every integer.
 const STRING_NUMBER: DataType = DataType::Decimal128(38, 18);
 
+/// The functions that convert their arguments to one element type.
+const COMBINING_ARRAYS: [&str; 7] = [
+    "make_array",
+    "array_append",
+    "array_prepend",
+    "array_concat",
+    "array_union",
+    "array_except",
+    "array_intersect",
+];
+
 /// The prefix of the columns into which DataFusion moves a repeated expression.
 const COMMON_EXPRESSION: &str = "__common_expr";
 
@@ -102,7 +113,7 @@ impl AnalyzerRule for CheckedComparisons {
                         Expr::SetComparison(test) => vec![&mut *test.expr],
                         Expr::ScalarFunction(call) if self.is_legacy && call.name() == "if" => Vec::new(),
                         Expr::ScalarFunction(call) => {
-                            let arguments = compared_arguments(call, &schema).into_iter();
+                            let arguments = compared_arguments(call, &schema, self.is_legacy).into_iter();
                             let changed =
                                 arguments.fold(false, |any, it| check_keeping_type(it, &schema) | any);
                             return Ok(Transformed::new_transformed(part, changed));
@@ -125,9 +136,20 @@ impl AnalyzerRule for CheckedComparisons {
 }
 
 /// `CommonDecimals` checks the decimals of the functions that return one of their arguments.
-fn compared_arguments<'a>(call: &'a mut ScalarFunction, schema: &DFSchema) -> Vec<&'a mut Expr> {
+fn compared_arguments<'a>(
+    call: &'a mut ScalarFunction,
+    schema: &DFSchema,
+    is_legacy: bool,
+) -> Vec<&'a mut Expr> {
     let compares = matches!(call.name(), "nullif" | "array_contains" | "array_position" | "array_remove");
     let chooses = matches!(call.name(), "greatest" | "least" | "coalesce" | "ifnull" | "if");
+    if !is_legacy && (chooses || COMBINING_ARRAYS.contains(&call.name())) {
+        let has_strings = |expr: &Expr| element(&type_of(expr, schema)).is_string();
+        let arguments = call.args.iter_mut();
+        return arguments
+            .filter(|it| matches!(&**it, Expr::Cast(added) if has_strings(&added.expr)))
+            .collect();
+    }
     call.args.iter_mut().filter(|it| compares || chooses && is_cast_of_string(it, schema)).collect()
 }
 
