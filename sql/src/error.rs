@@ -91,6 +91,15 @@ fn from_schema(error: &SchemaError) -> PlanError {
             );
             PlanError::new(SqlErrorCode::Invalid, message).about(&field.name)
         }
+        // DataFusion names the column of a key or an aggregate after its expression.
+        SchemaError::DuplicateUnqualifiedField { name } if name.ends_with(')') => {
+            let message = format!(
+                "two columns have the name `{}`: if it is an aggregate, remove it from `GROUP BY`, or else give \
+                 one an alias",
+                reworded(name)
+            );
+            PlanError::new(SqlErrorCode::Invalid, message).about("GROUP")
+        }
         SchemaError::DuplicateQualifiedField { name, .. }
         | SchemaError::DuplicateUnqualifiedField { name } => {
             let message = format!("two columns have the name `{name}`: give one an alias");
@@ -137,6 +146,23 @@ fn from_plan(text: &str) -> Option<PlanError> {
             PlanError::new(SqlErrorCode::UnknownFunction, format!("function `{name}` does not exist"))
                 .about(name),
         );
+    }
+    if let Some((rule, rest)) = text.split_once(": While expanding wildcard, column \"")
+        && let Some((column, _)) = rest.split_once("\" must appear")
+    {
+        // A subquery without an alias has a generated one.
+        let name =
+            column.split_once('.').filter(|_| column.starts_with("__")).map_or(column, |(_, name)| name);
+        let message = format!("{}, but `{name}` is in neither", lower_first(rule));
+        return Some(PlanError::new(SqlErrorCode::Invalid, message).about(name));
+    }
+    if let Some((_, rest)) = text.split_once("argument types 'array_has(")
+        && let Some((types, _)) = rest.split_once(")'")
+    {
+        let message = format!(
+            "`ANY` and `ALL` need an array and a value of its element type, but were given ({types}): cast one"
+        );
+        return Some(PlanError::new(SqlErrorCode::TypeMismatch, message).about("ANY"));
     }
     let mismatch =
         ["Cannot coerce", "coercion", "Cannot infer common argument type", "data type", "Incompatible"];

@@ -1,4 +1,5 @@
-//! Binds `(a, b) [NOT] IN (SELECT x, y ...)`, and the comparisons of a row with `ANY` and `ALL`.
+//! Binds `(a, b) [NOT] IN (SELECT x, y ...)`, and the comparisons of a row with `ANY`, `ALL` or a subquery of
+//! one row.
 //!
 //! DataFusion allows them a single column, so [`pack`] makes the subquery return one row value. After planning,
 //! [`unpack`] turns the test into `EXISTS` with one comparison per field.
@@ -14,7 +15,7 @@ use datafusion::{
         BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder, Operator, binary_expr, exists,
         expr::{SetComparison, SetQuantifier},
         expr_rewriter::NamePreserver,
-        lit, not, not_exists,
+        lit, not, not_exists, scalar_subquery,
         utils::{conjunction, disjunction, merge_schema},
         when,
     },
@@ -34,6 +35,8 @@ use crate::{error::PlanError, parser::dialect::FlinkDialect};
 
 /// The name of the only column of a packed subquery.
 const PACKED: &str = "__packed";
+/// Its name if the subquery may have only one row.
+const PACKED_SINGLE: &str = "__packed_single";
 /// The alias of the original subquery within a packed one.
 const MEMBERS: &str = "__members";
 
@@ -41,6 +44,10 @@ const MEMBERS: &str = "__members";
 /// `has_row_column` says that those of `ANY` and `ALL` have one, which a `*` does not show.
 pub fn pack(query: &mut Query, has_row_column: bool) {
     let _: ControlFlow<()> = walk::expressions_mut(query, |expr| {
+        if !has_row_column && let Some(packed) = single_comparison(expr) {
+            *expr = packed;
+            return ControlFlow::Continue(());
+        }
         let (row, subquery) = match expr {
             ast::Expr::InSubquery { expr, subquery, .. } => (expr, subquery),
             ast::Expr::AnyOp { left, right, .. } | ast::Expr::AllOp { left, right, .. } => match &mut **right
@@ -52,12 +59,37 @@ pub fn pack(query: &mut Query, has_row_column: bool) {
         };
         if let Some(fields) = row_fields(row)
             && !has_one_column(&subquery.body)
-            && let Some(packed) = packed(subquery, fields.len())
+            && let Some(packed) = packed(subquery, fields.len(), PACKED)
         {
             *subquery = packed;
         }
         ControlFlow::Continue(())
     });
+}
+
+/// Writes `(a, b) = (SELECT x, y)` with `ANY`, whose operands the planner leaves as they are.
+fn single_comparison(expr: &ast::Expr) -> Option<ast::Expr> {
+    use ast::BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    let ast::Expr::BinaryOp { left, op, right } = expr else { return None };
+    let swapped = match op {
+        Eq | NotEq => op.clone(),
+        Lt => Gt,
+        LtEq => GtEq,
+        Gt => Lt,
+        GtEq => LtEq,
+        _ => return None,
+    };
+    let (row, compare_op, subquery) = match (&**left, &**right) {
+        (row, ast::Expr::Subquery(subquery)) => (row, op.clone(), subquery),
+        (ast::Expr::Subquery(subquery), row) => (row, swapped, subquery),
+        _ => return None,
+    };
+    let width = row_fields(row)?.len();
+    if width == 1 || has_one_column(&subquery.body) {
+        return None;
+    }
+    let right = Box::new(ast::Expr::Subquery(packed(subquery, width, PACKED_SINGLE)?));
+    Some(ast::Expr::AnyOp { left: Box::new(row.clone()), compare_op, right, is_some: false })
 }
 
 fn has_one_column(body: &SetExpr) -> bool {
@@ -72,9 +104,9 @@ fn has_one_column(body: &SetExpr) -> bool {
     }
 }
 
-fn packed(members: &Query, width: usize) -> Option<Box<Query>> {
+fn packed(members: &Query, width: usize, column: &str) -> Option<Box<Query>> {
     let names = (0..width).map(|index| format!("__member_{index}")).collect::<Vec<_>>().join(", ");
-    let template = format!("SELECT ROW({names}) AS {PACKED} FROM (SELECT 1) AS {MEMBERS} ({names})");
+    let template = format!("SELECT ROW({names}) AS {column} FROM (SELECT 1) AS {MEMBERS} ({names})");
     let mut query = Parser::new(&FlinkDialect).try_with_sql(&template).ok()?.parse_query().ok()?;
     let SetExpr::Select(select) = &mut *query.body else { return None };
     let TableFactor::Derived { subquery, .. } = &mut select.from.first_mut()?.relation else { return None };
@@ -106,6 +138,10 @@ fn replace(expr: Expr, schema: &DFSchema, null_is_false: bool) -> Result<Transfo
         && let Some(search) = Search::of(row, &subquery.subquery, schema)?
     {
         let result = match (op, quantifier) {
+            _ if subquery.subquery.schema().has_column_with_unqualified_name(PACKED_SINGLE) => {
+                let compared = search.rows().project([search.comparison(*op).alias("__compared")])?;
+                Ok(scalar_subquery(Arc::new(compared.build()?)))
+            }
             (Operator::Eq, SetQuantifier::Any) => search.result(false, null_is_false),
             (Operator::NotEq, SetQuantifier::All) => search.result(true, null_is_false),
             _ => quantified(&search.members, search.comparison(*op), *quantifier),
@@ -128,7 +164,7 @@ impl Search {
         let (Expr::ScalarFunction(row), LogicalPlan::Projection(packed)) = (row, subquery) else {
             return Ok(None);
         };
-        if !packed.schema.has_column_with_unqualified_name(PACKED) {
+        if ![PACKED, PACKED_SINGLE].iter().any(|name| packed.schema.has_column_with_unqualified_name(name)) {
             return Ok(None);
         }
         let wanted = row.args.iter().skip(1).step_by(2).map(|field| as_outer(field.clone(), schema));

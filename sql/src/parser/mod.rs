@@ -28,6 +28,7 @@ mod add_or_replace;
 pub(crate) mod model_argument;
 mod window_names;
 mod frame_exclusion;
+mod nth_value;
 mod tokens;
 #[cfg(test)]
 mod nesting_tests;

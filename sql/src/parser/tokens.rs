@@ -7,7 +7,7 @@ use thalweg_plan::sql_type::split_shift_right;
 use super::{
     add_or_replace, frame_exclusion,
     hint::{self, Hints},
-    limits, literals, match_recognize, model_argument, nested_joins, parameters, short_queries,
+    limits, literals, match_recognize, model_argument, nested_joins, nth_value, parameters, short_queries,
     source::{Source, position},
     window_names,
 };
@@ -52,6 +52,7 @@ pub fn tokenise(source: Source<'_>) -> Result<Tokens, SqlError> {
     }
     let merged = split_shift_right(literals::merge(&tokens.list)?);
     limits::check_tokens(&merged)?;
+    let merged = nth_value::mark(merged);
     let expanded = short_queries::expand(&match_recognize::wrap(nested_joins::parenthesize(merged)));
     tokens.list = model_argument::mark(add_or_replace::mark(expanded));
     window_names::mark(&mut tokens.list);

@@ -22,6 +22,13 @@ pub fn may_occur(query: &Query) -> bool {
     !names.qualifiers.is_subset(&names.tables)
 }
 
+/// Returns whether the select list has a `t.*` in which `t` is not the first table of its own `FROM`.
+pub fn has_other_wildcard(select: &Select) -> bool {
+    let own = select.from.first().and_then(|from| table_name(&from.relation));
+    let mut paths = select.projection.iter().filter_map(wildcard_path);
+    paths.any(|path| path.last().map(|name| name.value.as_str()) != own)
+}
+
 #[derive(Default)]
 struct Names {
     tables: HashSet<Vec<String>>,

@@ -77,6 +77,7 @@ fn may_repeat_names(select: &Select) -> bool {
         !from.joins.is_empty() || matches!(from.relation, TableFactor::NestedJoin { .. })
     };
     select.projection.iter().any(wildcard::has_clauses)
+        || fields::has_other_wildcard(select)
         || select.projection.iter().any(is_wildcard)
             && (select.projection.len() > 1 || select.from.len() > 1 || select.from.iter().any(is_join))
 }

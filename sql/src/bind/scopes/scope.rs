@@ -110,6 +110,7 @@ impl<'a> Scope<'a> {
         wildcard::expand(&mut select.projection, &namespace)?;
         if fields::expand(&mut select.projection, &namespace.schema) || may_repeat_names {
             select.projection = select.projection.drain(..).flat_map(|item| namespace.expand(item)).collect();
+            self.expand_outer_tables(&mut select.projection);
             names::name_items(&mut select.projection, true);
         }
         let mut selection = select.selection.take();
@@ -125,6 +126,20 @@ impl<'a> Scope<'a> {
         scope.expressions(order_by)?;
         self.aggregates.add_to(select, level);
         Ok(())
+    }
+
+    /// Replaces each remaining `t.*` with the columns of the nearest enclosing query's `t`.
+    fn expand_outer_tables(&self, items: &mut Vec<SelectItem>) {
+        for schema in self.context.outer_queries_schemas().iter().rev() {
+            for item in std::mem::take(items) {
+                match item {
+                    SelectItem::QualifiedWildcard(..) => {
+                        items.extend(Namespace::of(DFSchema::clone(schema)).expand(item))
+                    }
+                    other => items.push(other),
+                }
+            }
+        }
     }
 
     fn joins(&self, tables: &mut TableWithJoins) -> Result<Namespace, PlanError> {

@@ -108,6 +108,16 @@ impl RangeOffset {
         let overflow = if self.is_following { NULL_CODE - 1 } else { 1 - NULL_CODE };
         let one_by_one = |row| codes(&keys.slice(row, 1)).map_or(overflow, |codes| codes[0]);
         let mut targets = codes(&keys).unwrap_or_else(|_| (0..keys.num_rows()).map(one_by_one).collect());
+        if keys.column(0).data_type().is_floating() {
+            // Infinity minus an infinite offset is NaN. As in PostgreSQL, such a bound excludes no number.
+            let last = i128::from(float_ordinal(f64::INFINITY));
+            let first = i128::from(float_ordinal(f64::NEG_INFINITY));
+            for (target, key) in targets.iter_mut().zip(self.codes(keys.column(0))?) {
+                if (key == first || key == last) && !(first..=last).contains(&*target) {
+                    *target = if self.is_end { last } else { first };
+                }
+            }
+        }
         if self.is_end {
             targets.iter_mut().for_each(|target| *target = target.saturating_add(1));
         }

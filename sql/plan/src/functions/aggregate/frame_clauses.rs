@@ -18,7 +18,7 @@ use crate::{
     canonical_floats::{Canonical, has_several_forms},
     functions::{
         canonical::canonical,
-        syntax::{FRAME_EXCLUSION, FRAME_SORT_KEY},
+        syntax::{FRAME_EXCLUSION, FRAME_FROM_LAST, FRAME_SORT_KEY},
         window::{Exclusion, FrameClauses, FrameFunction, constant},
     },
 };
@@ -29,10 +29,10 @@ const WITHOUT_RETRACTION: [&str; 2] = ["approx_distinct", "string_agg"];
 /// Rewrites a primitive call, whose `FILTER` has already moved into its argument.
 pub fn into_function(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     let Expr::WindowFunction(mut call) = expr else { return Ok(Transformed::no(expr)) };
-    let (mut clauses, sort_keys) = take_markers(&mut call.params.partition_by)?;
+    let (mut clauses, sort_keys, from_last) = take_markers(&mut call.params.partition_by)?;
     let name = call.fun.name().trim_end_matches("_skipping_nulls").to_owned();
     let needs_rows = match name.as_str() {
-        "nth_value" => !has_constant_position(&call.params.args, schema)?,
+        "nth_value" => !has_constant_position(&call.params.args, schema)? || from_last,
         "first_value" | "last_value" if call.params.args.is_empty() => {
             return plan_err!("{} takes a value", name.to_uppercase());
         }
@@ -65,14 +65,18 @@ pub fn into_function(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>>
     }
     params.args.extend(sort_keys);
     params.filter = None;
-    let fun = WindowFunctionDefinition::WindowUDF(FrameFunction::udwf(&name, aggregate, clauses));
+    // As a frame function, `LAST_VALUE` takes a position too.
+    let name = if from_last { "last_value" } else { name.as_str() };
+    let fun = WindowFunctionDefinition::WindowUDF(FrameFunction::udwf(name, aggregate, clauses));
     Ok(Transformed::yes(Expr::from(WindowFunction { fun, params })))
 }
 
-/// Removes the markers from `PARTITION BY`, and returns their clauses and sort keys.
-fn take_markers(partition_by: &mut Vec<Expr>) -> Result<(FrameClauses, Vec<Expr>)> {
+/// Removes the markers from `PARTITION BY`, and returns their clauses, their sort keys, and whether one is
+/// `FROM LAST`.
+fn take_markers(partition_by: &mut Vec<Expr>) -> Result<(FrameClauses, Vec<Expr>, bool)> {
     let mut clauses = FrameClauses::default();
     let mut sort_keys = Vec::new();
+    let mut from_last = false;
     for key in std::mem::take(partition_by) {
         let marker = match unaliased(&key) {
             Expr::ScalarFunction(call) => Some((call.name(), &call.args[..])),
@@ -80,6 +84,7 @@ fn take_markers(partition_by: &mut Vec<Expr>) -> Result<(FrameClauses, Vec<Expr>
         };
         match marker {
             Some((FRAME_EXCLUSION, [form])) => clauses.exclusion = exclusion(form)?,
+            Some((FRAME_FROM_LAST, _)) => from_last = true,
             Some((FRAME_SORT_KEY, [sort_key, descending, nulls_first])) => {
                 clauses.order.push((*descending == lit(true), *nulls_first == lit(true)));
                 sort_keys.push(sort_key.clone());
@@ -87,7 +92,7 @@ fn take_markers(partition_by: &mut Vec<Expr>) -> Result<(FrameClauses, Vec<Expr>
             _ => partition_by.push(key),
         }
     }
-    Ok((clauses, sort_keys))
+    Ok((clauses, sort_keys, from_last))
 }
 
 fn exclusion(form: &Expr) -> Result<Exclusion> {

@@ -1,11 +1,12 @@
-//! Carries the clauses of an `OVER` call that DataFusion's plans have no field for: `EXCLUDE`, and `ORDER BY`
-//! inside the call. Each becomes a marker function in `PARTITION BY`, which the lowering of aggregates removes.
+//! Carries the clauses of an `OVER` call that DataFusion's plans have no field for: `EXCLUDE`, `FROM LAST`,
+//! and `ORDER BY` inside the call. Each becomes a marker function in `PARTITION BY`, which the lowering of
+//! aggregates removes.
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArgumentClause, FunctionArguments, OrderByExpr, Value, VisitMut,
-    WindowFrame, WindowFrameBound, WindowType,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments,
+    OrderByExpr, Value, VisitMut, WindowFrame, WindowFrameBound, WindowType,
 };
 
 use super::{as_text, call, literal, text};
@@ -13,6 +14,8 @@ use crate::walk;
 
 /// The name of the marker `frame_exclusion('CURRENT ROW' | 'GROUP' | 'TIES')`.
 pub const FRAME_EXCLUSION: &str = "frame_exclusion";
+/// The name of the marker for `FROM LAST`, and the string that the parser passes to such a `NTH_VALUE`.
+pub const FRAME_FROM_LAST: &str = "frame_from_last";
 /// The name of the marker `frame_sort_key(key, descending, nulls_first)`.
 pub const FRAME_SORT_KEY: &str = "frame_sort_key";
 
@@ -41,6 +44,13 @@ fn mark(function: &mut Function) {
         window.partition_by.extend(std::mem::take(&mut function.within_group).iter().map(sort_key));
     }
     let FunctionArguments::List(list) = &mut function.args else { return };
+    if let [FunctionArg::Unnamed(FunctionArgExpr::Expr(first)), _, ..] = &list.args[..]
+        && as_text(first).is_some_and(|first| first == FRAME_FROM_LAST)
+        && function.name.to_string().eq_ignore_ascii_case("NTH_VALUE")
+    {
+        window.partition_by.push(call(FRAME_FROM_LAST, [first.clone()]));
+        list.args.remove(0);
+    }
     list.clauses.retain(|clause| {
         let FunctionArgumentClause::OrderBy(keys) = clause else { return true };
         window.partition_by.extend(keys.iter().map(sort_key));

@@ -6,7 +6,11 @@ use sqlparser::ast::{
     WindowFrameBound,
 };
 
-use super::{cast::has_parameters, text};
+use super::{
+    cast::{has_parameters, sql_type},
+    text,
+};
+use crate::sql_type::SqlType;
 
 /// Wraps a numeric literal in a cast to its Flink type. The planner folds the cast away.
 pub fn type_number(expr: &mut Expr) {
@@ -54,12 +58,46 @@ pub fn widen_long(operand: &mut Expr) {
     }
 }
 
-/// Undoes [`type_number`] in `ROWS BETWEEN 2 PRECEDING AND ...`.
+/// Makes bare numbers of the offsets in `ROWS BETWEEN 2 PRECEDING AND CAST(2 AS BIGINT) FOLLOWING`.
 pub fn untype_frame(frame: &mut WindowFrame) {
     for bound in [Some(&mut frame.start_bound), frame.end_bound.as_mut()].into_iter().flatten() {
-        if let WindowFrameBound::Preceding(Some(rows)) | WindowFrameBound::Following(Some(rows)) = bound {
-            untype_number(rows);
+        if let WindowFrameBound::Preceding(Some(rows)) | WindowFrameBound::Following(Some(rows)) = bound
+            && !matches!(**rows, Expr::Value(_))
+            && let Some(number) = number_of(rows)
+        {
+            **rows = Expr::value(Value::Number(number, false));
         }
+    }
+}
+
+/// Evaluates the casts around a literal. Returns `None` for a negative number, or one that an exact type cuts.
+fn number_of(expr: &Expr) -> Option<String> {
+    match expr {
+        Expr::Nested(inner) => number_of(inner),
+        Expr::Value(ValueWithSpan {
+            value: Value::Number(number, _) | Value::SingleQuotedString(number),
+            ..
+        }) => number.parse().is_ok_and(|value: f64| value >= 0.0).then(|| number.clone()),
+        Expr::Cast { expr, data_type, .. } => {
+            let number = number_of(expr)?;
+            let fits = match sql_type(data_type)? {
+                SqlType::Float => return Some(f64::from(number.parse::<f32>().ok()?).to_string()),
+                SqlType::Double => return Some(number.parse::<f64>().ok()?.to_string()),
+                SqlType::TinyInt => number.parse::<i8>().is_ok(),
+                SqlType::SmallInt => number.parse::<i16>().is_ok(),
+                SqlType::Int => number.parse::<i32>().is_ok(),
+                SqlType::BigInt => number.parse::<i64>().is_ok(),
+                SqlType::Decimal(precision, scale) => {
+                    let (whole, fraction) = number.split_once('.').unwrap_or((number.as_str(), ""));
+                    !number.contains(char::is_alphabetic)
+                        && fraction.trim_end_matches('0').len() <= scale as usize
+                        && whole.trim_start_matches('0').len() + scale as usize <= precision as usize
+                }
+                _ => false,
+            };
+            fits.then_some(number)
+        }
+        _ => None,
     }
 }
 

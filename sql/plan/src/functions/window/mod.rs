@@ -107,7 +107,7 @@ pub fn functions() -> Vec<Ranking> {
         ),
         ranking(
             "nth_value",
-            "NTH_VALUE(value, n) [{RESPECT | IGNORE} NULLS] OVER (...)",
+            "NTH_VALUE(value, n) [FROM {FIRST | LAST}] [{RESPECT | IGNORE} NULLS] OVER (...)",
             "The value in the frame's `n`-th row, counted from 1. NULLs count by default.",
             df::nth_value::nth_value_udwf(),
         ),

@@ -46,6 +46,12 @@ pub(super) fn count_days(frame: &mut WindowFrame) {
 /// Returns the sort key in a type to which all offsets can be added exactly. Fails if they do not fit the key.
 pub(super) fn exact_key(key: &Expr, key_type: &DataType, offsets: &[&str]) -> Result<Expr> {
     use DataType::*;
+    let is_invalid = |number: f64| number.is_nan() || number.is_infinite() && !key_type.is_floating();
+    if let Some(offset) = offsets.iter().find(|offset| offset.parse().is_ok_and(is_invalid)) {
+        return plan_err!(
+            "the `RANGE` offset `{offset}` cannot be added to `{key}`: write a number or `UNBOUNDED`"
+        );
+    }
     let number = offsets.iter().find(|offset| lacks_unit(offset));
     let interval = offsets.iter().find(|offset| offset.parse::<f64>().is_err());
     let wider = match (key_type, number, interval) {

@@ -15,7 +15,7 @@ use datafusion::{
 use crate::functions::{
     argument::{Call, Kind},
     builtin::Builtin,
-    syntax::{FRAME_EXCLUSION, FRAME_SORT_KEY},
+    syntax::{FRAME_EXCLUSION, FRAME_FROM_LAST, FRAME_SORT_KEY},
 };
 
 /// The name of the function that reads an operator's watermark.
@@ -61,6 +61,7 @@ pub fn functions() -> Vec<Builtin> {
         arrival_function(),
         on_first_day_function(),
         frame_marker(FRAME_EXCLUSION),
+        frame_marker(FRAME_FROM_LAST),
         frame_marker(FRAME_SORT_KEY),
     ]
 }
