@@ -20,7 +20,7 @@ use crate::functions::{
     builtin::Builtin,
 };
 
-/// `array_of(element, ...)`: an array of the elements, converted_exactly to their common type.
+/// `array_of(element, ...)`: an array of the elements, converted to their common type.
 pub fn array_of() -> Builtin {
     Builtin::internal("array_of", gather).takes_many(&[Kind::Any]).returns_by(|types| {
         let Some(common) = common_type(types) else {
