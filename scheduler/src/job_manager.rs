@@ -29,7 +29,7 @@ use crate::{
         Access, Login,
         groups::{GroupCache, GroupMapping},
         kerberos::Kerberos,
-        revocations::Revocations,
+        revoked_tokens::RevokedTokenStore,
     },
     artifact_store::{
         ArtifactStore, SharedArtifacts,
@@ -109,7 +109,7 @@ pub struct JobManagerConfig {
     /// Quorum only: stores uploaded artifacts where every leader can read them.
     pub artifacts: Option<SharedArtifacts>,
     /// Quorum only: keeps revoked tokens out of a restored copy of its directory.
-    pub revocations: Option<Revocations>,
+    pub revoked_tokens: Option<RevokedTokenStore>,
     /// Quorum only: the online backup, from which a new quorum continues.
     pub backup: Option<backup::Store>,
     /// Stores uploaded executables where every leader and worker can read them.
@@ -198,7 +198,7 @@ impl JobManager {
             log,
             history,
             graphs,
-            revocations,
+            revoked_tokens,
             artifacts,
             backup,
             executables,
@@ -234,8 +234,8 @@ impl JobManager {
             }
         };
         let (to_access, tokens) = watch::channel(Arc::default());
-        if let Some(revocations) = revocations.clone() {
-            tokio::spawn(revocations.record(tokens.clone()));
+        if let Some(revoked_tokens) = revoked_tokens.clone() {
+            tokio::spawn(revoked_tokens.record(tokens.clone()));
         }
         let settings = driver::Settings {
             kerberos_admins: kerberos.as_ref().map(|it| it.admins.clone()).unwrap_or_default(),
@@ -276,7 +276,7 @@ impl JobManager {
                     proposals,
                     inputs.clone(),
                     storage.clone(),
-                    revocations,
+                    revoked_tokens.clone(),
                     journal,
                 )
                 .await?,
@@ -298,7 +298,7 @@ impl JobManager {
             dispatcher,
             quorum,
             security,
-            access: Arc::new(Access { login, tokens }),
+            access: Arc::new(Access { login, tokens, revoked_tokens }),
             audit,
             gateway,
             kerberos: kerberos.map(Arc::new),
@@ -509,7 +509,7 @@ async fn join_quorum(
     proposals: Proposals,
     inputs: mpsc::Sender<Input>,
     storage: Arc<dyn CheckpointStorage>,
-    revocations: Option<Revocations>,
+    revoked_tokens: Option<RevokedTokenStore>,
     journal: Option<Arc<Journal>>,
 ) -> Result<QuorumMember, quorum::member::Error> {
     let (to_state, mut from_quorum) = mpsc::channel(1);
@@ -539,7 +539,7 @@ async fn join_quorum(
                             || BackupWriter::start(&own, seen.term, journal.clone(), to_state.clone());
                         writer.get_or_insert_with(start).ready().await;
                     }
-                    restored_state::update(&own, &inputs, &*storage, revocations.as_ref(), wall_clock())
+                    restored_state::update(&own, &inputs, &*storage, revoked_tokens.as_ref(), wall_clock())
                         .await;
                 };
                 tokio::select! {

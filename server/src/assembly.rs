@@ -58,7 +58,7 @@ async fn start(mut config: JobManagerConfig, is_alone: bool) -> Result<JobManage
         (config.graphs, config.artifacts) = shared_files::of_quorum(&config.options, &connectors)?.unzip();
     }
     if config.quorum.is_some() {
-        config.revocations = shared_files::revocations(&config.options, &connectors);
+        config.revoked_tokens = shared_files::revoked_tokens(&config.options, &connectors);
     }
     let lone = is_alone.then(|| LoneJobManager {
         host: host::name(),

@@ -14,7 +14,7 @@ use thalweg_graph::{
     options::{self, Key},
 };
 use thalweg_scheduler::{
-    GraphStore, History, SharedArtifacts, SharedFolder, access::revocations::Revocations,
+    GraphStore, History, SharedArtifacts, SharedFolder, access::revoked_tokens::RevokedTokenStore,
 };
 
 /// Prefix of files that are still being written.
@@ -48,10 +48,10 @@ pub fn of_quorum(
 }
 
 /// Opens a quorum's record of revoked tokens, if it has a usable shared directory.
-pub fn revocations(options: &Options, connectors: &Arc<ConnectorRegistry>) -> Option<Revocations> {
+pub fn revoked_tokens(options: &Options, connectors: &Arc<ConnectorRegistry>) -> Option<RevokedTokenStore> {
     let (folder, key) = quorum_folder(options).ok()??;
     let files = SharedFiles::open("a revocation", format!("{folder}/revoked"), key, connectors).ok()?;
-    Some(Revocations(Arc::new(files)))
+    Some(RevokedTokenStore(Arc::new(files)))
 }
 
 /// Returns the quorum's shared directory and the option it came from.

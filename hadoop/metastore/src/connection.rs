@@ -51,11 +51,11 @@ impl Connection {
         .await
     }
 
-    /// A server without this setting still answers `set_ugi` with success.
+    /// A server without this setting still answers `set_ugi` with success. One that does not tell is not trusted.
     async fn ignores_ugi(&mut self, settings: &Settings) -> Result<bool, Fault> {
         let arguments = Struct::new().with(1, "hive.metastore.execute.setugi").with(2, "true");
         let answer = self.call("get_config_value", &arguments, settings.connect_timeout).await?;
-        Ok(answer.body.into_field::<String>(0).trim().eq_ignore_ascii_case("false"))
+        Ok(!answer.body.into_field::<String>(0).trim().eq_ignore_ascii_case("true"))
     }
 
     /// Prepares an idle connection for another call, or closes it if it may be broken.

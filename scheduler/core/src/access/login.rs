@@ -25,6 +25,7 @@ pub struct Access {
     pub login: Login,
     /// The current tokens, updated whenever the replicated state changes.
     pub tokens: watch::Receiver<Arc<Tokens>>,
+    pub revoked_tokens: Option<super::revoked_tokens::RevokedTokenStore>,
 }
 
 /// An authenticated caller and its role.
@@ -246,7 +247,7 @@ mod tests {
         let (role, created, by) = (Role::Submit, Timestamp(0), String::new());
         let record = TokenRecord { name: name.clone(), digest, role, created, expires, by, user: None };
         let (_, tokens) = watch::channel(Arc::new([(name, record)].into()));
-        (Access { login, tokens }, format!("Bearer {text}"))
+        (Access { login, tokens, revoked_tokens: None }, format!("Bearer {text}"))
     }
 
     fn call<'a>(address: &str, authorization: Option<&'a str>) -> Credentials<'a> {

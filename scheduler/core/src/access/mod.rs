@@ -5,7 +5,7 @@
 
 pub mod role;
 pub mod token;
-pub mod revocations;
+pub mod revoked_tokens;
 pub mod login;
 pub mod kerberos;
 pub mod groups;

@@ -12,7 +12,8 @@ use thalweg_graph::{
     checkpoint::{AfterBarrier, CompletedCheckpoint, Manifest},
 };
 use thalweg_scheduler_core::{
-    access::revocations::Revocations, checkpoint_storage::CheckpointStorage, clock::Timestamp, view::JobEnd,
+    access::revoked_tokens::RevokedTokenStore, checkpoint_storage::CheckpointStorage, clock::Timestamp,
+    view::JobEnd,
 };
 use thalweg_scheduler_jobs::job_master::may_start_again;
 use thalweg_scheduler_quorum::quorum::{
@@ -40,13 +41,13 @@ pub async fn update(
     member: &QuorumMember,
     inputs: &mpsc::Sender<Input>,
     storage: &dyn CheckpointStorage,
-    revocations: Option<&Revocations>,
+    revoked_tokens: Option<&RevokedTokenStore>,
     now: Timestamp,
 ) {
     if member.copied_in_term().is_none() && member.status().backup.is_none() {
         return;
     }
-    while try_update(member, inputs, storage, revocations, now).await.is_none() {
+    while try_update(member, inputs, storage, revoked_tokens, now).await.is_none() {
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
@@ -56,7 +57,7 @@ async fn try_update(
     member: &QuorumMember,
     inputs: &mpsc::Sender<Input>,
     storage: &dyn CheckpointStorage,
-    revocations: Option<&Revocations>,
+    revoked_tokens: Option<&RevokedTokenStore>,
     now: Timestamp,
 ) -> Option<()> {
     member.ensure_leads().await.ok()?;
@@ -78,16 +79,19 @@ async fn try_update(
             commands.push(failing);
         }
     } else {
-        let revoked = match revocations {
-            Some(revocations) => revocations.among(state.tokens()).await,
-            None => None,
+        let tokens = state.tokens();
+        let revoked = match revoked_tokens.filter(|_| !tokens.is_empty()) {
+            Some(store) if origin == Origin::OutdatedCopy => store.among_when_readable(tokens).await,
+            Some(store) => store.among(tokens).await.unwrap_or_default(),
+            None => Vec::new(),
         };
-        if revoked.is_none() && origin == Origin::OutdatedCopy {
-            for token in state.tokens().keys() {
-                tracing::warn!(?token, "a token of the copy is valid, even if it was revoked since");
+        if origin == Origin::OutdatedCopy {
+            // Earlier releases recorded no revocations.
+            for token in tokens.keys().filter(|name| !revoked.contains(name)) {
+                tracing::warn!(?token, "a token of the copy is valid, as no revocation of it is recorded");
             }
         }
-        commands.extend(revoked.into_iter().flatten().map(|name| Command::RevokeToken { name }));
+        commands.extend(revoked.into_iter().map(|name| Command::RevokeToken { name }));
     }
     if origin == Origin::OutdatedCopy {
         // Schedules come first, so that they do not retry the jobs that fail.

@@ -8,7 +8,8 @@
 //! same for lasting catalogs, and for schedules that wait, notify or are rerun. Version 4 is for
 //! requests about schedules that have an idempotency key or name the revisions that they are based on. Version 5
 //! is for catalogs with functions, and version 6 for those with models. Version 7 is for rules, the tokens of
-//! users, the start times of jobs and the online backup.
+//! users, the start times of jobs and the online backup. Version 8 is for the runs and arrivals that a restore
+//! fails.
 
 use openraft::EntryPayload;
 use serde::{Serialize, de::DeserializeOwned};
@@ -18,7 +19,7 @@ use thalweg_scheduler_schedules::schedules;
 use super::{command::Command, state::State, types::Entry};
 
 /// The highest format version that this build reads.
-const VERSION: u8 = 7;
+const VERSION: u8 = 8;
 /// Bytes of the version and the checksum.
 const HEADER: usize = 5;
 
@@ -32,6 +33,7 @@ pub(super) enum Format {
     Functions = 5,
     Models = 6,
     Users = 7,
+    Restores = 8,
 }
 
 impl Format {
@@ -45,6 +47,7 @@ impl Format {
 
     pub(super) fn of_command(command: &Command) -> Self {
         match command {
+            Command::Schedule(command) if command.needs_format_8() => Self::Restores,
             Command::SetRules(_) => Self::Users,
             Command::Schedule(command) if command.needs_format_4() => Self::Requests,
             Command::Backup(_) | Command::Schedule(schedules::Command::Suspend { .. }) => Self::Users,
@@ -59,6 +62,9 @@ impl Format {
     }
 
     pub(super) fn of_state(state: &State) -> Self {
+        if state.schedules().iter().any(|(_, record)| record.arrivals.needs_format_8()) {
+            return Self::Restores;
+        }
         if state.jobs().any(|(_, record)| record.started.is_some())
             || state.tokens().values().any(|token| token.user.is_some())
             || !state.rules().is_unused()

@@ -6,6 +6,7 @@ mod version_4;
 mod version_5;
 mod version_6;
 mod version_7;
+mod version_8;
 
 use std::sync::Arc;
 

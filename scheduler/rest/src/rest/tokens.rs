@@ -130,7 +130,10 @@ pub async fn revoke(
     if caller.role < Role::Admin && !tokens.get(&name).is_some_and(|record| is_own(record, &caller)) {
         return Err(dispatcher::Error::UnknownToken(name).into());
     }
-    api.dispatcher.revoke_token(name).await?;
+    api.dispatcher.revoke_token(name.clone()).await?;
+    if let Some((store, record)) = api.access.revoked_tokens.as_ref().zip(tokens.get(&name)) {
+        store.add(&record.digest).await;
+    }
     Ok(Json(Empty {}))
 }
 

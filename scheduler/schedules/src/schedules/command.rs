@@ -169,6 +169,15 @@ impl Command {
         )
     }
 
+    /// Returns whether the command needs the quorum's format 8.
+    pub fn needs_format_8(&self) -> bool {
+        match self {
+            Command::Suspend { only_run, .. } => only_run.is_some(),
+            Command::Arrive { report, .. } => report.may_have_run,
+            _ => false,
+        }
+    }
+
     /// Returns the scheduled times that a trigger, a backfill or a rerun starts, by schedule.
     pub fn times(&self) -> BTreeMap<String, Vec<Timestamp>> {
         match self {

@@ -183,8 +183,10 @@ impl Schedules {
         let mut admitted = Vec::new();
         let mut changed = self.try_change(name, at, |record, step| {
             let room = record.room_for_arrivals();
+            let add_run =
+                if report.may_have_run { ScheduleRecord::fail_arrival } else { ScheduleRecord::arrive };
             admitted = record.arrivals.admit(report, room, at).map_err(|_| Refusal::Settled)?;
-            admitted.iter().cloned().for_each(|(time, arrival)| record.arrive(time, arrival, step));
+            admitted.iter().cloned().for_each(|(time, arrival)| add_run(record, time, arrival, step));
             Ok(())
         })?;
         let mut followers = if admitted.is_empty() { Vec::new() } else { self.followers(name) };

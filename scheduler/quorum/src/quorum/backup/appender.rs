@@ -55,13 +55,11 @@ impl Appender {
         }
         self.position = self.position.max(header.position);
         store.append(header, content).await?;
+        store.mark_written(header.number).await?;
         self.last = Some(header);
         journal.renew(started + header.lease);
         journal.confirm(batch.waiters);
         tokio::spawn(async move {
-            if let Err(error) = store.mark_written(header.number).await {
-                tracing::warn!(%error, "cannot mark the newest file of the backup");
-            }
             if header.number == header.snapshot
                 && let Err(error) = store.remove_before(header.number).await
             {

@@ -152,9 +152,6 @@ async fn a_backup_without_its_newest_file_is_refused() {
     for _ in 0..2 {
         appender.write(&journal, async { Ok(state.clone()) }).await.unwrap();
     }
-    while !folder.0.lock().keys().any(|name| name.ends_with("3.written")) {
-        tokio::task::yield_now().await;
-    }
     folder.0.lock().pop_last();
     let error = journal.store.take_over(2).await.unwrap_err().to_string();
     assert!(error.contains("3` is missing"), "{error}");

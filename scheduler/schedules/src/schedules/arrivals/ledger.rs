@@ -16,7 +16,7 @@ pub const MATCHES_MAX: usize = 50_000;
 /// What a schedule remembers of its arrivals.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Arrivals {
-    /// When the schedule got its present source, or was restored from a copy.
+    /// When the schedule got its present source.
     pub(super) since: Timestamp,
     /// Number of reports that were admitted.
     pub(super) round: u64,
@@ -26,6 +26,9 @@ pub struct Arrivals {
     /// The time of the newest run whose arrival had no time of its own.
     newest: Timestamp,
     problem: Option<String>,
+    /// When the quorum was restored from a copy, while unknown matches may have had a run before that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::schedules) restored: Option<Timestamp>,
 }
 
 /// The matches that will start no run. Cheap to clone.
@@ -51,6 +54,9 @@ pub struct Report {
     /// The arrivals, oldest first, each with its time if the source reads one.
     pub(super) new: Vec<(Option<Timestamp>, Arc<Arrival>)>,
     pub(super) problem: Option<String>,
+    /// Whether the arrivals are older than a restore. Their runs fail without starting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::schedules) may_have_run: bool,
 }
 
 /// The ledger has changed since a report was made.
@@ -95,10 +101,9 @@ impl Arrivals {
         *self = Self { since: at, round: self.round + 1, newest: self.newest, ..Self::default() };
     }
 
-    /// Makes the next listing start no run for the matches that are older than `at`.
-    pub fn skip_before(&mut self, at: Timestamp) {
-        self.since = at;
-        self.has_baseline = false;
+    /// Returns whether the ledger needs the quorum's format 8.
+    pub fn needs_format_8(&self) -> bool {
+        self.restored.is_some()
     }
 
     /// Returns a report that changes only the problem.
@@ -118,6 +123,10 @@ impl Arrivals {
             return Err(Stale);
         }
         self.round += 1;
+        let room = if report.may_have_run { report.new.len() } else { room };
+        if !report.may_have_run && !report.new.is_empty() {
+            self.restored = None;
+        }
         self.problem = report.problem;
         self.has_baseline |= report.baseline.is_some();
         let known = Arc::make_mut(&mut self.known.0);

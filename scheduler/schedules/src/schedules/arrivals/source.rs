@@ -23,6 +23,8 @@ use super::{
 
 /// Maximum number of files in a group. The run's record lists them, and so does its `${arrival.path}`.
 pub(super) const GROUP_MAX: usize = 500;
+/// Maximum number of arrivals from before a restore in one report.
+const RESTORED_MAX: usize = 50;
 
 /// A parsed source.
 #[derive(Debug, Clone)]
@@ -121,7 +123,14 @@ impl Source {
             older => format!("a match gets no run, like {older} before it: {why}"),
         });
         new.sort_by_key(|(time, _)| *time);
-        let arrivals = self.group(new, listed).into_iter().take(room);
+        let earlier: Vec<_> =
+            new.extract_if(.., |(_, found)| Some(found.modified) < ledger.restored).collect();
+        report.may_have_run = !earlier.is_empty();
+        let arrivals = match self.grouping {
+            grouping if earlier.is_empty() => grouping.group(new, listed).into_iter().take(room),
+            Grouping::Single => Grouping::Single.group(earlier, listed).into_iter().take(RESTORED_MAX),
+            _ => Grouping::AtLeast(1).group(earlier, listed).into_iter().take(1),
+        };
         report.new = arrivals.map(|(time, arrival)| (time, Arc::new(arrival))).collect();
         report
     }
@@ -146,10 +155,12 @@ impl Source {
         let time = local.and_then(|local| local.first("time", self.zone).ok());
         time.map(Some).ok_or_else(|| format!("`{}` names no valid time; rename it", name.escape_debug()))
     }
+}
 
+impl Grouping {
     /// Keeps the order of `new`. Files with different times never share a group.
-    fn group(&self, new: Vec<Dated>, now: Timestamp) -> Vec<(Option<Timestamp>, Arrival)> {
-        let (at_least, quiet) = match self.grouping {
+    fn group(self, new: Vec<Dated>, now: Timestamp) -> Vec<(Option<Timestamp>, Arrival)> {
+        let (at_least, quiet) = match self {
             Grouping::Single => {
                 return new.into_iter().map(|(time, found)| (time, Arrival::of_one(found))).collect();
             }

@@ -220,11 +220,3 @@ fn variables_name_the_parts_of_an_arrival() {
     );
     assert!(value(None, "path").unwrap_err().contains("only in a run that new data has started"));
 }
-
-#[test]
-fn arrivals_from_before_a_restore_get_no_second_run() {
-    let mut folder = Folder::of(json!({ "kind": "exists", "path": "/in/*" }));
-    assert_eq!(folder.list(&[("/in/a", LATER)]), ["/in/a"]);
-    folder.ledger.skip_before(Timestamp(NOW.0 - 10_000));
-    assert_eq!(folder.list(&[("/in/a", NOW), ("/in/b", LATER), ("/in/c", NOW)]), ["/in/c"]);
-}

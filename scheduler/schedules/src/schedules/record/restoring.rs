@@ -1,14 +1,19 @@
 //! Pauses a schedule if a restored quorum cannot know what its runs have written.
 
+use std::sync::Arc;
+
 use thalweg_graph::JobId;
 use thalweg_scheduler_core::clock::Timestamp;
 
 use super::{ScheduleRecord, Step};
-use crate::schedules::{command::Command, run::RunStatus};
+use crate::schedules::{
+    arrivals::Arrival,
+    command::Command,
+    run::{Cause, RunRecord, RunStatus},
+};
 
 const PROBLEM: &str = "paused, because the quorum was restored and cannot know what this schedule's latest runs \
-    have written. Check its output and resume it. Then rerun or backfill the times that are missing, and deliver \
-    unread arrivals again under new names";
+    have written. Check its output and resume it. Then rerun or backfill what is missing";
 const FAILURE: &str = "the quorum was restored, and this run may have written rows before that";
 
 impl ScheduleRecord {
@@ -58,6 +63,18 @@ impl ScheduleRecord {
         step.cancel.clear();
     }
 
+    /// Records a failed run for an arrival from before the restore, so that it is listed and can be rerun.
+    pub(in crate::schedules) fn fail_arrival(
+        &mut self,
+        time: Timestamp,
+        arrival: Arc<Arrival>,
+        step: &mut Step,
+    ) {
+        let run = RunRecord { arrival: Some(arrival), ..RunRecord::new(time, Cause::Arrival, step.at) };
+        let number = self.insert(run, step);
+        self.end_run(number, RunStatus::Failed, Some(FAILURE.to_owned()), None, step.at);
+    }
+
     /// Keeps a resumed schedule from running the times and arrivals before `at`.
     fn skip_past(&mut self, left_out: u64, at: Timestamp) {
         self.settled = self.settled.max(at);
@@ -66,7 +83,7 @@ impl ScheduleRecord {
         self.backfill = None;
         self.drop_queued();
         if self.schedule.runs_on_arrival() {
-            self.arrivals.skip_before(at);
+            self.arrivals.restored = Some(at);
         }
     }
 }

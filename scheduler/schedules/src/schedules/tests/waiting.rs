@@ -245,6 +245,40 @@ fn arrive(site: &mut Site, path: &str, at: &str) {
 }
 
 #[test]
+fn an_arrival_from_before_a_restore_runs_only_if_it_is_rerun() {
+    use crate::schedules::arrivals::{Match, Source};
+
+    let mut site = Site::new(json!([
+        {
+            "name": "load", "when": [{ "kind": "exists", "path": "/in/*" }], "start": "2027-01-01",
+            "script": "load '${arrival.name}'",
+        },
+        { "name": "clean", "after": ["load"], "script": "clean '${arrival.name}'" },
+    ]));
+    site.until("01-02 00:00");
+    site.request(site.record("load").suspension(site.now).unwrap()).unwrap();
+    site.until("01-03 00:00");
+    site.request(Command::Resume { schedule: "load".to_owned(), at: site.now }).unwrap();
+    let files = [("/in/a", "01-01 12:00"), ("/in/b", "01-02 12:00")].map(|(path, at)| Match {
+        path: path.to_owned(),
+        partition: Vec::new(),
+        modified: time(at),
+        first_seen: time(at),
+    });
+    for _ in 0..3 {
+        let record = site.record("load");
+        let report =
+            Source::of(&record.schedule).unwrap().report(&record.arrivals, files.to_vec(), 1, site.now);
+        site.request(Command::Arrive { schedule: "load".to_owned(), report, at: site.now }).unwrap();
+        site.finish_all();
+    }
+    assert_eq!(site.written, ["load 'b'", "clean 'b'"]);
+    site.rerun("load", &everything(true));
+    site.finish_all();
+    assert_eq!(site.written[2..], ["load 'a'", "clean 'a'"]);
+}
+
+#[test]
 fn followers_get_each_arrival_once_and_after_their_upstream() {
     let mut site = Site::new(json!([
         { "name": "load", "when": [{ "kind": "exists", "path": "/in/*" }], "script": "load '${arrival.name}'" },
