@@ -1,7 +1,7 @@
 //! Tests of authentication, roles and the audit log. Every route must reject a caller who has no token or an
 //! insufficient role.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use http::Method;
 use serde_json::{Value, json};
@@ -12,8 +12,9 @@ use super::{
 };
 use crate::{
     JobManagerConfig, Login, Role,
-    access::{TokenDigest, TokenRecord, token},
+    access::{TokenDigest, TokenRecord, revoked_tokens::RevokedTokenStore, token},
     clock::Timestamp,
+    history::testing::FolderInMemory,
     rest::{limits::Times, route::Responder, routes::ROUTES, serve::Connections},
 };
 
@@ -241,4 +242,21 @@ async fn changes_and_denials_are_audited_without_request_contents() {
         assert!(!text.contains(secret), "{text}");
     }
     assert!(lines.iter().all(|line| line["from"].as_str().unwrap().starts_with("127.0.0.1:")), "{text}");
+}
+
+#[tokio::test]
+async fn a_revocation_is_recorded_before_it_is_confirmed_and_needs_no_shared_directory() {
+    let folder = Arc::new(FolderInMemory::default());
+    let revoked_tokens = Some(RevokedTokenStore(folder.clone()));
+    let config = JobManagerConfig { login: Login::Everybody, revoked_tokens, ..JobManagerConfig::default() };
+    let server = Server::start_with_config(config, Connections::default(), Times::default()).await;
+    // The first failure delays the background writes, so only the request can write the second record.
+    for (name, is_down) in [("first", true), ("second", false)] {
+        let token = create_token(&server, name, Role::Admin, None).await;
+        *folder.failing.lock() = is_down;
+        let path = format!("/tokens/{name}");
+        assert_eq!(send_with_token(&server, "delete", &path, Some(&token)).await.0, 200);
+        assert_eq!(folder.files.lock().contains_key(&TokenDigest::of(&token).to_hex()), !is_down);
+        assert_eq!(send_with_token(&server, "get", "/tokens", Some(&token)).await.0, 401);
+    }
 }
