@@ -4,8 +4,8 @@
 use std::ops::ControlFlow;
 
 use datafusion::{
-    common::tree_node::TreeNodeRecursion,
-    logical_expr::{self, ExprSchemable as _, LogicalPlan, Operator, utils::merge_schema},
+    common::{DFSchema, tree_node::TreeNodeRecursion},
+    logical_expr::{Expr as PlanExpr, ExprSchemable as _, LogicalPlan, Operator, utils::merge_schema},
 };
 use sqlparser::ast::{
     self, AccessExpr, BinaryOperator, CastKind, DataType, Expr, Ident, LimitClause, Subscript, Value,
@@ -21,16 +21,21 @@ use thalweg_plan::{
     walk,
 };
 
-use super::Binder;
-use crate::{error::PlanError, parser::command::Query};
+use super::{Binder, relations};
+use crate::{
+    catalog::{ColumnKind, Entry},
+    error::PlanError,
+    parser::{self, command::Query},
+};
 
+const COLUMN_EXPANSION: &str = "table.column-expansion-strategy";
 const DIALECT: &str = "table.sql-dialect";
 const EARLY_FIRE: &str = "table.exec.emit.early-fire.enabled";
 const LATE_FIRE: &str = "table.exec.emit.late-fire.enabled";
 
 /// Returns whether an option changes results in Flink, and is only checked here.
 pub(crate) fn is_unimplemented(name: &str) -> bool {
-    name == DIALECT || name.starts_with("table.exec.emit.")
+    name == DIALECT || name == COLUMN_EXPANSION || name.starts_with("table.exec.emit.")
 }
 
 impl Binder<'_> {
@@ -91,14 +96,37 @@ impl Binder<'_> {
         }
         // A view was checked in the dialect in which it was created.
         if is(DIALECT, "hive") && self.view_depth == 0 {
-            if contains(query, is_index) {
+            if contains(query, is_index) && total(plan, array_indexes)? > 0 {
                 return refuse(DIALECT, "count this query's array indexes from 0");
             }
-            if contains(query, is_division) && divides_integers(plan)? {
+            if contains(query, is_division) && total(plan, lost_fractions)? > 0 {
                 return refuse(DIALECT, "keep the fraction where this query divides or averages integers");
             }
         }
+        if let Some(strategies) = options.0.get(COLUMN_EXPANSION).filter(|_| self.view_depth == 0)
+            && let Some(column) = self.excluded_column(query, plan, &strategies.to_uppercase())
+        {
+            return refuse(COLUMN_EXPANSION, &format!("leave `{column}` out of this query's `*`"));
+        }
         Ok(())
+    }
+
+    /// Finds a metadata column that the strategies exclude, and that the query returns without naming it.
+    fn excluded_column(&self, query: &Query, plan: &LogicalPlan, strategies: &str) -> Option<String> {
+        let written: Vec<String> = parser::words(&query.ast.to_string()).collect();
+        for name in relations::references(&query.ast) {
+            let Ok((_, Entry::Table(table))) = self.catalogs.get(&name) else { continue };
+            for column in &table.columns {
+                if let ColumnKind::Metadata { key, is_virtual: true, .. } = &column.kind
+                    && strategies.contains(if key.is_some() { "EXCLUDE_ALIASED" } else { "EXCLUDE_DEFAULT" })
+                    && plan.schema().has_column_with_unqualified_name(&column.name)
+                    && !written.contains(&column.name)
+                {
+                    return Some(column.name.clone());
+                }
+            }
+        }
+        None
     }
 }
 
@@ -123,7 +151,7 @@ fn is_index(expr: &Expr) -> bool {
         AccessExpr::Subscript(Subscript::Index { index: Expr::Value(index) }) => {
             matches!(index.value, Value::Number(..))
         }
-        _ => false,
+        other => matches!(other, AccessExpr::Subscript(_)),
     })
 }
 
@@ -131,25 +159,40 @@ fn is_division(expr: &Expr) -> bool {
     matches!(expr, Expr::BinaryOp { op: BinaryOperator::Divide, .. }) || calls(expr, "AVG")
 }
 
-fn divides_integers(plan: &LogicalPlan) -> Result<bool, PlanError> {
-    let mut found = false;
+/// Sums `count` over all parts of the plan's expressions.
+fn total(plan: &LogicalPlan, count: fn(&PlanExpr, &DFSchema) -> i64) -> Result<i64, PlanError> {
+    let mut sum = 0;
     plan.visit_plans(|node| {
         let schema = merge_schema(&node.inputs());
-        let is_integer = |expr: &logical_expr::Expr| expr.get_type(&schema).is_ok_and(|it| it.is_integer());
         node.visit_expressions(|expr| {
-            found |= expr.exists(|part| {
-                Ok(match part {
-                    logical_expr::Expr::BinaryExpr(binary) => {
-                        binary.op == Operator::Divide && is_integer(part)
-                    }
-                    logical_expr::Expr::AggregateFunction(call) => {
-                        call.func.name() == "avg" && call.params.args.first().is_some_and(is_integer)
-                    }
-                    _ => false,
-                })
-            })?;
-            Ok(TreeNodeRecursion::Continue)
+            expr.apply(|part| {
+                sum += count(part, &schema);
+                Ok(TreeNodeRecursion::Continue)
+            })
         })
     })?;
-    Ok(found)
+    Ok(sum)
+}
+
+fn array_indexes(expr: &PlanExpr, _: &DFSchema) -> i64 {
+    i64::from(matches!(expr, PlanExpr::ScalarFunction(call) if call.name() == "array_item"))
+}
+
+/// Counts a division or an average of integers, and subtracts one whose fraction the query itself removes.
+fn lost_fractions(expr: &PlanExpr, schema: &DFSchema) -> i64 {
+    let is_integer = |expr: &PlanExpr| expr.get_type(schema).is_ok_and(|it| it.is_integer());
+    let averages = |name: &str, args: &[PlanExpr]| name == "avg" && args.first().is_some_and(is_integer);
+    let loses_fraction = |expr: &PlanExpr| match expr {
+        PlanExpr::BinaryExpr(binary) => binary.op == Operator::Divide && is_integer(expr),
+        PlanExpr::AggregateFunction(call) => averages(call.func.name(), &call.params.args),
+        PlanExpr::WindowFunction(call) => averages(call.fun.name(), &call.params.args),
+        _ => false,
+    };
+    match expr {
+        PlanExpr::Cast(cast) => -i64::from(is_integer(expr) && loses_fraction(&cast.expr)),
+        PlanExpr::ScalarFunction(call) => {
+            -i64::from(call.name() == "floor" && call.args.first().is_some_and(loses_fraction))
+        }
+        _ => i64::from(loses_fraction(expr)),
+    }
 }
