@@ -209,9 +209,7 @@ impl Builtin {
 
 impl PartialEq for Builtin {
     fn eq(&self, other: &Self) -> bool {
-        // `ROUND` has two rules for its type, and calls of different types are different expressions.
         self.name == other.name
-            && std::mem::discriminant(&self.returns) == std::mem::discriminant(&other.returns)
     }
 }
 

@@ -96,6 +96,8 @@ pub fn functions() -> Vec<Builtin> {
         )
         .takes_at_least(1, &[Number, Integer])
         .returns_field(rounding::truncated_type),
+        rounding_digits::keeping_type("round"),
+        rounding_digits::keeping_type("truncate"),
         Builtin::new(
             "floor",
             "FLOOR(number), FLOOR(timepoint TO unit)",
