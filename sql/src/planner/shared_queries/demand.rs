@@ -13,7 +13,10 @@ use datafusion::{
 use thalweg_graph::RuntimeMode;
 use thalweg_plan::{fallible::is_fallible, tree::Tree as _};
 
-use super::fallible_columns::{self, Read, depends_on_fallible};
+use super::{
+    fallible_columns::{self, Read, depends_on_fallible},
+    table::scanned_query,
+};
 use crate::sharing::repeatable::has_repeatable_calls;
 
 /// Returns the query for its optimized `scans`, and the indices of the columns that it keeps, in order.
@@ -79,7 +82,12 @@ fn conditions(query: &LogicalPlan, scans: &[TableScan]) -> Vec<Expr> {
     let mut common = first.filters[..prefix].to_vec();
     common.extend(others[0].iter().filter(|filter| others.iter().all(|own| own.contains(filter))).cloned());
     others.iter_mut().for_each(|own| own.retain(|filter| !common.contains(filter)));
-    common.extend(others[0].iter().filter_map(|filter| highest_bound(filter, &others)));
+    // Elsewhere the redundant bound would only lower the estimate of rows, by which joins are ordered.
+    let may_rank =
+        |node: &LogicalPlan| Ok(matches!(node, LogicalPlan::Window(_)) || scanned_query(node).is_some());
+    if query.exists(may_rank).unwrap_or(true) {
+        common.extend(others[0].iter().filter_map(|filter| highest_bound(filter, &others)));
+    }
     let alternatives: Option<Vec<Expr>> = others.into_iter().map(conjunction).collect();
     common.extend(alternatives.and_then(disjunction));
     common
@@ -138,5 +146,27 @@ fn can_copy_column(plan: &LogicalPlan, column: &Column) -> bool {
             inputs.all(|input| can_copy_column(input, &input.schema().qualified_field(at).into()))
         }
         _ => inputs.all(|input| can_copy_column(input, column)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::{
+        arrow::datatypes::{DataType, Field, Schema},
+        logical_expr::{col, table_scan},
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_query_without_ranks_gets_no_redundant_bound() {
+        let schema = Schema::new(vec![Field::new("n", DataType::Int32, true)]);
+        let query = table_scan(Some("t"), &schema, None).unwrap().build().unwrap();
+        let LogicalPlan::TableScan(scan) = &query else { panic!("not a scan") };
+        let equals = |value: i32| col("t.n").eq(lit(value));
+        let mut scans = [scan.clone(), scan.clone()];
+        scans[0].filters.push(equals(1));
+        scans[1].filters.push(equals(2));
+        assert_eq!(conditions(&query, &scans), [equals(1).or(equals(2))]);
     }
 }
