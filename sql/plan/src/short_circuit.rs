@@ -10,14 +10,14 @@ use arrow::{
 };
 use datafusion::{
     common::{
-        Result,
+        Result, ScalarValue,
         cast::as_boolean_array,
         tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{ColumnarValue, Operator},
     physical_expr::{
         PhysicalExpr, PhysicalExprRef, ScalarFunctionExpr,
-        expressions::{BinaryExpr, CaseExpr},
+        expressions::{BinaryExpr, CaseExpr, Literal},
     },
 };
 
@@ -35,12 +35,13 @@ pub fn short_circuit(expr: PhysicalExprRef, input: &Schema) -> Result<PhysicalEx
             return Ok(Transformed::yes(Arc::new(replacement) as PhysicalExprRef));
         }
         if let Some(case) = node.downcast_ref::<CaseExpr>()
-            && case.expr().is_none()
+            && case.expr().is_none_or(is_true)
             && case.when_then_expr().iter().any(|(when, _)| when.is::<ShortCircuit>())
         {
             let branches =
                 case.when_then_expr().iter().map(|(when, then)| (as_condition(when), Arc::clone(then)));
-            let replacement = CaseExpr::try_new(None, branches.collect(), case.else_expr().cloned())?;
+            let replacement =
+                CaseExpr::try_new(case.expr().cloned(), branches.collect(), case.else_expr().cloned())?;
             return Ok(Transformed::yes(Arc::new(replacement) as PhysicalExprRef));
         }
         if let Some(call) = node.downcast_ref::<ScalarFunctionExpr>()
@@ -52,6 +53,10 @@ pub fn short_circuit(expr: PhysicalExprRef, input: &Schema) -> Result<PhysicalEx
         Ok(Transformed::no(node))
     })
     .data()
+}
+
+fn is_true(expr: &PhysicalExprRef) -> bool {
+    expr.downcast_ref::<Literal>().is_some_and(|literal| *literal.value() == ScalarValue::Boolean(Some(true)))
 }
 
 /// Makes a result of [`short_circuit`] also stop at `NULL AND ...`, for a caller that treats NULL as FALSE.

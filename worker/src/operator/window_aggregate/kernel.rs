@@ -18,6 +18,7 @@ use datafusion::{
         aggregates::{AggregateExec, AggregateMode, aggregate_expressions},
     },
 };
+use thalweg_plan::short_circuit::short_circuit;
 
 /// The grouping keys, aggregate functions and `FILTER` clauses of an aggregation. It holds no state.
 pub struct Kernel {
@@ -64,10 +65,15 @@ impl Kernel {
             state_widths.push(own.len());
             states.extend(own.iter().map(|field| field.as_ref().clone()));
         }
+        let mut keys = groups.input_exprs();
+        let mut arguments = aggregate_expressions(&functions, &AggregateMode::Single, 0)?;
+        for expr in keys.iter_mut().chain(arguments.iter_mut().flatten()) {
+            *expr = short_circuit(Arc::clone(expr), &rows)?;
+        }
         Ok(Self {
-            keys: groups.expr().iter().map(|(expr, _)| Arc::clone(expr)).collect(),
+            keys,
             key_schema: Arc::new(Schema::new(fields)),
-            arguments: aggregate_expressions(&functions, &AggregateMode::Single, 0)?,
+            arguments,
             filters: aggregate.filter_expr().to_vec(),
             state_widths,
             functions,

@@ -84,6 +84,8 @@ impl OrderedPushDownFilter {
             || match input {
                 LogicalPlan::TableScan(_) => true,
                 LogicalPlan::Join(join) => earlier.is_empty() && keeps_rows_for(join, &condition),
+                // It drops the rows whose arrays are empty.
+                LogicalPlan::Unnest(_) => false,
                 _ => earlier.is_empty(),
             };
         let pushed = match input.clone() {

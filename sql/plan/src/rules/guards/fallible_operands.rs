@@ -16,7 +16,7 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-use super::fallible_filters::is_plain;
+use super::{fallible_branches::keep_order, fallible_filters::is_plain};
 use crate::{
     fallible::{DIVISIONS, is_fallible},
     functions::conversion::{cast_call, cast_parts},
@@ -38,7 +38,7 @@ impl AnalyzerRule for FallibleOperands {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut is_changed = false;
         let plan = plan.rewrite_plans_up(|node| {
-            let node = rewrite_node(node)?;
+            let node = keep_order(node)?.transform_data(rewrite_node)?;
             is_changed |= node.transformed;
             // A column may have become nullable.
             if is_changed { node.data.recompute_schema().map(Transformed::yes) } else { Ok(node) }
@@ -119,9 +119,18 @@ fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
 fn filter_arguments(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     expr.transform_up(|mut part| {
         let Expr::AggregateFunction(call) = &mut part else { return Ok(Transformed::no(part)) };
+        // DataFusion evaluates the operands of a call with `ORDER BY`.
+        let is_sorted = !call.params.order_by.is_empty();
+        if is_sorted {
+            let sort_keys = call.params.order_by.iter_mut().map(|key| &mut key.expr);
+            for value in call.params.args.iter_mut().chain(sort_keys) {
+                *value = logic_as_case(std::mem::take(value), schema)?.data;
+            }
+        }
         let Some(filter) = call.params.filter.as_deref_mut().filter(|filter| !filter.is_volatile()) else {
-            return Ok(Transformed::no(part));
+            return Ok(Transformed::new_transformed(part, is_sorted));
         };
+        stop_at_null(filter, schema);
         *filter = logic_as_case(filter.clone(), schema)?.data;
         let sort_keys = call.params.order_by.iter_mut().map(|key| &mut key.expr);
         for value in call.params.args.iter_mut().chain(sort_keys) {
@@ -137,7 +146,19 @@ fn filter_arguments(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> 
 
 /// Does the work of [`short_circuit`](crate::short_circuit) where DataFusion's operators evaluate expressions.
 fn logic_as_case(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
-    expr.transform_up(|part| match part {
+    let prepared = expr.transform_up(|mut part| {
+        match &mut part {
+            Expr::Case(case) if case.expr.as_deref().is_none_or(|base| *base == lit(true)) => {
+                case.when_then_expr.iter_mut().for_each(|(when, _)| stop_at_null(when, schema));
+            }
+            Expr::WindowFunction(call) => {
+                call.params.filter.iter_mut().for_each(|filter| stop_at_null(filter, schema));
+            }
+            _ => {}
+        }
+        Ok(Transformed::yes(part))
+    });
+    prepared.data()?.transform_up(|part| match part {
         Expr::BinaryExpr(logic)
             if logic.op.is_logic_operator()
                 && logic.left.as_literal().is_none()
@@ -151,6 +172,19 @@ fn logic_as_case(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         }
         other => Ok(Transformed::no(other)),
     })
+}
+
+/// A condition treats NULL as FALSE, so `NULL AND x` does not need `x`.
+fn stop_at_null(condition: &mut Expr, schema: &DFSchema) {
+    if let Expr::BinaryExpr(logic) = condition
+        && logic.op.is_logic_operator()
+    {
+        stop_at_null(&mut logic.left, schema);
+        stop_at_null(&mut logic.right, schema);
+        if logic.op == Operator::And && is_small(&logic.right) && is_fallible(&logic.right, schema) {
+            *logic.left = std::mem::take(&mut *logic.left).is_true();
+        }
+    }
 }
 
 /// Returns `CASE condition WHEN TRUE THEN ...`, which the simplifier does not turn into `AND` and `OR`.

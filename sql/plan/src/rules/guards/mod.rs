@@ -7,6 +7,7 @@ mod empty_unions;
 mod equalities;
 mod filters;
 mod fallible_filters;
+mod fallible_branches;
 mod fallible_operands;
 mod fallible_keys;
 mod projections;

@@ -1,0 +1,92 @@
+//! Rewrites the expressions whose simplified form would evaluate a [fallible](crate::fallible) part before the
+//! condition that guards it.
+
+use datafusion::{
+    arrow::datatypes::DataType,
+    common::{
+        DFSchema, Result,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
+    logical_expr::{
+        BinaryExpr, Case, Expr, ExprSchemable as _, LogicalPlan, Operator,
+        expr_rewriter::NamePreserver,
+        lit,
+        utils::{conjunction, merge_schema, split_conjunction},
+    },
+};
+
+use super::fallible_filters::is_plain;
+use crate::{
+    fallible::is_fallible,
+    tree::{LogicalTree as _, Tree as _},
+};
+
+/// Rewrites the expressions of one node. A second run changes nothing.
+pub(super) fn keep_order(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    use LogicalPlan::{Aggregate, Filter, Join, Projection, Sort, Window};
+    let mut has_branches = false;
+    node.visit_expressions(|expr| {
+        has_branches |= expr.exists(|part| {
+            Ok(matches!(part, Expr::Case(_) | Expr::BinaryExpr(BinaryExpr { op: Operator::Or, .. })))
+        })?;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    if !has_branches
+        || !matches!(node, Aggregate(_) | Filter(_) | Join(_) | Projection(_) | Sort(_) | Window(_))
+    {
+        return Ok(Transformed::no(node));
+    }
+    let schema = merge_schema(&node.inputs());
+    let names = NamePreserver::new(&node);
+    let rewrite = |expr: Expr| -> Result<Transformed<Expr>> {
+        let name = names.save(&expr);
+        let rewritten = expr.transform_up(|part| Ok(rewrite_part(part, &schema)))?;
+        Ok(rewritten.update_data(|expr| name.restore(expr)))
+    };
+    node.rewrite_expressions(|expr| match expr {
+        Expr::GroupingSet(_) => expr.map_children(rewrite),
+        _ => rewrite(expr),
+    })
+}
+
+fn rewrite_part(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    let rewritten = match &expr {
+        Expr::Case(case) if case.expr.is_none() && may_test_too_early(case, schema) => {
+            Some(Expr::Case(Case { expr: Some(Box::new(lit(true))), ..case.clone() }))
+        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
+            common_condition_last(left, right, schema)
+        }
+        _ => None,
+    };
+    rewritten.map_or(Transformed::no(expr), Transformed::yes)
+}
+
+/// The second `WHEN` becomes `second AND NOT first` in a `CASE` of booleans, or of constants that is compared
+/// with a constant. The simplifier leaves `CASE TRUE WHEN ...` alone.
+fn may_test_too_early(case: &Case, schema: &DFSchema) -> bool {
+    let is_simplified =
+        |then: &Expr| !then.any_column_refs() || matches!(then.get_type(schema), Ok(DataType::Boolean));
+    case.when_then_expr.iter().all(|(_, then)| is_simplified(then))
+        && case.when_then_expr.iter().skip(1).any(|(when, _)| is_fallible(when, schema))
+}
+
+/// Turns `a AND x OR b AND x` into `(a OR b) AND x`. The simplifier would put `x` first.
+fn common_condition_last(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let (left, common) = split_last_fallible(left, schema)?;
+    let (right, _) =
+        split_last_fallible(right, schema).filter(|(_, last)| *last == common && is_plain(last))?;
+    let guard = common_condition_last(&left, &right, schema).unwrap_or_else(|| left.or(right));
+    Some(guard.and(common.clone()))
+}
+
+/// Returns the other operands of an `AND`, and the last one that may fail.
+fn split_last_fallible<'a>(expr: &'a Expr, schema: &DFSchema) -> Option<(Expr, &'a Expr)> {
+    let mut operands = split_conjunction(expr);
+    if operands.len() < 2 {
+        return None;
+    }
+    let at = operands.iter().rposition(|operand| is_fallible(operand, schema))?;
+    let last = operands.remove(at);
+    Some((conjunction(operands.into_iter().cloned())?, last))
+}
