@@ -35,6 +35,11 @@ _WINDOWS: list[Rule] = [
     "SELECT id, {call} OVER (ORDER BY {order} {row_frame}) AS v, {call} OVER (ORDER BY {order}) AS n" + _A,
     "SELECT {extreme}(k) OVER (ORDER BY id) AS v" + _A + " ORDER BY v{direction}",
     "SELECT {aggregate} OVER (ORDER BY {order}) AS v" + _A + " ORDER BY v{direction} LIMIT {count}",
+    "SELECT COUNT(*) OVER (ORDER BY {order} {row_frame}) AS v" + _A + " ORDER BY v{direction}",
+    (
+        "SELECT COALESCE(k, 2) AS k" + _A + " ORDER BY {rank} OVER (ORDER BY k{direction})",
+        "SELECT COALESCE(k, 2) AS v FROM {0} a ORDER BY v{2}",
+    ),
     "SELECT id, {ahead} AS v FROM (SELECT id, {ahead} AS k" + _A + ") b ORDER BY id LIMIT {count}",
     # Without an order a limit may keep any rows. Here the last id is 9, so all of them give 0.
     (
@@ -151,8 +156,16 @@ _EVALUATION: list[Rule] = [
     ),
 ]
 
+_CONVERSIONS: list[Rule] = [
+    "SELECT id, {text_choice} AS v FROM (SELECT id, k, '0' || CAST(g AS STRING) || '.50' AS s" + _A + ") b",
+    (
+        "SELECT id, DATE_FORMAT('2024-01-1' || CAST(MOD(id, 9) AS STRING) || ' 00:00:00', 'u') AS v" + _A,
+        "SELECT id, CAST(isodow(make_date(2024, 1, 10 + id % 9)) AS STRING) FROM {0} a",
+    ),
+]
+
 _GRAMMAR: Grammar = {
-    "query": [*_WINDOWS, *_GROUPS, *_SUBQUERIES, *_EVALUATION],
+    "query": [*_WINDOWS, *_GROUPS, *_SUBQUERIES, *_EVALUATION, *_CONVERSIONS],
     "few": _FEW,
     "timed": [_TIMED],
     "count": ["1", "2", "3"],
@@ -181,6 +194,8 @@ _GRAMMAR: Grammar = {
     "statistic": ["COVAR_POP(id, k)", "COVAR_SAMP(id, k)", ("CORR(id, k)", "NULLIF(CORR(id, k), 'NaN')")],
     "percentile": ["PERCENTILE_DISC", "PERCENTILE_CONT"],
     "fraction": ["0.5", "0.25", "0.0", "1.0"],
+    "text_choice": ["COALESCE(s, {default})", "IF(k > 1, {default}, s)", "COALESCE({default}, s) || '!'"],
+    "default": [("0", "'0'"), ("k", "CAST(k AS STRING)")],
     "quantifier": ["ANY", "ALL"],
     "of_both": [
         "{not}EXISTS (SELECT 1 FROM {few} c WHERE c.id = b.id AND c.k {compare} a.k)",
