@@ -57,7 +57,10 @@ fn hide_own(query: &mut Query) -> Option<Vec<String>> {
     let SetExpr::Select(select) = &mut *query.body else { return None };
     let mut aliases = HashMap::new();
     for item in &select.projection {
-        if let SelectItem::ExprWithAlias { expr, alias } = item {
+        // Window calls cannot be nested, so the alias of one hides no input column.
+        if let SelectItem::ExprWithAlias { expr, alias } = item
+            && !has_window_call(expr.clone())
+        {
             aliases.insert(alias.value.as_str(), expr);
         }
     }
@@ -71,7 +74,7 @@ fn hide_own(query: &mut Query) -> Option<Vec<String>> {
     // The calls are set aside, because all their names then mean input columns.
     let mut calls = Vec::new();
     own_expressions(&mut query.order_by, |expr| {
-        if matches!(expr, Expr::Function(call) if call.over.is_some()) {
+        if is_window_call(expr) {
             let mut call = std::mem::replace(expr, set_aside());
             let _ = walk::nodes_mut(&mut call, &mut Inliner { aliases: &aliases, depth: 0 });
             own_expressions(&mut call, |part| inputs.extend(simple_name(part).map(str::to_owned)));
@@ -104,6 +107,16 @@ fn hide_own(query: &mut Query) -> Option<Vec<String>> {
         }
     });
     (!hidden.is_empty()).then_some(names)
+}
+
+fn has_window_call(mut expr: Expr) -> bool {
+    let mut found = false;
+    own_expressions(&mut expr, |part| found |= is_window_call(part));
+    found
+}
+
+fn is_window_call(expr: &Expr) -> bool {
+    matches!(expr, Expr::Function(call) if call.over.is_some())
 }
 
 fn set_aside() -> Expr {

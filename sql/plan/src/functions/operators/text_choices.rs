@@ -12,7 +12,7 @@ use datafusion::{
 use crate::{functions::conversion::cast_parts, tree::Tree as _};
 
 /// The functions that return or count their arguments without computing on them.
-const PASSING: [&str; 13] = [
+const PASSING: [&str; 15] = [
     "any_value",
     "array_agg",
     "collect",
@@ -20,12 +20,14 @@ const PASSING: [&str; 13] = [
     "first_value",
     "json_array",
     "json_object",
+    "json_string",
     "lag",
     "last_value",
     "lead",
     "listagg",
     "map_from_arrays",
     "named_struct",
+    "nth_value",
 ];
 
 /// Rewrites the choices in one expression of an operator.
@@ -62,8 +64,10 @@ fn rewrite_operands(reader: &mut Expr, schema: &DFSchema) -> bool {
         Expr::AggregateFunction(call) if PASSING.contains(&call.func.name()) => {
             call.params.args.iter_mut().collect()
         }
-        Expr::WindowFunction(call) if PASSING.contains(&call.fun.name()) => {
-            call.params.args.iter_mut().take(1).collect()
+        Expr::WindowFunction(call) => {
+            let passed = usize::from(PASSING.contains(&call.fun.name()));
+            let params = &mut call.params;
+            params.args.iter_mut().take(passed).chain(&mut params.partition_by).collect()
         }
         _ => Vec::new(),
     };
@@ -87,9 +91,13 @@ fn as_text(expr: &mut Expr, schema: &DFSchema) -> bool {
     };
     match (call.func.name(), &mut call.args[..]) {
         ("if", [_, values @ ..]) | ("coalesce" | "array_of" | "make_array", values) => unify(values, schema),
-        ("nullif", [value, other])
-            if is_text(value, schema) && is_number(other, schema) && !value.is_volatile() =>
-        {
+        ("ifnull", values) => all_as_text(values.iter_mut().collect(), schema),
+        ("array_item", [array, _]) => as_text(array, schema),
+        ("nullif", [value, other]) if !value.is_volatile() => {
+            let changed = as_text(value, schema);
+            if !is_text(value, schema) || !is_number(other, schema) {
+                return changed;
+            }
             let differs = Expr::eq(value.clone(), other.clone()).is_not_true();
             *expr = Expr::Case(Case::new(None, vec![(Box::new(differs), Box::new(value.clone()))], None));
             true

@@ -107,7 +107,8 @@ pub fn from_unixtime(call: &Call) -> Result<ArrayRef> {
         let formatter = patterns
             .try_get(row, |pattern| Formatter::new(pattern, Dialect::SimpleDateFormat, Some(zone)))?;
         let Some(formatter) = formatter else { return Ok(None) };
-        let instant = DateTime::from_timestamp(seconds, 0);
+        // `UNIX_TIMESTAMP` of an invalid string is the smallest BIGINT, which overflows to 0 in Flink.
+        let instant = DateTime::from_timestamp(if seconds == i64::MIN { 0 } else { seconds }, 0);
         let instant = instant
             .ok_or_else(|| exec_datafusion_err!("FROM_UNIXTIME: {seconds} seconds are out of range"))?;
         formatter.format(zone.local(instant.naive_utc()), out).map(Some)
