@@ -279,9 +279,10 @@ impl JobGraph {
 /// Returns whether a stream must be planned as `table.exec.legacy-plan` says. State that needs one of the other
 /// legacy options is older, and needs this one too.
 pub fn has_legacy_plan(options: &Options) -> bool {
-    use crate::options::{LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS};
-    let key = if options.0.contains_key(LEGACY_PLAN.name) { &LEGACY_PLAN } else { &LEGACY_VOLATILE_KEYS };
-    options.get(key).unwrap_or_default() || options.get(&LEGACY_STATE).unwrap_or_default()
+    use crate::options::{LEGACY_CLAUSES, LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS};
+    let [plan, state, keys, clauses] = [&LEGACY_PLAN, &LEGACY_STATE, &LEGACY_VOLATILE_KEYS, &LEGACY_CLAUSES]
+        .map(|key| options.get(key).unwrap_or_default());
+    plan || state || (keys || clauses) && !options.0.contains_key(LEGACY_PLAN.name)
 }
 
 /// Returns the meanings that [`JobGraph::pass_on_state`] has put among the options, if any.

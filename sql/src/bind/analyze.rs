@@ -95,6 +95,11 @@ impl Binder<'_> {
         self.mode == RuntimeMode::Streaming && has_legacy_plan(&self.options())
     }
 
+    /// Returns whether the job continues from state that needs `table.exec.legacy-clauses`.
+    pub(super) fn has_legacy_clauses(&self) -> bool {
+        self.has_legacy_plan() && self.options().get(&options::LEGACY_CLAUSES).unwrap_or_default()
+    }
+
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {
         if plan.transformed { self.analyze(plan.data) } else { Ok(plan.data) }
     }

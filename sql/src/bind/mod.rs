@@ -165,7 +165,11 @@ impl<'a> Binder<'a> {
         if !is_legacy {
             table_counts::rewrite_as_of(&mut ast)?;
         }
-        named_windows::expand(&mut ast)?;
+        if self.has_legacy_clauses() {
+            group_by::drop_trailing_sets(&mut ast)?;
+        } else {
+            named_windows::expand(&mut ast)?;
+        }
         group_by::expand(&mut ast, self.state, &functions, is_legacy)?;
         call_names::separate(&mut ast, self.state, &functions);
         let written_names = names::output_names(&ast);

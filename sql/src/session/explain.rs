@@ -15,7 +15,7 @@ use thalweg_plan::mutation::Mutation;
 
 use super::{
     DONE, Outcome, Prepared, Rows, Session,
-    legacy_state::{LEGACY_KEYS_WARNING, LEGACY_PLAN_WARNING},
+    legacy_state::{LEGACY_CLAUSES_WARNING, LEGACY_KEYS_WARNING, LEGACY_PLAN_WARNING},
 };
 use crate::{
     error::PlanError,
@@ -155,9 +155,11 @@ impl Session {
         let mut rows: Vec<_> = restore_outcomes(&graph, &manifest)?.iter().map(ToString::to_string).collect();
         if self.options.get(&options::LEGACY_VOLATILE_KEYS)? {
             rows.push(format!("warning: {LEGACY_KEYS_WARNING}"));
-        }
-        if self.options.get(&options::LEGACY_PLAN)? {
+        } else if self.options.get(&options::LEGACY_PLAN)? {
             rows.push(format!("warning: {LEGACY_PLAN_WARNING}"));
+        }
+        if self.options.get(&options::LEGACY_CLAUSES)? {
+            rows.push(format!("warning: {LEGACY_CLAUSES_WARNING}"));
         }
         Rows::of("result", rows).outcome().map_err(PlanError::from)
     }

@@ -4,7 +4,10 @@ use thalweg_graph::{
     JobGraph, JobId, RuntimeMode,
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
-    options::{CDC_EVENTS_DUPLICATE, LEGACY_CAST, LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS, RECOVERY_PATH},
+    options::{
+        CDC_EVENTS_DUPLICATE, LEGACY_CAST, LEGACY_CLAUSES, LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS,
+        RECOVERY_PATH,
+    },
 };
 
 use super::Session;
@@ -19,6 +22,9 @@ pub(super) const LEGACY_KEYS_WARNING: &str = "`table.exec.legacy-volatile-keys` 
 
 pub(super) const LEGACY_PLAN_WARNING: &str = "`table.exec.legacy-plan` is on, so the job keeps an earlier \
     release's plan, which may give wrong rows: start the job without state";
+
+pub(super) const LEGACY_CLAUSES_WARNING: &str = "`table.exec.legacy-clauses` is on, so the job ignores `w` in \
+    `OVER (w ..)` and `GROUPING SETS` after keys, which may give wrong rows: start the job without state";
 
 impl Session {
     /// Returns a copy of the session with the option on that the restored state needs, unless the user has set
@@ -60,18 +66,21 @@ impl Session {
         stored: &[StateMeaning],
     ) -> Option<(Self, &'static str)> {
         let mut best = Box::pin(self.try_plan(command, job)).await;
-        let mut chosen = None;
-        for (name, warning) in
-            [(LEGACY_PLAN.name, LEGACY_PLAN_WARNING), (LEGACY_VOLATILE_KEYS.name, LEGACY_KEYS_WARNING)]
-        {
+        let mut chosen: Option<(Self, &'static str)> = None;
+        for (name, warning) in [
+            (LEGACY_PLAN.name, LEGACY_PLAN_WARNING),
+            (LEGACY_VOLATILE_KEYS.name, LEGACY_KEYS_WARNING),
+            (LEGACY_CLAUSES.name, LEGACY_CLAUSES_WARNING),
+        ] {
             let best_fit = best.as_ref().and_then(|graph| fit(graph, stored));
             if best_fit == Some((stored.len(), true)) {
                 break;
             }
-            let Some(legacy) = self.with_option_on(name) else { continue };
+            let session = chosen.as_ref().map_or(self, |(session, _)| session);
+            let Some(legacy) = session.with_option_on(name) else { continue };
             let Some(older) = Box::pin(legacy.try_plan(command, job)).await else { continue };
             let is_better = match &best {
-                // All checkpoints without meanings are older than both options.
+                // All checkpoints without meanings are older than these options.
                 Some(newer) if stored.is_empty() => older.state_meanings() != newer.state_meanings(),
                 _ => fit(&older, stored) > best_fit,
             };
@@ -109,7 +118,10 @@ impl Session {
     fn with_option_on(&self, name: &str) -> Option<Self> {
         let mut session = self.clone();
         // Earlier releases ignored these options.
-        session.options.0.retain(|key, _| ![CDC_EVENTS_DUPLICATE.name, LEGACY_CAST.name].contains(&key.as_str()));
+        session
+            .options
+            .0
+            .retain(|key, _| ![CDC_EVENTS_DUPLICATE.name, LEGACY_CAST.name].contains(&key.as_str()));
         session.options.0.insert(name.to_owned(), true.to_string()).is_none().then_some(session)
     }
 

@@ -9,8 +9,8 @@ use std::ops::ControlFlow;
 
 use datafusion::execution::SessionState;
 use sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, OrderBy, Query, Select, Value,
-    VisitMut,
+    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, GroupByWithModifier, OrderBy, Query,
+    Select, Value, VisitMut,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
@@ -38,6 +38,16 @@ pub fn expand(
         modifiers::rewrite(select, order_by, is_legacy)?;
         expand_select(select, order_by)?;
         keys::hoist(select, order_by)
+    })
+}
+
+/// Leaves only the keys of `GROUP BY a, b GROUPING SETS (..)`, for `table.exec.legacy-clauses`.
+pub fn drop_trailing_sets(query: &mut Query) -> Result<(), PlanError> {
+    each_select(query, &mut |select: &mut Select, _: &mut Option<OrderBy>| {
+        if let GroupByExpr::Expressions(_, modifiers) = &mut select.group_by {
+            modifiers.retain(|modifier| !matches!(modifier, GroupByWithModifier::GroupingSets(_)));
+        }
+        Ok(())
     })
 }
 

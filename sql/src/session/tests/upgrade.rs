@@ -387,13 +387,41 @@ async fn the_integers_of_a_python_table_keep_their_stored_type() {
     assert!(needs_legacy_plan(&plan(query).await, &script).await);
 }
 
-/// Plans the script as a rescale of the job does, which must keep all state.
+#[tokio::test]
+async fn a_clause_stays_ignored_for_state_from_without_it() {
+    for (query, ignored) in [
+        (
+            "SELECT SUM(num) OVER (w ORDER BY ts) FROM sales WINDOW w AS (PARTITION BY item)",
+            "PARTITION BY item",
+        ),
+        (
+            "SELECT SUM(num) FROM sales GROUP BY item, shop GROUPING SETS ((item), ())",
+            "GROUPING SETS ((item), ())",
+        ),
+    ] {
+        let running = plan(&edited(query, ignored, "")).await;
+        assert_ne!(plan(query).await.state_meanings(), running.state_meanings(), "{query}");
+        assert!(rescaled(&running, query).await.options.get(&options::LEGACY_CLAUSES).unwrap(), "{query}");
+    }
+}
+
+#[tokio::test]
+async fn the_check_of_an_xor_operand_is_no_part_of_the_state() {
+    let meanings = format!("{:?}", plan("SELECT MAX((num * 1.0) ^ 3) FROM sales").await.state_meanings());
+    assert!(meanings.contains("BIT_XOR") && !meanings.contains("xor_operand"), "{meanings}");
+}
+
 async fn needs_legacy_plan(running: &JobGraph, script: &str) -> bool {
+    rescaled(running, script).await.options.get(&options::LEGACY_PLAN).unwrap()
+}
+
+/// Plans the script as a rescale of the job does, which must keep all state.
+async fn rescaled(running: &JobGraph, script: &str) -> JobGraph {
     let mut session = session_after(TABLES).await;
     running.pass_on_state(&mut session.options);
     let planned = job(&mut session, script).await;
     assert_eq!(planned.state_meanings(), running.state_meanings(), "{script}");
-    planned.options.get(&options::LEGACY_PLAN).unwrap()
+    planned
 }
 
 #[tokio::test]

@@ -138,6 +138,9 @@ keys! {
     /// Whether a stream keeps an earlier release's plan where a correction has changed its state, which may
     /// give wrong rows. A restore of state that needs it turns it on, unless it is set.
     LEGACY_PLAN: bool = "table.exec.legacy-plan", "false";
+    /// Whether a stream ignores `w` in `OVER (w ORDER BY n)`, and `GROUPING SETS` after a list of keys, which
+    /// may give wrong rows. A restore of state that needs it turns it on, unless it is set.
+    LEGACY_CLAUSES: bool = "table.exec.legacy-clauses", "false";
     /// Whether a changelog may repeat its events. A stream then keeps the latest row for each primary key of
     /// such a table, and drops the repetitions.
     CDC_EVENTS_DUPLICATE: bool = "table.exec.source.cdc-events-duplicate", "false";

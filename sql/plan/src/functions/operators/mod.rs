@@ -35,6 +35,7 @@ pub use floats::FloatRules;
 pub use interval_order::IntervalOrder;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};
 pub(super) use timestamps::FinerConstants;
+pub use xor::XOR_OPERAND;
 
 /// Returns the internal functions that replace operators.
 pub fn functions() -> Vec<Builtin> {

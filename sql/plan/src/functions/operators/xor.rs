@@ -18,8 +18,10 @@ use crate::functions::{
 };
 
 /// `xor_operand(number)`: returns a whole number as it is, and fails for any other.
+pub const XOR_OPERAND: &str = "xor_operand";
+
 pub(super) fn function() -> Builtin {
-    Builtin::internal("xor_operand", whole_numbers)
+    Builtin::internal(XOR_OPERAND, whole_numbers)
         .takes(&[Kind::Any])
         .returns_by(|types| Ok(types.first().cloned().unwrap_or(DataType::Null)))
 }

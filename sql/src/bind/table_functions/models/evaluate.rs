@@ -77,6 +77,7 @@ pub fn labels_and_predictions(
     input: LogicalPlan,
     model: &CalledModel,
     mode: RuntimeMode,
+    is_legacy: bool,
 ) -> Result<LogicalPlan> {
     let [name] = call.descriptor("LABEL")?[..] else {
         return Err(call.invalid(format!("argument `LABEL` of `{}` must name one column", call.name)));
@@ -115,8 +116,11 @@ pub fn labels_and_predictions(
     };
     let [label, prediction] = [label, prediction.into()].map(Expr::Column);
     // Training skips such labels too. A prediction that is NaN is the model's fault, and must show.
-    let is_labelled =
-        if of_label.is_floating() { not(isnan(label.clone())) } else { label.clone().is_not_null() };
+    let is_labelled = if of_label.is_floating() && !is_legacy {
+        not(isnan(label.clone()))
+    } else {
+        label.clone().is_not_null()
+    };
     let is_complete = is_labelled.and(prediction.clone().is_not_null());
     let pair = [cast(label, common.clone()).alias("label"), cast(prediction, common).alias("prediction")];
     LogicalPlanBuilder::from(rows).filter(is_complete)?.project(pair)?.build()

@@ -34,6 +34,8 @@ pub struct ModelFunctions {
     /// By the position of the model's name.
     models: Vec<(Position, CalledModel)>,
     mode: RuntimeMode,
+    /// Whether `table.exec.legacy-plan` applies.
+    is_legacy: bool,
 }
 
 impl Binder<'_> {
@@ -41,7 +43,8 @@ impl Binder<'_> {
     pub(in crate::bind) fn resolve_models(&self, query: &mut Query) -> Result<ModelFunctions, PlanError> {
         let mut resolver = Resolver { binder: self, models: Vec::new() };
         let failure = walk::nodes_mut(query, &mut resolver).break_value();
-        failure.map_or(Ok(ModelFunctions { models: resolver.models, mode: self.mode }), Err)
+        let is_legacy = self.has_legacy_plan();
+        failure.map_or(Ok(ModelFunctions { models: resolver.models, mode: self.mode, is_legacy }), Err)
     }
 }
 
@@ -81,7 +84,7 @@ impl RelationPlanner for ModelFunctions {
         };
         let input = call.unpartitioned_table(context)?;
         let plan = match call.name {
-            EVALUATE => evaluate::labels_and_predictions(&call, input, model, self.mode)?,
+            EVALUATE => evaluate::labels_and_predictions(&call, input, model, self.mode, self.is_legacy)?,
             _ => predict::plan(&call, input, model, self.mode)?,
         };
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, alias))))
