@@ -6,7 +6,7 @@ use std::{mem::take, ops::ControlFlow};
 use datafusion::execution::SessionState;
 use sqlparser::ast::{
     DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentClause,
-    FunctionArguments, Query, Value,
+    FunctionArguments, Ident, ObjectName, Query, Value,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
@@ -56,6 +56,10 @@ fn rewrite_call(call: &mut Function, state: &SessionState) -> Result<(), &'stati
                 "takes no `WITHIN GROUP`, which is for aggregates such as `LISTAGG` and `PERCENTILE_CONT`",
             );
         }
+    }
+    // `ANY_VALUE` runs as `MIN`, which would ignore the order.
+    if name == "any_value" && list.clauses.iter().any(is_order) {
+        call.name = ObjectName::from(vec![Ident::new("first_value")]);
     }
     Ok(())
 }

@@ -12,7 +12,12 @@ const CONSTANT: &str = "must be a constant, without columns, subqueries, nondete
 const LITERAL: &str = "takes a literal: write `n * INTERVAL '1' SECOND` to compute an interval";
 
 /// The start of DataFusion's message, the subject, and the rule that the subject breaks.
-const RULES: [(&str, &str, &str); 5] = [
+const RULES: [(&str, &str, &str); 6] = [
+    (
+        "Unsupported predicate type",
+        "a join's condition",
+        "cannot have an aggregate or a call with `OVER`: compute it in a subquery",
+    ),
     ("Unsupported LIMIT expression", "`LIMIT`", CONSTANT),
     ("Unsupported OFFSET expression", "`OFFSET`", CONSTANT),
     (

@@ -132,7 +132,13 @@ impl AggregateUDFImpl for Declared {
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
         (self.takes)(given).or_else(|_| {
-            let given: Vec<String> = given.iter().map(type_name).collect();
+            let given: Vec<String> = match (self.name, given) {
+                // The binder has made arguments of the sort key and its direction.
+                ("percentile_cont" | "percentile_disc", [key, fraction, _]) => {
+                    vec![type_name(fraction), type_name(key)]
+                }
+                _ => given.iter().map(type_name).collect(),
+            };
             let name = self.name.to_uppercase();
             plan_err!("{name} was given ({}); it is called as {}", given.join(", "), self.usage)
         })

@@ -287,6 +287,17 @@ fn listagg(call: &Call, strings: Expr) -> Result<Expr> {
     }
 }
 
+/// Removes an `ORDER BY` that cannot change the result. DataFusion would take the sort keys for further
+/// arguments of `COUNT`, and for state of `MIN` and `MAX`.
+pub fn without_order(call: &AggregateFunction) -> Option<AggregateFunction> {
+    let ignores_order = matches!(call.func.name(), "count" | "avg" | "min" | "max" | "bool_and" | "bool_or");
+    (ignores_order && !call.params.order_by.is_empty()).then(|| {
+        let mut unordered = call.clone();
+        unordered.params.order_by.clear();
+        unordered
+    })
+}
+
 /// Lowers a call whose `ORDER BY` DataFusion cannot combine with those of the `others` in its aggregation.
 pub fn with_own_order(call: &AggregateFunction, others: &[&AggregateFunction]) -> Result<Option<Expr>> {
     let AggregateFunctionParams { args, order_by, distinct, .. } = &call.params;

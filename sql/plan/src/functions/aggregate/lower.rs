@@ -158,6 +158,13 @@ fn unaliased(expr: &Expr) -> &Expr {
 
 fn form(call: &Expr, all: &[Expr], input: &LogicalPlan) -> Result<Option<Expr>> {
     match unaliased(call) {
+        // `all` is empty for a legacy plan.
+        Expr::AggregateFunction(call)
+            if let Some(unordered) = forms::without_order(call).filter(|_| !all.is_empty()) =>
+        {
+            let form = forms::lowered(&Call::Group(&unordered), input.schema())?;
+            Ok(Some(form.unwrap_or(Expr::AggregateFunction(unordered))))
+        }
         Expr::AggregateFunction(call) => {
             let others = all.iter().filter_map(|other| match unaliased(other) {
                 Expr::AggregateFunction(other) => Some(other),
