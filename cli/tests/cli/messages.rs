@@ -97,6 +97,8 @@ fn surprising_rules_of_flinks_patterns_get_warnings() {
         (skip, "(A B?)", [false, true, false]),
         (skip, "(A+ B) DEFINE A AS A.n <= 5, B AS B.n >= 5", [false, false, true]),
         (skip, "(A+ B) DEFINE A AS A.n < 5, B AS n > 500", [false; 3]),
+        (skip, "(A+ B) DEFINE A AS A.n < -1, B AS n > 2", [false; 3]),
+        (skip, "(A B+ C) DEFINE B AS B.n < A.n, C AS C.n >= A.n", [false; 3]),
     ] {
         let query = format!(
             "SELECT * FROM (VALUES 1) t (n) MATCH_RECOGNIZE (ORDER BY n MEASURES A.n AS n {skip} PATTERN {pattern});"

@@ -14,6 +14,7 @@ use thalweg_plan::functions::{
 use super::{
     placeholders::{self, CLASSIFIER, MATCH_NUMBER},
     references::{References, invalid, positional_arguments, several_rows, text, unsupported, when},
+    subqueries::has_subquery,
 };
 use crate::{error::PlanError, parser::dialect::call};
 
@@ -25,8 +26,8 @@ impl References<'_> {
         let (mut aggregate, written) = parts_of(expr, function)?;
         // The resolved name of a user's function is quoted.
         let user_name = function.name.0[0].as_ident().filter(|name| name.quote_style.is_some());
-        if user_name.is_some() && function.filter.is_some() {
-            return Err(unsupported("`FILTER` after a user's function", expr));
+        if user_name.is_some() && aggregate.is_distinct && written.len() > 2 {
+            return Err(unsupported("`DISTINCT` with several arguments of a user's function", expr));
         }
         let mut sets = Vec::new();
         let mut operands = Vec::new();
@@ -36,9 +37,8 @@ impl References<'_> {
             } else {
                 self.operand(operand)?
             };
-            aggregate
-                .collected
-                .push(user_name.is_some() || set.is_some() || placeholders::has(&value, CLASSIFIER));
+            let reads_row = set.is_some() || placeholders::has(&value, CLASSIFIER) || has_subquery(&value);
+            aggregate.collected.push(user_name.is_some() || reads_row);
             sets.extend(set);
             operands.push(value);
         }
@@ -73,25 +73,39 @@ impl References<'_> {
                 None => self.add_aggregate(Aggregate::Collect, value, variables, is_final),
             });
         }
-        if let Some(name) = user_name {
-            // The last operand is the filter.
-            arguments.pop();
-            return Ok(user_call(name, arguments));
-        }
         let count =
             self.add_aggregate(Aggregate::Count, Expr::value(Value::Boolean(true)), variables, is_final);
-        let json = serde_json::to_string(&aggregate).expect("an aggregate is plain data");
-        Ok(call(MATCH_AGGREGATE, [text(&json), count].into_iter().chain(arguments).collect()))
+        let Some(name) = user_name else { return Ok(builtin_call(&aggregate, count, arguments)) };
+        let filter = arguments.pop().expect("the last operand is the filter");
+        if aggregate.is_distinct || function.filter.is_some() {
+            // `ARRAY_AGG` applies the clauses, because the user's function takes whole arrays.
+            let selection = MatchAggregate {
+                name: "array_agg".to_owned(),
+                is_distinct: aggregate.is_distinct,
+                collected: vec![true; 2],
+                ..MatchAggregate::default()
+            };
+            for values in &mut arguments {
+                *values = builtin_call(&selection, count.clone(), vec![values.clone(), filter.clone()]);
+            }
+        }
+        Ok(user_call(name, arguments))
     }
+}
+
+fn builtin_call(aggregate: &MatchAggregate, count: Expr, operands: Vec<Expr>) -> Expr {
+    let json = serde_json::to_string(aggregate).expect("an aggregate is plain data");
+    call(MATCH_AGGREGATE, [text(&json), count].into_iter().chain(operands).collect())
 }
 
 /// Splits a call into its clauses and its operands: the arguments, the sort keys, and the filter.
 fn parts_of(expr: &Expr, function: &Function) -> Result<(MatchAggregate, Vec<Expr>)> {
-    let mut aggregate = MatchAggregate {
-        name: function.name.to_string().to_lowercase(),
-        ignores_nulls: function.null_treatment == Some(NullTreatment::IgnoreNulls),
-        ..MatchAggregate::default()
+    let name = function.name.to_string().to_lowercase();
+    let ignores_nulls = match &function.null_treatment {
+        Some(nulls) => *nulls == NullTreatment::IgnoreNulls,
+        None => matches!(name.as_str(), "first_value" | "last_value"),
     };
+    let mut aggregate = MatchAggregate { name, ignores_nulls, ..MatchAggregate::default() };
     let mut operands = positional_arguments(expr, function)?;
     let (FunctionArguments::List(list), false) = (&function.args, operands.is_empty()) else {
         return Err(invalid(format!("`{}` needs an argument", function.name), expr));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::{
     common::{
-        Column, DFSchema, Result, ScalarValue,
+        DFSchema, Result, ScalarValue,
         tree_node::{Transformed, TransformedResult as _},
     },
     logical_expr::{Expr, ExprSchemable as _, Extension, LogicalPlan, Projection, cast, ident, lit},
@@ -18,7 +18,10 @@ use thalweg_plan::{
 };
 
 use super::{relation::invalid, syntax::CONDITION};
-use crate::{bind::type_name, sharing::mark};
+use crate::{
+    bind::{decorrelate::subquery_of, type_name},
+    sharing::mark,
+};
 
 /// Gives each match in the plan its final node.
 pub fn lift(plan: LogicalPlan, declared: &DeclaredTypes) -> Result<LogicalPlan> {
@@ -100,16 +103,16 @@ fn input_of(analyzed: &AnalyzedMatch) -> Result<(LogicalPlan, Vec<Expr>)> {
     let key = if keys.is_empty() { lit(ScalarValue::Binary(Some(Vec::new()))) } else { match_key(keys) };
     let mut input = Vec::from_iter([key].into_iter().chain(order));
     let name = |index: usize| if index == 0 { KEY.to_owned() } else { format!("$input{index}") };
-    let mut input_column = |column: Column| {
-        let column = Expr::Column(column);
+    let mut input_column = |column: Expr| {
         let index = input.iter().position(|known| *known == column).unwrap_or(input.len());
         input.extend((index == input.len()).then_some(column));
         ident(name(index))
     };
     let mut over_input = |expr: Expr| {
-        let replaced = expr.transform_up(|part| match part {
-            Expr::Column(column) => Ok(Transformed::yes(input_column(column))),
-            other => Ok(Transformed::no(other)),
+        let replaced = expr.transform_down(|part| {
+            // The optimizer plans a subquery in a projection, but not in the match's node.
+            let is_input = matches!(part, Expr::Column(_)) || subquery_of(&part).is_some();
+            Ok(if is_input { Transformed::yes(input_column(part)) } else { Transformed::no(part) })
         });
         replaced.data()
     };

@@ -13,6 +13,7 @@
 
 mod identifiers;
 mod placeholders;
+mod subqueries;
 mod references;
 mod aggregates;
 mod quantifiers;

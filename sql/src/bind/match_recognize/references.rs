@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator, CaseWhen, CastKind, DataType, DuplicateTreatment, Expr, Function, FunctionArg,
-    FunctionArgExpr, FunctionArguments, Ident, Spanned as _, Value, VisitorMut,
+    FunctionArgExpr, FunctionArguments, Ident, Query, Spanned as _, Value, VisitorMut,
     helpers::attached_token::AttachedToken,
 };
 use thalweg_cep::recognize::{Aggregate, Navigation, Reference, Variables};
@@ -14,6 +14,7 @@ use thalweg_plan::{match_recognize::OPERAND, walk, words::NOT_YET};
 use super::{
     identifiers::{column, hide_name},
     placeholders::{self, CLASSIFIER, MATCH_NUMBER},
+    subqueries::{Subqueries, has_subquery, is_subquery},
 };
 use crate::{
     bind::subqueries::subquery_of,
@@ -50,6 +51,8 @@ pub struct References<'a> {
     pub is_aggregate: &'a dyn Fn(&Function) -> bool,
     /// The matcher's input columns, as expressions over the table.
     pub columns: Vec<Expr>,
+    /// The subqueries of `columns`.
+    pub subqueries: Subqueries,
     pub operands: Vec<Reference>,
     pub outputs: Vec<Reference>,
     /// The variable whose condition is being rewritten. `None` in a measure.
@@ -61,6 +64,12 @@ type Result<T> = std::result::Result<T, PlanError>;
 impl References<'_> {
     /// Rewrites a condition or a measure.
     pub fn rewrite(&mut self, mut expr: Expr) -> Result<Expr> {
+        walk::expressions_mut(&mut expr, |part| match subquery_of(part) {
+            Some(query) => self.hide_subquery(query).map_or_else(ControlFlow::Break, ControlFlow::Continue),
+            None => ControlFlow::Continue(()),
+        })
+        .break_value()
+        .map_or(Ok(()), Err)?;
         walk::expressions_mut(&mut expr, |part| {
             self.prepare(part).map_or_else(ControlFlow::Break, ControlFlow::Continue)
         })
@@ -78,11 +87,22 @@ impl References<'_> {
         Expr::Identifier(Ident::with_quote('`', format!("{name}{}", index_in(list, reference))))
     }
 
+    fn hide_subquery(&mut self, query: &mut Query) -> Result<()> {
+        let flow = walk::expressions(&*query, |part| match part {
+            Expr::CompoundIdentifier(names) if self.set(&names[0]).is_some() => {
+                let message = format!(
+                    "a subquery cannot read `{part}`, which names a variable of the pattern: qualify the \
+                     column with the name of its table"
+                );
+                ControlFlow::Break(invalid(message, part))
+            }
+            _ => ControlFlow::Continue(()),
+        });
+        flow.break_value().map_or_else(|| self.subqueries.hide(query), Err)
+    }
+
     /// Refuses what cannot be in the clause, and leaves no identifier that is not a column.
     fn prepare(&self, expr: &mut Expr) -> Result<()> {
-        if subquery_of(expr).is_some() {
-            return Err(unsupported("a subquery", expr));
-        }
         match expr {
             Expr::Function(function) if let Some(navigation) = navigation_for(function) => {
                 let message = format!("`MATCH_RECOGNIZE` has `{navigation}` instead of `{}`", function.name);
@@ -101,12 +121,38 @@ impl References<'_> {
         {
             return self.function(expr, function, false).map(Some);
         }
+        if is_subquery(expr) {
+            return self.subquery(expr).map(Some);
+        }
         let Some((Some(variables), of_row)) = self.of_one_row(expr) else { return Ok(None) };
         let is_column = matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
         // In a condition, all that needs only one row is computed for whole batches. Another row than the
         // current one may be missing, so the expression must then be NULL.
         let is_whole = self.defined.is_some() && (self.is_current(variables) || propagates_null(expr));
         Ok((is_column || is_whole).then(|| self.navigation(of_row, last_of(variables))))
+    }
+
+    /// Replaces a subquery that is in no navigation or aggregate.
+    fn subquery(&mut self, expr: &Expr) -> Result<Expr> {
+        let Some((_, value)) =
+            self.of_one_row(expr).filter(|(set, _)| set.is_none_or(|set| self.is_current(set)))
+        else {
+            let message = "`IN`, `ANY` and `ALL` with a subquery test one input row: put the whole test into \
+                           a navigation, as in `LAST(A.x IN (SELECT ...))`";
+            return Err(invalid(message.to_owned(), expr));
+        };
+        let last = last_of(Variables::ALL);
+        let of_last_row = self.navigation(value.clone(), last);
+        if self.defined.is_some() {
+            return Ok(of_last_row);
+        }
+        // An empty match has no last row, so it reads the row at which it starts.
+        let mut choice = when(self.navigation(Expr::value(Value::Boolean(true)), last), of_last_row);
+        if let Expr::Case { else_result, .. } = &mut choice {
+            let column = index_in(&mut self.columns, value);
+            *else_result = Some(Box::new(self.add(Reference::Current { column, shift: 0 })));
+        }
+        Ok(choice)
     }
 
     fn function(&mut self, expr: &Expr, function: &Function, is_final: bool) -> Result<Expr> {
@@ -219,6 +265,14 @@ impl References<'_> {
             *part = placeholders::named(name);
             ControlFlow::Continue(())
         });
+        if has_subquery(&value)
+            && [CLASSIFIER, MATCH_NUMBER].iter().any(|name| placeholders::has(&value, name))
+        {
+            return Err(unsupported(
+                "an argument with both a subquery and `CLASSIFIER` or `MATCH_NUMBER`",
+                expr,
+            ));
+        }
         let (variables, value) = self.of_one_row(&value).ok_or_else(|| several_rows(expr))?;
         sets.extend(variables);
         sets.dedup();
@@ -434,7 +488,13 @@ fn is_plain_aggregate(expr: &Expr, function: &Function) -> bool {
 fn navigation_for(function: &Function) -> Option<&'static str> {
     let pairs = [("LAG", "PREV"), ("LEAD", "NEXT"), ("FIRST_VALUE", "FIRST"), ("LAST_VALUE", "LAST")];
     let name = function.name.to_string();
-    pairs.into_iter().find(|(window, _)| window.eq_ignore_ascii_case(&name)).map(|(_, navigation)| navigation)
+    // Without `OVER`, the last two are aggregates.
+    let count = if function.over.is_some() { pairs.len() } else { 2 };
+    pairs
+        .into_iter()
+        .take(count)
+        .find(|(window, _)| window.eq_ignore_ascii_case(&name))
+        .map(|(_, navigation)| navigation)
 }
 
 fn arguments_of(expr: &Expr, function: &Function) -> Result<Vec<Expr>> {

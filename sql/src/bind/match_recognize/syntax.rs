@@ -27,6 +27,7 @@ use super::{
     identifiers::show_names,
     quantifiers,
     references::{OUTPUT, References, invalid, when},
+    subqueries::Subqueries,
     warnings,
 };
 use crate::{
@@ -102,6 +103,7 @@ impl Rewriter<'_> {
             variables: &variables,
             is_aggregate: self.is_aggregate,
             columns,
+            subqueries: Subqueries::default(),
             operands,
             outputs,
             defined: None,
@@ -112,7 +114,10 @@ impl Rewriter<'_> {
             return Err(refuse(clause, "`ONE ROW PER MATCH` needs `MEASURES` or `PARTITION BY`".to_owned()));
         }
         let conditions = conditions(clause, exprs, &variables, &mut references)?;
-        let References { columns, operands, outputs, .. } = references;
+        let References { mut columns, subqueries, operands, outputs, .. } = references;
+        for column in &mut columns {
+            subqueries.show(column);
+        }
 
         let mut hidden: Vec<Ident> = conditions.iter().map(|(_, name)| name.clone()).collect();
         if is_all_rows {

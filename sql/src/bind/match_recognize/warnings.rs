@@ -78,7 +78,7 @@ fn are_disjoint(one: &Expr, other: &Expr) -> bool {
             Expr::BinaryOp { left, op, right },
             Expr::BinaryOp { left: same, op: other_op, right: other_right },
         ) if left == same && matches!(**left, Expr::Identifier(_)) => {
-            // The first literal is at 0, and the second at -2, 0 or 2. The odd numbers lie between and around them.
+            // The first bound is at 0, and the second at -2, 0 or 2. The odd numbers lie between and around them.
             compare(right, other_right).is_some_and(|order| {
                 !(-3..=3_i8).any(|value| {
                     may_hold(op, value.cmp(&0)) && may_hold(other_op, value.cmp(&(-2 * order as i8)))
@@ -90,13 +90,15 @@ fn are_disjoint(one: &Expr, other: &Expr) -> bool {
 }
 
 fn compare(one: &Expr, other: &Expr) -> Option<Ordering> {
-    let (Expr::Value(one), Expr::Value(other)) = (one, other) else { return None };
-    match (&one.value, &other.value) {
-        (Value::SingleQuotedString(one), Value::SingleQuotedString(other)) => Some(one.cmp(other)),
-        (one, other) => {
-            one.to_string().parse::<f64>().ok()?.partial_cmp(&other.to_string().parse::<f64>().ok()?)
-        }
+    if let (Expr::Value(one), Expr::Value(other)) = (one, other)
+        && let (Value::SingleQuotedString(one), Value::SingleQuotedString(other)) = (&one.value, &other.value)
+    {
+        return Some(one.cmp(other));
     }
+    if matches!(one, Expr::Identifier(_) | Expr::CompoundIdentifier(_)) {
+        return (one == other).then_some(Ordering::Equal);
+    }
+    one.to_string().parse::<f64>().ok()?.partial_cmp(&other.to_string().parse::<f64>().ok()?)
 }
 
 fn may_hold(operator: &BinaryOperator, order: Ordering) -> bool {

@@ -12,7 +12,7 @@ use arrow::{
 };
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, plan_datafusion_err, plan_err, tree_node::Transformed},
-    functions_aggregate::{array_agg::array_agg_udaf, count::count_udaf},
+    functions_aggregate::{array_agg::array_agg_udaf, count::count_udaf, first_last},
     logical_expr::{
         AggregateUDF, ColumnarValue, Expr, ExprSchemable as _, ReturnFieldArgs,
         execution_props::ExecutionProps,
@@ -130,6 +130,8 @@ impl MatchAggregate {
             "min" => Ok(min_max::min()),
             "max" => Ok(min_max::max()),
             "array_agg" => Ok(array_agg_udaf()),
+            "first_value" => Ok(first_last::first_value_udaf()),
+            "last_value" => Ok(first_last::last_value_udaf()),
             name => {
                 forms::declared(name).or_else(|_| plan_err!("`MATCH_RECOGNIZE` has no aggregate `{name}`"))
             }
@@ -173,14 +175,14 @@ impl MatchAggregate {
                 _ => ident(operands.field(at).name()).cast_to(parameter.data_type(), operands.as_ref())?,
             });
         }
-        let nulls = self.ignores_nulls.then_some(NullTreatment::IgnoreNulls);
+        let nulls = if self.ignores_nulls { NullTreatment::IgnoreNulls } else { NullTreatment::RespectNulls };
         let written = AggregateFunction::new_udf(
             self.function()?,
             arguments,
             self.is_distinct,
             None,
             Vec::new(),
-            nulls,
+            Some(nulls),
         );
         let form = forms::lowered(&forms::Call::Group(&written), operands)?;
         // `COALESCE` runs only in its simplified form.
