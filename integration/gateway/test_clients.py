@@ -233,6 +233,29 @@ class AdbcTest(ClientTest):
             with self.assertRaisesRegex(dbapi.Error, "beyond the range"):
                 self.cursor.adbc_ingest("t", pa.table(columns), mode="append")
 
+    def test_the_fields_of_ingested_rows_go_by_name(self):
+        row = "ROW<a INT, b BIGINT>"
+        self.create(f"r {row}, l ARRAY<{row}>, m MAP<STRING, {row}>, other {row}")
+        kind = pa.struct([("b", pa.int64()), ("a", pa.int64())])
+        value = {"a": 1, "b": 2**40}
+        columns = {
+            "r": pa.array([value], kind),
+            "l": pa.array([[value, None]], pa.list_(kind)),
+            "m": pa.array([[("k", value)]], pa.map_(pa.string(), kind)),
+            "other": [{"b": 1, "c": 2**40}],
+        }
+        self.cursor.adbc_ingest("t", pa.table(columns), mode="append")
+        self.assertEqual(self.rows("SELECT * FROM t"), [(value, [value, None], [("k", value)], value)])
+
+    def test_floats_are_ingested_if_their_columns_hold_them(self):
+        self.create("n INT, f FLOAT")
+        frame = pd.DataFrame({"n": [1, None], "f": [0.5, float("inf")]})
+        frame.to_sql("t", self.connection, if_exists="append", index=False)
+        for column, value, error in [("n", 1.5, "a fraction"), ("n", 1e10, "beyond"), ("f", 1e300, "beyond")]:
+            with self.assertRaisesRegex(dbapi.Error, error):
+                self.cursor.adbc_ingest("t", pa.table({column: [value]}), mode="append")
+        self.assertEqual(self.rows("SELECT * FROM t ORDER BY f"), [(1, 0.5), (None, float("inf"))])
+
     def test_an_instant_in_the_repeated_hour_keeps_its_value(self):
         self.rows("SET 'table.local-time-zone' = 'Europe/Berlin'")
         for text in [

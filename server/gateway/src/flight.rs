@@ -8,7 +8,7 @@ mod connection;
 mod results;
 mod server_info;
 mod catalog;
-mod numbers;
+mod input_types;
 mod placeholders;
 mod statements;
 mod parameters;

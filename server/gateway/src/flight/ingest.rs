@@ -26,7 +26,7 @@ use thalweg_graph::{
 use thalweg_sql::{catalog::Entry, session::DroppedTable};
 use uuid::Uuid;
 
-use super::{catalog, numbers::fitted, quoting, statements, status::malformed};
+use super::{catalog, input_types::fitted, quoting, statements, status::malformed};
 use crate::{
     error::{Result, internal},
     runner::Request,
@@ -209,7 +209,7 @@ fn staging_parent(
     })
 }
 
-/// Gives integers the types of the table's columns with the same names.
+/// Fits the values to the table's columns with the same names.
 fn for_columns(batch: &RecordBatch, targets: &[Column]) -> Result<RecordBatch> {
     let (mut fields, mut columns) = (Vec::new(), Vec::new());
     for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {

@@ -11,7 +11,7 @@ use thalweg_graph::parameters::Parameters;
 use thalweg_plan::{functions::zone::Zone, sql_type::SqlType};
 
 use super::{
-    numbers::fitted,
+    input_types::fitted,
     placeholders::{Placeholder, Role, Template},
     results::sent_schema,
     statements,
