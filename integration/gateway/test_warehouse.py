@@ -18,12 +18,14 @@ def setUpModule():
     FOLDER = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
     warehouse = f"table.warehouse.dir={FOLDER}/data/%user"
     PORT, _ = unittest.enterModuleContext(cluster(os.environ["THALWEG"], FOLDER, warehouse))
-    TOKENS = {
-        name: rest(PORT, "/v1/tokens", {"name": name, "role": "submit"})["token"] for name in ("ada", "bob")
-    }
+    TOKENS = {name: create_token(PORT, name) for name in ("ada", "bob")}
     rules = FOLDER / "rules.yaml"
     rules.write_text(json.dumps({"modify": "", "users": [{"who": "*", "paths": [f"{FOLDER}/data"]}]}))
     subprocess.check_output([os.environ["THALWEG"], "rules", "apply", "-m", f"127.0.0.1:{PORT}", rules])
+
+
+def create_token(port, user):
+    return rest(port, "/v1/tokens", {"name": user, "role": "submit"})["token"]
 
 
 def save(connection, table, if_exists="fail", **columns):
@@ -38,12 +40,12 @@ def rows(connection, query):
 
 class WarehouseTest(unittest.TestCase):
     def setUp(self):
-        self.ada = self.connect("ada")
-        self.bob = self.connect("bob")
+        self.ada = self.connect(PORT, "ada", TOKENS["ada"])
+        self.bob = self.connect(PORT, "bob", TOKENS["bob"])
 
-    def connect(self, user):
-        login = {"username": user, "password": TOKENS[user]}
-        return self.enterContext(dbapi.connect(f"grpc://127.0.0.1:{PORT}", login, autocommit=True))
+    def connect(self, port, user, token):
+        login = {"username": user, "password": token}
+        return self.enterContext(dbapi.connect(f"grpc://127.0.0.1:{port}", login, autocommit=True))
 
     def test_pandas_creates_appends_and_replaces(self):
         save(self.ada, "prices", n=[1], note=[None])
@@ -88,3 +90,23 @@ class WarehouseTest(unittest.TestCase):
         with self.assertRaises(pd.errors.DatabaseError):
             save(self.bob, "outside", n=[1])
         self.assertFalse((FOLDER / "elsewhere").exists())
+
+    def test_information_schema_has_only_the_lasting_tables_of_others(self):
+        save(self.ada, "listed", n=[1])
+        rows(self.ada, "CREATE VIEW unlisted AS SELECT 1")
+        query = "SELECT table_name FROM information_schema.tables WHERE table_name LIKE '%listed'"
+        self.assertEqual(rows(self.ada, query), [("listed",), ("unlisted",)])
+        self.assertEqual(rows(self.bob, query), [("listed",)])
+
+    def test_with_impersonation_only_the_owner_replaces_a_table(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        options = [f"table.warehouse.dir={folder}/%user", "security.impersonation.enabled=true"]
+        port, _ = self.enterContext(cluster(os.environ["THALWEG"], folder, *options))
+        ada = self.connect(port, "ada", create_token(port, "ada"))
+        bob = self.connect(port, "bob", create_token(port, "bob"))
+        save(ada, "owned", n=[1])
+        with self.assertRaisesRegex(dbapi.Error, "belongs to `ada`"):
+            rows(bob, "DROP TABLE owned")
+        with bob.cursor() as cursor, self.assertRaisesRegex(dbapi.Error, "belongs to `ada`"):
+            cursor.adbc_ingest("owned", pa.table({"other": ["x"]}), mode="replace")
+        self.assertEqual(rows(ada, "SELECT * FROM owned"), [(1,)])
