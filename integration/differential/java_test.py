@@ -273,6 +273,16 @@ class SiteClasses(Case):
         with mock.patch.dict(os.environ, FLINK_HOME=str(self.folder)):
             self.assert_rows(last_answer(function, "SELECT COALESCE(f('[', NULL), f('[7]', NULL))"), "7")
 
+    def test_the_error_for_a_missing_exception_of_flink_names_flink_home(self) -> None:
+        function = self.function("""public String eval(String text) {
+            throw new org.apache.flink.table.api.ValidationException(text);
+        }""")
+        self.assert_fails(last_answer(function), "ValidationException", "FLINK_HOME")
+
+    def test_the_default_level_of_log4j_is_info(self) -> None:
+        function = self.function("public String eval(String key) { return System.getProperty(key); }")
+        self.assert_rows(last_answer(function, "SELECT f('org.apache.logging.log4j.level')"), "INFO")
+
     def test_a_function_may_test_for_a_class(self) -> None:
         function = self.function("""public String eval(String name) {
             try { return Class.forName(name).getName(); } catch (Throwable error) { return null; }

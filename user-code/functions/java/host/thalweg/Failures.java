@@ -44,8 +44,8 @@ final class Failures {
             return error.getMessage();
         }
         if (error instanceof UnsupportedClassVersionError) {
-            return "its jar or a library was compiled for a later Java than " + System.getProperty("java.specification.version")
-                    + "; set `env.java.home` to a later one";
+            return "its jar or a library was compiled for a later Java than "
+                    + System.getProperty("java.specification.version") + "; set `env.java.home` to a later one";
         }
         if (error instanceof TypeNotPresentException) {
             return missing(((TypeNotPresentException) error).typeName());
@@ -63,7 +63,7 @@ final class Failures {
         if (name.matches("org\\.apache\\.(flink\\.table\\.functions|hadoop\\.hive\\.ql)\\..*(Function|UD[AT]?F\\w*)")) {
             return "`" + name + "` is not supported; the class must extend Flink's " + FunctionClass.KINDS;
         }
-        if (name.startsWith(FLINK + "table.")) {
+        if (name.startsWith(FLINK + "table.") && !name.endsWith("Exception")) {
             return "it uses Flink's class `" + name + "`, which is not supported";
         }
         return "it needs the class `" + name + "`; add the jar with that class to `USING JAR` or `pipeline.jars`, "

@@ -33,6 +33,8 @@ public final class Host {
         DataInputStream requests = new DataInputStream(new BufferedInputStream(new FileInputStream(FileDescriptor.in)));
         OutputStream responses = new BufferedOutputStream(new FileOutputStream(FileDescriptor.in));
         System.setIn(new ByteArrayInputStream(new byte[0]));
+        // Without a configuration, Log4j prints only errors. Flink's configuration has the level `info`.
+        System.getProperties().putIfAbsent("org.apache.logging.log4j.level", "INFO");
         Host host = new Host();
         try {
             while (true) {
