@@ -7,7 +7,7 @@
 use std::{cell::RefCell, collections::HashMap, ops::ControlFlow};
 
 use datafusion::{
-    common::{DFSchemaRef, Result, tree_node::Transformed},
+    common::{Column, DFSchemaRef, Result, tree_node::Transformed},
     logical_expr::{Case, Expr as LogicalExpr, LogicalPlan},
 };
 use sqlparser::ast::{
@@ -47,22 +47,32 @@ impl<'a> OuterAggregates<'a> {
     }
 
     /// Replaces `expr` with a placeholder if it is a call that belongs to an enclosing query of `levels`.
+    /// `outer_columns` plans a call, and returns the columns of `schemas` that it reads.
     pub fn extract(
         &self,
         expr: &mut Expr,
         schemas: &[DFSchemaRef],
         levels: &[usize],
+        outer_columns: impl FnOnce(&Expr) -> Option<Vec<Column>>,
     ) -> Result<(), PlanError> {
         let Expr::Function(function) = &*expr else { return Ok(()) };
-        let find_name =
-            |part: &Expr| found(matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_)));
-        if !(self.is_aggregate)(function) || walk::expressions(&function.args, find_name).is_continue() {
+        let is_enclosing = |level: &usize| level + 1 < schemas.len() && levels.contains(level);
+        // A call around a placeholder stays, because one query cannot nest aggregate calls.
+        if !(self.is_aggregate)(function)
+            || !levels.iter().any(is_enclosing)
+            || function.to_string().contains(PREFIX)
+        {
             return Ok(());
         }
         let mut call = expr.clone();
-        let level =
-            qualify(&mut call, schemas).filter(|level| level + 1 < schemas.len() && levels.contains(level));
-        let Some(level) = level else { return Ok(()) };
+        let subqueries = subqueries_in(&mut call);
+        let has_subquery = !subqueries.is_empty();
+        let mut level = qualify(&mut call, schemas, subqueries);
+        if has_subquery {
+            let level_of = |column: &Column| schemas.iter().rposition(|schema| schema.has_column(column));
+            level = outer_columns(expr).and_then(|columns| columns.iter().filter_map(level_of).max());
+        }
+        let Some(level) = level.filter(is_enclosing) else { return Ok(()) };
         let mut calls = self.calls.borrow_mut();
         let alias = Ident::new(format!("{PREFIX}{}", calls.len()));
         let item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
@@ -125,20 +135,40 @@ fn added_call(predicate: &LogicalExpr) -> Option<(String, LogicalExpr, LogicalEx
     Some((name.to_owned(), LogicalExpr::clone(result).unalias(), LogicalExpr::clone(condition)))
 }
 
+/// Returns copies of the subqueries of a call, each after those within it.
+fn subqueries_in(call: &mut Expr) -> Vec<Query> {
+    let mut subqueries = Vec::new();
+    let _: ControlFlow<()> = walk::expressions_mut(call, |part| {
+        subqueries.extend(subquery_of(part).cloned());
+        ControlFlow::Continue(())
+    });
+    subqueries
+}
+
 /// Qualifies the columns of a call, which `HAVING` would take for aliases, and returns their innermost level.
-/// Returns `None` if the call has a subquery, or a name that is no column.
-fn qualify(call: &mut Expr, schemas: &[DFSchemaRef]) -> Option<usize> {
-    let mut innermost = 0;
-    let walked = walk::expressions_mut(call, |part| {
+/// Returns `None` if the call has no column, or a name that is no column.
+///
+/// The `subqueries` have their own names. The walk cannot skip them, so it puts them back.
+fn qualify(call: &mut Expr, schemas: &[DFSchemaRef], subqueries: Vec<Query>) -> Option<usize> {
+    let mut subqueries = subqueries.into_iter();
+    let mut innermost = None;
+    let mut has_other_name = false;
+    let _: ControlFlow<()> = walk::expressions_mut(call, |part| {
+        if let Some(subquery) = subquery_of(part)
+            && let Some(original) = subqueries.next()
+        {
+            *subquery = original;
+        }
         let path = match &*part {
             Expr::Identifier(name) => vec![name.clone()],
             Expr::CompoundIdentifier(path) => path.clone(),
-            _ => return found(subquery_of(part).is_some()),
+            _ => return ControlFlow::Continue(()),
         };
         let Some(level) = schemas.iter().rposition(|schema| find_column(&path, schema).is_some()) else {
-            return ControlFlow::Break(());
+            has_other_name = true;
+            return ControlFlow::Continue(());
         };
-        innermost = level.max(innermost);
+        innermost = innermost.max(Some(level));
         if let [name] = &path[..]
             && let Ok((Some(table), _)) = schemas[level].qualified_field_with_unqualified_name(&name.value)
         {
@@ -147,7 +177,7 @@ fn qualify(call: &mut Expr, schemas: &[DFSchemaRef]) -> Option<usize> {
         }
         ControlFlow::Continue(())
     });
-    walked.is_continue().then_some(innermost)
+    innermost.filter(|_| !has_other_name)
 }
 
 struct Search<'a>(&'a dyn Fn(&Function) -> bool);

@@ -3,13 +3,13 @@
 use std::{ops::ControlFlow, sync::Arc};
 
 use datafusion::{
-    common::DFSchema,
+    common::{Column, DFSchema},
     logical_expr::LogicalPlan,
     sql::planner::{PlannerContext, SqlToRel},
 };
 use sqlparser::ast::{
-    Expr, JoinConstraint, JoinOperator, OrderBy, Query, Select, SelectItem, SetExpr, Statement, TableFactor,
-    TableWithJoins, Value, VisitMut, VisitorMut,
+    Expr, Ident, JoinConstraint, JoinOperator, OrderBy, Query, Select, SelectItem, SetExpr, Statement,
+    TableFactor, TableWithJoins, Value, VisitMut, VisitorMut,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
 use thalweg_plan::walk;
@@ -25,6 +25,7 @@ use super::{
 use crate::{
     bind::{
         context::Context,
+        decorrelate::outer_references,
         names, sort_aliases,
         subqueries::{query_with, select_all},
     },
@@ -198,6 +199,16 @@ impl<'a> Scope<'a> {
         }
     }
 
+    /// Returns the visible columns that a call reads, also in its subqueries. If the call cannot be planned,
+    /// the planning of the whole query reports why.
+    fn outer_columns(&self, call: &Expr) -> Option<Vec<Column>> {
+        let item = SelectItem::ExprWithAlias { expr: call.clone(), alias: Ident::new("result") };
+        let subquery = query_with(|select| select.projection = vec![item]).ok()?;
+        let plan =
+            self.plan(TableFactor::Derived { lateral: false, subquery, alias: None, sample: None }).ok()?;
+        outer_references::of(&plan).ok()
+    }
+
     /// Returns the scope in which these columns are visible too. They hide outer ones of the same name.
     fn with(&self, namespace: &Namespace) -> Self {
         let names = namespace.names();
@@ -253,7 +264,9 @@ impl VisitorMut for Resolver<'_> {
             *expr = field;
         } else if self.depth == 0 {
             let Scope { aggregates, context, aggregating, .. } = self.scope;
-            let extracted = aggregates.extract(expr, context.outer_queries_schemas(), aggregating);
+            let schemas = context.outer_queries_schemas();
+            let extracted =
+                aggregates.extract(expr, schemas, aggregating, |call| self.scope.outer_columns(call));
             return extracted.map_or_else(ControlFlow::Break, ControlFlow::Continue);
         }
         ControlFlow::Continue(())
