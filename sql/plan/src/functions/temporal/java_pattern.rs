@@ -158,6 +158,7 @@ impl Pattern {
                 }
             }
         }
+        reader.fields.correct_upper_case_day();
         let local = if self.is_simple { reader.fields.resolve_leniently() } else { reader.fields.resolve() };
         Some(Parsed { local: local?, offset: reader.fields.offset })
     }
@@ -345,7 +346,10 @@ struct Fields {
     year: Option<i32>,
     /// Whether `year` had two digits, and was put after 2000.
     lacks_century: bool,
+    /// Whether `year` was written as `Y`.
+    is_week_year: bool,
     week: Option<u32>,
+    week_of_month: Option<u32>,
     /// From 1 for Monday.
     weekday: Option<u32>,
     month: Option<u32>,
@@ -399,6 +403,7 @@ impl Fields {
         match letter {
             'y' | 'u' | 'Y' => {
                 self.lacks_century = count == 2;
+                self.is_week_year = letter == 'Y';
                 self.year = Some(number as i32 + if count == 2 { 2000 } else { 0 });
             }
             'M' | 'L' => self.month = Some(number),
@@ -413,10 +418,18 @@ impl Fields {
             'n' => self.nano = number,
             'w' => self.week = Some(number),
             ISO_WEEKDAY => self.weekday = Some(number),
-            'W' | 'F' | WEEKDAY_IN_MONTH | 'Q' | 'q' => {}
+            'W' => self.week_of_month = Some(number),
+            'F' | WEEKDAY_IN_MONTH | 'Q' | 'q' => {}
             _ => return None,
         }
         Some(())
+    }
+
+    /// Reads `YYYY-MM-DD` as other databases do. Flink makes an unrelated date of it.
+    fn correct_upper_case_day(&mut self) {
+        if self.is_week_year && self.month.is_some() && self.day.is_none() {
+            self.day = self.day_of_year.take_if(|day| *day <= 31);
+        }
     }
 
     fn hour_of_day(&self) -> u32 {
@@ -424,11 +437,12 @@ impl Fields {
         self.hour.or(self.half_day_hour.map(|hour| hour.saturating_add(afternoon))).unwrap_or(0)
     }
 
-    /// A day up to 31 that the month lacks becomes its last day.
+    /// A day up to 31 that the month lacks becomes its last day. A day of the year must lie in the month.
     fn resolve(&self) -> Option<NaiveDateTime> {
         let year = self.year.unwrap_or(1970);
         let date = match self.day_of_year {
-            Some(day) => NaiveDate::from_yo_opt(year, day)?,
+            Some(day) => NaiveDate::from_yo_opt(year, day)
+                .filter(|date| self.month.is_none_or(|month| month == date.month()))?,
             None => {
                 let day = Some(self.day.unwrap_or(1)).filter(|day| *day <= 31)?;
                 (1..=day).rev().find_map(|day| NaiveDate::from_ymd_opt(year, self.month.unwrap_or(1), day))?
@@ -448,16 +462,20 @@ impl Fields {
     /// Adds all fields to the start of the year. A month or day of 0, as in '0000-00-00', gives no date.
     fn carried(&self, year: i32) -> Option<NaiveDateTime> {
         let new_year = NaiveDate::from_yo_opt(year, 1)?.and_time(NaiveTime::MIN);
+        let days_from = |first: NaiveDateTime, week: u32| {
+            (i64::from(week) - 1) * 7 + i64::from(self.weekday.unwrap_or(0) % 7)
+                - i64::from(first.weekday().num_days_from_sunday())
+        };
         let mut start = new_year;
         let days = match (self.day_of_year, self.day, self.week) {
             (Some(day), ..) => i64::from(day.checked_sub(1)?),
-            (None, None, Some(week)) => {
-                (i64::from(week) - 1) * 7 + i64::from(self.weekday.unwrap_or(0) % 7)
-                    - i64::from(new_year.weekday().num_days_from_sunday())
-            }
+            (None, None, Some(week)) => days_from(new_year, week),
             (None, day, _) => {
                 start = new_year.checked_add_months(Months::new(self.month.unwrap_or(1).checked_sub(1)?))?;
-                i64::from(day.unwrap_or(1).checked_sub(1)?)
+                match (day, self.week_of_month) {
+                    (None, Some(week)) => days_from(start, week),
+                    _ => i64::from(day.unwrap_or(1).checked_sub(1)?),
+                }
             }
         };
         let minutes = (days * 24 + i64::from(self.hour_of_day())) * 60 + i64::from(self.minute);

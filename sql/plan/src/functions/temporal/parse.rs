@@ -119,7 +119,12 @@ fn reader<'a>(
             None => Ok(default(text)),
             Some(patterns) => {
                 let pattern = patterns.try_get(row, |source| Pattern::parse(source, dialect))?;
-                Ok(pattern.and_then(|pattern| pattern.parse_text(text)))
+                // If the pattern does not match, Flink tries the standard form, with a year of four digits.
+                let standard = || match (dialect, text.trim_start().find('-')) {
+                    (Dialect::DateTimeFormatter, Some(4)) => default(text),
+                    _ => None,
+                };
+                Ok(pattern.and_then(|pattern| pattern.parse_text(text).or_else(standard)))
             }
         }
     })
