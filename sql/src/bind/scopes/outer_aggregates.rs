@@ -11,8 +11,8 @@ use datafusion::{
     logical_expr::{Case, Expr as LogicalExpr, LogicalPlan},
 };
 use sqlparser::ast::{
-    CaseWhen, Expr, Function, Ident, Query, Select, SelectItem, Value, Visit, Visitor,
-    helpers::attached_token::AttachedToken,
+    CaseWhen, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, Select,
+    SelectItem, Value, Visit, Visitor, helpers::attached_token::AttachedToken,
 };
 use thalweg_plan::{tree::LogicalTree as _, walk};
 
@@ -60,6 +60,7 @@ impl<'a> OuterAggregates<'a> {
         // A call around a placeholder stays, because one query cannot nest aggregate calls.
         if !(self.is_aggregate)(function)
             || !levels.iter().any(is_enclosing)
+            || counts_table(function)
             || function.to_string().contains(PREFIX)
         {
             return Ok(());
@@ -135,6 +136,12 @@ fn added_call(predicate: &LogicalExpr) -> Option<(String, LogicalExpr, LogicalEx
     Some((name.to_owned(), LogicalExpr::clone(result).unalias(), LogicalExpr::clone(condition)))
 }
 
+/// Returns whether the call is `COUNT(t.*)`, which reads its own query's table without naming a column.
+fn counts_table(call: &Function) -> bool {
+    let FunctionArguments::List(list) = &call.args else { return false };
+    matches!(list.args[..], [FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_))])
+}
+
 /// Returns copies of the subqueries of a call, each after those within it.
 fn subqueries_in(call: &mut Expr) -> Vec<Query> {
     let mut subqueries = Vec::new();
@@ -151,7 +158,7 @@ fn subqueries_in(call: &mut Expr) -> Vec<Query> {
 /// The `subqueries` have their own names. The walk cannot skip them, so it puts them back.
 fn qualify(call: &mut Expr, schemas: &[DFSchemaRef], subqueries: Vec<Query>) -> Option<usize> {
     let mut subqueries = subqueries.into_iter();
-    let mut innermost = None;
+    let mut innermost: Option<usize> = None;
     let mut has_other_name = false;
     let _: ControlFlow<()> = walk::expressions_mut(call, |part| {
         if let Some(subquery) = subquery_of(part)
