@@ -31,7 +31,7 @@ use sqlparser::{ast, parser::Parser};
 use thalweg_plan::{
     functions::{
         aggregate::LowerAggregates, declared::DeclaredTypes, expr_planners, is_callable,
-        operators::FloatRules, register, syntax,
+        operators::FloatRules, register, syntax, window::ShiftDefaults,
     },
     sql_type::SqlType,
 };
@@ -53,9 +53,11 @@ fn state(zone: &str) -> SessionState {
     config.options_mut().sql_parser.enable_ident_normalization = false;
     config.options_mut().sql_parser.default_null_ordering = "nulls_min".to_owned();
     config.options_mut().execution.time_zone = Some(zone.into());
+    let mut planners = expr_planners();
+    planners.insert(0, Arc::new(ShiftDefaults { reads_computed: true }));
     let mut state = SessionStateBuilder::new()
         .with_config(config)
-        .with_expr_planners(expr_planners())
+        .with_expr_planners(planners)
         .with_type_planner(Arc::new(Types))
         .with_analyzer_rule(Arc::new(LowerAggregates { is_legacy: false }))
         .build();

@@ -23,6 +23,7 @@ use crate::{
 
 /// Part of DataFusion's error for an alias that names several columns of a query with one.
 const ONE_COLUMN: &str = "table contains 1 columns but";
+const UNGROUPED: &str = "must be in GROUP BY";
 
 /// Whether a typing rule applies to a statement and all its views.
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +42,9 @@ pub struct Attempt {
     pub marks_windows: bool,
     /// The subqueries of `ANY` and `ALL` return rows in one column.
     pub has_row_column: bool,
+    /// Aggregates of outer columns stay in their subqueries, because the outer query cannot be grouped. The
+    /// standard refuses such a query, but released scripts run it.
+    pub keeps_aggregates: bool,
     /// The rows go to the client, which sees their order.
     pub is_result: bool,
 }
@@ -131,6 +135,9 @@ impl Binder<'_> {
                 attempt.marks_windows = true;
             } else if !attempt.has_row_column && error.sql.message.contains(ONE_COLUMN) {
                 attempt.has_row_column = true;
+            } else if error.sql.message.contains(UNGROUPED) {
+                attempt.keeps_aggregates = true;
+                return Box::pin(self.bind_query_once(query, attempt)).await.or(Err(error));
             } else {
                 return Err(error);
             }

@@ -32,13 +32,13 @@ impl Binder<'_> {
         query: &mut Query,
         planner: &SqlToRel<'_, Context<'_>>,
         functions: &UserFunctions,
+        moves_aggregates: bool,
     ) -> Result<(), PlanError> {
         // Legacy state has the columns of such a join as DataFusion chooses and orders them.
         if self.has_legacy_state() && any_select(query, has_implicit_join) {
             return Ok(());
         }
         let planned = PlannedSubqueries::default();
-        let moves_aggregates = !self.has_legacy_plan();
         let is_aggregate = |call: &Function| {
             let is_builtin =
                 self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase());
