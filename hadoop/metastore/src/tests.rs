@@ -97,7 +97,7 @@ async fn a_framed_connection_starts_with_the_user() {
 async fn an_impersonated_user_is_refused_a_server_that_would_act_as_itself() {
     for sets_ugi in ["true", "false", "denied"] {
         let answer = move |call: &Message| match call.method.as_str() {
-            "get_config_value" if sets_ugi == "denied" => reply(call, &Struct::new().with(1, Struct::new())),
+            "get_config_value" if sets_ugi == "denied" => reply(call, &Struct::new().with(1, &Struct::new())),
             "get_config_value" => reply(call, &Struct::new().with(0, sets_ugi)),
             _ => names(call),
         };

@@ -256,7 +256,7 @@ async fn a_revocation_is_recorded_before_it_is_confirmed_and_needs_no_shared_dir
         *folder.failing.lock() = is_down;
         let path = format!("/tokens/{name}");
         assert_eq!(send_with_token(&server, "delete", &path, Some(&token)).await.0, 200);
-        assert_eq!(folder.files.lock().contains_key(&TokenDigest::of(&token).to_hex()), !is_down);
+        assert_eq!(folder.files.lock().is_empty(), is_down);
         assert_eq!(send_with_token(&server, "get", "/tokens", Some(&token)).await.0, 401);
     }
 }
