@@ -211,7 +211,9 @@ impl Reader {
             totals.digest = totals.digest.wrapping_add(digest);
             merged.iter_mut().zip(&other).try_for_each(|(merged, other)| merged.merge(other, &input))?;
         }
-        let (mut features, mut final_codes, mut category_rows) = (Vec::new(), Vec::new(), Vec::new());
+        let mut features = Vec::new();
+        let mut final_codes = Vec::new();
+        let mut category_rows = Vec::new();
         for (merged, own) in merged.iter_mut().zip(&self.statistics) {
             let (feature, codes) = merged.to_feature(&input)?;
             let mut indexes = vec![0.0; codes.len()];

@@ -98,7 +98,8 @@ impl KMeansOptions {
     fn cluster_standardized(&self, features: &[Feature], sample: &Sample) -> Option<KMeans> {
         let (mut random, mut best, mut least) = (Random(self.seed), None, f64::INFINITY);
         for _ in 0..self.restarts {
-            let (mut model, mut loss) = (self.choose_centers(features, sample, &mut random)?, f64::MAX);
+            let mut model = self.choose_centers(features, sample, &mut random)?;
+            let mut loss = f64::MAX;
             for _ in 0..SAMPLE_ROUNDS_MAX {
                 let mut sums = model.empty_sums();
                 model.add_rows(&mut sums, features, &sample.block, &sample.weights);
@@ -116,7 +117,8 @@ impl KMeansOptions {
 
     /// Chooses rows as centers by k-means++ (Arthur and Vassilvitskii, 2007), each the best of a few draws.
     fn choose_centers(&self, features: &[Feature], sample: &Sample, random: &mut Random) -> Option<KMeans> {
-        let (Sample { block, weights, .. }, draws) = (sample, 2 + (self.clusters as f64).ln() as usize);
+        let Sample { block, weights, .. } = sample;
+        let draws = 2 + (self.clusters as f64).ln() as usize;
         let (mut centers, mut distances, mut chances) =
             (Vec::new(), vec![f64::MAX; weights.len()], weights.clone());
         while centers.len() < self.clusters {

@@ -150,7 +150,8 @@ impl<'a> Rows<'a> {
                     order.iter_mut().enumerate().for_each(|(row, slot)| *slot = row as u16);
                 }
                 for Division { node, column, goes_left } in divisions {
-                    let (bins, range) = (&binned[column * order.len()..], ranges[*node].clone());
+                    let bins = &binned[column * order.len()..];
+                    let range = ranges[*node].clone();
                     let lefts = partition(&mut order[range.clone()], &mut scratch, |row| {
                         goes_left[usize::from(bins[row])]
                     });

@@ -231,7 +231,8 @@ impl Filter<'_> {
         element: &PhysicalExprRef,
         to: &mut Alternative,
     ) -> Option<()> {
-        let (array, element) = (self.indexed(array)?, self.indexed(element)?);
+        let array = self.indexed(array)?;
+        let element = self.indexed(element)?;
         let is_item =
             matches!(&array.data_type, DataType::List(item) if *item.data_type() == element.data_type);
         (is_item && element.is_flat() && array.side != element.side && to.array_key.is_none()).then(|| {
@@ -302,7 +303,8 @@ impl Filter<'_> {
 
     /// Returns two comparable operands, one of each side.
     fn operands(&self, one: &PhysicalExprRef, other: &PhysicalExprRef) -> Option<(Operand, Operand)> {
-        let (one, other) = (self.indexed(one)?, self.indexed(other)?);
+        let one = self.indexed(one)?;
+        let other = self.indexed(other)?;
         (one.side != other.side && one.data_type == other.data_type && one.is_flat()).then_some((one, other))
     }
 

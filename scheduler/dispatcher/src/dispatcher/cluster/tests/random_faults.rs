@@ -100,7 +100,8 @@ fn take(world: &mut World, step: Step, jobs: &mut u128) {
 proptest! {
     #[test]
     fn whatever_happens_every_job_ends_and_every_slot_comes_back(steps in steps()) {
-        let (mut world, mut jobs) = (World::new(), 0);
+        let mut world = World::new();
+        let mut jobs = 0;
         for step in steps {
             take(&mut world, step, &mut jobs);
         }

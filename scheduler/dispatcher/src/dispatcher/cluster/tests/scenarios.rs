@@ -212,7 +212,8 @@ fn the_next_leader_repeats_a_recorded_commit_or_abort() {
 
 #[test]
 fn the_cleanup_of_a_commit_waits_for_the_quorum_and_the_next_leader_omits_its_committables() {
-    let (mut world, job) = (World::new(), JobId(0));
+    let mut world = World::new();
+    let job = JobId(0);
     let recorded = |world: &World| world.cluster.state.job(job).unwrap().commit.clone().unwrap();
     world.register("w0");
     world.submit(graph(0, &[1], &[], &[]));
@@ -277,7 +278,9 @@ fn accept(world: &mut World, job: u128) {
         skipped: 0,
         kept: Vec::new(),
     };
-    let (script, jobs, at) = (Box::new(script), vec![later], world.now);
+    let script = Box::new(script);
+    let jobs = vec![later];
+    let at = world.now;
     world.decide(Command::AcceptScript { key: None, script, jobs, at }).unwrap();
 }
 
