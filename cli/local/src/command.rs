@@ -20,6 +20,8 @@ pub const CLIENT_LOG: &str = concat!(
     ",thalweg_kafka::kerberos=warn",
     // A bounded generator that runs as a batch, and state that a restore discards.
     ",thalweg_sql::session::mode=warn,thalweg_sql::planner::recovery=warn",
+    // A restored job that keeps the plan of an earlier release.
+    ",thalweg_sql::session::legacy_state=warn",
     // A pattern, a type or a hint that may work otherwise than its author expects.
     ",thalweg_sql::bind=warn",
     // The client reports a failed job itself.

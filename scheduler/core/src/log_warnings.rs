@@ -6,7 +6,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The modules whose warnings are meant for the author of a statement.
-const TARGETS: [&str; 4] = ["thalweg_formats", "thalweg_models", "thalweg_ml", "thalweg_sql::bind"];
+const TARGETS: [&str; 5] = [
+    "thalweg_formats",
+    "thalweg_models",
+    "thalweg_ml",
+    "thalweg_sql::bind",
+    "thalweg_sql::session::legacy_state",
+];
 const WARNINGS_MAX: usize = 50;
 
 /// The warnings about a job's result.
