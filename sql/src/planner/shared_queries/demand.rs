@@ -88,9 +88,21 @@ fn conditions(query: &LogicalPlan, scans: &[TableScan]) -> Vec<Expr> {
     if query.exists(may_rank).unwrap_or(true) {
         common.extend(others[0].iter().filter_map(|filter| highest_bound(filter, &others)));
     }
+    let columns = query.schema().columns();
+    common.extend(columns.iter().filter_map(|column| alternatives_on(column, query, &others)));
     let alternatives: Option<Vec<Expr>> = others.into_iter().map(conjunction).collect();
-    common.extend(alternatives.and_then(disjunction));
+    let alternatives = alternatives.and_then(disjunction).filter(|all| !common.contains(all));
+    common.extend(alternatives);
     common
+}
+
+/// Derives `k = 1 OR k = 2` from the readers `k = 1 AND total > 0` and `k = 2`. Unlike their whole `OR`, it can
+/// pass an aggregate and prune partitions.
+fn alternatives_on(column: &Column, query: &LogicalPlan, readers: &[Vec<Expr>]) -> Option<Expr> {
+    let is_wanted =
+        |filter: &&Expr| filter.column_refs().into_iter().eq([column]) && !depends_on_fallible(filter, query);
+    let each = readers.iter().map(|filters| conjunction(filters.iter().filter(is_wanted).cloned()));
+    disjunction(each.collect::<Option<Vec<Expr>>>()?)
 }
 
 /// Derives `n <= 3` from the readers `n = 1` and `n <= 3`. A Top-N is not recognized in their `OR`.
@@ -159,8 +171,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_without_ranks_gets_no_redundant_bound() {
-        let schema = Schema::new(vec![Field::new("n", DataType::Int32, true)]);
+    fn a_column_that_all_readers_filter_gets_one_condition_of_its_own() {
+        let schema = Schema::new(["n", "total"].map(|name| Field::new(name, DataType::Int32, true)).to_vec());
         let query = table_scan(Some("t"), &schema, None).unwrap().build().unwrap();
         let LogicalPlan::TableScan(scan) = &query else { panic!("not a scan") };
         let equals = |value: i32| col("t.n").eq(lit(value));
@@ -168,5 +180,12 @@ mod tests {
         scans[0].filters.push(equals(1));
         scans[1].filters.push(equals(2));
         assert_eq!(conditions(&query, &scans), [equals(1).or(equals(2))]);
+
+        let is_positive = col("t.total").gt(lit(0));
+        scans[0].filters.push(is_positive.clone());
+        assert_eq!(
+            conditions(&query, &scans),
+            [equals(1).or(equals(2)), equals(1).and(is_positive).or(equals(2))]
+        );
     }
 }
