@@ -3,9 +3,11 @@
 //! The traits gain only methods with defaults. The types of Arrow and DataFusion follow those libraries.
 
 pub use thalweg_connectors::{
-    Connector, Environment,
+    Environment,
     connector::refuse_overwrite,
+    custom::Connector,
     error::{Error, Result},
+    guarantees::{Fencing, LossPolicy, Resume, SinkGuarantees, SourceGuarantees, Visibility},
     lookup::{KEYED_OPTIONS, KeyedSource},
     options::{DeclaredOptions, OptionSpec, TableOptions, ValueType, check as check_options, option},
     register,

@@ -4,6 +4,7 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use thalweg_connector_core::{
     Connector, ConnectorList, ConnectorRegistry, ConnectorsConfig, Entry,
+    custom::{self, Adapter},
     error::{Error, Result},
     storage::objects::bucket::ObjectStores,
 };
@@ -64,11 +65,12 @@ pub fn list() -> ConnectorList {
 /// # Errors
 ///
 /// Fails if the name is taken.
-pub fn register(name: &'static str, connector: &'static dyn Connector) -> Result<()> {
+pub fn register(name: &'static str, connector: &'static dyn custom::Connector) -> Result<()> {
     let mut list = LIST.lock().unwrap_or_else(PoisonError::into_inner);
     if list.has(name) {
         return Err(Error::Invalid(format!("there is a connector `{name}` already; choose another name")));
     }
+    let connector: &'static Adapter = Box::leak(Box::new(Adapter(connector)));
     *list = ConnectorList([list.0, &[(name, Entry::Included(connector))]].concat().leak());
     Ok(())
 }

@@ -49,12 +49,12 @@ pub async fn check_staged(
     committables: &[Committable],
 ) -> Result<()> {
     let table = Mutation::of(sink).map_or_else(|| sink.table.clone(), |(_, table)| table);
-    connectors.of(&table)?.check_staged(&connectors.env, &table, committables).await
+    connectors.committer(&table)?.check_staged(&connectors.env, &table, committables).await
 }
 
 /// Returns whether [`commit_all`] keeps the sink's staged output as its record, for [`abort`] to delete.
 pub fn is_recorded_in_staged_output(connectors: &ConnectorRegistry, sink: &SinkDescriptor) -> bool {
-    connectors.of(&sink.table).is_ok_and(|connector| connector.records_commit_in_staged_output())
+    connectors.committer(&sink.table).is_ok_and(|connector| connector.records_commit_in_staged_output())
 }
 
 /// Commits the output of all sinks at the end of a job. After a failure, call it again or call [`undo`].
@@ -75,7 +75,7 @@ pub async fn commit_all<'a>(
     let of = |sink: &'a SinkDescriptor| move |error| SinkError { sink, error };
     let (mut undoable, mut others, mut outcomes) = (Vec::new(), Vec::new(), Vec::new());
     for SinkOutput { sink, committables } in outputs {
-        let (sink, connector) = (&**sink, connectors.of(&sink.table).map_err(of(sink))?);
+        let (sink, connector) = (&**sink, connectors.committer(&sink.table).map_err(of(sink))?);
         match connector.begin_commit(&connectors.env, job, sink, committables).await.map_err(of(sink))? {
             Some(commit) => undoable.push((sink, commit)),
             None => others.push((sink, committables)),
@@ -108,10 +108,12 @@ async fn commit_for_good(
     sink: &SinkDescriptor,
     committables: &[Committable],
 ) -> Result<CommitOutcome> {
-    let (connector, env) = (connectors.of(&sink.table)?, &connectors.env);
+    let env = &connectors.env;
     match Mutation::of(sink) {
-        Some((mutation, table)) => connector.commit_mutation(env, job, &table, mutation, committables).await,
-        None => connector.commit(env, job, sink, committables).await,
+        Some((mutation, table)) => {
+            connectors.mutator(&table)?.commit_mutation(env, job, &table, mutation, committables).await
+        }
+        None => connectors.committer(&sink.table)?.commit(env, job, sink, committables).await,
     }
 }
 
@@ -131,7 +133,7 @@ pub async fn commit(
 
 /// Restores a sink's table as it was before a [`commit_all`] that has failed.
 pub async fn undo(connectors: &ConnectorRegistry, job: JobId, sink: &SinkDescriptor) -> Result<()> {
-    connectors.of(&sink.table)?.undo_commit(&connectors.env, job, sink).await
+    connectors.committer(&sink.table)?.undo_commit(&connectors.env, job, sink).await
 }
 
 /// Commits the output that writers prepared for a checkpoint. The writers keep running, so their other staged
@@ -141,7 +143,7 @@ pub async fn commit_checkpoint(
     sink: &SinkDescriptor,
     committables: &[Committable],
 ) -> Result<CommitOutcome> {
-    connectors.of(&sink.table)?.commit_checkpoint(&connectors.env, sink, committables).await
+    connectors.committer(&sink.table)?.commit_checkpoint(&connectors.env, sink, committables).await
 }
 
 /// Rolls back a [`commit_checkpoint`]. Returns `false` if the sink cannot do that, as with Kafka.
@@ -150,15 +152,15 @@ pub async fn roll_back(
     sink: &SinkDescriptor,
     committables: &[Committable],
 ) -> Result<bool> {
-    connectors.of(&sink.table)?.roll_back(&connectors.env, sink, committables).await
+    connectors.committer(&sink.table)?.roll_back(&connectors.env, sink, committables).await
 }
 
 /// Discards all uncommitted output that the job's attempts wrote to the sink.
 pub async fn abort(connectors: &ConnectorRegistry, job: JobId, sink: &SinkDescriptor) -> Result<()> {
-    let (connector, env) = (connectors.of(&sink.table)?, &connectors.env);
+    let env = &connectors.env;
     match Mutation::of(sink) {
-        Some((_, table)) => connector.abort_mutation(env, job, &table).await,
-        None => connector.abort(env, job, sink).await,
+        Some((_, table)) => connectors.mutator(&table)?.abort_mutation(env, job, &table).await,
+        None => connectors.committer(&sink.table)?.abort(env, job, sink).await,
     }
 }
 
@@ -166,7 +168,7 @@ pub async fn abort(connectors: &ConnectorRegistry, job: JobId, sink: &SinkDescri
 pub async fn drop_created_table(connectors: &ConnectorRegistry, sink: &SinkDescriptor) -> Result<()> {
     let mut table = sink.table.clone();
     match table.options.remove(CREATED_TABLE) {
-        Some(_) => connectors.of(&table)?.drop_created_table(&connectors.env, &table).await,
+        Some(_) => connectors.catalog(&table)?.drop_created_table(&connectors.env, &table).await,
         None => Ok(()),
     }
 }

@@ -29,5 +29,5 @@ pub async fn remove_staged(
     if Mutation::of(sink).is_some() {
         return Ok(());
     }
-    connectors.of(&sink.table)?.remove_staged(&connectors.env, sink, attempt).await
+    connectors.committer(&sink.table)?.remove_staged(&connectors.env, sink, attempt).await
 }

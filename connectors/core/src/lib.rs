@@ -12,6 +12,7 @@
 pub mod error;
 pub mod outage;
 pub mod tls;
+pub mod guarantees;
 pub mod options;
 pub mod keyring;
 pub mod hosts;
@@ -29,6 +30,7 @@ pub mod condition;
 mod environment;
 pub mod metastore;
 pub mod connector;
+pub mod custom;
 mod list;
 mod registry;
 mod not_null;

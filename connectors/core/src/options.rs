@@ -8,7 +8,7 @@ use thalweg_graph::{
     table::nearest,
 };
 
-use thalweg_plan::stream::watermark;
+use thalweg_plan::{guarantees::ON_DATA_LOSS, stream::watermark};
 
 use crate::error::{Error, Result};
 
@@ -84,6 +84,7 @@ pub const COMMON_OPTIONS: &[OptionSpec] = &[
     option(watermark::ALIGNMENT_GROUP, ValueType::Text, "Names a group of aligned sources within the job"),
     option(watermark::ALIGNMENT_MAX_DRIFT, ValueType::Duration, "How far a source may lead its group"),
     option(watermark::ALIGNMENT_UPDATE_INTERVAL, ValueType::Duration, "How often the group is compared"),
+    option(ON_DATA_LOSS, ValueType::OneOf(&["fail", "warn"]), "What a job does if it loses or repeats rows"),
 ];
 
 /// Validates each option's name and value against `declared`. `connector` is used in errors.

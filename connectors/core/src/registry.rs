@@ -2,6 +2,7 @@
 //!
 //! The planner calls it through the `Connectors` trait, and tasks call it through `OpenSource`.
 
+mod capabilities;
 mod users;
 
 use std::{
@@ -39,13 +40,14 @@ use thalweg_plan::{
 };
 use tokio::time::timeout;
 
-use self::users::Users;
+use self::{capabilities::catalog_of, users::Users};
 use crate::{
     checkpoint_storage,
     condition::{Found, IsKnown, TopicProgress},
     connector::{Connector, not_keyed, without_columns},
     environment::{ConnectorsConfig, Environment},
     error::{Error, Result},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     keyring::{self, Keyring},
     list::ConnectorList,
     locked_dir::LockedDir,
@@ -135,7 +137,7 @@ impl ConnectorRegistry {
     ///
     /// Returns `None` if the connector has no streaming reader. The caller then runs the table's scan plan.
     pub async fn open_reader(&self, request: OpenReader<'_>) -> Result<Option<Box<dyn SourceReader>>> {
-        self.of(&request.scan.table)?.open_reader(&self.env, request).await
+        self.source(&request.scan.table)?.open_reader(&self.env, request).await
     }
 
     /// Opens a table for a lookup join that caches all of it. Returns the source and its cache settings.
@@ -168,7 +170,8 @@ impl ConnectorRegistry {
         let schema = readable_schema(table)?;
         let project = |indices: &[usize]| schema.project(indices).map_err(|error| Error::Rows(error.into()));
         let (columns, key) = (Arc::new(project(projection)?), project(key)?);
-        Ok((self.of(table)?.open_keyed_lookup(&self.env, table, columns, key)?, lookup))
+        let connector = self.of(table)?.capabilities().lookup.ok_or_else(|| not_keyed(table))?;
+        Ok((connector.open_keyed_lookup(&self.env, table, columns, key)?, lookup))
     }
 
     /// Returns a table's complete partitions with the `wanted` keys and values. A value may have wildcards.
@@ -178,12 +181,12 @@ impl ConnectorRegistry {
         wanted: &[(&str, &str)],
         is_known: IsKnown<'_>,
     ) -> Result<Vec<Found>> {
-        self.of(table)?.complete_partitions(&self.env, table, wanted, is_known).await
+        self.catalog(table)?.complete_partitions(&self.env, table, wanted, is_known).await
     }
 
     /// Compares the timestamps of a table's records with `time_ms`.
     pub async fn topic_progress(&self, table: &TableDescriptor, time_ms: i64) -> Result<TopicProgress> {
-        self.of(table)?.topic_progress(&self.env, table, time_ms).await
+        self.catalog(table)?.topic_progress(&self.env, table, time_ms).await
     }
 
     /// Returns the connector that the table names.
@@ -216,28 +219,24 @@ impl Connectors for ConnectorRegistry {
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         // A table with an unknown connector counts as bounded, so that binding gets to report the connector.
-        self.of(table).ok().is_none_or(|connector| connector.is_bounded(table))
+        self.source(table).ok().is_none_or(|source| source.is_bounded(table))
     }
 
-    fn can_replay(&self, table: &TableDescriptor) -> bool {
-        self.of(table).ok().is_none_or(|connector| connector.can_replay(table))
-    }
-
-    fn refuses_overflow(&self, table: &TableDescriptor) -> bool {
-        self.of(table).is_ok_and(Connector::refuses_overflow)
+    fn source_guarantees(&self, table: &TableDescriptor) -> Option<SourceGuarantees> {
+        Some(self.source(table).ok()?.source_guarantees(table))
     }
 
     fn is_generator(&self, table: &TableDescriptor) -> bool {
-        self.of(table).is_ok_and(Connector::is_generator)
+        self.source(table).is_ok_and(|source| source.generator().is_endless_by_default)
     }
 
     fn steady_columns(&self, table: &TableDescriptor) -> &'static [&'static str] {
-        self.of(table).map(Connector::steady_columns).unwrap_or_default()
+        self.source(table).map(|source| source.generator().steady_columns).unwrap_or_default()
     }
 
     fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
-        if let Ok(connector) = self.of(table) {
-            connector.adapt_to_watermark(table);
+        if let Ok(source) = self.source(table) {
+            source.adapt_to_watermark(table);
         }
     }
 
@@ -246,15 +245,15 @@ impl Connectors for ConnectorRegistry {
     }
 
     fn can_infer_columns(&self, table: &TableDescriptor) -> bool {
-        self.of(table).is_ok_and(|connector| connector.can_infer_schema(table))
+        self.catalog(table).is_ok_and(|catalog| catalog.can_infer_schema(table))
     }
 
     async fn infer_columns(&self, table: &TableDescriptor) -> Result<Vec<Column>, SqlError> {
-        sql_type::columns(&self.of(table)?.infer_schema(&self.env, table).await?)
+        sql_type::columns(&self.catalog(table)?.infer_schema(&self.env, table).await?)
     }
 
     async fn infer_primary_key(&self, table: &TableDescriptor) -> Result<Vec<String>, SqlError> {
-        Ok(self.of(table)?.infer_primary_key(&self.env, table).await?)
+        Ok(self.catalog(table)?.infer_primary_key(&self.env, table).await?)
     }
 
     fn open_catalog(
@@ -262,7 +261,7 @@ impl Connectors for ConnectorRegistry {
         options: &BTreeMap<String, String>,
     ) -> Result<Option<Arc<dyn ExternalCatalog>>, SqlError> {
         match options.get("type").filter(|name| self.list.has(name)) {
-            Some(name) => Ok(self.list.get(name)?.open_catalog(&self.env, options)?),
+            Some(name) => Ok(catalog_of(self.list.get(name)?).open_catalog(&self.env, options)?),
             None => Ok(None),
         }
     }
@@ -274,7 +273,7 @@ impl Connectors for ConnectorRegistry {
             && std::env::var_os("HIVE_CONF_DIR").is_some_and(|dir| !dir.is_empty());
         self.list
             .included()
-            .filter(|(_, connector)| connector.has_default_catalog())
+            .filter(|(_, connector)| catalog_of(*connector).has_default_catalog())
             .map(|(name, _)| name)
             .chain(lacks_hive.then_some("hive"))
             .collect()
@@ -285,11 +284,12 @@ impl Connectors for ConnectorRegistry {
         table: &TableDescriptor,
         time_ms: Option<i64>,
     ) -> Result<Option<TableDescriptor>, SqlError> {
-        Ok(self.of(table)?.pin_snapshot(&self.env, table, time_ms).await?)
+        let Some(source) = self.of(table)?.capabilities().source else { return Ok(None) };
+        Ok(source.pin_snapshot(&self.env, table, time_ms).await?)
     }
 
     async fn discover(&self, mut table: TableDescriptor) -> Result<TableDescriptor, SqlError> {
-        let schema = self.of(&table)?.discover(&self.env, &mut table).await?;
+        let schema = self.catalog(&table)?.discover(&self.env, &mut table).await?;
         Ok(TableDescriptor { columns: sql_type::columns(&schema)?, ..table })
     }
 
@@ -317,15 +317,15 @@ impl Connectors for ConnectorRegistry {
         schema: SchemaRef,
         _state: &SessionState,
     ) -> Result<Arc<dyn TableProvider>, SqlError> {
-        let connector = self.of(table)?;
+        let catalog = self.catalog(table)?;
         if table.columns.is_empty() {
             // A table that may be a base for `LIKE` is created even if its inference fails.
-            if connector.can_infer_schema(table) {
-                connector.infer_schema(&self.env, table).await?;
+            if catalog.can_infer_schema(table) {
+                catalog.infer_schema(&self.env, table).await?;
             }
             return Err(without_columns(table).into());
         }
-        Ok(connector.table_provider(&self.env, table, schema).await?)
+        Ok(self.source(table)?.table_provider(&self.env, table, schema).await?)
     }
 
     fn validate_sink(&self, sink: &SinkDescriptor, schema: &Schema) -> Result<(), SqlError> {
@@ -336,37 +336,37 @@ impl Connectors for ConnectorRegistry {
             let message = format!("connector `{connector}` has no option `{reserved}`");
             return Err(Error::InvalidOption(message).into());
         }
-        Ok(self.of(&sink.table)?.validate_sink(&self.env, sink, schema)?)
+        Ok(self.sink(&sink.table)?.validate_sink(&self.env, sink, schema)?)
     }
 
     fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode, SqlError> {
-        Ok(self.of(table)?.source_changes(table)?)
+        let source = self.of(table)?.capabilities().source;
+        Ok(source.map_or(Ok(ChangelogMode::Append), |source| source.source_changes(table))?)
     }
 
     fn lookup(&self, table: &TableDescriptor) -> Result<LookupKind, SqlError> {
-        self.of(table)?.lookup(table)?.ok_or_else(|| cannot_look_up(table))
+        let connector = self.of(table)?.capabilities().lookup.ok_or_else(|| cannot_look_up(table))?;
+        connector.lookup(table)?.ok_or_else(|| cannot_look_up(table))
     }
 
     fn sink_changes(&self, sink: &SinkDescriptor) -> Result<ChangelogMode, SqlError> {
-        Ok(self.of(&sink.table)?.sink_changes(&sink.table)?)
+        let connector = self.of(&sink.table)?.capabilities().sink;
+        Ok(connector.map_or(Ok(ChangelogMode::Append), |connector| connector.sink_changes(&sink.table))?)
     }
 
-    fn stages_output(&self, sink: &SinkDescriptor) -> bool {
-        self.of(&sink.table).is_ok_and(|connector| connector.stages_output(&sink.table))
-    }
-
-    fn supports_concurrent_attempts(&self, sink: &SinkDescriptor) -> bool {
+    fn sink_guarantees(&self, sink: &SinkDescriptor) -> Option<SinkGuarantees> {
+        let mut guarantees = self.sink(&sink.table).ok()?.sink_guarantees(sink);
         // The writer of a mutation does not know its attempt.
-        Mutation::of(sink).is_none()
-            && self.of(&sink.table).is_ok_and(|connector| connector.supports_concurrent_attempts(&sink.table))
+        guarantees.allows_concurrent_attempts &= Mutation::of(sink).is_none();
+        Some(guarantees)
     }
 
     fn granularity(&self, table: &TableDescriptor) -> Option<Granularity> {
-        self.of(table).ok()?.granularity()
+        self.mutator(table).ok()?.granularity()
     }
 
     async fn partitions(&self, table: &TableDescriptor) -> Result<Vec<Partition>, SqlError> {
-        Ok(self.of(table)?.partitions(&self.env, table).await?)
+        Ok(self.catalog(table)?.partitions(&self.env, table).await?)
     }
 
     async fn locate(&self, ranges: &[FileRange]) -> Vec<Vec<String>> {
@@ -411,7 +411,8 @@ impl OpenSource for ConnectorRegistry {
         scan: FileScanConfig,
         runtime: &RuntimeEnv,
     ) -> datafusion::error::Result<FileScanConfig> {
-        self.list.included().try_fold(scan, |scan, (_, connector)| connector.prepare_file_scan(scan, runtime))
+        let mut sources = self.list.included().filter_map(|(_, connector)| connector.capabilities().source);
+        sources.try_fold(scan, |scan, source| source.prepare_file_scan(scan, runtime))
     }
 
     fn open(
@@ -423,6 +424,6 @@ impl OpenSource for ConnectorRegistry {
         skipped: Count,
     ) -> datafusion::error::Result<SendableRecordBatchStream> {
         let request = OpenScan { scan, splits, schema, context: &context, skipped };
-        Ok(self.of(&scan.table)?.open_scan(&self.env, request)?)
+        Ok(self.source(&scan.table)?.open_scan(&self.env, request)?)
     }
 }

@@ -27,7 +27,7 @@ pub fn in_session(
 ) -> SinkDescriptor {
     let mut sink = sink.clone();
     // Opening the writer reports an unknown connector.
-    if let Ok(connector) = connectors.of(&sink.table) {
+    if let Ok(connector) = connectors.sink(&sink.table) {
         connector.adapt_to_session(&mut sink.table, session);
     }
     sink
@@ -50,7 +50,7 @@ pub fn written(
     {
         return Ok(None);
     }
-    connectors.of(&sink.table)?.written(rows, committables).map(Some)
+    connectors.sink(&sink.table)?.written(rows, committables).map(Some)
 }
 
 /// Makes the writers that are opened from now on spill to `dirs`.
@@ -79,13 +79,17 @@ pub async fn open_in_stream(
     stream: Option<StreamSink>,
 ) -> Result<Box<dyn SinkWriter>> {
     let not_null = NotNullColumns::of(&sink.table, &schema);
-    let connector = connectors.of(&sink.table)?;
     let env = &connectors.env.for_writer();
     let writer = match Mutation::of(sink) {
         Some((mutation, table)) => {
-            connector.open_mutation(env, attempt.job, &table, mutation, &schema).await?
+            connectors.mutator(&table)?.open_mutation(env, attempt.job, &table, mutation, &schema).await?
         }
-        None => connector.open_writer(env, OpenWriter { sink, schema, attempt, partition, stream }).await?,
+        None => {
+            connectors
+                .sink(&sink.table)?
+                .open_writer(env, OpenWriter { sink, schema, attempt, partition, stream })
+                .await?
+        }
     };
     Ok(match not_null.is_empty() {
         true => writer,

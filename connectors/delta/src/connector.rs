@@ -8,7 +8,9 @@ use datafusion::{catalog::TableProvider, config::ConfigOptions, execution::Senda
 use delta_kernel::Snapshot;
 use thalweg_connector_core::{
     Connector, Environment,
+    connector::{Capabilities, Committer, TableCatalog, TableLookup, TableSink, TableSource},
     error::{Error, Result},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -42,8 +44,18 @@ use crate::{
 #[derive(Debug)]
 pub struct DeltaConnector;
 
-#[async_trait]
 impl Connector for DeltaConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[OPTIONS, FULL_CACHE_OPTIONS, COMMON_OPTIONS])
     }
@@ -51,7 +63,10 @@ impl Connector for DeltaConnector {
     fn validate(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
         env.check_path(&DeltaOptions::of(table)?.path)
     }
+}
 
+#[async_trait]
+impl TableCatalog for DeltaConnector {
     fn can_infer_schema(&self, table: &TableDescriptor) -> bool {
         table.options.contains_key("path")
     }
@@ -80,6 +95,13 @@ impl Connector for DeltaConnector {
             "the partitions of the Delta table `{}` cannot be listed; select their columns with DISTINCT",
             table.path
         )))
+    }
+}
+
+#[async_trait]
+impl TableSource for DeltaConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     async fn pin_snapshot(
@@ -116,21 +138,22 @@ impl Connector for DeltaConnector {
         let (file_systems, table) = (Arc::clone(&env.file_systems), locate(env, &request.scan.table)?.1);
         file_list::open_scan(env, request, Some(Arc::new(DeletionVectors { file_systems, table })))
     }
+}
 
+impl TableLookup for DeltaConnector {
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
         FullCache::of(table).map(|_| Some(LookupKind::Whole))
+    }
+}
+
+#[async_trait]
+impl TableSink for DeltaConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::ATOMIC.with_concurrent_attempts()
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
         DeltaOptions::of(&sink.table)?.check_writable()
-    }
-
-    fn stages_output(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
-    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
-        true
     }
 
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
@@ -145,7 +168,10 @@ impl Connector for DeltaConnector {
         let CommitOutcome { files, bytes, .. } = NewFiles::outcome(&NewFiles::decode_all(committables)?);
         Ok(Written { rows, files, bytes })
     }
+}
 
+#[async_trait]
+impl Committer for DeltaConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,

@@ -18,7 +18,8 @@ use futures::future::try_join_all;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use thalweg_connector_core::{
-    Connector as _, ConnectorsConfig, Environment,
+    ConnectorsConfig, Environment,
+    connector::{Committer as _, TableSink as _, TableSource as _},
     error::Result,
     writer::{OpenWriter, SinkWriter, StreamSink},
 };

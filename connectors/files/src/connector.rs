@@ -13,8 +13,11 @@ use datafusion::{
 use thalweg_connector_core::{
     Connector, Environment,
     condition::{Found, IsKnown},
-    connector::UndoableCommit,
+    connector::{
+        Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit,
+    },
     error::{Error, Result},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -50,8 +53,18 @@ use crate::{
 #[derive(Debug)]
 pub struct FilesystemConnector;
 
-#[async_trait]
 impl Connector for FilesystemConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            mutator: Some(self),
+        }
+    }
+
     fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         let mut declared = DeclaredOptions::of(&[OPTIONS, FULL_CACHE_OPTIONS, COMMON_OPTIONS]);
         declared.list_values("format", FileFormat::NAMES);
@@ -71,7 +84,10 @@ impl Connector for FilesystemConnector {
     fn has_metadata_columns(&self) -> bool {
         true
     }
+}
 
+#[async_trait]
+impl TableCatalog for FilesystemConnector {
     fn can_infer_schema(&self, table: &TableDescriptor) -> bool {
         table.options.contains_key("path")
     }
@@ -84,6 +100,27 @@ impl Connector for FilesystemConnector {
 
     async fn discover(&self, env: &Environment, table: &mut TableDescriptor) -> Result<Schema> {
         discover::complete(session(env).as_ref(), &env.file_systems, table).await
+    }
+
+    async fn partitions(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
+        TableFolder::of(&env.file_systems, table)?.partitions().await
+    }
+
+    async fn complete_partitions(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        wanted: &[(&str, &str)],
+        is_known: IsKnown<'_>,
+    ) -> Result<Vec<Found>> {
+        awaited::partitions(&env.file_systems, table, wanted, is_known).await
+    }
+}
+
+#[async_trait]
+impl TableSource for FilesystemConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -139,9 +176,18 @@ impl Connector for FilesystemConnector {
         }
         watched::open_reader(&env.file_systems, Arc::clone(&env.runtime), request).await.map(Some)
     }
+}
 
+impl TableLookup for FilesystemConnector {
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
         FullCache::of(table).map(|_| Some(LookupKind::Whole))
+    }
+}
+
+#[async_trait]
+impl TableSink for FilesystemConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::STAGED.with_concurrent_attempts()
     }
 
     fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
@@ -153,14 +199,6 @@ impl Connector for FilesystemConnector {
         }
         metadata::refuse_written(&sink.table, schema)?;
         Target::of(&env.file_systems, sink, schema).map(drop)
-    }
-
-    fn stages_output(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
-    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
-        true
     }
 
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
@@ -187,7 +225,10 @@ impl Connector for FilesystemConnector {
         }
         Ok(written)
     }
+}
 
+#[async_trait]
+impl Committer for FilesystemConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,
@@ -233,13 +274,12 @@ impl Connector for FilesystemConnector {
     async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
         leftovers::remove(&env.file_systems, sink, attempt).await
     }
+}
 
+#[async_trait]
+impl Mutator for FilesystemConnector {
     fn granularity(&self) -> Option<Granularity> {
         Some(Granularity::Partition)
-    }
-
-    async fn partitions(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
-        TableFolder::of(&env.file_systems, table)?.partitions().await
     }
 
     async fn open_mutation(
@@ -255,16 +295,6 @@ impl Connector for FilesystemConnector {
 
     async fn abort_mutation(&self, env: &Environment, job: JobId, table: &TableDescriptor) -> Result<()> {
         undo::abort(&locate(env, table)?, job).await
-    }
-
-    async fn complete_partitions(
-        &self,
-        env: &Environment,
-        table: &TableDescriptor,
-        wanted: &[(&str, &str)],
-        is_known: IsKnown<'_>,
-    ) -> Result<Vec<Found>> {
-        awaited::partitions(&env.file_systems, table, wanted, is_known).await
     }
 }
 

@@ -7,8 +7,9 @@ use async_trait::async_trait;
 use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
-    connector::refuse_overwrite,
+    connector::{Capabilities, TableSink, TableSource, refuse_overwrite},
     error::{Error, Result},
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
     writer::{OpenWriter, SinkWriter},
@@ -28,8 +29,11 @@ use crate::{
 #[derive(Debug)]
 pub struct FlumeConnector;
 
-#[async_trait]
 impl Connector for FlumeConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { source: Some(self), sink: Some(self), ..Capabilities::default() }
+    }
+
     fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         let format = given.text("format").and_then(|name| RecordFormat::parse(name).ok());
         let mut declared =
@@ -48,13 +52,16 @@ impl Connector for FlumeConnector {
     fn has_metadata_columns(&self) -> bool {
         true
     }
+}
+
+#[async_trait]
+impl TableSource for FlumeConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees { can_replay: false, resume: Resume::AtLeastOnce, ..SourceGuarantees::EXACT }
+    }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         FlumeOptions::of(table).is_err()
-    }
-
-    fn can_replay(&self, _table: &TableDescriptor) -> bool {
-        false
     }
 
     fn source_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
@@ -90,6 +97,13 @@ impl Connector for FlumeConnector {
         check_files(env, &request.scan.table)?;
         check_listener(env, &request.scan.table)?;
         Ok(Some(Box::new(FlumeReader::open(request).await?)))
+    }
+}
+
+#[async_trait]
+impl TableSink for FlumeConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::IMMEDIATE
     }
 
     fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {

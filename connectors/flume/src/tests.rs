@@ -10,7 +10,8 @@ use arrow::{
 use bytes::Bytes;
 use proptest::prelude::*;
 use thalweg_connector_core::{
-    Connector as _, Environment,
+    Environment,
+    connector::{TableSink as _, TableSource as _},
     error::Result,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
     writer::{OpenWriter, SinkWriter},

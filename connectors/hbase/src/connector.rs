@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
+    connector::{Capabilities, TableCatalog, TableLookup, TableSink, TableSource},
     error::Result,
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::{KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
@@ -26,8 +28,17 @@ use crate::{
 #[derive(Debug)]
 pub struct HBaseConnector;
 
-#[async_trait]
 impl Connector for HBaseConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         options::declared(given)
     }
@@ -37,7 +48,10 @@ impl Connector for HBaseConnector {
         options::conf(env, table, &Conf::default())?;
         if table.columns.is_empty() { Ok(()) } else { Shape::of(table).map(drop) }
     }
+}
 
+#[async_trait]
+impl TableCatalog for HBaseConnector {
     fn can_infer_schema(&self, table: &TableDescriptor) -> bool {
         table.options.contains_key("table-name")
     }
@@ -48,6 +62,13 @@ impl Connector for HBaseConnector {
 
     async fn infer_primary_key(&self, _env: &Environment, _table: &TableDescriptor) -> Result<Vec<String>> {
         Ok(vec![inference::KEY.to_owned()])
+    }
+}
+
+#[async_trait]
+impl TableSource for HBaseConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::changing(Resume::ByKey)
     }
 
     async fn table_provider(
@@ -70,7 +91,9 @@ impl Connector for HBaseConnector {
     ) -> Result<Option<Box<dyn SourceReader>>> {
         Ok(Some(Box::new(RangeReader::new(env, &request)?)))
     }
+}
 
+impl TableLookup for HBaseConnector {
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
         by_key_or_whole(table).map(Some)
     }
@@ -83,6 +106,13 @@ impl Connector for HBaseConnector {
         key: Schema,
     ) -> Result<Arc<dyn KeyedSource>> {
         Ok(Arc::new(Lookup::new(env, table, columns, &key)?))
+    }
+}
+
+#[async_trait]
+impl TableSink for HBaseConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::IMMEDIATE
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {

@@ -12,8 +12,9 @@ use futures::StreamExt as _;
 use thalweg_connector_core::{
     Connector, Environment,
     condition::{Found, IsKnown},
-    connector::UndoableCommit,
+    connector::{Capabilities, Committer, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit},
     error::{Error, Result},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     lookup::FullCache,
     options::{DeclaredOptions, TableOptions},
     provider::Provider,
@@ -49,8 +50,18 @@ use crate::{
 #[derive(Debug)]
 pub struct HiveConnector;
 
-#[async_trait]
 impl Connector for HiveConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         options::declared(given)
     }
@@ -64,7 +75,10 @@ impl Connector for HiveConnector {
         }
         options::check(&table.options)
     }
+}
 
+#[async_trait]
+impl TableCatalog for HiveConnector {
     fn open_catalog(&self, env: &Environment, options: &Options) -> Result<Option<Arc<dyn ExternalCatalog>>> {
         Ok(Some(Arc::new(HiveCatalog::new(env, options)?)))
     }
@@ -75,6 +89,32 @@ impl Connector for HiveConnector {
 
     async fn drop_created_table(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
         catalog::drop_if_empty(env, table).await
+    }
+
+    async fn partitions(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
+        let metastore = client(env, &table.options)?;
+        let definition = TableDefinition::fetch(&metastore, table).await?;
+        let keys = PartitionKeys::of(&definition)?;
+        let mut names = metastore.partition_names(&definition.table).await.map_err(of_metastore)?;
+        names.sort();
+        names.into_iter().map(|name| Ok(Partition { values: keys.values_in(&name)?, name })).collect()
+    }
+
+    async fn complete_partitions(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        wanted: &[(&str, &str)],
+        is_known: IsKnown<'_>,
+    ) -> Result<Vec<Found>> {
+        awaited::partitions(&client(env, &table.options)?, table, wanted, is_known).await
+    }
+}
+
+#[async_trait]
+impl TableSource for HiveConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -122,22 +162,23 @@ impl Connector for HiveConnector {
         let Some(interval) = monitor_interval(&request.scan.table) else { return Ok(None) };
         stream::open_reader(env, request, interval).await.map(Some)
     }
+}
 
+impl TableLookup for HiveConnector {
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
         FullCache::of(table).map(|_| Some(LookupKind::Whole))
+    }
+}
+
+#[async_trait]
+impl TableSink for HiveConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::STAGED.with_concurrent_attempts()
     }
 
     fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
         sink::validate(sink)?;
         FilesystemConnector.validate_sink(env, &filesystem_sink(sink), schema)
-    }
-
-    fn stages_output(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
-    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
-        true
     }
 
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
@@ -152,7 +193,10 @@ impl Connector for HiveConnector {
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {
         FilesystemConnector.written(rows, committables)
     }
+}
 
+#[async_trait]
+impl Committer for HiveConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,
@@ -191,24 +235,5 @@ impl Connector for HiveConnector {
 
     async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
         FilesystemConnector.remove_staged(env, &filesystem_sink(sink), attempt).await
-    }
-
-    async fn partitions(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<Partition>> {
-        let metastore = client(env, &table.options)?;
-        let definition = TableDefinition::fetch(&metastore, table).await?;
-        let keys = PartitionKeys::of(&definition)?;
-        let mut names = metastore.partition_names(&definition.table).await.map_err(of_metastore)?;
-        names.sort();
-        names.into_iter().map(|name| Ok(Partition { values: keys.values_in(&name)?, name })).collect()
-    }
-
-    async fn complete_partitions(
-        &self,
-        env: &Environment,
-        table: &TableDescriptor,
-        wanted: &[(&str, &str)],
-        is_known: IsKnown<'_>,
-    ) -> Result<Vec<Found>> {
-        awaited::partitions(&client(env, &table.options)?, table, wanted, is_known).await
     }
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use thalweg_connector_core::{
-    Connector as _, Environment,
-    connector::UndoableCommit,
+    Environment,
+    connector::{Committer as _, UndoableCommit},
     error::{Error, Result},
     options::TableOptions,
     storage::concurrently,

@@ -10,7 +10,9 @@ use async_trait::async_trait;
 use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment, committable,
+    connector::{Capabilities, Committer, Mutator, TableCatalog, TableSink, TableSource},
     error::{Error, Result},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     options::{DeclaredOptions, TableOptions},
     provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
@@ -47,8 +49,18 @@ use crate::{
 #[derive(Debug)]
 pub struct IcebergConnector;
 
-#[async_trait]
 impl Connector for IcebergConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            mutator: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[TABLE_OPTIONS, CONNECTION_OPTIONS])
     }
@@ -74,7 +86,10 @@ impl Connector for IcebergConnector {
     fn has_metadata_columns(&self) -> bool {
         true
     }
+}
 
+#[async_trait]
+impl TableCatalog for IcebergConnector {
     fn can_infer_schema(&self, _table: &TableDescriptor) -> bool {
         true
     }
@@ -89,6 +104,13 @@ impl Connector for IcebergConnector {
         descriptor: &TableDescriptor,
     ) -> Result<Vec<String>> {
         Ok(Table::load(env, descriptor).await?.metadata().current_schema().primary_key())
+    }
+
+    async fn discover(&self, env: &Environment, descriptor: &mut TableDescriptor) -> Result<Schema> {
+        let table = Table::load(env, descriptor).await?;
+        let schema = PinnedSnapshot::select(&table, descriptor, None)?.schema(&table)?;
+        *descriptor = describe(&table, schema, descriptor.clone())?.descriptor;
+        arrow_schema(&schema.fields).map(Arc::unwrap_or_clone)
     }
 
     fn open_catalog(
@@ -108,11 +130,26 @@ impl Connector for IcebergConnector {
         }
     }
 
-    async fn discover(&self, env: &Environment, descriptor: &mut TableDescriptor) -> Result<Schema> {
-        let table = Table::load(env, descriptor).await?;
-        let schema = PinnedSnapshot::select(&table, descriptor, None)?.schema(&table)?;
-        *descriptor = describe(&table, schema, descriptor.clone())?.descriptor;
-        arrow_schema(&schema.fields).map(Arc::unwrap_or_clone)
+    async fn partitions(&self, env: &Environment, descriptor: &TableDescriptor) -> Result<Vec<Partition>> {
+        let (table, mut names) = (Table::load(env, descriptor).await?, BTreeSet::new());
+        let entries = table.all_entries(PinnedSnapshot::select(&table, descriptor, None)?.snapshot).await?;
+        let data = entries.iter().map(|entry| &entry.file).filter(|file| file.content == FileContent::Data);
+        for (spec_id, partition) in data.map(|file| (file.spec_id, &file.partition)).collect::<BTreeSet<_>>()
+        {
+            names.insert(table.metadata().spec(spec_id)?.folder(partition));
+        }
+        Ok(names
+            .into_iter()
+            .filter(|name| !name.is_empty())
+            .map(|name| Partition { name, values: Vec::new() })
+            .collect())
+    }
+}
+
+#[async_trait]
+impl TableSource for IcebergConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -162,6 +199,13 @@ impl Connector for IcebergConnector {
     ) -> Result<Option<Box<dyn SourceReader>>> {
         scan::open_reader(env, request).await.map(Some)
     }
+}
+
+#[async_trait]
+impl TableSink for IcebergConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::ATOMIC.with_concurrent_attempts()
+    }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
         match TIME_TRAVEL.into_iter().find(|name| sink.table.options.contains_key(*name)) {
@@ -176,14 +220,6 @@ impl Connector for IcebergConnector {
         Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
     }
 
-    fn stages_output(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
-    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         sink::open_writer(env, request).await
     }
@@ -194,7 +230,10 @@ impl Connector for IcebergConnector {
             (outputs.iter().map(|own| own.files).sum(), outputs.iter().map(|own| own.bytes).sum());
         Ok(Written { rows, files, bytes })
     }
+}
 
+#[async_trait]
+impl Committer for IcebergConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,
@@ -233,24 +272,11 @@ impl Connector for IcebergConnector {
             None => Ok(()),
         }
     }
+}
 
+impl Mutator for IcebergConnector {
     fn granularity(&self) -> Option<Granularity> {
         Some(Granularity::Position)
-    }
-
-    async fn partitions(&self, env: &Environment, descriptor: &TableDescriptor) -> Result<Vec<Partition>> {
-        let (table, mut names) = (Table::load(env, descriptor).await?, BTreeSet::new());
-        let entries = table.all_entries(PinnedSnapshot::select(&table, descriptor, None)?.snapshot).await?;
-        let data = entries.iter().map(|entry| &entry.file).filter(|file| file.content == FileContent::Data);
-        for (spec_id, partition) in data.map(|file| (file.spec_id, &file.partition)).collect::<BTreeSet<_>>()
-        {
-            names.insert(table.metadata().spec(spec_id)?.folder(partition));
-        }
-        Ok(names
-            .into_iter()
-            .filter(|name| !name.is_empty())
-            .map(|name| Partition { name, values: Vec::new() })
-            .collect())
     }
 }
 

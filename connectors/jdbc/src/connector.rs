@@ -7,7 +7,9 @@ use async_trait::async_trait;
 use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
+    connector::{Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource},
     error::Result,
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::{KEYED_OPTIONS, KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
     source::OpenScan,
@@ -28,7 +30,7 @@ use thalweg_plan::{
 use crate::{
     catalog::JdbcCatalog,
     lookup::JdbcLookup,
-    options::{CONNECTION_OPTIONS, JdbcOptions, OPTIONS, is_exactly_once},
+    options::{CONNECTION_OPTIONS, JdbcOptions, OPTIONS},
     reader,
     relation::{self, Relation},
     sink::{self, commit},
@@ -39,8 +41,18 @@ use crate::{
 #[derive(Debug)]
 pub struct JdbcConnector;
 
-#[async_trait]
 impl Connector for JdbcConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            mutator: Some(self),
+        }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[OPTIONS, CONNECTION_OPTIONS, KEYED_OPTIONS])
     }
@@ -50,7 +62,10 @@ impl Connector for JdbcConnector {
         database.check_access(env)?;
         relation::check_types(table, database.dialect)
     }
+}
 
+#[async_trait]
+impl TableCatalog for JdbcConnector {
     fn can_infer_schema(&self, table: &TableDescriptor) -> bool {
         ["url", "table-name"].iter().all(|name| table.options.contains_key(*name))
     }
@@ -70,6 +85,13 @@ impl Connector for JdbcConnector {
     ) -> Result<Option<Arc<dyn ExternalCatalog>>> {
         Ok(Some(Arc::new(JdbcCatalog::new(env, options)?)))
     }
+}
+
+#[async_trait]
+impl TableSource for JdbcConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::changing(Resume::ByCount)
+    }
 
     async fn table_provider(
         &self,
@@ -85,7 +107,9 @@ impl Connector for JdbcConnector {
     fn open_scan(&self, env: &Environment, request: OpenScan<'_>) -> Result<SendableRecordBatchStream> {
         Ok(reader::open(JdbcOptions::revealed(env, &request.scan.table)?, &request))
     }
+}
 
+impl TableLookup for JdbcConnector {
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
         by_key_or_whole(table).map(Some)
     }
@@ -99,6 +123,17 @@ impl Connector for JdbcConnector {
     ) -> Result<Arc<dyn KeyedSource>> {
         Ok(Arc::new(JdbcLookup::new(JdbcOptions::revealed(env, table)?, columns, key)))
     }
+}
+
+#[async_trait]
+impl TableSink for JdbcConnector {
+    fn sink_guarantees(&self, sink: &SinkDescriptor) -> SinkGuarantees {
+        if sink::is_staged(sink) || Mutation::of(sink).is_some() {
+            SinkGuarantees::ATOMIC
+        } else {
+            SinkGuarantees::IMMEDIATE
+        }
+    }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
         sink::validate(sink, schema)
@@ -108,18 +143,13 @@ impl Connector for JdbcConnector {
         Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
     }
 
-    fn refuses_overflow(&self) -> bool {
-        true
-    }
-
-    fn stages_output(&self, table: &TableDescriptor) -> bool {
-        is_exactly_once(table)
-    }
-
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         sink::open(JdbcOptions::revealed(env, &request.sink.table)?, request).await
     }
+}
 
+#[async_trait]
+impl Committer for JdbcConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,
@@ -169,7 +199,10 @@ impl Connector for JdbcConnector {
     async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
         remove_staging(env, sink, &sink::attempt_prefix(attempt)).await
     }
+}
 
+#[async_trait]
+impl Mutator for JdbcConnector {
     fn granularity(&self) -> Option<Granularity> {
         Some(Granularity::Row)
     }

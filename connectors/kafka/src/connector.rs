@@ -8,7 +8,9 @@ use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
     condition::TopicProgress,
+    connector::{Capabilities, Committer, TableCatalog, TableSink, TableSource},
     error::{Error, Result},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
@@ -35,8 +37,17 @@ use crate::{
 #[derive(Debug)]
 pub struct KafkaConnector;
 
-#[async_trait]
 impl Connector for KafkaConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         let general = options::general(given.text("connector").unwrap_or_default());
         let mut declared = DeclaredOptions::of(&[&general, COMMON_OPTIONS]);
@@ -63,7 +74,10 @@ impl Connector for KafkaConnector {
     fn has_metadata_columns(&self) -> bool {
         true
     }
+}
 
+#[async_trait]
+impl TableCatalog for KafkaConnector {
     fn can_infer_schema(&self, table: &TableDescriptor) -> bool {
         inference::is_possible(table)
     }
@@ -72,6 +86,29 @@ impl Connector for KafkaConnector {
         let table = env.keyring.revealed(table)?;
         check_access(env, &table)?;
         inference::infer_schema(&table).await
+    }
+
+    async fn topic_progress(
+        &self,
+        env: &Environment,
+        table: &TableDescriptor,
+        time_ms: i64,
+    ) -> Result<TopicProgress> {
+        let (env, table) = (env.clone(), table.clone());
+        // Both steps read local files, which blocks for as long as a mount hangs.
+        let revealed = spawn_blocking(move || {
+            let table = env.keyring.revealed(&table)?.into_owned();
+            check_access(&env, &table).map(|()| table)
+        });
+        let table = revealed.await.map_err(|error| Error::Internal(error.to_string()))??;
+        progress(&table, time_ms).await
+    }
+}
+
+#[async_trait]
+impl TableSource for KafkaConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -111,6 +148,16 @@ impl Connector for KafkaConnector {
         check_access(env, &scan.table)?;
         reader::open_reader(OpenReader { scan: &scan, ..request }).await.map(Some)
     }
+}
+
+#[async_trait]
+impl TableSink for KafkaConnector {
+    fn sink_guarantees(&self, sink: &SinkDescriptor) -> SinkGuarantees {
+        match KafkaOptions::of(&sink.table).is_ok_and(|options| options.guarantee == Guarantee::ExactlyOnce) {
+            true => SinkGuarantees::STAGED,
+            false => SinkGuarantees::IMMEDIATE,
+        }
+    }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
         sink::validate(sink, schema)
@@ -120,14 +167,13 @@ impl Connector for KafkaConnector {
         self.source_changes(table)
     }
 
-    fn stages_output(&self, table: &TableDescriptor) -> bool {
-        KafkaOptions::of(table).is_ok_and(|options| options.guarantee == Guarantee::ExactlyOnce)
-    }
-
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         sink::open(&revealed_sink(env, request.sink)?, request.attempt, request.partition).await
     }
+}
 
+#[async_trait]
+impl Committer for KafkaConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,
@@ -139,22 +185,6 @@ impl Connector for KafkaConnector {
 
     async fn abort(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
         sink::abort(job, &revealed_sink(env, sink)?).await
-    }
-
-    async fn topic_progress(
-        &self,
-        env: &Environment,
-        table: &TableDescriptor,
-        time_ms: i64,
-    ) -> Result<TopicProgress> {
-        let (env, table) = (env.clone(), table.clone());
-        // Both steps read local files, which blocks for as long as a mount hangs.
-        let revealed = spawn_blocking(move || {
-            let table = env.keyring.revealed(&table)?.into_owned();
-            check_access(&env, &table).map(|()| table)
-        });
-        let table = revealed.await.map_err(|error| Error::Internal(error.to_string()))??;
-        progress(&table, time_ms).await
     }
 }
 

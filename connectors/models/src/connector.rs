@@ -6,8 +6,9 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use thalweg_connector_core::{
     Connector, Environment,
-    connector::UndoableCommit,
+    connector::{Capabilities, Committer, TableCatalog, TableLookup, TableSink, UndoableCommit},
     error::{Error, Result},
+    guarantees::SinkGuarantees,
     lookup::KeyedSource,
     options::{self, DeclaredOptions, OptionSpec, TableOptions, ValueType, option},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
@@ -41,8 +42,17 @@ const TRAINED_OPTIONS: &[OptionSpec] =
 #[derive(Debug)]
 pub struct ModelConnector;
 
-#[async_trait]
 impl Connector for ModelConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, given: TableOptions<'_>, _: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(match Provider::of(&given) {
             Ok(Provider::OpenAi) => &[openai::OPTIONS],
@@ -76,13 +86,18 @@ impl Connector for ModelConnector {
             Provider::Onnx | Provider::Trained => env.check_path(path_of(model)?),
         }
     }
+}
 
+#[async_trait]
+impl TableCatalog for ModelConnector {
     async fn discover(&self, env: &Environment, model: &mut TableDescriptor) -> Result<Schema> {
         let version = ModelFile::new(&env.file_systems, model.clone())?.pin().await?;
         model.options.insert(VERSION.to_owned(), version);
         Ok(Schema::empty())
     }
+}
 
+impl TableLookup for ModelConnector {
     fn lookup(&self, _: &TableDescriptor) -> Result<Option<LookupKind>> {
         Ok(Some(LookupKind::ByKey))
     }
@@ -101,6 +116,13 @@ impl Connector for ModelConnector {
             columns,
         }))
     }
+}
+
+#[async_trait]
+impl TableSink for ModelConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::ATOMIC
+    }
 
     fn validate_sink(&self, _: &Environment, _: &SinkDescriptor, _: &Schema) -> Result<()> {
         Ok(())
@@ -110,7 +132,10 @@ impl Connector for ModelConnector {
         let versions = Versions::of(&env.file_systems, &request.sink.table)?;
         Ok(Box::new(VersionWriter::open(versions, request.attempt.job).await?))
     }
+}
 
+#[async_trait]
+impl Committer for ModelConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,

@@ -8,8 +8,9 @@ use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use futures::{TryStreamExt as _, stream};
 use thalweg_connector_core::{
     Connector, Environment,
-    connector::UndoableCommit,
+    connector::{Capabilities, Committer, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit},
     error::Result,
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::{KEYED_OPTIONS, KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
@@ -42,8 +43,18 @@ use crate::{
 #[derive(Debug)]
 pub struct MongoDbConnector;
 
-#[async_trait]
 impl Connector for MongoDbConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities {
+            catalog: Some(self),
+            source: Some(self),
+            lookup: Some(self),
+            sink: Some(self),
+            committer: Some(self),
+            ..Capabilities::default()
+        }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[OPTIONS, KEYED_OPTIONS])
     }
@@ -52,7 +63,10 @@ impl Connector for MongoDbConnector {
         check_access(env, &MongoDbOptions::of(table)?)?;
         types::check(table)
     }
+}
 
+#[async_trait]
+impl TableCatalog for MongoDbConnector {
     fn can_infer_schema(&self, _table: &TableDescriptor) -> bool {
         true
     }
@@ -64,6 +78,13 @@ impl Connector for MongoDbConnector {
     async fn infer_primary_key(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<String>> {
         let description = Collection::of(env, table)?.describe().await?;
         Ok(description.has_id_index.then(|| "_id".to_owned()).into_iter().collect())
+    }
+}
+
+#[async_trait]
+impl TableSource for MongoDbConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::changing(Resume::ByKey)
     }
 
     async fn table_provider(
@@ -100,7 +121,9 @@ impl Connector for MongoDbConnector {
         }
         Ok(Some(Box::new(RangeReader::new(Collection::of(env, &request.scan.table)?, query, &request)?)))
     }
+}
 
+impl TableLookup for MongoDbConnector {
     fn lookup(&self, table: &TableDescriptor) -> Result<Option<LookupKind>> {
         by_key_or_whole(table).map(Some)
     }
@@ -114,6 +137,16 @@ impl Connector for MongoDbConnector {
     ) -> Result<Arc<dyn KeyedSource>> {
         Ok(Arc::new(Lookup::new(Collection::of(env, table)?, columns, key)?))
     }
+}
+
+#[async_trait]
+impl TableSink for MongoDbConnector {
+    fn sink_guarantees(&self, sink: &SinkDescriptor) -> SinkGuarantees {
+        match MongoDbOptions::of(&sink.table).is_ok_and(|options| options.is_exactly_once) {
+            true => SinkGuarantees::STAGED,
+            false => SinkGuarantees::IMMEDIATE,
+        }
+    }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
         sink::validate(sink, schema)
@@ -123,14 +156,13 @@ impl Connector for MongoDbConnector {
         Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
     }
 
-    fn stages_output(&self, table: &TableDescriptor) -> bool {
-        MongoDbOptions::of(table).is_ok_and(|options| options.is_exactly_once)
-    }
-
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         sink::open(Collection::of(env, &request.sink.table)?, &request).await
     }
+}
 
+#[async_trait]
+impl Committer for MongoDbConnector {
     async fn commit_checkpoint(
         &self,
         env: &Environment,
@@ -150,21 +182,21 @@ impl Connector for MongoDbConnector {
         sink: &SinkDescriptor,
         committables: &[Committable],
     ) -> Result<Option<Box<dyn UndoableCommit>>> {
-        if !self.stages_output(&sink.table) {
+        if !self.sink_guarantees(sink).is_staged() {
             return Ok(None);
         }
         Ok(Some(Box::new(FinalCommit::new(Collection::of(env, &sink.table)?, job, committables)?)))
     }
 
     async fn abort(&self, env: &Environment, job: JobId, sink: &SinkDescriptor) -> Result<()> {
-        if !self.stages_output(&sink.table) {
+        if !self.sink_guarantees(sink).is_staged() {
             return Ok(());
         }
         staging::drop_all(&Collection::of(env, &sink.table)?, job).await
     }
 
     async fn remove_staged(&self, env: &Environment, sink: &SinkDescriptor, attempt: Attempt) -> Result<()> {
-        if !self.stages_output(&sink.table) {
+        if !self.sink_guarantees(sink).is_staged() {
             return Ok(());
         }
         staging::drop_all(&Collection::of(env, &sink.table)?, attempt).await

@@ -6,8 +6,9 @@ use arrow::{array::RecordBatch, datatypes::Schema};
 use async_trait::async_trait;
 use thalweg_connector_core::{
     Connector, Environment,
-    connector::refuse_overwrite,
+    connector::{Capabilities, TableSink, refuse_overwrite},
     error::Result,
+    guarantees::SinkGuarantees,
     options::{self, DeclaredOptions, OptionSpec, TableOptions, ValueType, option},
     writer::{OpenWriter, SinkOutcome, SinkWriter},
 };
@@ -28,14 +29,24 @@ const OPTIONS: &[OptionSpec] = &[
 #[derive(Debug)]
 pub struct BlackholeConnector;
 
-#[async_trait]
 impl Connector for BlackholeConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { sink: Some(self), ..Capabilities::default() }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[OPTIONS])
     }
 
     fn validate(&self, _env: &Environment, table: &TableDescriptor) -> Result<()> {
         options::check(table.connector(), &table.options, OPTIONS)
+    }
+}
+
+#[async_trait]
+impl TableSink for BlackholeConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::ATOMIC.with_concurrent_attempts()
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
@@ -44,14 +55,6 @@ impl Connector for BlackholeConnector {
 
     fn sink_changes(&self, _table: &TableDescriptor) -> Result<ChangelogMode> {
         Ok(ChangelogMode::All)
-    }
-
-    fn stages_output(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
-    fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
-        true
     }
 
     async fn open_writer(&self, _env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {

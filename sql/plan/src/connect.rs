@@ -22,7 +22,10 @@ use thalweg_graph::{
 };
 
 use crate::{
-    changelog_mode::ChangelogMode, external_catalog::ExternalCatalog, locality::BlockHosts,
+    changelog_mode::ChangelogMode,
+    external_catalog::ExternalCatalog,
+    guarantees::{SinkGuarantees, SourceGuarantees},
+    locality::BlockHosts,
     mutation::Granularity,
 };
 
@@ -67,14 +70,9 @@ pub trait Connectors: Debug + Send + Sync {
     /// Returns whether the table is bounded. Only a streaming job can read an unbounded table.
     fn is_bounded(&self, table: &TableDescriptor) -> bool;
 
-    /// Returns whether a stream can read the rows before a completed checkpoint again.
-    fn can_replay(&self, _table: &TableDescriptor) -> bool {
-        true
-    }
-
-    /// Returns whether a number that is too large for a DECIMAL column fails the job, instead of becoming NULL.
-    fn refuses_overflow(&self, _table: &TableDescriptor) -> bool {
-        false
+    /// Returns what a job gets that reads the table, or `None` if it cannot be read.
+    fn source_guarantees(&self, _table: &TableDescriptor) -> Option<SourceGuarantees> {
+        None
     }
 
     /// Returns whether the table generates its rows. An option bounds such a table, which is easy to overlook.
@@ -178,15 +176,9 @@ pub trait Connectors: Debug + Send + Sync {
         Ok(ChangelogMode::Append)
     }
 
-    /// Returns whether nothing that a batch job writes to the sink is visible before the job's commit.
-    fn stages_output(&self, _sink: &SinkDescriptor) -> bool {
-        false
-    }
-
-    /// Returns whether two attempts of a batch subtask may write to the sink at once, of which either is
-    /// committed.
-    fn supports_concurrent_attempts(&self, _sink: &SinkDescriptor) -> bool {
-        false
+    /// Returns what a job gets that writes to the sink, or `None` if it cannot be written.
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> Option<SinkGuarantees> {
+        None
     }
 
     /// Returns what `DELETE` and other mutations can change in the table, or `None` if it supports none.

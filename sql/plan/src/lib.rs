@@ -19,6 +19,7 @@ pub mod canonical_floats;
 pub mod sql_type;
 pub mod error_text;
 pub mod changelog_mode;
+pub mod guarantees;
 pub mod locality;
 pub mod mutation;
 pub mod row_changes;

@@ -61,7 +61,9 @@ pub(super) fn of(request: &PlanRequest<'_>, job: &Fragmenter) -> Result<Vec<Adap
         let runs_user_code = vertex.plan.exists(runs_user_code)?;
         let takes_two_attempts = match &vertex.output {
             VertexOutput::Edges => true,
-            VertexOutput::Sink(sink) => request.connectors.supports_concurrent_attempts(sink),
+            VertexOutput::Sink(sink) => {
+                request.connectors.sink_guarantees(sink).is_some_and(|it| it.allows_concurrent_attempts)
+            }
             VertexOutput::Result | VertexOutput::LiveResult => false,
         };
         let may_repeat = (takes_two_attempts || vertex.output.is_result()) && !runs_user_code;

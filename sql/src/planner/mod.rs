@@ -147,7 +147,9 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         RuntimeMode::Streaming => {
             let streaming::StreamPlan { vertices, edges, meanings, tables } = stream(request).await?;
             if request.roots.iter().any(|root| matches!(root.output, RootOutput::Sink(_)))
-                && let Some(table) = tables.iter().find(|table| !request.connectors.can_replay(table))
+                && let Some(table) = tables.iter().find(|table| {
+                    request.connectors.source_guarantees(table).is_some_and(|it| !it.can_replay)
+                })
             {
                 retention::keep_newest_checkpoint(&mut job_options, table)?;
             }

@@ -60,7 +60,7 @@ impl Session {
         }
         for root in roots {
             if let RootOutput::Sink(sink) = &root.output
-                && !self.connectors.stages_output(sink)
+                && !self.connectors.sink_guarantees(sink).is_some_and(|it| it.is_staged())
             {
                 return refusal(format!(
                     "connector `{}` shows the rows of `{}` before the job has ended: write to `filesystem`, or to \

@@ -19,7 +19,9 @@ use datafusion::{
 use futures::{TryStreamExt as _, stream};
 use thalweg_connector_core::{
     Connector, Environment,
+    connector::{Capabilities, TableSource},
     error::{Error, Result},
+    guarantees::{Resume, SourceGuarantees},
     options::{DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceEvent, SourceReader, SplitPosition},
 };
@@ -87,8 +89,11 @@ impl SplitRead {
 #[derive(Debug)]
 pub struct ProgramConnector;
 
-#[async_trait]
 impl Connector for ProgramConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { source: Some(self), ..Capabilities::default() }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[])
     }
@@ -96,6 +101,13 @@ impl Connector for ProgramConnector {
     fn validate(&self, env: &Environment, table: &TableDescriptor) -> Result<()> {
         let OperatorDefinition { program, executable, .. } = definition(table)?;
         executable.map_or(Ok(()), |_| env.user_code.check(&format!("program `{program}`")))
+    }
+}
+
+#[async_trait]
+impl TableSource for ProgramConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::changing(Resume::Exact)
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {

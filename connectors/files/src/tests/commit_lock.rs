@@ -5,7 +5,8 @@ use std::{pin::pin, sync::Arc};
 
 use futures::future::try_join_all;
 use thalweg_connector_core::{
-    Connector as _, ConnectorsConfig, Environment, commit, connector::UndoableCommit,
+    ConnectorsConfig, Environment, commit,
+    connector::{Committer as _, UndoableCommit},
 };
 use tokio::time::timeout;
 

@@ -9,7 +9,8 @@ use arrow::{
 use datafusion::prelude::{SessionConfig, SessionContext};
 use tempfile::TempDir;
 use thalweg_connector_core::{
-    Connector, ConnectorList, ConnectorRegistry, ConnectorsConfig, Entry, Environment,
+    ConnectorList, ConnectorRegistry, ConnectorsConfig, Entry, Environment,
+    connector::{Committer as _, TableSink as _, TableSource as _},
     error::Result,
     writer::{OpenWriter, SinkWriter, StreamSink},
 };

@@ -1,5 +1,5 @@
 use thalweg_connector_core::{
-    Connector,
+    connector::TableSource as _,
     error::Result,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };

@@ -21,7 +21,9 @@ use datafusion::{
 };
 use thalweg_connector_core::{
     Connector, Environment,
+    connector::{Capabilities, GeneratedRows, TableSource},
     error::{Error, Result},
+    guarantees::SourceGuarantees,
     options::{self, DeclaredOptions, NO_EFFECT, OptionSpec, TableOptions, ValueType, option},
     source::{OpenReader, OpenScan, SourceReader},
 };
@@ -50,8 +52,11 @@ const ROWS_PER_SECOND: u64 = 10_000;
 #[derive(Debug)]
 pub struct DatagenConnector;
 
-#[async_trait]
 impl Connector for DatagenConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { source: Some(self), ..Capabilities::default() }
+    }
+
     fn options(&self, _given: TableOptions<'_>, columns: &[String]) -> DeclaredOptions {
         let mut declared = DeclaredOptions::of(&[OPTIONS]);
         for column in columns {
@@ -63,13 +68,20 @@ impl Connector for DatagenConnector {
     fn validate(&self, _env: &Environment, table: &TableDescriptor) -> Result<()> {
         Datagen::of(table).map(drop)
     }
+}
 
-    fn is_generator(&self) -> bool {
-        true
+#[async_trait]
+impl TableSource for DatagenConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         Datagen::of(table).ok().is_none_or(|datagen| datagen.numbering.end.is_some())
+    }
+
+    fn generator(&self) -> GeneratedRows {
+        GeneratedRows { is_endless_by_default: true, steady_columns: &[] }
     }
 
     async fn table_provider(

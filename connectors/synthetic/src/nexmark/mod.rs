@@ -28,7 +28,9 @@ use async_trait::async_trait;
 use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
+    connector::{Capabilities, GeneratedRows, TableSource},
     error::{Error, Result},
+    guarantees::SourceGuarantees,
     options::{DeclaredOptions, TableOptions},
     provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
@@ -48,8 +50,11 @@ use crate::numbered::{self, NumberedReader};
 #[derive(Debug)]
 pub struct NexmarkConnector;
 
-#[async_trait]
 impl Connector for NexmarkConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { source: Some(self), ..Capabilities::default() }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[OPTIONS])
     }
@@ -59,17 +64,20 @@ impl Connector for NexmarkConnector {
         let schema = sql_type::schema(&table.columns).map_err(|error| Error::Invalid(error.message))?;
         columns::columns(&schema, options.only).map(drop)
     }
+}
 
-    fn is_generator(&self) -> bool {
-        true
+#[async_trait]
+impl TableSource for NexmarkConnector {
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
         NexmarkOptions::of(table).ok().is_none_or(|options| options.is_bounded())
     }
 
-    fn steady_columns(&self) -> &'static [&'static str] {
-        &[EVENT_TYPE]
+    fn generator(&self) -> GeneratedRows {
+        GeneratedRows { is_endless_by_default: true, steady_columns: &[EVENT_TYPE] }
     }
 
     async fn table_provider(

@@ -17,8 +17,9 @@ use arrow::{
 use async_trait::async_trait;
 use thalweg_connector_core::{
     Connector, Environment,
-    connector::refuse_overwrite,
+    connector::{Capabilities, TableSink, refuse_overwrite},
     error::{Error, Result},
+    guarantees::SinkGuarantees,
     options::{self, DeclaredOptions, NO_EFFECT, OptionSpec, TableOptions, ValueType, option},
     writer::{OpenWriter, SinkOutcome, SinkWriter},
 };
@@ -44,14 +45,24 @@ const OPTIONS: &[OptionSpec] = &[
 #[derive(Debug)]
 pub struct PrintConnector;
 
-#[async_trait]
 impl Connector for PrintConnector {
+    fn capabilities(&self) -> Capabilities<'_> {
+        Capabilities { sink: Some(self), ..Capabilities::default() }
+    }
+
     fn options(&self, _given: TableOptions<'_>, _columns: &[String]) -> DeclaredOptions {
         DeclaredOptions::of(&[OPTIONS])
     }
 
     fn validate(&self, _env: &Environment, table: &TableDescriptor) -> Result<()> {
         options::check(table.connector(), &table.options, OPTIONS)
+    }
+}
+
+#[async_trait]
+impl TableSink for PrintConnector {
+    fn sink_guarantees(&self, _sink: &SinkDescriptor) -> SinkGuarantees {
+        SinkGuarantees::IMMEDIATE
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {

@@ -236,7 +236,7 @@ fn project_to_table(
         return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(path.to_string()));
     }
     let (declared, options) = (binder.declared().columns(&plan), binder.options());
-    let refuses_overflow = binder.connectors.refuses_overflow(&table.descriptor(path, &BTreeMap::new()));
+    let refuses_overflow = true;
     let (mut exprs, mut conditions) = (Vec::new(), Vec::new());
     for ((name, sql_type, nullable), given) in writable(table).into_iter().zip(given) {
         let target = sql_type.to_arrow();

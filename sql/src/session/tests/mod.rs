@@ -38,7 +38,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     changelog_mode::ChangelogMode, connect::FileRange, external_catalog::ExternalCatalog,
-    mutation::Granularity,
+    guarantees::SinkGuarantees, mutation::Granularity,
 };
 
 use super::*;
@@ -133,8 +133,8 @@ impl Connectors for StubConnectors {
         Ok(())
     }
 
-    fn stages_output(&self, sink: &SinkDescriptor) -> bool {
-        sink.table.connector() == "filesystem"
+    fn sink_guarantees(&self, sink: &SinkDescriptor) -> Option<SinkGuarantees> {
+        (sink.table.connector() == "filesystem").then_some(SinkGuarantees::STAGED)
     }
 
     fn sink_changes(&self, sink: &SinkDescriptor) -> Result<ChangelogMode, SqlError> {

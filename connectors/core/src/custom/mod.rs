@@ -1,5 +1,7 @@
-//! The trait that every connector implements. The planner, tasks and the JobManager reach a connector only
-//! through it.
+//! The public trait for users' connectors. It only gains methods with defaults, and an [`Adapter`] maps it to
+//! the internal traits, which may change.
+
+mod adapter;
 
 use std::{collections::BTreeMap, fmt::Debug, sync::Arc};
 
@@ -23,10 +25,13 @@ use thalweg_plan::{
     mutation::{Granularity, Mutation},
 };
 
+pub use self::adapter::Adapter;
 use crate::{
-    condition::{self, Found, IsKnown, TopicProgress},
+    condition::{Found, IsKnown, TopicProgress, no_partitions, no_topic},
+    connector::{UndoableCommit, immutable, not_keyed, read_only, without_columns, write_only},
     environment::Environment,
     error::{Error, Result},
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::KeyedSource,
     options::{DeclaredOptions, TableOptions},
     source::{OpenReader, OpenScan, SourceReader},
@@ -132,6 +137,12 @@ pub trait Connector: Debug + Send + Sync {
         true
     }
 
+    /// Declares what a job gets that reads the table. The default promises the least.
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        let resume = if self.is_bounded(table) { Resume::ByCount } else { Resume::AtLeastOnce };
+        SourceGuarantees { can_replay: self.can_replay(table), ..SourceGuarantees::changing(resume) }
+    }
+
     /// Returns whether the rows are generated, so that only an option makes the table end.
     fn is_generator(&self) -> bool {
         false
@@ -229,7 +240,7 @@ pub trait Connector: Debug + Send + Sync {
         Ok(ChangelogMode::Append)
     }
 
-    /// Returns whether a number that is too large for a DECIMAL column fails the job, instead of becoming NULL.
+    /// Has no effect: every sink refuses a number that is too large for its DECIMAL column.
     fn refuses_overflow(&self) -> bool {
         false
     }
@@ -243,6 +254,13 @@ pub trait Connector: Debug + Send + Sync {
     /// output must be staged, and a new writer must leave that of an earlier attempt alone.
     fn supports_concurrent_attempts(&self, _table: &TableDescriptor) -> bool {
         false
+    }
+
+    /// Declares what a job gets that writes to the sink. The default follows the two methods above.
+    fn sink_guarantees(&self, sink: &SinkDescriptor) -> SinkGuarantees {
+        let base =
+            if self.stages_output(&sink.table) { SinkGuarantees::STAGED } else { SinkGuarantees::IMMEDIATE };
+        SinkGuarantees { allows_concurrent_attempts: self.supports_concurrent_attempts(&sink.table), ..base }
     }
 
     /// Adds the session's settings that writers need to the table's options.
@@ -394,7 +412,7 @@ pub trait Connector: Debug + Send + Sync {
         _wanted: &[(&str, &str)],
         _is_known: IsKnown<'_>,
     ) -> Result<Vec<Found>> {
-        Err(condition::no_partitions(table))
+        Err(no_partitions(table))
     }
 
     /// Compares the timestamps of a table's records with `time_ms`.
@@ -404,47 +422,6 @@ pub trait Connector: Debug + Send + Sync {
         table: &TableDescriptor,
         _time_ms: i64,
     ) -> Result<TopicProgress> {
-        Err(condition::no_topic(table))
+        Err(no_topic(table))
     }
-}
-
-/// The final commit of one sink. Each step is taken for all sinks of the job before the next, and the commit
-/// can be undone until its clean-up.
-#[async_trait]
-pub trait UndoableCommit: Send + Sync {
-    /// Makes the output visible, and keeps what it replaces.
-    async fn apply(&self) -> Result<CommitOutcome>;
-    /// Announces the output as complete. From now on it stays if this process dies.
-    async fn confirm(&self) -> Result<()>;
-    /// Deletes what an undo would have needed.
-    async fn clean_up(self: Box<Self>) -> Result<()>;
-}
-
-/// Refuses `INSERT OVERWRITE`, for a sink that keeps no rows.
-pub fn refuse_overwrite(sink: &SinkDescriptor) -> Result<()> {
-    if !sink.overwrite {
-        return Ok(());
-    }
-    let connector = sink.table.connector();
-    Err(Error::Unsupported(format!("connector `{connector}` has nothing to overwrite; use INSERT INTO")))
-}
-
-pub(crate) fn without_columns(table: &TableDescriptor) -> Error {
-    Error::Invalid(format!("a table of connector `{}` must declare its columns", table.connector()))
-}
-
-pub(crate) fn not_keyed(table: &TableDescriptor) -> Error {
-    Error::Internal(format!("table {} does not support lookups by key", table.path))
-}
-
-fn write_only(table: &TableDescriptor) -> Error {
-    Error::Unsupported(format!("connector `{}` can be written but not read", table.connector()))
-}
-
-fn read_only(table: &TableDescriptor) -> Error {
-    Error::Unsupported(format!("connector `{}` can be read but not written", table.connector()))
-}
-
-fn immutable(table: &TableDescriptor) -> Error {
-    Error::Internal(format!("table {} does not support mutations", table.path))
 }
