@@ -7,27 +7,32 @@ use parking_lot::Mutex;
 use thalweg_rpc::ToLeader;
 use tokio::sync::mpsc;
 
+use crate::write_lease::WriteLease;
+
 /// A message that cannot be queued in this time is dropped. Task states are resent at the next registration.
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The sender of the current session with the leader, if there is one.
 #[derive(Debug, Default)]
-pub struct Leader(Mutex<Option<mpsc::Sender<ToLeader>>>);
+pub struct Leader {
+    session: Mutex<Option<mpsc::Sender<ToLeader>>>,
+    pub(crate) lease: Mutex<WriteLease>,
+}
 
 impl Leader {
     /// Routes messages through a new session.
     pub fn connect(&self, session: mpsc::Sender<ToLeader>) {
-        *self.0.lock() = Some(session);
+        *self.session.lock() = Some(session);
     }
 
     /// Clears the session, so that messages are dropped until the next one.
     pub fn disconnect(&self) {
-        *self.0.lock() = None;
+        *self.session.lock() = None;
     }
 
     /// Returns the current session's sender.
     pub fn session(&self) -> Option<mpsc::Sender<ToLeader>> {
-        self.0.lock().clone()
+        self.session.lock().clone()
     }
 
     /// Sends a message on a best-effort basis. It is dropped if there is no session or the queue stays full.

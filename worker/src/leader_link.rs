@@ -3,7 +3,8 @@
 //!
 //! With high availability, several JobManagers (members) elect the leader. Each new leader has a higher term,
 //! and `TaskTable::admits` rejects commands from a lower one. Tasks keep running while the worker looks for
-//! the leader, so a leader change restarts nothing. `backup_lease` limits that time for tasks that write.
+//! the leader, so a leader change restarts nothing. `write_lease` and `backup_lease` limit that time for
+//! tasks that write.
 
 use std::{sync::Arc, time::Duration};
 
@@ -271,6 +272,9 @@ async fn run_session(
     if !tasks.admits(term) {
         return SessionEnd::Broken("the leader was replaced by a later one".to_owned());
     }
+    if members.is_some() {
+        tasks.leader.lease.lock().start_session(heartbeat_period, leader_timeout, Instant::now());
+    }
     for update in tasks.connect(session.sender.clone(), &running) {
         if session.sender.send(update).await.is_err() {
             break;
@@ -281,6 +285,7 @@ async fn run_session(
         LeaderWatch { max: leader_timeout, probe_after: heartbeat_period + PROBE_AFTER, members, term };
     let end = serve_commands(&mut session, tasks, ending, heartbeat_period, &mut watch).await;
     tasks.disconnect();
+    tasks.leader.lease.lock().end_session(Instant::now());
     if let SessionEnd::Stopped(Stopped::InOrder(reason)) = &end {
         let goodbye = ToLeader::Goodbye { reason: reason.clone() };
         // The worker stops whether or not this is delivered.
@@ -368,6 +373,7 @@ async fn serve_commands(
                 }
                 if let Some(members) = &mut watch.members {
                     members.lease.renew(&command, heartbeat_interval);
+                    tasks.leader.lease.lock().renew(&command, last_received);
                 }
                 if let Some(end) = handle_command(command, session, tasks).await {
                     return end;

@@ -61,7 +61,7 @@ pub struct TaskTable {
     pub log: OnceLock<LogReader>,
     /// Weak, because the worker removes the directories when it stops.
     tmp_dirs: Weak<TmpDirs>,
-    leader: Arc<Leader>,
+    pub(crate) leader: Arc<Leader>,
     tokens: Arc<LeaderTokens>,
     state: Mutex<State>,
     tracker: TaskTracker,

@@ -26,6 +26,7 @@ pub mod lookup;
 pub mod writer;
 pub mod committable;
 pub mod last_rows;
+pub mod lease;
 pub mod condition;
 mod environment;
 pub mod metastore;

@@ -12,6 +12,7 @@ use arrow::{
 use async_trait::async_trait;
 use thalweg_connector_core::{
     error::{Error, Result},
+    lease::Lease,
     writer::{SinkOutcome, SinkWriter},
 };
 use thalweg_graph::{
@@ -25,7 +26,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use crate::changes::Changes;
+use crate::{changes::Changes, write_order::WriteOrder};
 
 /// The number of batches that can queue during a flush before the task is backpressured.
 const QUEUED_BATCHES_MAX: usize = 2;
@@ -66,8 +67,14 @@ impl Default for FlushOptions {
 #[async_trait]
 pub trait FlushTarget: Send + 'static {
     /// Writes the changes, and returns the number of bytes sent. Unless an error is deterministic, the call is
-    /// repeated with the same changes, and must then reconnect if need be.
+    /// repeated with the same changes, and must then reconnect if need be. So is a call that was dropped
+    /// because the worker's lease expired.
     async fn write(&mut self, changes: &Changes) -> Result<u64>;
+
+    /// Returns `Some` if the table may refuse changes that are sorted by key, and accept them in their order.
+    fn write_order(&self) -> Option<WriteOrder> {
+        None
+    }
 
     /// Returns whether the database refuses these rows, without changing the table. A target whose errors
     /// already name the row keeps the default.
@@ -132,8 +139,16 @@ impl BufferedWriter {
         target: impl FlushTarget,
     ) -> Box<dyn SinkWriter> {
         let (table, target) = (table.path.to_string(), Box::new(target));
-        let buffer =
-            Buffer { table, columns, key, options, target, pending: Pending::default(), bytes_written: 0 };
+        let buffer = Buffer {
+            table,
+            columns,
+            key,
+            options,
+            target,
+            lease: Lease::current(),
+            pending: Pending::default(),
+            bytes_written: 0,
+        };
         let (commands, receiver) = mpsc::channel(QUEUED_BATCHES_MAX);
         let mut task = JoinSet::new();
         task.spawn(buffer.run(receiver));
@@ -200,6 +215,7 @@ struct Buffer {
     key: Vec<usize>,
     options: FlushOptions,
     target: Box<dyn FlushTarget>,
+    lease: Lease,
     pending: Pending,
     bytes_written: u64,
 }
@@ -250,20 +266,50 @@ impl Buffer {
             return Ok(());
         }
         let changes = Changes::of(&pending.batches, &self.columns, &self.key)?;
-        drop(pending);
+        let Some(order) = self.target.write_order().filter(|_| !self.key.is_empty()) else {
+            drop(pending);
+            return self.write(&changes).await;
+        };
+        let mut refusal = None;
+        if !order.is_required(&changes) {
+            match self.write_with_retries(&changes).await {
+                Err(error) if error.kind() == FailureKind::Deterministic => refusal = Some(error),
+                outcome => return outcome,
+            }
+        }
+        let steps = order.steps(&pending.batches, &self.columns, &self.key)?;
+        if let Some(error) =
+            refusal.filter(|_| matches!(&steps[..], [only] if only.upserts == changes.upserts))
+        {
+            return Err(self.add_rejected_row(error, changes.upserts).await);
+        }
+        for step in &steps {
+            self.write(step).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, changes: &Changes) -> Result<()> {
+        match self.write_with_retries(changes).await {
+            Err(error) if error.kind() == FailureKind::Deterministic => {
+                Err(self.add_rejected_row(error, changes.upserts.clone()).await)
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn write_with_retries(&mut self, changes: &Changes) -> Result<()> {
         let (mut delay, mut retries_left) = (self.options.retry_delay, self.options.max_retries);
         loop {
-            let error = match self.target.write(&changes).await {
+            let Some(written) = self.lease.run(self.target.write(changes)).await else { continue };
+            let error = match written {
                 Ok(bytes) => {
                     self.bytes_written += bytes;
                     return Ok(());
                 }
                 Err(error) => error,
             };
-            if error.kind() == FailureKind::Deterministic {
-                return Err(self.add_rejected_row(error, changes.upserts).await);
-            }
-            if retries_left == 0 {
+            if error.kind() == FailureKind::Deterministic || retries_left == 0 {
                 return Err(error);
             }
             tracing::warn!(table = self.table, error = error.chain(), "rows cannot be written: trying again");

@@ -5,6 +5,7 @@
 pub mod predicate;
 pub mod table;
 pub mod changes;
+pub mod write_order;
 pub mod buffer;
 pub mod tls;
 

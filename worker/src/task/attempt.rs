@@ -21,6 +21,8 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use thalweg_connector_core::{
     ConnectorRegistry,
+    guarantees::Fencing,
+    lease::Lease,
     sink::{self, StreamSink},
 };
 use thalweg_graph::{
@@ -33,11 +35,12 @@ use thalweg_graph::{
     table::{Committable, SinkDescriptor},
     task::SPLITS_REPORTED_MAX,
 };
-use thalweg_plan::{sql_type::result_types, stream::late_columns};
+use thalweg_plan::{connect::Connectors as _, sql_type::result_types, stream::late_columns};
 use thalweg_rpc::{LIVE_CHUNKS_MAX, ToLeader};
 use tokio::{
     sync::{Notify, Semaphore, mpsc, watch},
     task::JoinSet,
+    time::{Instant, sleep},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
@@ -61,6 +64,7 @@ use crate::{
     leader::Leader,
     panic,
     program::BatchRunner,
+    upsert::{Recovery, UpsertWriter},
 };
 
 /// One attempt of a subtask, with the handles to control and observe it while it runs.
@@ -452,7 +456,7 @@ impl TaskAttempt {
     /// Drives all streams concurrently. The first failure cancels the others.
     async fn run_streams(
         &self,
-        work: TaskWork,
+        mut work: TaskWork,
         environment: &TaskEnvironment,
         edges: &[Arc<ResultPartition>],
         result: Option<&Arc<ResultOutput>>,
@@ -464,10 +468,16 @@ impl TaskAttempt {
             .map_err(|error| TaskError::failed(FailureKind::PlanRejected, error.to_string()))?;
         let (schema, context, stream) = (work.schema(), Arc::clone(work.context()), work.sink());
         let late = work.late();
+        let mut recovery = match &mut work {
+            TaskWork::Batch(_) => None,
+            TaskWork::Streaming(task) => task.recovery.take(),
+        };
         let mut outputs = Vec::new();
         for (number, work) in work.streams(self.descriptor.attempt.subtask.index) {
+            let opening =
+                self.last_output(&schema, environment, result, number, stream.clone(), recovery.take());
             let last = tokio::select! {
-                last = self.last_output(&schema, environment, result, number, stream.clone()) => last?,
+                last = Box::pin(opening) => last?,
                 () = self.cancel.cancelled() => return Err(TaskError::Canceled),
             };
             let counters = Arc::clone(&self.counters);
@@ -501,6 +511,23 @@ impl TaskAttempt {
         }
     }
 
+    /// Returns the lease for the sink's writes. A restarted stream first waits until that of a lost worker has
+    /// expired. A batch task need not, since all its attempts write the same rows.
+    async fn lease(&self, sink: &SinkDescriptor, environment: &TaskEnvironment) -> Lease {
+        if environment.connectors.sink_guarantees(sink).is_none_or(|sink| sink.fencing != Fencing::Lease) {
+            return Lease::default();
+        }
+        let leader = Arc::clone(&environment.leader);
+        let is_restored =
+            self.descriptor.checkpoints.as_ref().is_some_and(|folder| folder.restored.is_some());
+        if self.batch_sink().is_none() && (is_restored || self.descriptor.attempt.number > 0) {
+            let delay = leader.lease.lock().takeover_delay();
+            sleep(delay).await;
+        }
+        let cancel = self.cancel.clone();
+        Lease::new(move || leader.lease.lock().is_held(Instant::now()) && !cancel.is_cancelled())
+    }
+
     /// Opens the destination of rows that leave the job: the sink or the client, if the task has either.
     async fn last_output(
         &self,
@@ -509,14 +536,17 @@ impl TaskAttempt {
         result: Option<&Arc<ResultOutput>>,
         partition: u32,
         stream: Option<StreamSink>,
+        recovery: Option<Box<Recovery>>,
     ) -> Result<LastOutput, TaskError> {
         let TaskDescriptor { attempt, output, .. } = self.descriptor.as_ref();
         Ok(match (output.as_ref(), result) {
             (VertexOutput::Sink(sink), _) => {
                 let (connectors, schema) = (&environment.connectors, Arc::clone(schema));
                 let sink = &sink::in_session(connectors, sink, environment.job.session_config().options());
+                let lease = self.lease(sink, environment).await;
                 let opening = sink::open_in_stream(connectors, sink, schema, *attempt, partition, stream);
-                LastOutput::Sink(opening.await?)
+                let writer = lease.clone().scope(opening).await?;
+                LastOutput::Sink(UpsertWriter::open(writer, lease, recovery).await?)
             }
             (VertexOutput::Result | VertexOutput::LiveResult, Some(result)) => {
                 LastOutput::Result(Arc::clone(result))

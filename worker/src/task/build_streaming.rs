@@ -65,6 +65,7 @@ use crate::{
         key_group,
         store::{self, SnapshotStore},
     },
+    upsert::Recovery,
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -131,6 +132,14 @@ impl StreamingParts<'_> {
         let all_finished = chain.uids().next().is_none();
         let sink = fragment.sink.as_ref().map(|uid| self.sink(uid, manifest.as_ref())).transpose()?;
         let (connectors, context) = (Arc::clone(self.connectors), Arc::clone(&self.context));
+        let recovery = Recovery::of_task(
+            self.descriptor,
+            &fragment,
+            chain.schema(),
+            manifest.as_ref(),
+            &connectors,
+            &context,
+        )?;
         let checkpointing = Checkpointing::new(
             self.descriptor.attempt,
             Arc::clone(&self.leader),
@@ -174,6 +183,7 @@ impl StreamingParts<'_> {
             late_told: None,
             late: fragment.late,
             sink,
+            recovery,
         })
     }
 

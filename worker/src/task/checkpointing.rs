@@ -53,6 +53,8 @@ pub struct Checkpointing {
     prepared: BTreeMap<CheckpointId, Vec<Committable>>,
     /// Completion notices from the leader.
     completed: mpsc::Receiver<CheckpointId>,
+    /// The newest checkpoint that is known to be complete, or 0.
+    pub newest_completed: u64,
     /// Receives the final snapshot, which stands in for the finished task in later checkpoints.
     last: Arc<OnceLock<SubtaskSnapshot>>,
 }
@@ -67,7 +69,17 @@ impl Checkpointing {
         last: Arc<OnceLock<SubtaskSnapshot>>,
     ) -> Self {
         let (store, sources, prepared) = (Arc::new(Mutex::new(store)), BTreeMap::new(), BTreeMap::new());
-        Self { attempt, leader, store, storing: None, sources, prepared, completed, last }
+        Self {
+            attempt,
+            leader,
+            store,
+            storing: None,
+            sources,
+            prepared,
+            completed,
+            newest_completed: 0,
+            last,
+        }
     }
 
     /// Returns the attempt that is being checkpointed.
@@ -113,6 +125,7 @@ impl Checkpointing {
     pub async fn completed(&mut self) -> SourceState {
         loop {
             let Some(checkpoint) = self.completed.recv().await else { return std::future::pending().await };
+            self.newest_completed = checkpoint.0;
             self.prepared = self.prepared.split_off(&CheckpointId(checkpoint.0 + 1));
             let newer = self.sources.split_off(&CheckpointId(checkpoint.0 + 1));
             let mut upto = std::mem::replace(&mut self.sources, newer);

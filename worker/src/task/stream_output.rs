@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 use arrow::array::RecordBatch;
 use datafusion::execution::TaskContext;
 use futures::{Stream, StreamExt as _};
-use thalweg_connector_core::sink::{Prepared, SinkWriter};
+use thalweg_connector_core::sink::Prepared;
 use thalweg_graph::{EdgeId, checkpoint::Barrier, table::Committable};
 use tokio::time::{Instant, timeout_at};
 
@@ -19,6 +19,7 @@ use crate::{
         result_partition::{PartitionWriter, ResultPartition},
         subpartition_queue::Demand,
     },
+    upsert::UpsertWriter,
     watermark::Watermark,
 };
 
@@ -68,7 +69,7 @@ impl BufferTimeout {
 pub enum LastOutput {
     /// The task writes only to edges.
     None,
-    Sink(Box<dyn SinkWriter>),
+    Sink(UpsertWriter),
     /// The rows go to the client.
     Result(Arc<ResultOutput>),
 }
@@ -123,8 +124,8 @@ impl StreamOutput {
     pub async fn signal(&mut self, signal: Signal) -> Result<(), TaskError> {
         if let LastOutput::Sink(writer) = &mut self.last {
             match &signal {
-                Signal::Watermark(Watermark(reached_ms)) => writer.event_time(Some(*reached_ms)),
-                Signal::Idle => writer.event_time(None),
+                Signal::Watermark(Watermark(reached_ms)) => writer.inner.event_time(Some(*reached_ms)),
+                Signal::Idle => writer.inner.event_time(None),
                 Signal::Barrier(_) => {}
             }
         }
@@ -134,12 +135,13 @@ impl StreamOutput {
         Ok(())
     }
 
-    /// Forwards a barrier after all earlier rows, and returns the sink's prepared commit.
-    pub async fn barrier(&mut self, barrier: &Barrier) -> Result<Prepared, TaskError> {
+    /// Forwards a barrier after all earlier rows, and returns the sink's prepared commit. `completed` is the
+    /// newest checkpoint that is known to be complete.
+    pub async fn barrier(&mut self, barrier: &Barrier, completed: u64) -> Result<Prepared, TaskError> {
         self.signal(Signal::Barrier(barrier.clone())).await?;
         match &mut self.last {
             LastOutput::Sink(writer) => {
-                Ok(self.counters.sink_wait.count_waits(writer.barrier(barrier)).await?)
+                Ok(self.counters.sink_wait.count_waits(writer.barrier(barrier, completed)).await?)
             }
             LastOutput::None | LastOutput::Result(_) => Ok(Prepared::default()),
         }
@@ -148,15 +150,17 @@ impl StreamOutput {
     /// Returns whether rows are buffered that a consumer may be waiting for.
     pub fn holds_back(&self) -> bool {
         let result = matches!(&self.last, LastOutput::Result(result) if result.holds_back());
-        result || self.edges.iter().chain(&self.late).any(PartitionWriter::holds_back)
+        let sink = matches!(&self.last, LastOutput::Sink(writer) if writer.has_buffered_rows());
+        result || sink || self.edges.iter().chain(&self.late).any(PartitionWriter::holds_back)
     }
 
-    /// Sends the rows buffered for edges, and for a client that reads the result while the query runs.
+    /// Sends the rows buffered for edges, for an undo log, and for a client that reads a live result.
     pub async fn flush(&mut self) -> Result<(), TaskError> {
         for edge in self.edges.iter_mut().chain(&mut self.late) {
             edge.flush().await?;
         }
-        match &self.last {
+        match &mut self.last {
+            LastOutput::Sink(writer) => Ok(self.counters.sink_wait.count_waits(writer.flush()).await?),
             LastOutput::Result(result) if result.holds_back() => result.flush().await,
             _ => Ok(()),
         }
@@ -174,7 +178,7 @@ impl StreamOutput {
     /// Discards the sink's staged output.
     pub async fn abort(self) {
         let LastOutput::Sink(writer) = self.last else { return };
-        if tokio::time::timeout(ABORT_TIMEOUT, writer.abort()).await.is_err() {
+        if tokio::time::timeout(ABORT_TIMEOUT, writer.inner.abort()).await.is_err() {
             tracing::warn!("a sink did not discard its staged output within {} s", ABORT_TIMEOUT.as_secs());
         }
     }

@@ -33,6 +33,7 @@ use crate::{
     exchange::{event::Signal, subpartition_queue::Demand},
     operator::{Chain, Element},
     spill_pool::wait_for_memory,
+    upsert::Recovery,
     wall_clock::now_ms,
     watermark::{TimeChange, Watermark},
 };
@@ -59,6 +60,8 @@ pub struct StreamingTask {
     pub late: Option<EdgeId>,
     /// The settings for opening the sink, if the task has one.
     pub sink: Option<StreamSink>,
+    /// Taken when the sink is opened.
+    pub recovery: Option<Box<Recovery>>,
 }
 
 /// The minimum time between two warnings about late rows.
@@ -282,7 +285,7 @@ impl StreamingTask {
         let source = self.source_state()?;
         let states = self.chain.snapshot();
         let states = self.explain(states).await?;
-        let prepared = output.barrier(&barrier).await?;
+        let prepared = output.barrier(&barrier, self.checkpointing.newest_completed).await?;
         let then = barrier.then;
         let sync_time = start.elapsed();
         self.checkpointing.store(SyncPart { barrier, source, states, prepared, alignment, sync_time }).await;

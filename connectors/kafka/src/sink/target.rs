@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use thalweg_connector_core::{
     error::{Error, Result},
+    lease::Lease,
     writer::SinkWriter,
 };
 use thalweg_graph::{Attempt, SubtaskId, table::SinkDescriptor};
@@ -57,7 +58,8 @@ pub async fn open(sink: &SinkDescriptor, attempt: Attempt, partition: u32) -> Re
     let client = Client::connect(&options).await?;
     ensure_topic(&client, &topic).await?;
     let encoder = RecordEncoder::new(sink, &options).await?;
-    let destination = Arc::new(Destination { kafka: client.kafka.clone(), topic, settings });
+    let destination =
+        Arc::new(Destination { kafka: client.kafka.clone(), topic, settings, lease: Lease::current() });
     if options.guarantee == Guarantee::ExactlyOnce {
         // A batch task may write several plan partitions, so each gets ids as if it were a subtask.
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };

@@ -11,6 +11,7 @@ use thalweg_connector_core::{
 use thalweg_database::{
     buffer::{FlushTarget, format_row},
     changes::Changes,
+    write_order::WriteOrder,
 };
 use thalweg_graph::{CheckpointId, table::Committable};
 
@@ -128,6 +129,10 @@ impl FlushTarget for Target {
         let deleted = self.send(Statements::delete(deletes, mixed), deletes, false).await?;
         let upserting = Statements::upsert(upserts, &self.key, &self.shard_key, mixed);
         Ok(deleted + self.send(upserting, upserts, false).await?)
+    }
+
+    fn write_order(&self) -> Option<WriteOrder> {
+        Some(WriteOrder::default())
     }
 
     async fn prepare(&mut self, _checkpoint: Option<CheckpointId>) -> Result<Option<Committable>> {

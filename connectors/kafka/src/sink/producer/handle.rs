@@ -43,7 +43,7 @@ impl Producer {
     /// Hands records over for sending, and returns the length of their keys and values. Waits while the
     /// buffer is full.
     pub async fn send(&self, records: Vec<Record>, partitioner: &mut Partitioner) -> Result<u64> {
-        let Destination { kafka, topic, settings } = &*self.destination;
+        let Destination { kafka, topic, settings, .. } = &*self.destination;
         settings.check_record(records.iter().map(Record::bytes).max().unwrap_or(0))?;
         let bytes: usize = records.iter().map(Record::bytes).sum();
         let count = kafka_metadata(kafka).ensure_partition_count(topic, settings.block_timeout).await;

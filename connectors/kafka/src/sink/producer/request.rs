@@ -16,6 +16,7 @@ use krafka::{
     error::ErrorCode,
     producer::Acks,
 };
+use thalweg_connector_core::lease::Lease;
 use tokio::time::{Instant, timeout_at};
 
 use super::{batch::compress, identity::Identity, settings::Settings};
@@ -35,6 +36,7 @@ pub struct Destination {
     pub kafka: Kafka,
     pub topic: String,
     pub settings: Settings,
+    pub lease: Lease,
 }
 
 /// An encoded batch on its way to a partition.
@@ -106,6 +108,7 @@ impl Request {
         let Destination { kafka, settings, .. } = &*self.destination;
         let connection = kafka_metadata(kafka).get_broker_connection(leader).await?;
         connection.await_throttle().await;
+        self.destination.lease.wait().await;
         let version = match self.identity {
             Identity::Transaction { is_v2: true, .. } => Some(PRODUCE_V2),
             _ => connection.negotiate_api_version(ApiKey::Produce, *PRODUCE.end(), *PRODUCE.start()),

@@ -141,7 +141,7 @@ impl Sender {
 
     /// Sends the batches that are due, together if they have the same leader. Returns when the next is due.
     fn send_due(&mut self, is_urgent: bool) -> Option<Instant> {
-        let Destination { kafka, topic, settings } = &*self.destination;
+        let Destination { kafka, topic, settings, .. } = &*self.destination;
         let now = Instant::now();
         let mut by_leader: BTreeMap<Option<i32>, Vec<EncodedBatch>> = BTreeMap::new();
         let due = self

@@ -1,0 +1,149 @@
+//! Restarts a writer over a log on disk and a table in memory. A change is a key, a value and a weight.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use arrow::{
+    array::{ArrayRef, AsArray as _, Int64Array, RecordBatch},
+    datatypes::{DataType, Field, Int64Type, Schema, SchemaRef},
+};
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use tempfile::TempDir;
+use thalweg_connector_core::{
+    error::Result,
+    guarantees::LossPolicy,
+    lease::Lease,
+    sink::{SinkOutcome, SinkWriter},
+    source::Subtask,
+    storage::registry::FileSystems,
+};
+use thalweg_graph::{
+    CheckpointId,
+    checkpoint::{AfterBarrier, Barrier},
+    table::{Committable, TableDescriptor, TablePath},
+};
+use thalweg_plan::stream::changelog::with_weight;
+
+use super::{Recovery, UpsertWriter, images::Images, undo_log::UndoLog};
+
+#[derive(Clone, Default)]
+struct Table(Arc<Mutex<BTreeMap<i64, i64>>>);
+
+#[async_trait]
+impl SinkWriter for Table {
+    async fn write(&mut self, batch: RecordBatch) -> Result<()> {
+        for row in 0..batch.num_rows() {
+            let cell = |column: usize| batch.column(column).as_primitive::<Int64Type>().value(row);
+            match cell(2) > 0 {
+                true => self.0.lock().insert(cell(0), cell(1)),
+                false => self.0.lock().remove(&cell(0)),
+            };
+        }
+        Ok(())
+    }
+
+    async fn prepare(&mut self, _: CheckpointId) -> Result<Option<Committable>> {
+        Ok(None)
+    }
+
+    async fn finish(self: Box<Self>) -> Result<SinkOutcome> {
+        Ok(SinkOutcome::default())
+    }
+
+    async fn abort(self: Box<Self>) {}
+}
+
+struct Job {
+    folder: TempDir,
+    table: Table,
+}
+
+const AT_CHECKPOINT: [(i64, i64); 2] = [(1, 10), (2, 20)];
+
+impl Job {
+    /// After checkpoint 1, key 1 was updated twice, 2 deleted, and 3 and 4 inserted.
+    async fn killed() -> Self {
+        let job = Self { folder: tempfile::tempdir().unwrap(), table: Table::default() };
+        let mut writer = job.open(recovery(job.log("a", 0), 0, 1)).await;
+        write(&mut writer, &[[1, 10, 1], [2, 20, 1]]).await;
+        barrier(&mut writer, 1).await;
+        write(&mut writer, &[[1, 10, -1], [1, 11, 1], [2, 20, -1], [3, 30, 1]]).await;
+        barrier(&mut writer, 2).await;
+        write(&mut writer, &[[1, 11, -1], [1, 12, 1], [4, 40, 1]]).await;
+        job
+    }
+
+    fn log(&self, job: &str, checkpoint: u64) -> UndoLog {
+        let folder = format!("file://{}/{job}", self.folder.path().display());
+        UndoLog::new(&FileSystems::default(), &folder, "sink", checkpoint).unwrap()
+    }
+
+    async fn open(&self, recovery: Recovery) -> UpsertWriter {
+        UpsertWriter::open(Box::new(self.table.clone()), Lease::default(), Some(Box::new(recovery)))
+            .await
+            .unwrap()
+    }
+
+    fn rows(&self) -> Vec<(i64, i64)> {
+        self.table.0.lock().clone().into_iter().collect()
+    }
+}
+
+fn schema() -> SchemaRef {
+    with_weight(&Schema::new(["k", "v"].map(|name| Field::new(name, DataType::Int64, true)).to_vec()))
+}
+
+fn recovery(log: UndoLog, attempt: u32, parallelism: u32) -> Recovery {
+    let table = TableDescriptor {
+        path: TablePath { catalog: "c".to_owned(), database: "d".to_owned(), table: "t".to_owned() },
+        columns: Vec::new(),
+        metadata: Vec::new(),
+        partition_keys: Vec::new(),
+        primary_key: Vec::new(),
+        options: Default::default(),
+    };
+    let images = Images { schema: schema(), key: vec![0], not_null: Vec::new() };
+    Recovery::new(images, log, Subtask { index: 0, parallelism }, attempt, LossPolicy::of(&table))
+}
+
+async fn write(writer: &mut UpsertWriter, changes: &[[i64; 3]]) {
+    let column =
+        |at: usize| Arc::new(Int64Array::from_iter_values(changes.iter().map(|row| row[at]))) as ArrayRef;
+    writer.write(RecordBatch::try_new(schema(), (0..3).map(column).collect()).unwrap()).await.unwrap();
+    writer.flush().await.unwrap();
+}
+
+async fn barrier(writer: &mut UpsertWriter, checkpoint: u64) {
+    let barrier = Barrier { checkpoint: CheckpointId(checkpoint), savepoint: None, then: AfterBarrier::GoOn };
+    writer.barrier(&barrier, checkpoint - 1).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_repair_waits_for_the_replay_and_survives_another_kill() {
+    let job = Job::killed().await;
+    let mut second = job.open(recovery(job.log("a", 1), 1, 1)).await;
+    write(&mut second, &[[4, 41, 1]]).await;
+    barrier(&mut second, 3).await;
+    assert_eq!(job.rows(), [(1, 12), (3, 30), (4, 41)]);
+    job.open(recovery(job.log("a", 3), 2, 1)).await.finish().await.unwrap();
+    assert_eq!(job.rows(), [(1, 10), (2, 20), (4, 41)]);
+}
+
+#[tokio::test]
+async fn an_unbounded_stream_repairs_at_a_barrier_and_truncates_its_log() {
+    let job = Job::killed().await;
+    let mut restored = recovery(job.log("a", 1), 1, 1);
+    restored.repair_delay = Duration::ZERO;
+    barrier(&mut job.open(restored).await, 3).await;
+    assert_eq!(job.rows(), AT_CHECKPOINT);
+    assert!(job.log("a", 0).list().await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn a_new_job_with_more_subtasks_repairs_before_it_writes() {
+    let job = Job::killed().await;
+    let mut restored = recovery(job.log("b", 0), 0, 2);
+    restored.inherited = Some(job.log("a", 1));
+    job.open(restored).await;
+    assert_eq!(job.rows(), AT_CHECKPOINT);
+}

@@ -1,0 +1,139 @@
+//! The files of a sink's undo log, in `undo-v1-<hash of the sink's uid>` within the job's checkpoint directory.
+//!
+//! A file is one block of images in the format of state files. Its name is
+//! `<checkpoint>-<sequence>-<subtask>-<parallelism>-<writer>`, and the rows were written after that checkpoint.
+
+use std::sync::Arc;
+
+use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    source::Subtask,
+    storage::{Location, file_name, registry::FileSystems},
+};
+use thalweg_graph::checkpoint::StoredChunk;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::state::{StateChunk, file};
+
+/// An empty file which says that the log of the restored job has been applied.
+const APPLIED: &str = "_applied";
+
+pub struct LogFile {
+    /// 0 before the job's first checkpoint.
+    pub checkpoint: u64,
+    sequence: u64,
+    pub subtask: Subtask,
+    location: Location,
+}
+
+impl LogFile {
+    /// Returns `None` if the file is damaged, or has the columns of another query.
+    pub async fn read(&self, schema: &SchemaRef) -> Result<Option<RecordBatch>> {
+        let block = self.location.file_system.read(&self.location.path).await?;
+        let bytes = block.len() as u64;
+        let stored = StoredChunk {
+            table: 0,
+            file: self.location.url(),
+            offset: 0,
+            bytes,
+            rows: 0,
+            key_groups: (0, 0),
+        };
+        let chunk = file::decode(&stored, block).ok();
+        Ok(chunk
+            .and_then(|chunk| RecordBatch::try_new(Arc::clone(schema), chunk.rows.columns().to_vec()).ok()))
+    }
+
+    pub async fn delete(&self) -> Result<()> {
+        self.location.file_system.delete_files(std::slice::from_ref(&self.location.path)).await
+    }
+}
+
+pub struct UndoLog {
+    folder: Location,
+    /// The checkpoint that was restored, or whose barrier came last.
+    pub checkpoint: u64,
+    sequence: u64,
+    /// The files that this writer has to delete.
+    pub files: Vec<LogFile>,
+}
+
+impl UndoLog {
+    pub fn new(file_systems: &FileSystems, job_folder: &str, uid: &str, checkpoint: u64) -> Result<Self> {
+        let folder =
+            file_systems.locate_state(&format!("{job_folder}/undo-v1-{:x}", xxh3_64(uid.as_bytes())))?;
+        Ok(Self { folder, checkpoint, sequence: 0, files: Vec::new() })
+    }
+
+    /// Lists the files of all subtasks. Those of one writer are in the order in which it wrote them.
+    pub async fn list(&self) -> Result<Vec<LogFile>> {
+        let entries = match self.folder.file_system.list(&self.folder.path).await {
+            Err(Error::NotFound { .. }) => Vec::new(),
+            entries => entries?,
+        };
+        let mut files: Vec<_> =
+            entries.iter().filter_map(|entry| self.parse(file_name(&entry.path))).collect();
+        files.sort_by_key(|file| (file.checkpoint, file.sequence));
+        Ok(files)
+    }
+
+    /// Stores images durably. `writer` tells the attempts of a subtask apart.
+    pub async fn append(&mut self, images: RecordBatch, subtask: Subtask, writer: &str) -> Result<()> {
+        if images.num_rows() == 0 {
+            return Ok(());
+        }
+        let key_groups = vec![0; images.num_rows()];
+        let block = file::encode(&StateChunk::new(0, images, key_groups), None)
+            .map_err(|error| Error::Rows(error.into()))?;
+        let name = format!(
+            "{}-{}-{}-{}-{writer}",
+            self.checkpoint, self.sequence, subtask.index, subtask.parallelism
+        );
+        let location = self.locate(&name);
+        match location.file_system.create_if_absent(&location.path, block).await {
+            // The answer to an earlier try was lost.
+            Err(Error::AlreadyExists { .. }) => {}
+            outcome => outcome?,
+        }
+        self.files.push(LogFile { checkpoint: self.checkpoint, sequence: self.sequence, subtask, location });
+        self.sequence += 1;
+        Ok(())
+    }
+
+    /// Deletes the files that a completed checkpoint has made obsolete.
+    pub async fn truncate(&mut self, completed: u64) {
+        let obsolete = self.files.extract_if(.., |file| file.checkpoint < completed);
+        let paths: Vec<_> = obsolete.map(|file| file.location.path).collect();
+        if !paths.is_empty()
+            && let Err(error) = self.folder.file_system.delete_files(&paths).await
+        {
+            tracing::warn!(error = error.chain(), "old files of an undo log stay until the job ends");
+        }
+    }
+
+    pub async fn mark_applied(&self) -> Result<()> {
+        self.folder.file_system.create(&self.locate(APPLIED).path).await?.close().await
+    }
+
+    pub async fn is_marked_applied(&self) -> Result<bool> {
+        Ok(self.folder.file_system.status(&self.locate(APPLIED).path).await?.is_some())
+    }
+
+    fn parse(&self, name: &str) -> Option<LogFile> {
+        let mut parts = name.split('-');
+        Some(LogFile {
+            checkpoint: parts.next()?.parse().ok()?,
+            sequence: parts.next()?.parse().ok()?,
+            subtask: Subtask { index: parts.next()?.parse().ok()?, parallelism: parts.next()?.parse().ok()? },
+            location: self.locate(name),
+        })
+    }
+
+    fn locate(&self, name: &str) -> Location {
+        Location {
+            file_system: Arc::clone(&self.folder.file_system),
+            path: format!("{}/{name}", self.folder.path),
+        }
+    }
+}

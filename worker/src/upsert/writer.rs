@@ -1,0 +1,89 @@
+//! Wraps a sink's writer, so that it gets rows only while the worker has its lease, and only after their keys
+//! are in the undo log.
+
+use std::mem;
+
+use arrow::array::RecordBatch;
+use thalweg_connector_core::{
+    error::Result,
+    lease::Lease,
+    sink::{Prepared, SinkOutcome, SinkWriter},
+};
+use thalweg_graph::checkpoint::Barrier;
+
+use super::recovery::Recovery;
+use crate::own_bytes::batch_bytes;
+
+/// Rows wait for the buffer timeout or for this size, so that one file of the log covers many batches.
+const BUFFER_BYTES_MAX: usize = 8 << 20;
+
+/// With the default lease and without a recovery, it only passes calls on.
+pub struct UpsertWriter {
+    pub inner: Box<dyn SinkWriter>,
+    lease: Lease,
+    recovery: Option<Box<Recovery>>,
+    buffer: Vec<RecordBatch>,
+    buffer_bytes: usize,
+}
+
+impl UpsertWriter {
+    pub async fn open(
+        mut inner: Box<dyn SinkWriter>,
+        lease: Lease,
+        mut recovery: Option<Box<Recovery>>,
+    ) -> Result<Self> {
+        if let Some(recovery) = &mut recovery {
+            lease.wait().await;
+            recovery.restore(&mut *inner).await?;
+        }
+        Ok(Self { inner, lease, recovery, buffer: Vec::new(), buffer_bytes: 0 })
+    }
+
+    pub async fn write(&mut self, batch: RecordBatch) -> Result<()> {
+        if self.recovery.is_none() {
+            self.lease.wait().await;
+            return self.inner.write(batch).await;
+        }
+        self.buffer_bytes += batch_bytes(&batch);
+        self.buffer.push(batch);
+        if self.buffer_bytes >= BUFFER_BYTES_MAX {
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    pub fn has_buffered_rows(&self) -> bool {
+        !self.buffer.is_empty()
+    }
+
+    /// Logs the buffered rows and passes them on.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.lease.wait().await;
+        if let Some(recovery) = &mut self.recovery {
+            recovery.log(&self.buffer).await?;
+        }
+        self.buffer_bytes = 0;
+        for batch in mem::take(&mut self.buffer) {
+            self.lease.wait().await;
+            self.inner.write(batch).await?;
+        }
+        Ok(())
+    }
+
+    /// `completed` is the newest checkpoint that is known to be complete, or 0.
+    pub async fn barrier(&mut self, barrier: &Barrier, completed: u64) -> Result<Prepared> {
+        self.flush().await?;
+        if let Some(recovery) = &mut self.recovery {
+            recovery.barrier(barrier.checkpoint.0, completed, &mut *self.inner).await?;
+        }
+        self.inner.barrier(barrier).await
+    }
+
+    pub async fn finish(mut self) -> Result<SinkOutcome> {
+        self.flush().await?;
+        if let Some(recovery) = &mut self.recovery {
+            recovery.repair(&mut *self.inner).await?;
+        }
+        self.inner.finish().await
+    }
+}
