@@ -13,6 +13,7 @@ use thalweg_plan::{
     functions::{conversion::Writer, zone::Zone},
     sql_type::{SqlType, result_types},
 };
+use thalweg_scheduler::result_store::json::check_time_range;
 
 /// Formats the values of one column.
 pub struct Column<'a> {
@@ -37,6 +38,7 @@ enum Kind<'a> {
 impl<'a> Column<'a> {
     /// Creates a formatter that shows `TIMESTAMP_LTZ` values in `time_zone`.
     pub fn new(array: &'a dyn Array, time_zone: Zone) -> Result<Self, ArrowError> {
+        check_time_range(array)?;
         let kind = match array.data_type() {
             DataType::Boolean => Kind::Boolean,
             DataType::Float32 => Kind::Float,

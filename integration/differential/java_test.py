@@ -183,6 +183,7 @@ class Faults(Case):
                 "(NULL, x)",
                 "`int` cannot hold",
             ),
+            ("Third", "SELECT Third(n * 1000) FROM numbers", "cannot hold"),
             ("ShortRow", "SELECT * FROM numbers, LATERAL TABLE(ShortRow(n))", "(3)", "a row with 1 fields"),
             (
                 "Unstorable",

@@ -10,6 +10,8 @@ pub const CLIENT_LOG: &str = concat!(
     "error",
     // What the readers of files leave out or read as NULL.
     ",thalweg_formats=warn,thalweg_files=warn,thalweg_connector_core::storage::hdfs::store=warn",
+    // Rows that may be lost, repeated or changed.
+    ",thalweg_plan::guarantees=warn",
     // A service that does not answer.
     ",thalweg_connector_core::outage=warn,thalweg_hadoop::hdfs=warn,thalweg_yarn::hdfs_tokens=warn",
     // An option of an object store that has no effect, and credentials that cannot be renewed.

@@ -19,6 +19,9 @@ mod drain;
 mod drivers;
 mod executables;
 mod exploring;
+mod guarantees;
+#[cfg(all(feature = "kafka", feature = "jdbc", feature = "mongodb"))]
+mod guarantees_page;
 mod installation;
 mod job_logs;
 mod job_states;

@@ -9,6 +9,7 @@ use thalweg_graph::{
     table::{Committable, SinkDescriptor, SinkOutput},
 };
 use thalweg_scheduler::{Committer, catalogs::CatalogAccess};
+use tracing::{Instrument as _, Span};
 
 use crate::catalog::store_definition;
 
@@ -45,6 +46,7 @@ impl Committer for TableCommitter {
         catalogs: Arc<dyn CatalogAccess>,
     ) -> Result<(), Failure> {
         let committed = commit::commit_all(&self.connectors, job, outputs)
+            .instrument(span(job))
             .await
             .map_err(|failed| failure("cannot commit the output", failed.sink, &failed.error))?;
         // Last, because the rows can still be undone and the definition cannot.
@@ -68,7 +70,7 @@ impl Committer for TableCommitter {
     }
 
     async fn undo(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure> {
-        let undone = commit::undo(&self.connectors, job, sink).await;
+        let undone = commit::undo(&self.connectors, job, sink).instrument(span(job)).await;
         undone.map_err(|error| failure("cannot undo the commit", sink, &error))
     }
 
@@ -79,6 +81,7 @@ impl Committer for TableCommitter {
         committables: &[Committable],
     ) -> Result<(), Failure> {
         let outcome = commit::commit_checkpoint(&self.connectors, sink, committables)
+            .instrument(span(job))
             .await
             .map_err(|error| failure("cannot commit the output", sink, &error))?;
         let (files, rows, bytes) = (outcome.files, outcome.rows, outcome.bytes);
@@ -92,7 +95,7 @@ impl Committer for TableCommitter {
     }
 
     async fn abort(&self, job: JobId, sink: &SinkDescriptor) -> Result<(), Failure> {
-        let aborted = commit::abort(&self.connectors, job, sink).await;
+        let aborted = commit::abort(&self.connectors, job, sink).instrument(span(job)).await;
         aborted.map_err(|error| failure("cannot remove the staged output", sink, &error))
     }
 
@@ -100,6 +103,11 @@ impl Committer for TableCommitter {
         let dropped = commit::drop_created_table(&self.connectors, sink).await;
         dropped.map_err(|error| failure("cannot undo the creation", sink, &error))
     }
+}
+
+/// Lets the job's client find the warnings of a commit.
+fn span(job: JobId) -> Span {
+    tracing::warn_span!("commit", %job)
 }
 
 fn failure(what: &str, sink: &SinkDescriptor, error: &thalweg_connectors::Error) -> Failure {

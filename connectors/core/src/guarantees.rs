@@ -1,14 +1,12 @@
 //! Enforces guarantees: decides whether a job that loses or repeats rows fails or warns.
-//!
-//! Clients print the warnings of this module, in embedded mode and from a cluster.
 
 use std::fmt::Display;
 
 use thalweg_graph::table::TableDescriptor;
-use thalweg_plan::guarantees::allows_data_loss;
 pub use thalweg_plan::guarantees::{
     Fencing, ON_DATA_LOSS, Resume, SinkGuarantees, SourceGuarantees, Visibility,
 };
+use thalweg_plan::guarantees::{allows_data_loss, warn};
 use tracing::Span;
 
 use crate::error::{Error, Result};
@@ -48,14 +46,8 @@ impl LossPolicy {
 
     /// Warns the job's user that rows might be lost or repeated.
     pub fn possible(&self, what: impl Display) {
-        self.warn(&what.to_string());
-    }
-
-    fn warn(&self, what: &str) {
         let current = Span::current();
         let span = if current.is_none() { &self.span } else { &current };
-        // A cluster picks warnings from its log by line.
-        let message = format!("table `{}`: {what}", self.table).replace(['\n', '\r'], " ");
-        span.in_scope(|| tracing::warn!("{message}"));
+        span.in_scope(|| warn(&format!("table `{}`: {what}", self.table)));
     }
 }

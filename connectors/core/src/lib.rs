@@ -32,6 +32,7 @@ pub mod metastore;
 pub mod connector;
 pub mod custom;
 mod list;
+mod mounted_buckets;
 mod registry;
 mod not_null;
 pub mod sink;

@@ -52,6 +52,7 @@ use crate::{
     list::ConnectorList,
     locked_dir::LockedDir,
     lookup::{FullCache, KeyedLookup, KeyedSource, LookupSource, WholeTable},
+    mounted_buckets,
     source::{OpenReader, OpenScan, SourceReader},
     storage::{BlockHosts, hdfs::block_locations::hosts_of_range, registry::FileSystems},
     user_code::UserCode,
@@ -226,6 +227,10 @@ impl Connectors for ConnectorRegistry {
         Some(self.source(table).ok()?.source_guarantees(table))
     }
 
+    fn refuses_overflow(&self, table: &TableDescriptor) -> bool {
+        self.sink(table).is_ok_and(|sink| sink.refuses_overflow())
+    }
+
     fn is_generator(&self, table: &TableDescriptor) -> bool {
         self.source(table).is_ok_and(|source| source.generator().is_endless_by_default)
     }
@@ -336,6 +341,7 @@ impl Connectors for ConnectorRegistry {
             let message = format!("connector `{connector}` has no option `{reserved}`");
             return Err(Error::InvalidOption(message).into());
         }
+        mounted_buckets::warn(&sink.table);
         Ok(self.sink(&sink.table)?.validate_sink(&self.env, sink, schema)?)
     }
 

@@ -139,6 +139,10 @@ impl TableSink for JdbcConnector {
         sink::validate(sink, schema)
     }
 
+    fn refuses_overflow(&self) -> bool {
+        true
+    }
+
     fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
     }

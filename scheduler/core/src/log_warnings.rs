@@ -6,7 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The modules whose warnings are meant for the author of a statement.
-const TARGETS: [&str; 5] = [
+const TARGETS: &[&str] = &[
+    "thalweg_files::skipping",
+    "thalweg_plan::guarantees",
+    "thalweg_sql::planner::recovery",
     "thalweg_formats",
     "thalweg_models",
     "thalweg_ml",
@@ -20,7 +23,7 @@ const WARNINGS_MAX: usize = 50;
 pub struct JobWarnings {
     /// From planning the job, and the statements of its script since the previous job.
     pub planning: Vec<String>,
-    /// From the job's tasks.
+    /// From the job's tasks and commits.
     pub tasks: Vec<String>,
 }
 

@@ -75,6 +75,11 @@ pub trait Connectors: Debug + Send + Sync {
         None
     }
 
+    /// Returns whether a number that is too large for a DECIMAL column fails the job despite `on-data-loss`.
+    fn refuses_overflow(&self, _table: &TableDescriptor) -> bool {
+        false
+    }
+
     /// Returns whether the table generates its rows. An option bounds such a table, which is easy to overlook.
     fn is_generator(&self, _table: &TableDescriptor) -> bool {
         false

@@ -35,6 +35,7 @@ const CHECK_VALUES: &[&str] = &[
     "like_pattern",
     "map_from_arrays",
     "rand_integer",
+    "refuse_loss",
     "scalar_subquery_value",
 ];
 

@@ -13,6 +13,13 @@ pub fn allows_data_loss(table: &TableDescriptor) -> bool {
     table.options.get(ON_DATA_LOSS).is_some_and(|value| value.eq_ignore_ascii_case("warn"))
 }
 
+/// Warns the user of the current job that its result may be wrong. Clients print the warnings of this module,
+/// in embedded mode and from a cluster.
+pub fn warn(message: &str) {
+    // A cluster picks warnings from its log by line.
+    tracing::warn!("{}", message.replace(['\n', '\r'], " "));
+}
+
 /// What a job gets that reads a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SourceGuarantees {

@@ -21,7 +21,7 @@ impl Binder<'_> {
         };
         let schema = sql_type::schema(&Vec::from_iter(source.readable_columns().cloned()))?;
         let provider = self.connectors.table_provider(source, Arc::new(schema), self.state).await?;
-        self.declared().add_read(&source.path);
+        self.declared().add_read(source);
         Ok(LogicalPlanBuilder::scan(full_name(&source.path), provider_as_source(provider), None)?.build()?)
     }
 }

@@ -23,7 +23,7 @@ use thalweg_plan::{
 
 use super::{
     Binder, InsertInto, column, columns_of,
-    insert::Assignment,
+    insert::{Assignment, Overflow},
     merge_query::{CLAUSE_COLUMN, MergeQuery, old_value},
     program::parse_query,
 };
@@ -124,8 +124,15 @@ impl Binder<'_> {
                         let (qualifier, field) = rows.schema().qualified_field(index);
                         let (value, stored) = (Expr::Column((qualifier, field).into()), field.data_type());
                         let source = &declared[index];
-                        Assignment { value, stored, source, column: name, target, refuses_overflow: true }
-                            .converted(&options)?
+                        Assignment {
+                            value,
+                            stored,
+                            source,
+                            column: name,
+                            target,
+                            overflow: Overflow::AlwaysFail,
+                        }
+                        .converted(&options)?
                     }
                     None if clauses[clause].case == MergeCase::NotMatched => {
                         lit(ScalarValue::try_from(&target.to_arrow())?)

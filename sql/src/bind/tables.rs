@@ -181,7 +181,7 @@ impl Binder<'_> {
             Some(operator) => operator,
             None => {
                 let provider = self.connectors.table_provider(&descriptor, schema, self.state).await?;
-                self.declared().add_read(path);
+                self.declared().add_read(&descriptor);
                 changing_table::mark(with_statistics(provider, TableStatistics::of(table)?), &descriptor)
             }
         };

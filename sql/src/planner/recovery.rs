@@ -83,6 +83,14 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
     }
     for outcome in outcomes.iter().filter(|outcome| outcome.what != KEPT || outcome.change.is_some()) {
         tracing::warn!(job = %graph.job, "{outcome}");
+        if outcome.what == KEPT && outcome.change.as_ref().is_some_and(|change| change.starts_with(FILTER)) {
+            tracing::warn!(
+                job = %graph.job,
+                "if the changed filter reads updating rows, `{}` may get retractions of rows that it never had: \
+                 start such a job without state",
+                outcome.uid
+            );
+        }
     }
     Ok(())
 }

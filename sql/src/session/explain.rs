@@ -2,7 +2,7 @@
 //!
 //! `EXPLAIN ANALYZE` is planned here too. It is a job, whose result is the text.
 
-use std::{fmt::Debug, sync::Arc};
+use std::{collections::BTreeSet, fmt::Debug, sync::Arc, time::Duration};
 
 use datafusion::{execution::SessionState, logical_expr::LogicalPlan};
 use thalweg_graph::{
@@ -10,8 +10,9 @@ use thalweg_graph::{
     options::{self, ExecutionMode},
     profile,
     sql_error::SqlErrorCode,
+    table::TableDescriptor,
 };
-use thalweg_plan::mutation::Mutation;
+use thalweg_plan::{functions::declared::DeclaredTypes, guarantees::allows_data_loss, mutation::Mutation};
 
 use super::{
     DONE, Outcome, Prepared, Rows, Session,
@@ -87,6 +88,7 @@ impl Session {
             vec![tree_section("Abstract Syntax Tree", &plans(&roots, |plan| Ok(plan.clone()))?)];
         sections
             .push(tree_section("Optimized Logical Plan", &plans(&roots, |plan| optimized(plan, &state))?));
+        sections.extend(self.guarantees(&roots, &state, mode)?);
         let mut graph = self.plan(roots, text, job, &state, mode).await?;
         if !self.describes_jobs {
             self.describe_operators(&mut graph)?;
@@ -107,6 +109,38 @@ impl Session {
             sections.push(section("Physical Execution Plan", &json));
         }
         Rows::of("result", [sections.join("\n\n")]).outcome().map_err(PlanError::from)
+    }
+
+    /// Formats the section with the guarantees of the statement's tables, if it has tables.
+    fn guarantees(
+        &self,
+        roots: &[Root],
+        state: &SessionState,
+        mode: RuntimeMode,
+    ) -> Result<Option<String>, PlanError> {
+        let line = |verb: &str, table: &TableDescriptor, guarantees: String| {
+            let policy = if allows_data_loss(table) { ", goes on after data loss" } else { "" };
+            format!("{verb} {}: {guarantees}{policy}\n", table.path)
+        };
+        let mut lines = BTreeSet::new();
+        for table in DeclaredTypes::of(state).sources() {
+            let declared = self.connectors.source_guarantees(&table);
+            lines.extend(declared.map(|it| line("From", &table, it.to_string())));
+        }
+        for root in roots {
+            let RootOutput::Sink(sink) = &root.output else { continue };
+            let declared = self.connectors.sink_guarantees(sink);
+            lines.extend(declared.map(|it| line("Into", &sink.table, it.to_string())));
+        }
+        if lines.is_empty() {
+            return Ok(None);
+        }
+        let mut text = String::from_iter(lines);
+        let interval: Duration = self.options.get(&options::CHECKPOINT_INTERVAL)?;
+        if mode == RuntimeMode::Streaming && interval.is_zero() {
+            text.push_str("The job takes no checkpoints, so it resumes only from a savepoint.");
+        }
+        Ok(Some(tree_section("Guarantees", &text)))
     }
 
     /// Refuses the `EXPLAIN ANALYZE` of a statement that would be a streaming job.

@@ -26,6 +26,9 @@ pub(super) const LEGACY_PLAN_WARNING: &str = "`table.exec.legacy-plan` is on, so
 pub(super) const LEGACY_CLAUSES_WARNING: &str = "`table.exec.legacy-clauses` is on, so the job ignores `w` in \
     `OVER (w ..)` and `GROUPING SETS` after keys, which may give wrong rows: start the job without state";
 
+const LEGACY_STATE_WARNING: &str = "`table.exec.legacy-state` is on, so the job keeps an earlier release's \
+    answers, which are wrong for some joins, subqueries and types: start the job without state";
+
 impl Session {
     /// Returns a copy of the session with the option on that the restored state needs, unless the user has set
     /// the option.
@@ -49,6 +52,7 @@ impl Session {
             if manifest.version <= Manifest::LEGACY_STATE_VERSION
                 && let Some(legacy) = self.with_option_on(LEGACY_STATE.name)
             {
+                tracing::warn!(%job, "{LEGACY_STATE_WARNING}");
                 return Some(legacy);
             }
             stored = manifest.meanings;

@@ -22,6 +22,7 @@ use futures::{
 };
 use thalweg_connector_core::{
     ConnectorRegistry, checkpoint_storage,
+    guarantees::{LossPolicy, Resume},
     sink::StreamSink,
     source::{OpenReader, SourceReader, SplitPosition, Subtask},
 };
@@ -32,7 +33,11 @@ use thalweg_graph::{
     task::TaskSplits,
 };
 use thalweg_plan::{
-    exec::{ConnectorSourceExec, codec, own_partition, put_splits},
+    connect::Connectors as _,
+    exec::{
+        ConnectorSourceExec, codec, own_partition, put_splits,
+        splits::{Scan, for_each_scan},
+    },
     stream::{
         ChainInput, OperatorKind, OperatorSpec, StreamFragment, TwoInputKind, WatermarkAlignment,
         changelog::with_weight,
@@ -343,10 +348,26 @@ impl InputOpener<'_> {
         if !has_finished && let Some(restored) = restored {
             check_ranges(splits.iter().map(|split| split.name.as_str()), restored)?;
         }
+        let policy = self.policy_unless_exact(&plan).map_err(rejected)?;
         let whole = put_splits(plan, &self.descriptor.splits).map_err(rejected)?;
-        let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored)?;
+        let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy)?;
         let plan = Some((whole, self.context));
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
+    }
+
+    /// Returns the loss policy of the scanned table, unless its connector declares that it resumes exactly.
+    fn policy_unless_exact(&self, plan: &Plan) -> Result<Option<LossPolicy>, DataFusionError> {
+        let mut policy = None;
+        for_each_scan(plan, &mut |scan| {
+            if let Scan::Connector(source) = scan
+                && let Some(declared) = self.connectors.source_guarantees(&source.scan.table)
+                && declared.resume != Resume::Exact
+            {
+                policy = Some(LossPolicy::of(&source.scan.table));
+            }
+            Ok(())
+        })?;
+        Ok(policy)
     }
 
     /// Opens the connector's own streaming reader, if it has one and the plan is just a scan.

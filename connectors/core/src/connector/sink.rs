@@ -30,6 +30,11 @@ pub trait TableSink: Send + Sync {
         Ok(ChangelogMode::Append)
     }
 
+    /// Returns whether a number that is too large for a DECIMAL column fails the job despite `on-data-loss`.
+    fn refuses_overflow(&self) -> bool {
+        false
+    }
+
     /// Adds the session's settings that writers need to the table's options.
     fn adapt_to_session(&self, _table: &mut TableDescriptor, _session: &ConfigOptions) {}
 

@@ -218,6 +218,10 @@ impl TableSink for Adapter {
         self.0.sink_changes(table)
     }
 
+    fn refuses_overflow(&self) -> bool {
+        self.0.refuses_overflow()
+    }
+
     fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
         self.0.adapt_to_session(table, session)
     }

@@ -240,7 +240,7 @@ pub trait Connector: Debug + Send + Sync {
         Ok(ChangelogMode::Append)
     }
 
-    /// Has no effect: every sink refuses a number that is too large for its DECIMAL column.
+    /// Returns whether a number that is too large for a DECIMAL column fails the job despite `on-data-loss`.
     fn refuses_overflow(&self) -> bool {
         false
     }

@@ -202,6 +202,13 @@ async fn finish_or_undo(
         _ if even_if_confirmed => decision::decide(table, job, Step::Finish, Decision::Abort).await?,
         commit => decision::decide(table, job, Step::Finish, commit).await?,
     };
+    if is_held && matches!(decision, Decision::Abort) {
+        thalweg_plan::guarantees::warn(&format!(
+            "the commit of job {job} to `{}` is undone, but a copy that the store has begun may still add its \
+             file; check the table for rows of that job",
+            table.url()
+        ));
+    }
     match &decision {
         Decision::Commit { replaced } if is_held => finish(table, job, replaced).await?,
         Decision::Commit { .. } => {}

@@ -6,9 +6,9 @@
 use std::sync::{Arc, LazyLock};
 
 use arrow::{
-    array::{Array, AsArray as _, BinaryArray, MapArray, RecordBatch, StructArray},
-    compute::cast,
-    datatypes::{DataType, Field, FieldRef, Float64Type},
+    array::{Array, AsArray as _, BinaryArray, Int64Array, MapArray, RecordBatch, StructArray},
+    compute::{cast, max, min},
+    datatypes::{DataType, Field, FieldRef, Float64Type, Int64Type},
     error::ArrowError,
     json::{
         Encoder, EncoderFactory, EncoderOptions,
@@ -111,6 +111,14 @@ fn numbers<'a>(
         .with_timestamp_format(options.timestamp_format())
         .with_timestamp_tz_format(options.timestamp_tz_format());
     let formatter = ArrayFormatter::try_new(array, &formats)?;
+    if matches!(array.data_type(), DataType::Date32 | DataType::Timestamp(..)) {
+        // An encoder cannot fail, and would write the text of the error for a time that is out of range.
+        let ticks = cast(array, &DataType::Int64)?;
+        let ticks = ticks.as_primitive::<Int64Type>();
+        let extremes = cast(&Int64Array::from(vec![min(ticks), max(ticks)]), array.data_type())?;
+        let extremes = ArrayFormatter::try_new(&extremes, &formats)?;
+        (0..2).try_for_each(|row| extremes.value(row).try_to_string().map(drop))?;
+    }
     let write = move |row, out: &mut Vec<u8>| {
         if !values.write(row, out) {
             out.extend_from_slice(formatter.value(row).to_string().as_bytes());

@@ -3,14 +3,15 @@
 use std::sync::LazyLock;
 
 use arrow::{
-    array::{Array, AsArray as _, MapArray},
-    compute::cast,
-    datatypes::{DataType, FieldRef, Float64Type},
+    array::{Array, AsArray as _, Int64Array, MapArray},
+    compute::{cast, max, min},
+    datatypes::{DataType, FieldRef, Float64Type, Int64Type},
     error::ArrowError,
     json::{
         Encoder, EncoderFactory, EncoderOptions,
         writer::{NullableEncoder, make_encoder},
     },
+    util::display::{ArrayFormatter, FormatOptions},
 };
 
 /// Writes NaN and the infinities as strings instead of `null`, and the keys of any map as strings.
@@ -24,12 +25,32 @@ impl EncoderFactory for ResultEncoders {
         array: &'a dyn Array,
         options: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
+        check_time_range(array)?;
         Ok(match array.data_type() {
             DataType::Float32 | DataType::Float64 => Some(floats(field, array)?),
             DataType::Map(..) => Some(maps(field, array.as_map(), options)?),
             _ => None,
         })
     }
+}
+
+/// Fails for a date or timestamp in whose place Arrow would print the text of an error.
+pub fn check_time_range(array: &dyn Array) -> Result<(), ArrowError> {
+    if !matches!(array.data_type(), DataType::Date32 | DataType::Timestamp(..)) {
+        return Ok(());
+    }
+    let ticks = cast(array, &DataType::Int64)?;
+    let ticks = ticks.as_primitive::<Int64Type>();
+    let extremes = cast(&Int64Array::from(vec![min(ticks), max(ticks)]), array.data_type())?;
+    let options = FormatOptions::new();
+    let formatter = ArrayFormatter::try_new(&extremes, &options)?;
+    if (0..2).all(|row| formatter.value(row).try_to_string().is_ok()) {
+        return Ok(());
+    }
+    Err(ArrowError::InvalidArgumentError(
+        "a date or timestamp is out of the range that has a text, about 262,000 years; filter such rows out"
+            .to_owned(),
+    ))
 }
 
 /// Makes the encoder of `array` from a function that appends the value of a row that is not NULL.

@@ -60,10 +60,10 @@ pub async fn warnings(State(api): State<Api>, JobPath(job): JobPath) -> Result<J
     let events = answers.into_iter().flatten().flat_map(|log| log.events);
     let of_workers: String = events.map(|(_, text)| text + "\n").collect();
     let id = job.to_string();
-    Ok(Json(JobWarnings {
-        planning: log_warnings::in_span(&String::from_utf8_lossy(&api.log.contents()), "planning", &id),
-        tasks: log_warnings::in_span(&of_workers, "task", &id),
-    }))
+    let own = String::from_utf8_lossy(&api.log.contents()).into_owned();
+    let mut tasks = log_warnings::in_span(&of_workers, "task", &id);
+    tasks.extend(log_warnings::in_span(&own, "commit", &id));
+    Ok(Json(JobWarnings { planning: log_warnings::in_span(&own, "planning", &id), tasks }))
 }
 
 async fn of_job_managers(api: &Api, job: JobId) -> Vec<ProcessLog> {

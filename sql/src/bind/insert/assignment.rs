@@ -26,29 +26,31 @@ pub struct Assignment<'a> {
     pub source: &'a SqlType,
     pub column: &'a str,
     pub target: &'a SqlType,
-    /// Whether a number that is too large for a DECIMAL column fails the job. It becomes NULL otherwise.
-    pub refuses_overflow: bool,
+    pub overflow: Overflow,
+}
+
+/// What happens to a number that is too large for its DECIMAL.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Overflow {
+    /// It becomes NULL with a warning.
+    Warn,
+    Fail,
+    /// It fails the job whatever the table's options are. This check is part of the meaning of stored state.
+    AlwaysFail,
 }
 
 impl Assignment<'_> {
     /// Returns the value as the sink gets it. As in Flink, the length enforcer comes after the implicit cast,
     /// so it only finds values that already violate their own declared type.
     pub fn converted(self, options: &Options) -> Result<Expr, PlanError> {
-        let Self { mut value, stored, source, column, target, refuses_overflow } = self;
+        let Self { mut value, stored, source, column, target, overflow } = self;
         if !is_assignable(source, target) {
             let narrow = narrowed(source, target);
             if is_assignable(&narrow, target) && options.get(&options::NARROW_BIGINT)? {
                 let (value, stored) =
                     TypedCall::narrow(value, stored, target, &format!("column `{column}`"))?;
-                return Assignment {
-                    value,
-                    stored: &stored,
-                    source: &narrow,
-                    column,
-                    target,
-                    refuses_overflow,
-                }
-                .converted(options);
+                return Assignment { value, stored: &stored, source: &narrow, column, target, overflow }
+                    .converted(options);
             }
             let message = format!(
                 "column `{column}` is {target}, but the query returns {source}: use CAST(... AS {target}) if that \
@@ -56,11 +58,17 @@ impl Assignment<'_> {
             );
             return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(column));
         }
+        let is_checked_after = overflow == Overflow::AlwaysFail && matches!(target, SqlType::Decimal(..));
+        if !is_checked_after {
+            let check =
+                if overflow == Overflow::Warn { TypedCall::WarnOfLoss } else { TypedCall::RefuseLoss };
+            value = check.before_cast(value, source, target, &format!("column `{column}`"));
+        }
         if source.limits_digits() && target.to_arrow().is_string() {
             value = TypedCall::Format.on(value, source);
         } else if *stored != target.to_arrow() {
             let cast = cast_expr(value.clone(), stored, &target.to_arrow())?;
-            value = match refuses_overflow && matches!(target, SqlType::Decimal(..)) {
+            value = match is_checked_after {
                 true => TypedCall::CheckOverflow.into_udf().call(vec![
                     cast,
                     lit(target.to_string()),

@@ -14,11 +14,11 @@ use sqlparser::ast;
 use thalweg_graph::{
     SqlError,
     sql_error::SqlErrorCode,
-    table::{SinkDescriptor, TablePath, nearest},
+    table::{SinkDescriptor, TableDescriptor, TablePath, nearest},
 };
-use thalweg_plan::sql_type::SqlType;
+use thalweg_plan::{guarantees::allows_data_loss, sql_type::SqlType};
 
-pub(super) use self::assignment::Assignment;
+pub(super) use self::assignment::{Assignment, Overflow};
 use super::Binder;
 use crate::{
     catalog::{ColumnKind, Name, Table},
@@ -77,7 +77,7 @@ impl Binder<'_> {
             Some(columns) => by_name(&table, columns, &partition)?,
             None => by_position(&table, &partition),
         };
-        let plan = project_to_table(self, &path, &table, plan, &given).map_err(at)?;
+        let plan = project_to_table(self, &descriptor, &table, plan, &given).map_err(at)?;
         self.sink(
             plan,
             SinkDescriptor { table: descriptor, overwrite: insert.overwrite, static_partition: partition },
@@ -94,8 +94,8 @@ impl Binder<'_> {
         overwrite: bool,
     ) -> Result<InsertInto, PlanError> {
         let given = by_position(table, &BTreeMap::new());
-        let plan = project_to_table(self, path, table, plan, &given)?;
         let descriptor = table.descriptor(path, &BTreeMap::new());
+        let plan = project_to_table(self, &descriptor, table, plan, &given)?;
         self.sink(plan, SinkDescriptor { table: descriptor, overwrite, static_partition: BTreeMap::new() })
     }
 
@@ -224,11 +224,12 @@ fn literal_text(expr: &ast::Expr) -> Option<Option<String>> {
 /// Projects the query's output to the table's writable columns.
 fn project_to_table(
     binder: &Binder<'_>,
-    path: &TablePath,
+    descriptor: &TableDescriptor,
     table: &Table,
     plan: LogicalPlan,
     given: &[ColumnSource],
 ) -> Result<LogicalPlan, PlanError> {
+    let path = &descriptor.path;
     let width = given.iter().filter(|given| matches!(given, ColumnSource::Query(_))).count();
     let found = plan.schema().fields().len();
     if found != width {
@@ -236,7 +237,11 @@ fn project_to_table(
         return Err(PlanError::new(SqlErrorCode::TypeMismatch, message).about(path.to_string()));
     }
     let (declared, options) = (binder.declared().columns(&plan), binder.options());
-    let refuses_overflow = true;
+    let overflow = match binder.connectors.refuses_overflow(descriptor) {
+        true => Overflow::AlwaysFail,
+        false if allows_data_loss(descriptor) => Overflow::Warn,
+        false => Overflow::Fail,
+    };
     let (mut exprs, mut conditions) = (Vec::new(), Vec::new());
     for ((name, sql_type, nullable), given) in writable(table).into_iter().zip(given) {
         let target = sql_type.to_arrow();
@@ -249,7 +254,7 @@ fn project_to_table(
                     source: &declared[*position],
                     column: &name,
                     target: &sql_type,
-                    refuses_overflow,
+                    overflow,
                 };
                 conditions.extend(assignment.condition(&options)?);
                 assignment.converted(&options)?

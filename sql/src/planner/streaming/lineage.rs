@@ -20,6 +20,7 @@ use sha2::{Digest as _, Sha256};
 use thalweg_plan::{
     functions::{
         canonical::canonical_argument,
+        declared::checked_value,
         operators::{CHECKED_MULTIPLY, COMPARISON_CAST, XOR_OPERAND},
     },
     match_recognize::MatchRecognizeNode,
@@ -262,6 +263,7 @@ fn render(expr: &Expr, column: impl Fn(&Column) -> String) -> Result<String> {
             Expr::TryCast(cast) => conversion("TRY_CAST", &cast.expr, cast.field.data_type()),
             // These calls correct a result, and state from without them has the same meaning.
             Expr::ScalarFunction(_) if let Some(value) = canonical_argument(&expr) => value.to_string(),
+            Expr::ScalarFunction(_) if let Some(value) = checked_value(&expr) => value.to_string(),
             Expr::ScalarFunction(call) if call.name() == XOR_OPERAND => call.args[0].to_string(),
             Expr::ScalarFunction(call) if call.name() == CHECKED_MULTIPLY => {
                 format!("({})", shortened(format!("{} * {}", call.args[0], call.args[1])))

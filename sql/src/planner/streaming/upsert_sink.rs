@@ -6,7 +6,10 @@
 
 use datafusion::{
     common::{Column, DFSchema},
-    logical_expr::{Expr, Join, JoinType, LogicalPlan, TableScan, utils::grouping_set_to_exprlist},
+    logical_expr::{
+        Expr, Join, JoinType, LogicalPlan, Operator, TableScan,
+        utils::{grouping_set_to_exprlist, split_conjunction},
+    },
 };
 use thalweg_graph::{
     Options,
@@ -17,6 +20,7 @@ use thalweg_plan::{
     bare_expr::unaliased,
     changelog_mode::ChangelogMode,
     exec::codec,
+    guarantees,
     stream::{ChangelogNormalizeNode, OperatorKind},
 };
 
@@ -53,7 +57,16 @@ impl Translator<'_> {
         let is_in_order = keeps_order(plan, &key, &changelogs) && !self.is_partitioned_by_row(plan);
         match self.state.config().get_extension::<Options>().unwrap_or_default().get(&UPSERT_MATERIALIZE)? {
             UpsertMaterialize::None => return Ok(input),
-            UpsertMaterialize::Auto if retracts_exactly && is_in_order => return Ok(input),
+            UpsertMaterialize::Auto if retracts_exactly && is_in_order => {
+                if !is_unique(plan, &key, &self.graph.scanned_tables()?) {
+                    guarantees::warn(&format!(
+                        "table `{}`: the query may have several rows with one primary key, and retracting one \
+                         deletes the key; set `{}` to `FORCE`, or to `NONE` if the keys are unique",
+                        sink.table.path, UPSERT_MATERIALIZE.name
+                    ));
+                }
+                return Ok(input);
+            }
             UpsertMaterialize::Auto | UpsertMaterialize::Force => {}
         }
         let keys: Vec<_> = key.iter().map(|position| Expr::Column(columns[*position].clone())).collect();
@@ -120,6 +133,54 @@ fn join_keeps_order(join: &Join, key: &[usize], changelogs: &[TableDescriptor]) 
         right.extend(right_at);
     }
     keeps_order(&join.left, &left, changelogs) && keeps_order(&join.right, &right, changelogs)
+}
+
+/// Returns whether no two rows are equal in the columns `key`, for which [`keeps_order`] holds.
+fn is_unique(plan: &LogicalPlan, key: &[usize], tables: &[TableDescriptor]) -> bool {
+    let key_in = |input: &LogicalPlan| forwarded(plan.schema(), key, input);
+    match plan {
+        LogicalPlan::TableScan(scan) => {
+            changelog_of(scan, tables).is_some_and(|table| !table.primary_key.is_empty())
+                && keeps_order(plan, key, tables)
+        }
+        LogicalPlan::Projection(projection) => {
+            let input = projection.input.schema();
+            let key: Vec<_> = key.iter().filter_map(|at| position(&projection.expr[*at], input)).collect();
+            is_unique(&projection.input, &key, tables)
+        }
+        LogicalPlan::Filter(filter) => {
+            let fixed = split_conjunction(&filter.predicate).into_iter().filter_map(fixed_operand);
+            let fixed = fixed.filter_map(|operand| position(operand, plan.schema()));
+            is_unique(&filter.input, &Vec::from_iter(fixed.chain(key.iter().copied())), tables)
+        }
+        // The key has the rank.
+        LogicalPlan::Window(window) if key_in(&window.input).len() < key.len() => true,
+        LogicalPlan::Join(join) => [&join.left, &join.right].into_iter().enumerate().all(|(side, input)| {
+            let operands = join.on.iter().map(|(left, right)| [left, right][side]);
+            let mut key = key_in(input);
+            key.extend(operands.filter_map(|operand| position(operand, input.schema())));
+            let only_filters = matches!(
+                (side, join.join_type),
+                (1, JoinType::LeftSemi | JoinType::LeftAnti) | (0, JoinType::RightSemi | JoinType::RightAnti)
+            );
+            only_filters || is_unique(input, &key, tables)
+        }),
+        LogicalPlan::SubqueryAlias(alias) => is_unique(&alias.input, key, tables),
+        LogicalPlan::Aggregate(_) => true,
+        LogicalPlan::Unnest(_) => false,
+        _ => {
+            is_normalize(plan)
+                || plan.inputs().into_iter().all(|input| is_unique(input, &key_in(input), tables))
+        }
+    }
+}
+
+/// Returns the operand to which a condition leaves one value, as `rank <= 1` does.
+fn fixed_operand(condition: &Expr) -> Option<&Expr> {
+    let Expr::BinaryExpr(binary) = condition else { return None };
+    let bound = binary.right.as_literal()?.to_string();
+    matches!((binary.op, bound.as_str()), (Operator::Eq, _) | (Operator::LtEq, "1") | (Operator::Lt, "2"))
+        .then_some(&*binary.left)
 }
 
 /// Returns whether a retraction can have another value in the column than its row had. A metadata column

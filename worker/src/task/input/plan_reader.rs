@@ -1,9 +1,7 @@
-//! Reads a bounded table in a streaming job by executing its scan plan, one split at a time. A split always
-//! yields the same rows in the same order.
+//! Reads a bounded table in a streaming job by executing its scan plan, one split at a time.
 //!
 //! A split's position is the number of rows emitted. After a restore the split is read from the start and
-//! those rows are skipped. This is acceptable because files are fast to read and bounded scans are rarely
-//! restored.
+//! those rows are skipped. That is exact only if the split yields the same rows in the same order.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -18,10 +16,11 @@ use futures::StreamExt as _;
 use thalweg_connector_core::{
     Error,
     error::Result,
+    guarantees::LossPolicy,
     source::{SourceEvent, SourceReader, SplitPosition},
 };
 use thalweg_graph::source::file_range;
-use thalweg_plan::exec::SKIPPED_ROWS;
+use thalweg_plan::{exec::SKIPPED_ROWS, guarantees};
 
 /// A split and the plan that scans it.
 pub struct PlannedSplit {
@@ -49,6 +48,8 @@ pub struct PlanReader {
     rest: Option<RecordBatch>,
     /// Counts what the scans of the finished splits have skipped as malformed.
     skipped: Count,
+    /// Set if the table may have changed since the checkpoint.
+    policy: Option<LossPolicy>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -65,6 +66,7 @@ impl PlanReader {
         batch_rows: usize,
         context: Arc<TaskContext>,
         restored: Option<&[SplitPosition]>,
+        policy: Option<LossPolicy>,
     ) -> Result<Self> {
         // Unread splits are saved too, so that a restore can tell a first range from a whole file, and knows
         // which files are new.
@@ -79,9 +81,19 @@ impl PlanReader {
                 && let Some(split) = splits.iter().find(|split| is_corrected(&split.name, &at.split))
             {
                 let (name, rows) = (&split.name, progress.rows);
-                tracing::warn!("`{name}` has changed its size; going on after its first {rows} rows");
+                guarantees::warn(&format!(
+                    "`{name}` has changed its size; going on after its first {rows} rows"
+                ));
                 emitted.insert(name.clone(), progress);
             }
+        }
+        if let Some(policy) = &policy
+            && emitted.values().any(|progress| progress.rows > 0 && !progress.ended)
+        {
+            policy.possible(
+                "the restored scan resumes by row count, so it skips or repeats rows if the table has changed; \
+                 in that case, start the job without state",
+            );
         }
         Ok(Self {
             splits,
@@ -93,6 +105,7 @@ impl PlanReader {
             batch_rows,
             rest: None,
             skipped: Count::new(),
+            policy,
         })
     }
 
@@ -140,6 +153,14 @@ impl SourceReader for PlanReader {
                 continue;
             };
             let Some(batch) = rows.next().await else {
+                if let Some(policy) = &self.policy
+                    && *skip > 0
+                {
+                    policy.found(format!(
+                        "a split has {skip} rows fewer than the job had read of it, so the restored scan cannot \
+                         find its place; start the job without state"
+                    ))?;
+                }
                 self.rows = None;
                 self.skipped.add(skipped_by(&self.splits[self.current].plan));
                 self.progress().ended = true;

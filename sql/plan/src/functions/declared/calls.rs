@@ -17,6 +17,7 @@ use datafusion::{
     },
 };
 
+use super::lossy_casts::{self, may_lose};
 use crate::{
     functions::{
         conversion::{self, Session, Writer, fit, map_children},
@@ -46,10 +47,15 @@ pub enum TypedCall {
     /// Casts BIGINT to INT where the third argument's type has one, and fails for a number that does not fit.
     /// The fourth names the column or parameter.
     Narrow,
+    /// Returns the value. Fails if a cast to the type would make a number NULL, and warns if it would cut a
+    /// string. The third argument names the column or parameter.
+    RefuseLoss,
+    /// Like [`RefuseLoss`](Self::RefuseLoss), but only warns.
+    WarnOfLoss,
 }
 
 impl TypedCall {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 9] = [
         Self::Fit,
         Self::Declare,
         Self::Format,
@@ -57,6 +63,8 @@ impl TypedCall {
         Self::CheckOverflow,
         Self::IsComplete,
         Self::Narrow,
+        Self::RefuseLoss,
+        Self::WarnOfLoss,
     ];
 
     /// Returns the function.
@@ -80,6 +88,15 @@ impl TypedCall {
         Ok((Self::Narrow.into_udf().call(arguments), narrow))
     }
 
+    /// Applies [`RefuseLoss`](Self::RefuseLoss) or [`WarnOfLoss`](Self::WarnOfLoss) if a cast from `source` to
+    /// `target` can lose a value. `place` names the column or parameter.
+    pub fn before_cast(self, value: Expr, source: &SqlType, target: &SqlType, place: &str) -> Expr {
+        if !may_lose(source, target) {
+            return value;
+        }
+        self.into_udf().call(vec![value, lit(target.to_string()), lit(place)])
+    }
+
     /// Takes apart a call that [`on`](Self::on) has built.
     pub fn parts(expr: &Expr) -> Option<(Self, &Expr, SqlType)> {
         let Expr::ScalarFunction(call) = expr else { return None };
@@ -99,6 +116,8 @@ impl ScalarUDFImpl for TypedCall {
             Self::CheckOverflow => "check_overflow",
             Self::IsComplete => "is_complete",
             Self::Narrow => "narrow_bigint",
+            Self::RefuseLoss => "refuse_loss",
+            Self::WarnOfLoss => "warn_of_loss",
         }
     }
 
@@ -142,6 +161,10 @@ impl ScalarUDFImpl for TypedCall {
         Ok(ColumnarValue::Array(match self {
             Self::Fit => fit(&column, &sql_type)?,
             Self::Declare => column,
+            Self::RefuseLoss | Self::WarnOfLoss => {
+                lossy_casts::check(&column, &sql_type, constant(2), *self == Self::RefuseLoss)?;
+                column
+            }
             Self::Format => format(
                 &column,
                 &sql_type,
@@ -175,6 +198,13 @@ impl ScalarUDFImpl for TypedCall {
             Self::Narrow => to_int(&column, args.return_field.data_type(), constant(3))?,
         }))
     }
+}
+
+/// Returns the operand of a call that [`TypedCall::before_cast`] has built.
+pub fn checked_value(expr: &Expr) -> Option<&Expr> {
+    let Expr::ScalarFunction(call) = expr else { return None };
+    let function = call.func.inner().downcast_ref::<TypedCall>()?;
+    call.args.first().filter(|_| matches!(function, TypedCall::RefuseLoss | TypedCall::WarnOfLoss))
 }
 
 /// Returns `source` with INT for each BIGINT, at any depth, in whose place `target` has an INT.

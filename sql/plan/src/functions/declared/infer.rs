@@ -20,7 +20,7 @@ use datafusion::{
 };
 use thalweg_graph::table;
 
-use super::calls::TypedCall;
+use super::calls::{TypedCall, checked_value};
 use crate::{
     functions::conversion::cast_parts,
     match_recognize::{AnalyzedMatch, MatchRecognizeNode},
@@ -31,7 +31,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub struct DeclaredTypes {
     tables: Mutex<Vec<DeclaredTable>>,
-    paths: Mutex<BTreeSet<table::TablePath>>,
+    read: Mutex<Vec<table::TableDescriptor>>,
 }
 
 /// A scan is recognized by its provider, because its name depends on views and hints.
@@ -54,13 +54,22 @@ impl DeclaredTypes {
     }
 
     /// Records that the statement reads a table through its connector.
-    pub fn add_read(&self, path: &table::TablePath) {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner).insert(path.clone());
+    pub fn add_read(&self, table: &table::TableDescriptor) {
+        let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
+        if !read.contains(table) {
+            read.push(table.clone());
+        }
+    }
+
+    /// Returns those tables, each once for each set of hints.
+    pub fn sources(&self) -> Vec<table::TableDescriptor> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the names of those tables, sorted.
     pub fn tables_read(&self) -> Vec<String> {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner).iter().map(ToString::to_string).collect()
+        let paths = BTreeSet::from_iter(self.sources().into_iter().map(|table| table.path));
+        paths.iter().map(ToString::to_string).collect()
     }
 
     /// Returns the type of each output column of an analyzed plan.
@@ -178,6 +187,9 @@ impl<'a> Scope<'a> {
         let stored = || expr.get_type(&self.schema).map_or(SqlType::Null, |data_type| widest(&data_type));
         if let Some((TypedCall::Fit | TypedCall::Declare, _, declared)) = TypedCall::parts(expr) {
             return declared;
+        }
+        if let Some(value) = checked_value(expr) {
+            return self.type_of(value);
         }
         if let Some((value, ..)) = cast_parts(expr) {
             let is_null = value.get_type(&self.schema).is_ok_and(|data_type| data_type.is_null());

@@ -4,9 +4,10 @@
 //! declaration enters a plan at a table or a cast. `infer` follows it from there, and `apply` rewrites the
 //! few expressions whose value depends on it.
 
+mod lossy_casts;
 mod calls;
 mod infer;
 mod apply;
 
-pub use calls::{TypedCall, narrowed};
+pub use calls::{TypedCall, checked_value, narrowed};
 pub use infer::DeclaredTypes;

@@ -25,11 +25,12 @@ use datafusion::{
 use super::{comparisons::ANY_DECIMAL, floats::type_of};
 use crate::{
     functions::{
-        argument::{Call, Kind, type_name},
+        argument::{Call, Kind, Text, type_name},
         builtin::Builtin,
         conversion::{Session, cast, needs_own},
         zone::Zone,
     },
+    guarantees,
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -85,7 +86,25 @@ fn convert(call: &Call) -> Result<ArrayRef> {
             type_name(target)
         );
     }
+    if *target == STRING_NUMBER && values.data_type().is_string() {
+        let texts = Text::of(&values)?;
+        if (0..values.len()).filter_map(|row| texts.get(row)).any(|text| fraction_digits(text) > 18) {
+            guarantees::warn(
+                "a string that is compared with a number is rounded to 18 digits after the point; cast it to a \
+                 DECIMAL that holds its digits",
+            );
+        }
+    }
     Ok(converted)
+}
+
+/// Returns how far after the point a number's last digit other than 0 is.
+fn fraction_digits(number: &str) -> i64 {
+    let number = number.trim();
+    let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let Some(last) = digits.rfind(|digit: char| matches!(digit, '1'..='9')) else { return 0 };
+    let point = digits.find('.').unwrap_or(digits.len());
+    (last as i64 - point as i64 + i64::from(last < point)).saturating_sub(exponent.parse().unwrap_or(0))
 }
 
 /// The analyzer rule that checks the casts which type coercion has just added.

@@ -22,6 +22,7 @@ use datafusion::{
 use super::{external::ExternalFunction, overloads::Overloads, sql::SqlFunction};
 use crate::{
     functions::{conversion::cast_expr, declared::TypedCall},
+    sql_type::SqlType,
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -135,6 +136,9 @@ impl Rewriter {
             if *given != target.to_arrow() {
                 let place = format!("a parameter of `{}`", overloads.name());
                 let (value, given) = TypedCall::narrow(std::mem::take(argument), given, target, &place)?;
+                let source = SqlType::from_arrow(&given).unwrap_or(SqlType::Null);
+                let value =
+                    TypedCall::WarnOfLoss.before_cast(value, &source, &target.without_lengths(), &place);
                 *argument = cast_expr(value, &given, &target.to_arrow())?;
                 is_cast = true;
             }

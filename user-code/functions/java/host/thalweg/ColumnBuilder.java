@@ -233,10 +233,13 @@ final class ColumnBuilder {
         throw mismatch(value);
     }
 
-    /** As in Flink, a number with too many digits becomes NULL. */
+    /** Refuses a number with too many digits, which Flink turns into NULL. */
     private BigDecimal rounded(Object value) {
         BigDecimal number = as(BigDecimal.class, value).setScale(type.scale, RoundingMode.HALF_UP);
-        return number.precision() > type.precision ? null : number;
+        if (number.precision() > type.precision) {
+            throw new Invalid("it returned %s, which %s cannot hold; declare a larger precision", value, type);
+        }
+        return number;
     }
 
     private byte[] bytes(Object value) {
