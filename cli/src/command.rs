@@ -132,7 +132,7 @@ pub(crate) unsafe fn main_of(program: Option<&Program>) -> u8 {
     if let Err(error) = unsafe { apply_launch_file() } {
         return report(&error.into());
     }
-    thalweg_connectors::tls::install_default_provider();
+    thalweg_net::tls::install_default_provider();
     let definition = match program {
         Some(program) => program_help::adapt(Cli::command(), program.name()),
         None => Cli::command(),

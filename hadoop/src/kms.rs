@@ -14,11 +14,14 @@ use base64::{
 };
 use reqwest::{Method, StatusCode, Url, header::AUTHORIZATION};
 use serde_json::{Value, json};
+use thalweg_net::{
+    http::{Proxies, client_builder},
+    tls,
+};
 
 pub use crate::delegation::KMS_TOKEN_KIND as TOKEN_KIND;
 use crate::{
     delegation::tokens_of_process,
-    http,
     impersonation::ProxyUser,
     kerberos::Login,
     proto::hdfs::FileEncryptionInfoProto,
@@ -59,7 +62,7 @@ impl Kms {
             )
         })?;
         let uses_https = servers.iter().any(|server| server.scheme() == "https");
-        let http = http::client_builder(uses_https).timeout(TIMEOUT).build();
+        let http = client_builder(tls::trusting_system(uses_https), Proxies::None).timeout(TIMEOUT).build();
         Ok(Self {
             uri: uri.to_owned(),
             servers,

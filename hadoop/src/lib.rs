@@ -13,7 +13,6 @@ pub mod kerberos;
 pub mod auth_to_local;
 pub mod rpc;
 pub mod impersonation;
-pub mod http;
 pub mod kms;
 pub mod name_node;
 pub mod groups;

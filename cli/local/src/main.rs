@@ -49,7 +49,7 @@ fn main() -> ExitCode {
 
 fn run(cli: Cli) -> Result<()> {
     let Command::Sql { config, sql } = cli.command;
-    thalweg_connectors::tls::install_default_provider();
+    thalweg_net::tls::install_default_provider();
     logging::init(&cli.log, CLIENT_LOG, None)?;
     let Config { options, warnings } = config::load(&config)?;
     warn(&warnings);

@@ -95,7 +95,7 @@ impl Environment {
 
     /// Creates the environment. File systems are connected lazily, when a table first uses them.
     pub fn new(config: ConnectorsConfig) -> Result<Self> {
-        crate::tls::install_default_provider();
+        thalweg_net::tls::install_default_provider();
         let hadoop_conf =
             HadoopConf::load(config.hadoop_conf_dir.as_deref())?.overridden_by(&config.hadoop_properties);
         let (options, timeouts, io_runtime) = (config.options, config.hdfs_timeouts, config.io_runtime);

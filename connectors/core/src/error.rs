@@ -138,6 +138,16 @@ impl StdError for ExternalError {
     }
 }
 
+impl From<thalweg_net::Error> for Error {
+    fn from(error: thalweg_net::Error) -> Self {
+        match error {
+            thalweg_net::Error::Read { path, cause, .. } => Error::from_io("read", &path, cause),
+            thalweg_net::Error::KeyStore { .. } => Error::InvalidOption(error.to_string()),
+            thalweg_net::Error::Http(_) => Error::Internal(error.to_string()),
+        }
+    }
+}
+
 impl Error {
     /// Wraps an error that a connector declares itself. `kind` decides whether the task is restarted.
     pub fn external(kind: FailureKind, error: impl StdError + Send + Sync + 'static) -> Self {

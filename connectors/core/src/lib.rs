@@ -11,7 +11,6 @@
 
 pub mod error;
 pub mod outage;
-pub mod tls;
 pub mod options;
 pub mod keyring;
 pub mod hosts;

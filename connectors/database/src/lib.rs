@@ -6,6 +6,5 @@ pub mod predicate;
 pub mod table;
 pub mod changes;
 pub mod buffer;
-pub mod tls;
 
 pub use datafusion::{catalog::TableProvider, common::ScalarValue, execution::SendableRecordBatchStream};

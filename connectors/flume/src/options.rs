@@ -12,12 +12,12 @@ use thalweg_connector_core::{
     error::{Error, Result},
     options::{self, OptionSpec, TableOptions, ValueType, option, refused},
 };
-use thalweg_database::tls::Trust;
 use thalweg_formats::{
     options::SESSION_ZONE,
     record::{self, RecordFormat},
 };
 use thalweg_graph::{options::MemorySize, table::TableDescriptor};
+use thalweg_net::tls::Trust;
 use thalweg_plan::sql_type;
 
 use crate::network::Network;

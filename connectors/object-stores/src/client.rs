@@ -20,13 +20,12 @@ use hyper::body::Frame;
 use object_store::client::{
     HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
 };
-use reqwest::{Proxy, redirect::Policy};
-use rustls::{
-    ClientConfig, RootCertStore,
-    crypto::ring,
-    pki_types::{CertificateDer, pem::PemObject as _},
+use reqwest::Proxy;
+use thalweg_connector_core::error::Result;
+use thalweg_net::{
+    http::{Proxies, client_builder},
+    tls,
 };
-use thalweg_connector_core::error::{Error, Result};
 use tokio::{runtime::Handle, time::timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -83,27 +82,17 @@ pub struct Client {
 impl Client {
     /// Creates a client. Without `uses_tls`, it saves the time to load the system's certificate authorities.
     pub fn new(settings: &ClientSettings, uses_tls: bool) -> Result<Self> {
-        let mut roots = RootCertStore::empty();
-        if uses_tls {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
+        let mut authorities = if uses_tls { tls::system_authorities() } else { Vec::new() };
         if let Some(file) = &settings.ca_file {
-            let certificates = CertificateDer::pem_file_iter(&file.value).into_iter().flatten().flatten();
-            if roots.add_parsable_certificates(certificates).0 == 0 {
+            let further = tls::pem_authorities(&std::fs::read(&file.value).unwrap_or_default());
+            if further.is_empty() {
                 return Err(file.invalid("a readable file with certificates in PEM"));
             }
+            authorities.extend(further);
         }
-        #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-        let tls = ClientConfig::builder_with_provider(ring::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        // A redirect would carry a token to another host.
-        let builder = reqwest::Client::builder().tls_backend_preconfigured(tls).redirect(Policy::none());
-        let builder = builder.user_agent(concat!("thalweg/", env!("CARGO_PKG_VERSION")));
-        let http = settings.proxy.iter().cloned().fold(builder, reqwest::ClientBuilder::proxy).build();
-        let http = http.map_err(|error| Error::Internal(format!("cannot set up an HTTP client: {error}")))?;
+        let proxies = settings.proxy.clone().map_or(Proxies::Environment, Proxies::Given);
+        let http =
+            client_builder(tls::trusting(authorities), proxies).build().map_err(thalweg_net::Error::Http)?;
         Ok(Self { http, timeout: settings.timeout, io_runtime: settings.io_runtime.clone() })
     }
 

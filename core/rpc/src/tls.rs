@@ -18,7 +18,6 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-mod any_hostname;
 mod configs;
 mod failed;
 mod settings;

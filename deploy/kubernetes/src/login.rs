@@ -73,9 +73,7 @@ impl Login {
 async fn new_client(mut config: Config, url: &str) -> Result<Client, Error> {
     // The client's own retries would hide the server's answer, and ignore the caller's deadline.
     config.default_retry = false;
-    // `kube` lets rustls choose, which panics in a build that also has `aws-lc` for MongoDB or Oracle.
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    thalweg_net::tls::install_default_provider();
     // This runs the credential plugin.
     match tokio::task::spawn_blocking(|| Client::try_from(config)).await {
         Ok(Ok(client)) => Ok(client),

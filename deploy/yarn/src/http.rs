@@ -2,13 +2,18 @@
 //!
 //! Redirects are never followed, so credentials only go to the server that the caller names.
 
-use std::{collections::HashMap, error, io, iter, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderName, Method, StatusCode, header};
 use parking_lot::Mutex;
 use rustls::CertificateError;
-use thalweg_hadoop::{http::client_builder, rpc::Auth, user};
+use thalweg_hadoop::{rpc::Auth, user};
+use thalweg_net::{
+    error::root_cause,
+    http::{Proxies, client_builder},
+    tls,
+};
 use tokio::sync::OnceCell;
 use url::{Origin, Url};
 
@@ -159,8 +164,7 @@ fn failure(url: &Url, error: &reqwest::Error) -> Error {
     if error.is_timeout() {
         return unavailable(url, "it does not answer");
     }
-    let root =
-        iter::successors(Some(error as &dyn error::Error), |error| cause(*error)).last().unwrap_or(error);
+    let root = root_cause(error);
     match root.downcast_ref() {
         Some(error) => Error::Invalid(format!(
             "cannot use HTTPS with `{}`: {}",
@@ -168,14 +172,6 @@ fn failure(url: &Url, error: &reqwest::Error) -> Error {
             explain_tls(error, host(url))
         )),
         None => unavailable(url, root),
-    }
-}
-
-/// The `source` of an I/O error skips the error that it wraps.
-fn cause<'a>(error: &'a (dyn error::Error + 'static)) -> Option<&'a (dyn error::Error + 'static)> {
-    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        Some(wrapped) => Some(wrapped),
-        None => error.source(),
     }
 }
 
@@ -209,7 +205,7 @@ fn explain_tls(error: &rustls::Error, host: &str) -> String {
 }
 
 fn client(uses_https: bool) -> Result<reqwest::Client, Error> {
-    client_builder(uses_https)
+    client_builder(tls::trusting_system(uses_https), Proxies::None)
         .connect_timeout(CONNECT_TIMEOUT)
         .read_timeout(READ_TIMEOUT)
         // A kept connection may have been closed by the server, and `thalweg logs` would keep one per node.

@@ -7,14 +7,12 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use rustls::{
-    RootCertStore,
-    pki_types::{CertificateDer, pem::PemObject as _},
-};
+use rustls::pki_types::CertificateDer;
 use thalweg_graph::{
     Options,
     options::{ALERTS_CA, Key},
 };
+use thalweg_net::tls;
 
 /// At most this much of a secret's file is read.
 const SECRET_BYTES_MAX: u64 = 64 << 10;
@@ -50,13 +48,12 @@ pub(super) fn secret(options: &Options, inline: &Key<String>, file: &Key<String>
 /// Returns the operator's CA certificates, or else the system's. Each is usable, and there is at least one.
 pub(super) fn authorities(options: &Options) -> Result<Vec<CertificateDer<'static>>> {
     let (name, path) = (ALERTS_CA.name, options.get(&ALERTS_CA)?);
-    let (holder, mut certificates) = if path.is_empty() {
-        ("this machine".to_owned(), rustls_native_certs::load_native_certs().certs)
+    let (holder, certificates) = if path.is_empty() {
+        ("this machine".to_owned(), tls::system_authorities())
     } else {
         let pem = fs::read(&path).with_context(|| format!("cannot read `{path}`, which `{name}` names"))?;
-        (format!("`{path}`"), CertificateDer::pem_slice_iter(&pem).flatten().collect())
+        (format!("`{path}`"), tls::pem_authorities(&pem))
     };
-    certificates.retain(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok());
     ensure!(!certificates.is_empty(), "{holder} has no CA certificate; set `{name}` to a PEM file with some");
     Ok(certificates)
 }

@@ -11,12 +11,15 @@ use base64::{
     engine::general_purpose::{STANDARD, STANDARD_NO_PAD},
 };
 use http::{StatusCode, Uri, header, uri::Scheme};
-use reqwest::{Client, RequestBuilder, redirect};
+use reqwest::{Client, RequestBuilder};
 use ring::hmac;
-use rustls::{ClientConfig, RootCertStore};
 use thalweg_graph::{
     Options,
     options::{ALERTS_CA, ALERTS_WEBHOOK_ALLOW, ALERTS_WEBHOOK_SECRET, ALERTS_WEBHOOK_SECRET_FILE},
+};
+use thalweg_net::{
+    http::{Proxies, client_builder},
+    tls,
 };
 use thalweg_scheduler::{
     clock::Timestamp,
@@ -153,22 +156,9 @@ fn key(options: &Options) -> Result<Option<hmac::Key>> {
 
 /// Returns a client that opens a new connection for each request. Only `https` needs CA certificates.
 fn client(options: &Options, has_https: bool) -> Result<Client> {
-    let mut roots = RootCertStore::empty();
-    if has_https {
-        roots.add_parsable_certificates(settings::authorities(options)?);
-    }
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let config = ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-        .with_safe_default_protocol_versions()
-        .expect("ring supports the default versions")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Client::builder()
-        .tls_backend_preconfigured(config)
-        .redirect(redirect::Policy::none())
-        .no_proxy()
+    let authorities = if has_https { settings::authorities(options)? } else { Vec::new() };
+    client_builder(tls::trusting(authorities), Proxies::None)
         .pool_max_idle_per_host(0)
-        .user_agent(concat!("thalweg/", env!("CARGO_PKG_VERSION")))
         .build()
         .context("cannot create the HTTP client for webhooks")
 }

@@ -2,9 +2,9 @@
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 
-use rustls::{ServerConfig, crypto::ring, pki_types::ServerName};
+use rustls::pki_types::ServerName;
 use thalweg_connector_core::error::{Error, Result};
-use thalweg_database::tls::{self, PemFile};
+use thalweg_net::{KeyStore, tls};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader},
     net::TcpStream,
@@ -37,22 +37,13 @@ fn buffered(transport: impl Transport + 'static) -> Stream {
 
 /// Reads a source's certificate and key.
 pub fn tls_acceptor(keystore: &Path) -> Result<TlsAcceptor> {
-    let file = PemFile { path: keystore, setting: "option `keystore`" };
-    let (chain, key) = (file.certificates()?, file.private_key()?);
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let provider = Arc::new(ring::default_provider());
-    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let config = config.and_then(|config| config.with_no_client_auth().with_single_cert(chain, key));
-    let config =
-        config.map_err(|error| Error::InvalidOption(format!("option `keystore` cannot be used: {error}")))?;
-    Ok(Arc::new(config).into())
+    Ok(Arc::new(tls::server_config(KeyStore::new(keystore, "option `keystore`"))?).into())
 }
 
 /// Returns a sink's TLS settings and the name that it expects, if it uses TLS.
 pub fn tls_connector(options: &SinkOptions) -> Result<Option<(TlsConnector, ServerName<'static>)>> {
     let Some(trust) = options.trust else { return Ok(None) };
-    let authorities =
-        options.truststore.as_deref().map(|path| PemFile { path, setting: "option `truststore`" });
+    let authorities = options.truststore.as_deref().map(|path| KeyStore::new(path, "option `truststore`"));
     let name = ServerName::try_from(options.hostname.clone()).map_err(|_| {
         Error::InvalidOption(format!("option `hostname` cannot be `{}`: expected a host", options.hostname))
     })?;

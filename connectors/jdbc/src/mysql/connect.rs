@@ -6,7 +6,10 @@ use async_trait::async_trait;
 use futures::FutureExt as _;
 use mysql_async::{ClientIdentity, Compression, Conn, OptsBuilder, SslOpts};
 use thalweg_connector_core::error::Result;
-use thalweg_database::tls::{PemFile, Trust};
+use thalweg_net::{
+    KeyStore,
+    tls::{Trust, system_authorities},
+};
 use tokio::time::timeout;
 
 use super::{
@@ -118,8 +121,8 @@ fn tls_options(url: &Url) -> Result<Option<SslOpts>> {
     let mut tls = SslOpts::default().with_danger_accept_invalid_certs(trust == Trust::Any);
     if trust != Trust::Any {
         let roots = match &url.authorities {
-            Some(path) => PemFile { path, setting: "`serverSslCert` in `url`" }.certificates()?,
-            None => rustls_native_certs::load_native_certs().certs,
+            Some(path) => KeyStore::new(path, "`serverSslCert` in `url`").certificates()?,
+            None => system_authorities(),
         };
         // On a system without certificates, those built into the client remain.
         tls = tls.with_disable_built_in_roots(!roots.is_empty());
@@ -129,11 +132,9 @@ fn tls_options(url: &Url) -> Result<Option<SslOpts>> {
         tls = tls.with_danger_skip_domain_validation(true).with_danger_tls_hostname_override(Some(ANY_HOST));
     }
     if let Some((certificate, key)) = &url.identity {
-        // The client's own errors would not name the files.
-        PemFile { path: certificate, setting: "`sslCert` in `url`" }.certificates()?;
-        PemFile { path: key, setting: "`sslKey` in `url`" }.private_key()?;
-        tls = tls
-            .with_client_identity(Some(ClientIdentity::new(certificate.clone().into(), key.clone().into())));
+        let chain = KeyStore::new(certificate, "`sslCert` in `url`").chain_pem()?.into_bytes();
+        let key = KeyStore::new(key, "`sslKey` in `url`").private_key_pem()?.into_bytes();
+        tls = tls.with_client_identity(Some(ClientIdentity::new(chain.into(), key.into())));
     }
     Ok(Some(tls))
 }

@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use thalweg_connector_core::error::{Error, Result};
-use thalweg_database::tls::Trust;
 use thalweg_graph::secret::has_password;
+use thalweg_net::tls::Trust;
 use url::form_urlencoded;
 
 use super::{literal, parameters};

@@ -9,7 +9,10 @@ use std::{
 };
 
 use thalweg_connector_core::error::Result;
-use thalweg_database::tls::{PemFile, Trust, client_config};
+use thalweg_net::{
+    KeyStore,
+    tls::{Trust, client_config},
+};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::{
     Socket,
@@ -44,7 +47,7 @@ impl Tls {
             Encryption::VerifyCa => Trust::Authority,
             _ => Trust::Any,
         };
-        let authorities = file.as_deref().map(|path| PemFile { path, setting: "`sslrootcert` in `url`" });
+        let authorities = file.as_deref().map(|path| KeyStore::new(path, "`sslrootcert` in `url`"));
         Ok(Self(Arc::new(client_config(trust, authorities, None)?)))
     }
 }
@@ -115,10 +118,7 @@ impl AsyncWrite for Encrypted {
 
 #[cfg(test)]
 mod tests {
-    use tokio_rustls::{
-        TlsAcceptor,
-        rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer},
-    };
+    use tokio_rustls::TlsAcceptor;
 
     use super::*;
 
@@ -126,14 +126,9 @@ mod tests {
     async fn a_self_signed_server_is_refused_unless_it_is_trusted_or_not_verified() {
         let server = rcgen::generate_simple_self_signed(["db".to_owned()]).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, server.cert.pem()).unwrap();
-        let key = PrivateKeyDer::Pkcs8(server.signing_key.serialize_der().into());
-        #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let acceptor = TlsAcceptor::from(Arc::new(
-            config.with_single_cert(vec![server.cert.der().clone()], key).unwrap(),
-        ));
+        std::fs::write(&file, server.cert.pem() + &server.signing_key.serialize_pem()).unwrap();
+        let config = thalweg_net::tls::server_config(KeyStore::new(file.path(), "the server")).unwrap();
+        let acceptor = TlsAcceptor::from(Arc::new(config));
         let trusted = format!("ssl=true&sslrootcert={}", file.path().display());
         for (host, parameters, is_accepted) in [
             ("db", "ssl=true", false),

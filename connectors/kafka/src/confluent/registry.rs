@@ -3,22 +3,25 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    error::Error as StdError,
-    io,
     sync::Arc,
     time::Duration,
 };
 
 use arrow::datatypes::Field;
 use parking_lot::Mutex;
-use reqwest::{StatusCode, Url, header::CONTENT_TYPE, redirect::Policy};
+use reqwest::{StatusCode, Url, header::CONTENT_TYPE};
 use serde::Deserialize;
 use thalweg_connector_core::{
     error::{Error, Result},
     outage,
 };
-use thalweg_database::tls::{self, PemFile, Trust};
-use tokio::time::{Instant, sleep};
+use thalweg_net::{
+    Backoff, KeyStore,
+    error::root_cause,
+    http::{Proxies, client_builder},
+    tls::{self, Trust},
+};
+use tokio::time::sleep;
 
 use super::{
     binary::split_header,
@@ -74,13 +77,10 @@ impl Registry {
     /// Creates the client without connecting. A registry that is down is retried for `retry_timeout`.
     pub fn new(options: ConfluentOptions, retry_timeout: Duration) -> Result<Self> {
         let (trusted, own) = (format!("option `{TRUSTSTORE}`"), format!("option `{KEYSTORE}`"));
-        let authorities = options.truststore.as_deref().map(|path| PemFile { path, setting: &trusted });
-        let identity = options.keystore.as_deref().map(|path| PemFile { path, setting: &own });
+        let authorities = options.truststore.as_deref().map(|path| KeyStore::new(path, &trusted));
+        let identity = options.keystore.as_deref().map(|path| KeyStore::new(path, &own));
         let tls = tls::client_config(Trust::AuthorityAndHost, authorities, identity.zip(identity))?;
-        // A redirect could take the login to another host.
-        let http =
-            reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy().redirect(Policy::none());
-        let http = http.build().map_err(|error| Error::Internal(format!("cannot set up HTTP: {error}")))?;
+        let http = client_builder(tls, Proxies::None).build().map_err(thalweg_net::Error::Http)?;
         Ok(Self { options, http, retry_timeout, schemas: Mutex::default() })
     }
 
@@ -214,29 +214,28 @@ impl Registry {
 
     /// Sends a `GET`, or a `POST` if there is a body. Tries the URLs in turn until one answers.
     async fn call(&self, path: &[&str], body: Option<&str>) -> Result<Answer> {
-        let deadline = Instant::now() + self.retry_timeout;
+        let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(self.retry_timeout);
         loop {
             let mut cause = String::new();
             for url in &self.options.urls {
                 cause = match self.send(url, path, body).await {
                     Ok(answer) if !is_transient(answer.status) => return Ok(answer),
                     Ok(answer) => answer.text(),
-                    Err(error) => match tls_error(&error) {
+                    Err(error) => match root_cause(&error).downcast_ref::<rustls::Error>() {
                         Some(tls) => {
                             let (registry, reason) = (self.address(), tls.to_string());
                             return Err(KafkaError::RegistryTls { registry, reason }.into());
                         }
-                        None => root_cause(&error.without_url()),
+                        None => root_cause(&error.without_url()).to_string(),
                     },
                 };
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left <= RETRY_DELAY {
+            if !backoff.has_time() {
                 let (registry, seconds) = (self.address(), self.retry_timeout.as_secs());
                 return Err(KafkaError::NoRegistry { registry, seconds, cause }.into());
             }
-            outage::warn(format!("the schema registry at `{}`", self.address()), &cause, left);
-            sleep(RETRY_DELAY).await;
+            outage::warn(format!("the schema registry at `{}`", self.address()), &cause, backoff.time_left());
+            backoff.wait().await;
         }
     }
 
@@ -308,20 +307,4 @@ impl Answer {
 
 fn is_transient(status: StatusCode) -> bool {
     status.is_server_error() || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status)
-}
-
-/// Lists an error and its causes. An `io::Error` hides the error that it wraps from `source`.
-fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
-    std::iter::successors(Some(error), |&error| match error.downcast_ref::<io::Error>() {
-        Some(io) => io.get_ref().map(|inner| inner as &(dyn StdError + 'static)),
-        None => error.source(),
-    })
-}
-
-fn tls_error(error: &reqwest::Error) -> Option<&rustls::Error> {
-    causes(error).find_map(|cause| cause.downcast_ref())
-}
-
-fn root_cause(error: &reqwest::Error) -> String {
-    causes(error).last().map(ToString::to_string).unwrap_or_default()
 }

@@ -3,13 +3,17 @@
 use std::{sync::Arc, time::Duration};
 
 use chrono::{DateTime, Utc};
-use reqwest::{Response, StatusCode, header::HeaderMap, redirect::Policy};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use reqwest::{Response, StatusCode, header::HeaderMap};
 use serde_json::{Value, json};
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::{
     FailureKind,
     secret::{MASK, masked_urls},
+};
+use thalweg_net::{
+    Backoff,
+    http::{Proxies, client_builder},
+    tls,
 };
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -67,21 +71,9 @@ impl Client {
                 settings.name
             )));
         }
-        let mut roots = RootCertStore::empty();
-        if settings.endpoint.scheme() == "https" {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
-        #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-        let tls = ClientConfig::builder_with_provider(ring::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        // A redirect would carry the texts to another host.
-        let http = reqwest::Client::builder().tls_backend_preconfigured(tls).redirect(Policy::none());
-        let is_loopback = matches!(settings.endpoint.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
-        let http = if is_loopback { http.no_proxy() } else { http }.build();
-        let http = http.map_err(|error| Error::Internal(format!("cannot set up an HTTP client: {error}")))?;
+        let tls = tls::trusting_system(settings.endpoint.scheme() == "https");
+        let http = client_builder(tls, Proxies::unless_loopback(&[&settings.endpoint]));
+        let http = http.build().map_err(thalweg_net::Error::Http)?;
         let key = format!("{} {}", settings.name, settings.endpoint);
         Ok(Self { rate_limit: RateLimit::shared(key, settings.requests_per_minute), settings, http })
     }
@@ -89,7 +81,9 @@ impl Client {
     /// Returns an output for each text.
     pub async fn request_with_retries(&self, texts: &[String]) -> Result<Vec<Output>> {
         let (settings, body) = (&self.settings, self.body(texts));
-        let (mut retries, mut delay, mut time_left) = (0, FIRST_DELAY, settings.timeout);
+        let mut retries = 0;
+        let mut backoff = Backoff::new(FIRST_DELAY, DELAY_MAX);
+        let mut time_left = settings.timeout;
         // The last attempt gets only the time that is left, so its timeout must not hide the server's error.
         let mut earlier_reason = String::new();
         let failure = loop {
@@ -110,7 +104,7 @@ impl Client {
                     )
                 }
             };
-            let wait = failure.retry_after.unwrap_or(delay);
+            let wait = failure.retry_after.unwrap_or(backoff.next_delay());
             time_left = time_left.saturating_sub(start.elapsed()).saturating_sub(wait);
             if !failure.is_transient || retries == settings.retries || time_left.is_zero() {
                 break failure;
@@ -126,7 +120,7 @@ impl Client {
                 self.rate_limit.pause(end);
             }
             sleep_until(end).await;
-            (retries, delay) = (retries + 1, DELAY_MAX.min(delay * 2));
+            retries += 1;
         };
         if settings.ignores_errors {
             tracing::warn!(

@@ -5,16 +5,14 @@ use std::sync::Arc;
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
     client::Resumption,
-    crypto::{CryptoProvider, ring},
+    crypto::CryptoProvider,
     server::WebPkiClientVerifier,
     version::{TLS12, TLS13},
 };
 use thalweg_graph::options::ClientAuthentication;
+use thalweg_net::tls::{self, Trust};
 
-use super::{
-    any_hostname::AnyHostname,
-    settings::{Error, Identity, Settings},
-};
+use super::settings::{Error, Identity, Settings};
 
 /// Connections between Thalweg processes always use TLS 1.3.
 const INTERNAL_VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
@@ -44,11 +42,10 @@ enum ClientAuth {
 impl Configs {
     /// Reads the certificate, key and CA files and builds the configurations.
     pub fn new(settings: &Settings) -> Result<Self, Error> {
-        #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(tls::provider());
         let roots = Arc::new(settings.roots()?);
         let identity = settings.identity()?;
-        let client = client(&provider, &roots, identity.as_ref(), settings.verifies_names)?;
+        let client = client(&roots, identity.as_ref(), settings.verifies_names)?;
         let (at_control, at_data) = match settings.authentication {
             ClientAuthentication::None => (ClientAuth::Disabled, ClientAuth::Disabled),
             ClientAuthentication::Cluster => (ClientAuth::Optional, ClientAuth::Required),
@@ -70,20 +67,12 @@ impl Configs {
 }
 
 fn client(
-    provider: &Arc<CryptoProvider>,
-    roots: &Arc<RootCertStore>,
+    roots: &RootCertStore,
     identity: Option<&Identity>,
     verifies_names: bool,
 ) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::clone(provider));
-    let builder = builder.with_protocol_versions(INTERNAL_VERSIONS).map_err(Error::Identity)?;
-    let builder = match verifies_names {
-        true => builder.with_root_certificates(Arc::clone(roots)),
-        false => {
-            let any_hostname = AnyHostname::new(Arc::clone(roots), provider);
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(any_hostname))
-        }
-    };
+    let trust = if verifies_names { Trust::AuthorityAndHost } else { Trust::Authority };
+    let builder = tls::client_builder(INTERNAL_VERSIONS, trust, roots.clone());
     let mut config = match identity {
         None => builder.with_no_client_auth(),
         Some(Identity { chain, key }) => {

@@ -2,10 +2,8 @@
 
 use std::{env, fs, io, path::PathBuf, sync::Arc};
 
-use rustls::{
-    AlertDescription,
-    pki_types::{CertificateDer, ServerName, pem::PemObject as _},
-};
+use rustls::{AlertDescription, pki_types::ServerName};
+use thalweg_net::tls;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
@@ -29,22 +27,14 @@ const HANDSHAKE_ADVICE: &str = "Thalweg has none of Mesos's default ciphers, so 
     `LIBPROCESS_SSL_CIPHERS`, and to require no client certificate";
 
 pub(super) fn connector(ca_pem: Option<&str>) -> Result<TlsConnector, Error> {
-    let pem = ca_pem.map_or_else(system_bundle, Vec::from);
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
-    if roots.is_empty() {
+    let authorities = tls::pem_authorities(&ca_pem.map_or_else(system_bundle, Vec::from));
+    if authorities.is_empty() {
         let holder = if ca_pem.is_some() { "`mesos.ssl.ca-file`" } else { "this machine" };
         return Err(Error::Settings(format!(
             "{holder} has no CA certificate; set `mesos.ssl.ca-file` to a PEM file with the masters' CA"
         )));
     }
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let config = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
-        .with_safe_default_protocol_versions()
-        .expect("ring supports the default versions")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    Ok(Arc::new(config).into())
+    Ok(Arc::new(tls::trusting(authorities)).into())
 }
 
 pub(super) async fn secure(

@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use reqwest::{Request, redirect::Policy};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use reqwest::Request;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thalweg_connector_core::error::{Error, Result};
+use thalweg_net::{
+    http::{Proxies, client_builder},
+    tls,
+};
 use url::Url;
 
 use super::error::RestError;
@@ -36,28 +39,13 @@ impl ResponseBody {
 impl Transport {
     /// Creates a client for requests to these servers.
     pub fn new(servers: &[&Url]) -> Result<Self> {
-        let mut roots = RootCertStore::empty();
-        if servers.iter().any(|url| url.scheme() == "https") {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
-        #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-        let tls = ClientConfig::builder_with_provider(ring::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let builder = reqwest::Client::builder()
-            .tls_backend_preconfigured(tls)
-            // A redirect would carry a secret to another host.
-            .redirect(Policy::none())
+        let tls = tls::trusting_system(servers.iter().any(|url| url.scheme() == "https"));
+        let builder = client_builder(tls, Proxies::unless_loopback(servers))
             // A connection belongs to the runtime that opened it, and several runtimes share this client.
             .pool_max_idle_per_host(0)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(REQUEST_TIMEOUT)
-            .user_agent(concat!("thalweg/", env!("CARGO_PKG_VERSION")));
-        let is_loopback = |url: &&Url| matches!(url.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
-        let client = if servers.iter().all(is_loopback) { builder.no_proxy() } else { builder }.build();
-        client.map(Self).map_err(|error| Error::Internal(format!("cannot set up an HTTP client: {error}")))
+            .timeout(REQUEST_TIMEOUT);
+        Ok(Self(builder.build().map_err(thalweg_net::Error::Http)?))
     }
 
     /// Fails unless the status is a success.

@@ -1,0 +1,120 @@
+//! Reads certificates and private keys from a file in PEM, JKS or PKCS12. The first bytes tell the format.
+
+mod contents;
+mod der;
+mod encryption;
+mod jks;
+mod pkcs12;
+
+use std::{fmt::Display, fs::File, io::Read as _, path::Path};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use self::contents::{Contents, Key, Problem};
+use crate::error::Error;
+
+/// A system's whole CA bundle is about 200 KiB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// A key store or trust store, and how an error names the setting that gave its path.
+#[derive(Clone, Copy)]
+pub struct KeyStore<'a> {
+    path: &'a Path,
+    setting: &'a str,
+    password: Option<&'a str>,
+    key_password: Option<&'a str>,
+}
+
+impl<'a> KeyStore<'a> {
+    /// `setting` is a phrase such as "option `ssl.ca`".
+    pub fn new(path: &'a Path, setting: &'a str) -> Self {
+        Self { path, setting, password: None, key_password: None }
+    }
+
+    /// As in Java, a store's integrity is checked only if it has a password.
+    pub fn with_password(self, password: Option<&'a str>) -> Self {
+        Self { password, ..self }
+    }
+
+    /// Sets the password of the private key, which by default is that of the store.
+    pub fn with_key_password(self, key_password: Option<&'a str>) -> Self {
+        Self { key_password, ..self }
+    }
+
+    /// Reads the certificates to trust, of which there must be at least one.
+    pub fn certificates(self) -> Result<Vec<CertificateDer<'static>>, Error> {
+        self.at_least_one(self.read()?.trusted)
+    }
+
+    /// Reads the certificate of the first private key, followed by those of its issuers.
+    pub fn chain(self) -> Result<Vec<CertificateDer<'static>>, Error> {
+        self.at_least_one(self.read()?.chain)
+    }
+
+    /// Reads and decrypts the first private key.
+    pub fn private_key(self) -> Result<PrivateKeyDer<'static>, Error> {
+        let password = self.key_password.or(self.password).unwrap_or_default();
+        match self.read()?.key.ok_or_else(|| self.error("holds no private key in PEM, JKS or PKCS12"))? {
+            Key::Plain(key) => Ok(key),
+            Key::Encrypted(key) => match encryption::decrypt_key(&key, password) {
+                Ok(key) => Ok(PrivateKeyDer::Pkcs8(key.into())),
+                Err(problem) => Err(self.error(format!("has a private key that {problem}"))),
+            },
+        }
+    }
+
+    /// Returns [`certificates`](Self::certificates) for a library that reads only PEM.
+    pub fn certificates_pem(self) -> Result<String, Error> {
+        Ok(self.certificates()?.iter().map(|der| pem("CERTIFICATE", der)).collect())
+    }
+
+    /// Returns [`chain`](Self::chain) in PEM.
+    pub fn chain_pem(self) -> Result<String, Error> {
+        Ok(self.chain()?.iter().map(|der| pem("CERTIFICATE", der)).collect())
+    }
+
+    /// Returns [`private_key`](Self::private_key) in PEM.
+    pub fn private_key_pem(self) -> Result<String, Error> {
+        let key = self.private_key()?;
+        let label = match key {
+            PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+            PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+            _ => "PRIVATE KEY",
+        };
+        Ok(pem(label, key.secret_der()))
+    }
+
+    pub(crate) fn error(self, problem: impl Display) -> Error {
+        let path = self.path.display().to_string();
+        Error::KeyStore { setting: self.setting.into(), path, problem: problem.to_string() }
+    }
+
+    fn at_least_one<T>(self, all: Vec<T>) -> Result<Vec<T>, Error> {
+        if all.is_empty() { Err(self.error("holds no certificates in PEM, JKS or PKCS12")) } else { Ok(all) }
+    }
+
+    fn read(self) -> Result<Contents, Error> {
+        let mut bytes = Vec::new();
+        let read =
+            File::open(self.path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+        let path = self.path.display().to_string();
+        let length = read.map_err(|cause| Error::Read { setting: self.setting.into(), path, cause })?;
+        if length as u64 > FILE_BYTES_MAX {
+            return Err(self.error(format!("exceeds {} MB", FILE_BYTES_MAX >> 20)));
+        }
+        let password = self.password.filter(|password| !password.is_empty());
+        let contents = match bytes.as_slice() {
+            [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(&bytes, password),
+            [0xce, 0xce, 0xce, 0xce, ..] => Err(Problem::Unsupported("the format JCEKS")),
+            [0x30, 0x80..=0x84, ..] => pkcs12::read(&bytes, password),
+            _ => Contents::from_pem(&String::from_utf8_lossy(&bytes)),
+        };
+        contents.map_err(|problem| self.error(problem))
+    }
+}
+
+fn pem(label: &str, der: &[u8]) -> String {
+    let lines = Vec::from_iter(der.chunks(48).map(|line| STANDARD.encode(line)));
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
+}
