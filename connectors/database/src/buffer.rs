@@ -18,11 +18,12 @@ use thalweg_graph::{
     CheckpointId, FailureKind,
     table::{Committable, TableDescriptor},
 };
+use thalweg_net::Backoff;
 use thalweg_plan::stream::changelog::without_weight;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 
 use crate::changes::Changes;
@@ -251,7 +252,8 @@ impl Buffer {
         }
         let changes = Changes::of(&pending.batches, &self.columns, &self.key)?;
         drop(pending);
-        let (mut delay, mut retries_left) = (self.options.retry_delay, self.options.max_retries);
+        let mut backoff = Backoff::new(self.options.retry_delay, RETRY_DELAY_MAX);
+        let mut retries_left = self.options.max_retries;
         loop {
             let error = match self.target.write(&changes).await {
                 Ok(bytes) => {
@@ -267,8 +269,8 @@ impl Buffer {
                 return Err(error);
             }
             tracing::warn!(table = self.table, error = error.chain(), "rows cannot be written: trying again");
-            sleep(delay).await;
-            (delay, retries_left) = (RETRY_DELAY_MAX.min(delay.saturating_mul(2)), retries_left - 1);
+            backoff.wait().await;
+            retries_left -= 1;
         }
     }
 

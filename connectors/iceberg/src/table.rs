@@ -9,7 +9,6 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 use thalweg_graph::{FailureKind, table::TableDescriptor};
-use tokio::time::{Instant, sleep};
 
 use crate::{
     catalog::{self, Catalog, CommitStatus, TableVersion},
@@ -196,10 +195,7 @@ fn missing(descriptor: &TableDescriptor) -> Error {
 }
 
 /// Spaces out the tries of a commit that competes with others.
-pub struct Backoff {
-    delay: Duration,
-    deadline: Instant,
-}
+pub struct Backoff(thalweg_net::Backoff);
 
 #[derive(Debug, thiserror::Error)]
 #[error("other writers kept changing the Iceberg table `{0}` for {seconds} s; commit less often", seconds = Backoff::TIMEOUT.as_secs())]
@@ -212,7 +208,8 @@ impl Backoff {
 
     /// Starts the time that all tries of one commit may take.
     pub fn start() -> Self {
-        Self { delay: Self::FIRST_DELAY, deadline: Instant::now() + Self::TIMEOUT }
+        let backoff = thalweg_net::Backoff::new(Self::FIRST_DELAY, Self::DELAY_MAX);
+        Self(backoff.with_jitter(1.0).with_timeout(Self::TIMEOUT))
     }
 
     /// Waits after a try that has not succeeded, and loads the table again. Fails once the time is up.
@@ -225,11 +222,6 @@ impl Backoff {
             }
             _ => Error::external(FailureKind::Io, TooManyConflicts(table.name.clone())),
         };
-        if Instant::now() > self.deadline {
-            return Err(failure);
-        }
-        sleep(self.delay.mul_f64(rand::random())).await;
-        self.delay = Self::DELAY_MAX.min(self.delay * 2);
-        table.refresh().await
+        if self.0.try_wait().await { table.refresh().await } else { Err(failure) }
     }
 }

@@ -1,10 +1,6 @@
 //! Connects to a database with retries, and converts its driver's errors into messages for users.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use thalweg_connector_core::{
     Environment,
@@ -12,7 +8,8 @@ use thalweg_connector_core::{
     options::TableOptions,
     outage,
 };
-use tokio::time::{sleep, timeout};
+use thalweg_net::Backoff;
+use tokio::time::timeout;
 
 use crate::{
     dialect::Dialect,
@@ -54,7 +51,7 @@ impl Database {
 
     /// Connects, retrying transient failures for up to `connection.max-retry-timeout`.
     pub async fn connect(&self) -> Result<Box<dyn Connection>> {
-        let started = Instant::now();
+        let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(self.retry_timeout);
         loop {
             let source: Cause = match timeout(self.retry_timeout, Arc::clone(&self.driver).connect()).await {
                 Ok(Ok(connection)) => return Ok(connection),
@@ -62,12 +59,12 @@ impl Database {
                 Ok(Err(error)) => return Err(self.refused(error)),
                 Err(elapsed) => Box::new(elapsed),
             };
-            if started.elapsed() + RETRY_DELAY >= self.retry_timeout {
+            if !backoff.has_time() {
                 let seconds = self.retry_timeout.as_secs();
                 return Err(JdbcError::NoDatabase { server: self.server(), seconds, source }.into());
             }
-            outage::warn(self.server(), &source, self.retry_timeout.saturating_sub(started.elapsed()));
-            sleep(RETRY_DELAY).await;
+            outage::warn(self.server(), &source, backoff.time_left());
+            backoff.wait().await;
         }
     }
 

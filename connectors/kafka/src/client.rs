@@ -1,13 +1,13 @@
 //! Connects to a Kafka cluster with retries, and converts client errors into messages for users.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use krafka::{Kafka, KrafkaError, admin::AdminClient, error::ErrorCode};
 use thalweg_connector_core::{
     error::{Error, Result},
     outage,
 };
-use tokio::time::sleep;
+use thalweg_net::Backoff;
 
 use crate::{
     error::KafkaError,
@@ -49,7 +49,7 @@ impl Client {
 
     async fn open(servers: &str, properties: &Properties, creates_topics: bool) -> Result<Self> {
         let api_timeout = properties.api_timeout();
-        let started = Instant::now();
+        let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(api_timeout);
         let relay = start_relay(servers, properties).await?;
         let mut cause = None;
         loop {
@@ -69,7 +69,7 @@ impl Client {
                 return Err(failed("connect to", servers, error));
             }
             cause = relay.as_ref().and_then(Relay::take_failure).or(cause);
-            if started.elapsed() + RETRY_DELAY >= api_timeout {
+            if !backoff.has_time() {
                 let (servers, seconds) = (servers.to_owned(), api_timeout.as_secs());
                 return Err(Error::from(match cause {
                     Some(Failure::Kerberos(error)) => {
@@ -82,9 +82,9 @@ impl Client {
             outage::warn(
                 format!("Kafka at `{servers}`"),
                 &cause.as_ref().map_or_else(|| error.to_string(), Failure::to_string),
-                api_timeout.saturating_sub(started.elapsed()),
+                backoff.time_left(),
             );
-            sleep(RETRY_DELAY).await;
+            backoff.wait().await;
         }
     }
 

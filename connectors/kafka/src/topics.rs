@@ -1,7 +1,5 @@
 //! Discovers a table's partitions and assigns them to subtasks.
 
-use std::time::Instant;
-
 use krafka::{
     KrafkaError,
     admin::{DescribeTopicsOptions, ListTopicsOptions},
@@ -12,7 +10,7 @@ use thalweg_connector_core::{
     source::Subtask,
 };
 use thalweg_graph::table::nearest;
-use tokio::time::sleep;
+use thalweg_net::Backoff;
 
 use crate::{
     client::{Client, RETRY_DELAY, failed, is_missing},
@@ -30,13 +28,13 @@ pub async fn retry_on_lag<T, F>(client: &Client, request: impl Fn() -> F) -> Res
 where
     F: Future<Output = Result<T>>,
 {
-    let deadline = Instant::now() + client.properties.api_timeout();
+    let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(client.properties.api_timeout());
     loop {
         match request().await {
-            Err(error) if is_missing_topic(&error) && Instant::now() < deadline => {}
+            Err(error) if is_missing_topic(&error) && !backoff.is_expired() => {}
             outcome => return outcome,
         }
-        sleep(RETRY_DELAY).await;
+        backoff.wait().await;
     }
 }
 

@@ -23,7 +23,7 @@ use object_store::client::{
 use reqwest::Proxy;
 use thalweg_connector_core::error::Result;
 use thalweg_net::{
-    http::{Proxies, client_builder},
+    http::{Proxies, USER_AGENT, client_builder},
     tls,
 };
 use tokio::{runtime::Handle, time::timeout};
@@ -91,8 +91,10 @@ impl Client {
             authorities.extend(further);
         }
         let proxies = settings.proxy.clone().map_or(Proxies::Environment, Proxies::Given);
-        let http =
-            client_builder(tls::trusting(authorities), proxies).build().map_err(thalweg_net::Error::Http)?;
+        let http = client_builder(tls::trusting(authorities), proxies)
+            .user_agent(USER_AGENT)
+            .build()
+            .map_err(thalweg_net::Error::Http)?;
         Ok(Self { http, timeout: settings.timeout, io_runtime: settings.io_runtime.clone() })
     }
 

@@ -19,6 +19,7 @@ use object_store::{
     client::{HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService},
 };
 use thalweg_connector_core::{error::Result, outage};
+use thalweg_net::Backoff;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -109,7 +110,8 @@ impl Transport {
         kind: RequestKind,
         request: &HttpRequest,
     ) -> Result<HttpResponse, Failure> {
-        let (mut first_failure, mut backoff, mut corrections) = (None, BACKOFF_MIN, 0);
+        let mut since_failure = None;
+        let mut corrections = 0;
         loop {
             let failure = match self.try_once(kind, request.clone()).await {
                 Ok(response) => return Ok(response),
@@ -123,21 +125,22 @@ impl Transport {
                 corrections += 1;
                 continue;
             }
-            let left =
-                self.retry_timeout.saturating_sub(first_failure.get_or_insert_with(Instant::now).elapsed());
+            let backoff = since_failure.get_or_insert_with(|| {
+                Backoff::new(BACKOFF_MIN, BACKOFF_MAX).with_jitter(0.5).with_timeout(self.retry_timeout)
+            });
+            let left = backoff.time_left();
             if !failure.is_transient() || left.is_zero() {
                 return Err(failure);
             }
             // Single failures are normal, such as that of a pooled connection that the server has closed.
-            if backoff > 2 * BACKOFF_MIN {
+            if backoff.delay() > 2 * BACKOFF_MIN {
                 outage::warn(format!("`{service}`"), &failure, left);
             }
             if kind == RequestKind::StartUpload {
                 self.repeated_starts.fetch_add(1, Ordering::Relaxed);
             }
             let asked = failure.refusal().and_then(|refusal| refusal.retry_after).unwrap_or_default();
-            sleep(backoff.mul_f64(rand::random_range(0.5..1.0)).max(asked).min(left)).await;
-            backoff = BACKOFF_MAX.min(2 * backoff);
+            sleep(backoff.next_delay().max(asked).min(left)).await;
         }
     }
 

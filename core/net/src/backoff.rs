@@ -34,6 +34,11 @@ impl Backoff {
         Self { timeout, ..self }
     }
 
+    /// Returns the next delay before jitter and timeout, which shows how often the call has failed.
+    pub fn delay(&self) -> Duration {
+        self.delay
+    }
+
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
@@ -64,6 +69,15 @@ impl Backoff {
     /// Sleeps for the next delay.
     pub async fn wait(&mut self) {
         sleep(self.next_delay()).await;
+    }
+
+    /// Like [`wait`](Self::wait), but returns `false` at once after the timeout.
+    pub async fn try_wait(&mut self) -> bool {
+        if self.is_expired() {
+            return false;
+        }
+        self.wait().await;
+        true
     }
 }
 

@@ -3,6 +3,9 @@
 use reqwest::{ClientBuilder, Proxy, Url, redirect::Policy};
 use rustls::ClientConfig;
 
+/// Hadoop's clients send none, as a server with single sign-on takes an unknown agent for a browser.
+pub const USER_AGENT: &str = concat!("thalweg/", env!("CARGO_PKG_VERSION"));
+
 /// Which proxy a client uses.
 pub enum Proxies {
     None,
@@ -22,7 +25,6 @@ impl Proxies {
 /// Starts a client, to which the caller adds its timeouts.
 pub fn client_builder(tls: ClientConfig, proxies: Proxies) -> ClientBuilder {
     let builder = ClientBuilder::new().tls_backend_preconfigured(tls).redirect(Policy::none());
-    let builder = builder.user_agent(concat!("thalweg/", env!("CARGO_PKG_VERSION")));
     match proxies {
         Proxies::None => builder.no_proxy(),
         Proxies::Environment => builder,

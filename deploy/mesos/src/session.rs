@@ -12,7 +12,7 @@ use tokio::{
 };
 
 use crate::{
-    client::{self, Backoff, Calls, Client, Events, Recovery, Subscription},
+    client::{self, Calls, Client, Events, Recovery, Subscription},
     protocol::{Call, Event, FrameworkId, FrameworkInfo},
 };
 
@@ -98,11 +98,11 @@ pub async fn retry<T, F: Future<Output = Result<T, client::Error>>>(
     timeout: Duration,
     request: impl Fn() -> F,
 ) -> Result<T, client::Error> {
-    let (start, mut backoff) = (Instant::now(), Backoff::default());
+    let mut backoff = client::backoff().with_timeout(timeout);
     loop {
         match request().await {
-            Err(error) if error.recovery() != Recovery::Fatal && start.elapsed() < timeout => {
-                sleep(backoff.next_delay().min(timeout.saturating_sub(start.elapsed()))).await;
+            Err(error) if error.recovery() != Recovery::Fatal && !backoff.is_expired() => {
+                backoff.wait().await
             }
             result => return result,
         }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use thalweg_net::Backoff;
+use tokio::time::sleep;
 
 use crate::{
     cluster::Cluster,
@@ -18,10 +19,7 @@ const PAUSES_MAX: u32 = 20;
 
 /// The failures since a call last made progress.
 #[derive(Debug, Default)]
-pub struct Retry {
-    since: Option<Instant>,
-    pauses: u32,
-}
+pub struct Retry(Option<Backoff>);
 
 impl Retry {
     /// Waits if another attempt should follow, and otherwise returns the error to report.
@@ -37,7 +35,9 @@ impl Retry {
             _ if error.is_throttled() => settings.operation_timeout,
             _ => settings.retry_for,
         };
-        let elapsed = self.since.get_or_insert_with(Instant::now).elapsed();
+        let start = || Backoff::new(settings.pause, settings.pause * PAUSES_MAX).with_jitter(0.25);
+        let backoff = self.0.get_or_insert_with(start);
+        let elapsed = backoff.elapsed();
         if elapsed >= limit {
             return Err(Error::GaveUp { seconds: elapsed.as_secs(), last: Box::new(error) });
         }
@@ -45,10 +45,7 @@ impl Retry {
         if elapsed >= WARN_AFTER {
             (cluster.on_outage)(format!("HBase at `{}`", settings.quorum.join(",")), &error, limit - elapsed);
         }
-        self.pauses = (self.pauses * 2).clamp(1, PAUSES_MAX);
-        // Jitter keeps the tasks of a job from returning all at once.
-        let wait = (settings.pause * self.pauses).mul_f64(rand::random_range(0.75..1.0));
-        sleep(wait.min(limit - elapsed)).await;
+        sleep(backoff.next_delay().min(limit - elapsed)).await;
         Ok(())
     }
 

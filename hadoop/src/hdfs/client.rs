@@ -9,11 +9,8 @@ use std::{
 
 use hdfs_native::{ClientBuilder, HdfsError};
 use prost::Message;
-use tokio::{
-    runtime::Handle,
-    sync::OnceCell,
-    time::{Instant, sleep},
-};
+use thalweg_net::Backoff;
+use tokio::{runtime::Handle, sync::OnceCell, time::Instant};
 
 use super::{Result, cipher::FileKey, data_node::Connection, sasl, settings::Settings};
 use crate::{
@@ -160,14 +157,14 @@ impl Shared {
             };
             let class = error.remote().map_or("", |exception| &exception.class);
             let passes = class.ends_with("SafeModeException") || class.ends_with("NotReplicatedYetException");
-            if !(passes && backoff.wait().await) {
+            if !(passes && backoff.try_wait().await) {
                 return Err(from_rpc(error));
             }
         }
     }
 
     pub fn backoff(&self) -> Backoff {
-        Backoff { start: Instant::now(), limit: self.timeout, next: Duration::from_millis(10) }
+        Backoff::new(Duration::from_millis(10), Duration::from_secs(2)).with_timeout(self.timeout)
     }
 
     pub async fn defaults(&self) -> Result<FsServerDefaultsProto> {
@@ -332,25 +329,6 @@ impl Shared {
         let mut avoided = locked(&self.avoided);
         avoided.retain(|(_, until)| Instant::now() < *until);
         avoided.iter().map(|(node, _)| node.clone()).collect()
-    }
-}
-
-/// Waits that double, within a time limit.
-pub(super) struct Backoff {
-    start: Instant,
-    limit: Duration,
-    next: Duration,
-}
-
-impl Backoff {
-    /// Returns `false` at once if the limit is reached.
-    pub async fn wait(&mut self) -> bool {
-        if self.start.elapsed() >= self.limit {
-            return false;
-        }
-        sleep(self.next).await;
-        self.next = (2 * self.next).min(Duration::from_secs(2));
-        true
     }
 }
 

@@ -76,7 +76,7 @@ impl<'a> Pipeline<'a> {
                 Ok(response) => response.block,
                 // The message is "could only be written to 0 of the 1 minReplication nodes".
                 Err(HdfsError::RPCError(_, message)) if message.contains("minReplication") => {
-                    if !backoff.wait().await {
+                    if !backoff.try_wait().await {
                         return Err(no_data_node(failures.last().unwrap_or(&message)));
                     }
                     request.exclude_nodes.clear();
@@ -106,7 +106,7 @@ impl<'a> Pipeline<'a> {
             let (src, holder) = (file.path.clone(), client.name.clone());
             let abandon = AbandonBlockRequestProto { b: block.b, src, holder, file_id: file.id };
             client.call::<()>("abandonBlock", &abandon).await?;
-            if failures.len() >= ATTEMPTS_MIN && !backoff.wait().await {
+            if failures.len() >= ATTEMPTS_MIN && !backoff.try_wait().await {
                 return Err(no_data_node(&failures[failures.len() - 1]));
             }
         }

@@ -215,7 +215,7 @@ impl RangeReader {
                 }
                 continue;
             }
-            if !backoff.wait().await {
+            if !backoff.try_wait().await {
                 let failure = failure.unwrap_or_else(|| "no DataNode has one".to_owned());
                 return Err(HdfsError::DataTransferError(format!(
                     "no replica of block {} can be read ({failure}); check the file with `hdfs fsck`, and that this \

@@ -263,7 +263,7 @@ impl Blocks<'_> {
             CompleteRequestProto { src: path.clone(), client_name: client.name.clone(), last, file_id: *id };
         let mut backoff = client.backoff();
         while !client.call::<CompleteResponseProto>("complete", &request).await?.result {
-            if !backoff.wait().await {
+            if !backoff.try_wait().await {
                 let reason = "the DataNodes have not reported the file's last block to the NameNode in time";
                 return Err(HdfsError::DataTransferError(reason.to_owned()));
             }

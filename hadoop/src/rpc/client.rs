@@ -10,7 +10,7 @@ use std::{
 };
 
 use prost::Message;
-use tokio::time::{Instant, sleep};
+use thalweg_net::Backoff;
 
 use super::{
     codec::{frame, request_header},
@@ -59,8 +59,8 @@ impl Client {
         // Negative ids are reserved. Retries keep the id, by which a NameNode recognizes them.
         let id = self.next_call_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let body = self.body(method, request);
-        let started = Instant::now();
-        let mut backoff = BACKOFF_MIN;
+        let timeout = self.dialer.settings.retry_for;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX).with_jitter(0.5).with_timeout(timeout);
         let mut retries = 0;
         // An existing connection may have died unnoticed, so it does not count as trying its address.
         let mut left_in_round = self.addresses.len() + usize::from(self.route().open_connection().is_some());
@@ -73,11 +73,10 @@ impl Client {
             retries += 1;
             left_in_round = left_in_round.saturating_sub(1);
             if left_in_round == 0 || error.is(Exception::Retriable) {
-                if started.elapsed() + backoff > self.dialer.settings.retry_for {
+                if !backoff.has_time() {
                     return Err(error);
                 }
-                sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
-                backoff = BACKOFF_MAX.min(backoff * 2);
+                backoff.wait().await;
                 left_in_round = self.addresses.len();
             }
             tracing::debug!(method, %error, "retrying a Hadoop RPC call");

@@ -18,7 +18,7 @@ use thalweg_graph::{
     options::{ALERTS_CA, ALERTS_WEBHOOK_ALLOW, ALERTS_WEBHOOK_SECRET, ALERTS_WEBHOOK_SECRET_FILE},
 };
 use thalweg_net::{
-    http::{Proxies, client_builder},
+    http::{Proxies, USER_AGENT, client_builder},
     tls,
 };
 use thalweg_scheduler::{
@@ -158,6 +158,7 @@ fn key(options: &Options) -> Result<Option<hmac::Key>> {
 fn client(options: &Options, has_https: bool) -> Result<Client> {
     let authorities = if has_https { settings::authorities(options)? } else { Vec::new() };
     client_builder(tls::trusting(authorities), Proxies::None)
+        .user_agent(USER_AGENT)
         .pool_max_idle_per_host(0)
         .build()
         .context("cannot create the HTTP client for webhooks")

@@ -10,7 +10,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     storage::Location,
 };
-use tokio::time::{Instant, sleep};
+use thalweg_net::Backoff;
 
 use crate::files::TableFile;
 
@@ -28,22 +28,20 @@ pub async fn wait_until_readable(location: &Location, file: &TableFile) -> Resul
     }
     let url = location.file_system.url(&file.status.path);
     let listed = file.status.bytes;
-    let since = Instant::now();
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX).with_timeout(READABLE_TIMEOUT);
     while let Some(readable) = incomplete_size(location, file).await? {
-        if since.elapsed() + backoff > READABLE_TIMEOUT {
+        if !backoff.has_time() {
             let reason = format!(
                 "only {readable} of its {listed} bytes are readable after {} s: its writer has not closed \
                  it, or the DataNodes that store the rest are down",
-                since.elapsed().as_secs()
+                backoff.elapsed().as_secs()
             );
             return Err(Error::Io { action: "read", path: url, source: reason.into() });
         }
-        if backoff >= BACKOFF_WARNING {
+        if backoff.delay() >= BACKOFF_WARNING {
             tracing::warn!(file = url, readable, listed, "waiting for a file that is being closed");
         }
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
+        backoff.wait().await;
     }
     Ok(())
 }

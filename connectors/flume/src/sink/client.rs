@@ -6,7 +6,8 @@ use bytes::Bytes;
 use rustls::pki_types::ServerName;
 use thalweg_connector_core::{error::Result, outage};
 use thalweg_graph::table::TablePath;
-use tokio::time::{Instant, sleep, timeout};
+use thalweg_net::Backoff;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::{
@@ -47,21 +48,21 @@ impl Client {
 
     /// Returns once the agent has the events in its channel. A retry may put them there twice.
     pub async fn append(&mut self, events: &[Bytes]) -> Result<()> {
-        let (call, started, mut delay) = (message::append_batch(events), Instant::now(), RETRY_DELAY_MIN);
+        let call = message::append_batch(events);
+        let mut backoff =
+            Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX).with_timeout(self.options.retry_timeout);
         loop {
             let Err(error) = self.try_append(&call).await else { return Ok(()) };
             let (table, address, cause) = (self.table.clone(), self.options.address(), error.to_string());
             if error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>()) {
                 return Err(FlumeError::Tls { table, address, cause }.into());
             }
-            let left = self.options.retry_timeout.saturating_sub(started.elapsed());
-            if left.is_zero() {
-                let seconds = started.elapsed().as_secs();
+            if backoff.is_expired() {
+                let seconds = backoff.elapsed().as_secs();
                 return Err(FlumeError::Undelivered { table, address, seconds, cause }.into());
             }
-            outage::warn(format!("the Flume agent at `{address}`"), &cause, left);
-            sleep(delay.min(left)).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
+            outage::warn(format!("the Flume agent at `{address}`"), &cause, backoff.time_left());
+            backoff.wait().await;
         }
     }
 

@@ -16,7 +16,7 @@ mod operator;
 mod tests;
 
 pub use self::{
-    backoff::Backoff,
+    backoff::backoff,
     error::{Error, Recovery},
     leader::{Client, Credential, Settings},
     subscription::{Calls, Events, Subscription},

@@ -18,7 +18,7 @@ use tokio::{
 use super::scheduler::{PendingReport, Scheduler};
 use crate::{
     artifact::Artifact,
-    client::{self, Backoff},
+    client,
     descriptor::ClusterDescriptor,
     launcher::{Workers, bind_host},
     protocol::{Call, FrameworkId, FrameworkInfo},
@@ -94,12 +94,12 @@ impl<'a> Leader<'a> {
 
     /// Returns `Ok` once the framework is torn down.
     pub async fn run(mut self) -> Result<(), LeadershipLost> {
-        let mut backoff = Backoff::default();
+        let mut backoff = client::backoff();
         while self.framework.is_some() || *self.stage.borrow() == Stage::Serving {
             let start = Instant::now();
             let End::Lost(error) = self.subscribe().await? else { break };
             if start.elapsed() >= STABLE_AFTER && matches!(error, client::Error::Disconnected { .. }) {
-                backoff = Backoff::default();
+                backoff = client::backoff();
             }
             match error {
                 // Mesos has killed the tasks, and will say so when the new framework asks about them.

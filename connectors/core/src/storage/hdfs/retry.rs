@@ -4,7 +4,8 @@ use std::{future::Future, time::Duration};
 
 use hdfs_native::HdfsError;
 use thalweg_hadoop::{hdfs::CALL_TIMEOUT_MAX, impersonation};
-use tokio::time::{Instant, sleep, timeout};
+use thalweg_net::Backoff;
+use tokio::time::timeout;
 
 use super::conf::user_name;
 use crate::{
@@ -78,11 +79,9 @@ pub async fn retry<T, F>(
 where
     F: Future<Output = hdfs_native::Result<T>> + Send,
 {
-    let start = Instant::now();
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX).with_timeout(timeouts.total);
     loop {
-        let remaining = timeouts.total.saturating_sub(start.elapsed());
-        let error = match timeout(timeouts.call.min(remaining), attempt()).await {
+        let error = match timeout(timeouts.call.min(backoff.time_left()), attempt()).await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(error)) if !is_transient(&error) => return Err(final_error(call, error)),
             Ok(Err(error)) => error,
@@ -91,24 +90,19 @@ where
                 HdfsError::IOError(std::io::Error::new(std::io::ErrorKind::TimedOut, "no answer in time"))
             }
         };
-        if start.elapsed() + backoff >= timeouts.total {
+        if !backoff.has_time() {
             return Err(Error::Unreachable {
                 service: call.service.to_owned(),
                 action: call.action,
                 path: call.path.to_owned(),
-                seconds: start.elapsed().as_secs(),
+                seconds: backoff.elapsed().as_secs(),
                 advice: "check the address and that HDFS is running, or raise `fs.hdfs.retry-timeout`",
                 source: Box::new(error),
             });
         }
-        outage::warn(
-            format!("HDFS at `{}`", call.service),
-            &error,
-            timeouts.total.saturating_sub(start.elapsed()),
-        );
+        outage::warn(format!("HDFS at `{}`", call.service), &error, backoff.time_left());
         tracing::debug!(service = call.service, path = call.path, %error, "trying again");
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
+        backoff.wait().await;
     }
 }
 
@@ -240,6 +234,8 @@ fn first_line(error: HdfsError) -> String {
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
+
+    use tokio::time::Instant;
 
     use super::*;
 

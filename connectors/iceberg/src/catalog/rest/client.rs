@@ -11,10 +11,8 @@ use reqwest::Request;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use thalweg_connector_core::{Environment, error::Result, options::TableOptions, outage};
-use tokio::{
-    sync::OnceCell,
-    time::{Instant, sleep},
-};
+use thalweg_net::Backoff;
+use tokio::sync::OnceCell;
 use url::{Url, form_urlencoded::byte_serialize};
 
 use super::{
@@ -120,20 +118,19 @@ impl Client {
 
     /// Reads a resource, and waits for a server that is down or busy.
     pub async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T, RestError> {
-        let (deadline, mut delay) = (Instant::now() + RETRY_TIMEOUT, FIRST_DELAY);
+        let mut backoff = Backoff::new(FIRST_DELAY, DELAY_MAX).with_timeout(RETRY_TIMEOUT);
         loop {
             match self.send(Method::GET, &url, None).await {
-                Err(error) if error.is_transient() && Instant::now() + delay < deadline => {
+                Err(error) if error.is_transient() && backoff.has_time() => {
                     outage::warn(
                         format!("the Iceberg catalog at `{}`", self.catalog),
                         &error,
-                        deadline - Instant::now(),
+                        backoff.time_left(),
                     );
                 }
                 answer => return answer?.parse(),
             }
-            sleep(delay).await;
-            delay = DELAY_MAX.min(delay * 2);
+            backoff.wait().await;
         }
     }
 

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_net::{
-    http::{Proxies, client_builder},
+    http::{Proxies, USER_AGENT, client_builder},
     tls,
 };
 use url::Url;
@@ -41,6 +41,7 @@ impl Transport {
     pub fn new(servers: &[&Url]) -> Result<Self> {
         let tls = tls::trusting_system(servers.iter().any(|url| url.scheme() == "https"));
         let builder = client_builder(tls, Proxies::unless_loopback(servers))
+            .user_agent(USER_AGENT)
             // A connection belongs to the runtime that opened it, and several runtimes share this client.
             .pool_max_idle_per_host(0)
             .connect_timeout(CONNECT_TIMEOUT)
