@@ -53,7 +53,7 @@ event-driven     | services |  6 | services 1 event_driven::      | kafka postgr
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
 python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python python integration/python_functions examples/functions
-tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
+tools            | services |  1 | services 4 tools::             | curl keytool openssl strace | $harness core/net deploy/mesos
 
 drivers          | all      |  8 | drivers                        | | $engine $platforms
 sql-matrix       | all      | 12 | sql_matrix                     | | $engine $queries integration/src integration/tests/integration

@@ -90,7 +90,7 @@ mod tests {
         let hour = Duration::from_secs(3600);
         let mut backoff = Backoff::new(hour, hour * 5);
         let mut random = backoff.clone().with_jitter(0.5);
-        for delay in [1, 2, 4, 5, 5].map(|hours| hour * hours) {
+        for delay in [1_u32, 2, 4, 5, 5].map(|hours| hour * hours) {
             assert_eq!(backoff.next_delay(), delay);
             assert!((delay / 2..delay).contains(&random.next_delay()));
         }

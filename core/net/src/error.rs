@@ -9,6 +9,7 @@ pub enum Error {
     Read { setting: String, path: String, cause: io::Error },
     #[error("{setting}: `{path}` {problem}")]
     KeyStore { setting: String, path: String, problem: String },
+    #[cfg(feature = "http")]
     #[error("cannot set up an HTTP client: {0}")]
     Http(reqwest::Error),
 }

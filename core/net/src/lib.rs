@@ -5,6 +5,7 @@
 pub mod error;
 pub mod key_store;
 pub mod tls;
+#[cfg(feature = "http")]
 pub mod http;
 pub mod backoff;
 

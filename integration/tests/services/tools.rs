@@ -2,4 +2,5 @@
 
 mod mesos_ciphers;
 mod power_cut;
+mod key_stores;
 mod tls;

@@ -7,8 +7,11 @@ use std::io;
 
 use bytes::Bytes;
 use md5::{Digest as _, Md5};
+use thalweg_formats::avro::binary::{
+    Malformed, put_bytes, put_long, take, take_bytes, take_count, take_long,
+};
 
-use super::binary::{invalid, put_bytes, put_count, take, take_bytes, take_count, take_long, take_map};
+use super::binary::{invalid, take_map};
 
 /// The protocol as Flume declares it.
 const PROTOCOL: &str = concat!(
@@ -28,11 +31,11 @@ const EVENTS_MAX: usize = 1_000_000;
 pub const OK: &[u8] = &[0, 0, 0];
 
 /// The symbols of a handshake's `match`.
-const BOTH_KNOWN: usize = 0;
-const CLIENT_KNOWN: usize = 1;
+const BOTH_KNOWN: i64 = 0;
+const CLIENT_KNOWN: i64 = 1;
 /// The branches of an optional field.
-const ABSENT: usize = 0;
-const PRESENT: usize = 1;
+const ABSENT: i64 = 0;
+const PRESENT: i64 = 1;
 
 /// A Flume event within a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,14 +56,14 @@ pub fn answer_handshake(request: &mut &[u8]) -> io::Result<Vec<u8>> {
     take_optional(request, take_map)?;
     let (hash, mut answer) = (Md5::digest(PROTOCOL), Vec::new());
     if *expected_hash == hash[..] {
-        [BOTH_KNOWN, ABSENT, ABSENT].into_iter().for_each(|index| put_count(&mut answer, index));
+        [BOTH_KNOWN, ABSENT, ABSENT].into_iter().for_each(|index| put_long(&mut answer, index));
     } else {
-        [CLIENT_KNOWN, PRESENT].into_iter().for_each(|index| put_count(&mut answer, index));
+        [CLIENT_KNOWN, PRESENT].into_iter().for_each(|index| put_long(&mut answer, index));
         put_bytes(&mut answer, PROTOCOL.as_bytes());
-        put_count(&mut answer, PRESENT);
+        put_long(&mut answer, PRESENT);
         answer.extend_from_slice(&hash);
     }
-    put_count(&mut answer, ABSENT);
+    put_long(&mut answer, ABSENT);
     Ok(answer)
 }
 
@@ -100,21 +103,21 @@ pub fn parse_call(call: &Bytes) -> io::Result<Option<Vec<Event>>> {
 pub fn handshake_ping() -> Vec<u8> {
     let hash = Md5::digest(PROTOCOL);
     let mut request = hash.to_vec();
-    put_count(&mut request, PRESENT);
+    put_long(&mut request, PRESENT);
     put_bytes(&mut request, PROTOCOL.as_bytes());
     request.extend_from_slice(&hash);
-    put_count(&mut request, ABSENT);
+    put_long(&mut request, ABSENT);
     put_call(&mut request, "");
     request
 }
 
 /// Checks the response to [`handshake_ping`].
 pub fn check_handshake(mut response: &[u8]) -> io::Result<()> {
-    let matched = usize::try_from(take_long(&mut response)?);
+    let matched = take_long(&mut response)?;
     let protocol = take_optional(&mut response, take_bytes)?;
     let is_flume = protocol.is_none_or(|text| String::from_utf8_lossy(text).contains("\"appendBatch\""));
     match matched {
-        Ok(BOTH_KNOWN | CLIENT_KNOWN) if is_flume => Ok(()),
+        BOTH_KNOWN | CLIENT_KNOWN if is_flume => Ok(()),
         _ => Err(invalid("the server does not speak Flume's protocol")),
     }
 }
@@ -123,11 +126,11 @@ pub fn check_handshake(mut response: &[u8]) -> io::Result<()> {
 pub fn put_event<'a>(output: &mut Vec<u8>, headers: impl Iterator<Item = (&'a str, &'a str)>, body: &[u8]) {
     // A block for each header saves counting them first.
     for (name, value) in headers {
-        put_count(output, 1);
+        put_long(output, 1);
         put_bytes(output, name.as_bytes());
         put_bytes(output, value.as_bytes());
     }
-    put_count(output, 0);
+    put_long(output, 0);
     put_bytes(output, body);
 }
 
@@ -135,9 +138,9 @@ pub fn put_event<'a>(output: &mut Vec<u8>, headers: impl Iterator<Item = (&'a st
 pub fn append_batch(events: &[Bytes]) -> Vec<u8> {
     let mut call = Vec::with_capacity(events.iter().map(Bytes::len).sum::<usize>() + 32);
     put_call(&mut call, "appendBatch");
-    put_count(&mut call, events.len());
+    put_long(&mut call, events.len() as i64);
     events.iter().for_each(|event| call.extend_from_slice(event));
-    put_count(&mut call, 0);
+    put_long(&mut call, 0);
     call
 }
 
@@ -162,17 +165,17 @@ pub fn check_response(mut response: &[u8]) -> io::Result<()> {
 }
 
 fn put_call(output: &mut Vec<u8>, name: &str) {
-    put_count(output, 0);
+    put_long(output, 0);
     put_bytes(output, name.as_bytes());
 }
 
 fn take_optional<'a>(
     input: &mut &'a [u8],
-    take_value: fn(&mut &'a [u8]) -> io::Result<&'a [u8]>,
+    take_value: fn(&mut &'a [u8]) -> Result<&'a [u8], Malformed>,
 ) -> io::Result<Option<&'a [u8]>> {
-    match usize::try_from(take_long(input)?) {
-        Ok(ABSENT) => Ok(None),
-        Ok(PRESENT) => take_value(input).map(Some),
+    match take_long(input)? {
+        ABSENT => Ok(None),
+        PRESENT => Ok(Some(take_value(input)?)),
         _ => Err(invalid("a handshake is malformed")),
     }
 }

@@ -9,19 +9,20 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use thalweg_plan::functions::zone::Zone;
 
-use super::calendar::Calendar;
+pub use super::binary::MARKER_BYTES;
+use super::{
+    binary::{MAGIC, put_bytes, put_long, take_metadata},
+    calendar::Calendar,
+};
 use crate::{
     rebase::{self, SPARK_LEGACY, SPARK_VERSION},
     schema::StoredField,
-    varint,
 };
 
-const MAGIC: &[u8] = b"Obj\x01";
 const SCHEMA: &[u8] = b"avro.schema";
 const CODEC: &[u8] = b"avro.codec";
 /// The key by which Hive states whether a file's calendar is Gregorian.
 const HIVE_GREGORIAN: &str = "writer.proleptic";
-pub const MARKER_BYTES: usize = 16;
 
 /// What a file states about its rows.
 #[derive(Debug, Clone)]
@@ -39,8 +40,8 @@ pub struct Header {
 impl Header {
     /// Parses a whole header. Returns `None` if it is malformed.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
-        let mut rest = bytes.strip_prefix(MAGIC)?;
-        let mut entries = take_entries(&mut rest)?;
+        let mut rest = bytes;
+        let mut entries = take_metadata(&mut rest).ok()?;
         let text = |key: &str| str::from_utf8(entries.get(key.as_bytes())?).ok();
         let has_zone = text("writer.time.zone").is_some();
         let is_julian = match (text(HIVE_GREGORIAN), text(SPARK_VERSION)) {
@@ -66,7 +67,7 @@ impl Header {
 
     /// Returns the names and field ids of the record's fields.
     pub fn stored_columns(&self) -> Option<Vec<StoredField>> {
-        let entries = take_entries(&mut self.amended.strip_prefix(MAGIC)?)?;
+        let entries = take_metadata(&mut &self.amended[..]).ok()?;
         let mut fields = stored_fields(&serde_json::from_slice(entries.get(SCHEMA)?).ok()?);
         Some(fields.split_off(usize::from(self.record_branch.is_some())))
     }
@@ -114,34 +115,10 @@ fn record_of_union(schema: &[u8]) -> Option<(i64, String)> {
     Some((branch, record.to_string()))
 }
 
-fn take_entries<'a>(bytes: &mut &'a [u8]) -> Option<BTreeMap<&'a [u8], &'a [u8]>> {
-    let mut entries = BTreeMap::new();
-    loop {
-        let count = varint::signed(varint::take(bytes)?);
-        match count {
-            0 => return Some(entries),
-            // A negative count is followed by the size of its entries.
-            ..0 => _ = varint::take(bytes)?,
-            _ => {}
-        }
-        for _ in 0..count.unsigned_abs() {
-            entries.insert(take_bytes(bytes)?, take_bytes(bytes)?);
-        }
-    }
-}
-
-fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(varint::signed(varint::take(bytes)?)).ok()?;
-    bytes.split_off(..length)
-}
-
 fn encoded(entries: &BTreeMap<&[u8], &[u8]>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    varint::put(&mut bytes, varint::zigzag(entries.len() as i64));
-    for part in entries.iter().flat_map(|(key, value)| [*key, *value]) {
-        varint::put(&mut bytes, varint::zigzag(part.len() as i64));
-        bytes.extend_from_slice(part);
-    }
+    put_long(&mut bytes, entries.len() as i64);
+    entries.iter().flat_map(|(key, value)| [*key, *value]).for_each(|part| put_bytes(&mut bytes, part));
     bytes.push(0);
     bytes
 }

@@ -3,6 +3,7 @@
 //! Every block of a file ends with the file's sync marker. The blocks that have arrived are decoded behind a
 //! copy of the header, so that memory stays bounded and a truncated file is noticed.
 
+pub mod binary;
 mod calendar;
 mod header;
 mod columns;

@@ -19,13 +19,13 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 
-use super::{calendar::Calendar, header, mapping::derive};
+use super::{binary::put_long, calendar::Calendar, header, mapping::derive};
 use crate::{
     block_codec::{BlockCodec, failed},
     compress::Compressor,
     compression::Compression,
     encode_file::EncodeFile,
-    schema, varint,
+    schema,
 };
 
 /// The uncompressed size at which a block ends, as in Avro's Java library.
@@ -117,9 +117,9 @@ impl EncodeFile for AvroEncoder {
             return Ok(());
         }
         let (plain, output) = (&self.block[..], &mut self.output);
-        varint::put(output, varint::zigzag(std::mem::take(&mut self.block_rows) as i64));
+        put_long(output, std::mem::take(&mut self.block_rows) as i64);
         let mut put = |bytes: &[u8], checksum: &[u8]| {
-            varint::put(output, varint::zigzag((bytes.len() + checksum.len()) as i64));
+            put_long(output, (bytes.len() + checksum.len()) as i64);
             [bytes, checksum, &self.marker].into_iter().for_each(|part| output.extend_from_slice(part));
         };
         match &mut self.codec {

@@ -7,14 +7,14 @@ use std::{borrow::Cow, collections::HashMap, io::Read};
 
 use serde_json::Value as Json;
 use thalweg_connector_core::error::Cause;
+use thalweg_formats::avro::binary::{
+    MARKER_BYTES, TRUNCATED, take, take_bytes, take_items, take_long, take_metadata,
+};
 
 /// The result of decoding. The caller adds the file's name to an error.
 pub type Decoded<T> = Result<T, Cause>;
 
-pub const MAGIC: &[u8] = b"Obj\x01";
-pub const MARKER_BYTES: usize = 16;
 const BLOCK_BYTES_MAX: u64 = 1 << 30;
-const TRUNCATED: &str = "it ends too early";
 
 /// An Avro type, reduced to how its values are encoded.
 #[derive(Debug, Clone)]
@@ -70,7 +70,7 @@ impl<'a> Value<'a> {
     pub fn items<T>(&self, convert: impl Fn(Value<'a>) -> Option<T>) -> Decoded<Vec<T>> {
         let mut items = Vec::new();
         if let Value::Array(encoding, mut input) = *self {
-            take_items(&mut input, |input| {
+            take_items::<Cause>(&mut input, |input| {
                 items.push(
                     convert(take_value(input, encoding)?).ok_or("an item of an array has the wrong type")?,
                 );
@@ -83,12 +83,8 @@ impl<'a> Value<'a> {
 
 /// Calls `each` for every record of a file.
 pub fn for_each_record(file: &[u8], mut each: impl FnMut(Value<'_>) -> Decoded<()>) -> Decoded<()> {
-    let mut input = file.strip_prefix(MAGIC).ok_or("it is no Avro file")?;
-    let mut header = HashMap::new();
-    take_items(&mut input, |input| {
-        header.insert(take_bytes(input)?, take_bytes(input)?);
-        Ok(())
-    })?;
+    let mut input = file;
+    let header = take_metadata(&mut input)?;
     let schema = serde_json::from_slice(header.get(&b"avro.schema"[..]).ok_or("it has no schema")?)?;
     let encoding = parse_schema(&schema, &mut HashMap::new()).ok_or("its schema is not supported")?;
     let codec = header.get(&b"avro.codec"[..]).copied().unwrap_or(b"null");
@@ -188,49 +184,9 @@ fn take_value<'a>(input: &mut &'a [u8], encoding: &'a Encoding) -> Decoded<Value
 
 fn skip<'a>(input: &mut &'a [u8], encoding: &'a Encoding) -> Decoded<()> {
     match encoding {
-        Encoding::Long => take_long(input).map(drop),
-        Encoding::Bytes => take_bytes(input).map(drop),
+        Encoding::Long => take_long(input).map(drop).map_err(Cause::from),
+        Encoding::Bytes => take_bytes(input).map(drop).map_err(Cause::from),
         Encoding::Record(fields) => fields.iter().try_for_each(|(_, field)| skip(input, field)),
         other => take_value(input, other).map(drop),
     }
-}
-
-fn take_items<'a>(
-    input: &mut &'a [u8],
-    mut take_item: impl FnMut(&mut &'a [u8]) -> Decoded<()>,
-) -> Decoded<()> {
-    loop {
-        let count = take_long(input)?;
-        match count {
-            0 => return Ok(()),
-            // A negative count is followed by the size of its items.
-            ..0 => _ = take_long(input)?,
-            _ => {}
-        }
-        if count.unsigned_abs() > input.len() as u64 {
-            return Err(TRUNCATED.into());
-        }
-        (0..count.unsigned_abs()).try_for_each(|_| take_item(input))?;
-    }
-}
-
-fn take_long(input: &mut &[u8]) -> Decoded<i64> {
-    let mut stored = 0_u64;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = *input.split_off_first().ok_or(TRUNCATED)?;
-        stored |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Ok((stored >> 1) as i64 ^ -((stored & 1) as i64));
-        }
-    }
-    Err("a number has more than 64 bits".into())
-}
-
-fn take_bytes<'a>(input: &mut &'a [u8]) -> Decoded<&'a [u8]> {
-    let length = take_long(input)?;
-    take(input, length as usize)
-}
-
-fn take<'a>(input: &mut &'a [u8], length: usize) -> Decoded<&'a [u8]> {
-    Ok(input.split_off(..length).ok_or(TRUNCATED)?)
 }

@@ -4,8 +4,7 @@ use std::io::Write;
 
 use flate2::{Compression, write::DeflateEncoder};
 use serde_json::{Value as Json, json};
-
-use super::avro_reader::{MAGIC, MARKER_BYTES};
+use thalweg_formats::avro::binary::{MAGIC, MARKER_BYTES, put_bytes, put_long};
 
 /// Values in Avro's binary encoding. The caller writes them in the order of the schema.
 #[derive(Default)]
@@ -14,18 +13,12 @@ pub struct Encoder(Vec<u8>);
 impl Encoder {
     /// Writes an `int` or a `long`, as a zigzag varint.
     pub fn long(&mut self, value: i64) {
-        let mut rest = ((value << 1) ^ (value >> 63)) as u64;
-        while rest >= 0x80 {
-            self.0.push(rest as u8 | 0x80);
-            rest >>= 7;
-        }
-        self.0.push(rest as u8);
+        put_long(&mut self.0, value);
     }
 
     /// Writes bytes or a string after their length.
     pub fn bytes(&mut self, bytes: impl AsRef<[u8]>) {
-        self.long(bytes.as_ref().len() as i64);
-        self.fixed(bytes.as_ref());
+        put_bytes(&mut self.0, bytes.as_ref());
     }
 
     /// Writes bytes without their length.

@@ -1,6 +1,9 @@
-//! Avro's binary encoding of single values, and Confluent's header before it.
+//! Confluent's header, and the parts of Avro's binary encoding that need a schema.
 
 use serde_json::Value;
+use thalweg_formats::avro::binary::{
+    Malformed, put_bytes, put_long, take, take_bytes, take_items, take_long,
+};
 
 use super::schema::{Schema, Type, TypeId};
 
@@ -8,7 +11,6 @@ use super::schema::{Schema, Type, TypeId};
 pub const MAGIC: u8 = 0;
 /// Limits the stack that a value of a recursive type takes.
 const DEPTH_MAX: usize = 256;
-const TRUNCATED: &str = "it ends too early for its schema";
 
 /// Splits a record into the id of its schema and its datum.
 pub fn split_header(record: &[u8]) -> Result<(u32, &[u8]), String> {
@@ -22,35 +24,13 @@ pub fn split_header(record: &[u8]) -> Result<(u32, &[u8]), String> {
     }
 }
 
-/// Removes an `int` or a `long` from the front of `input`.
-#[inline]
-pub fn take_long(input: &mut &[u8]) -> Result<i64, String> {
-    let mut stored = 0_u64;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = *input.split_off_first().ok_or(TRUNCATED)?;
-        stored |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Ok((stored >> 1) as i64 ^ -((stored & 1) as i64));
-        }
-    }
-    Err("it has a number of more than 64 bits".to_owned())
-}
-
-/// Removes `N` bytes.
-pub fn take_array<const N: usize>(input: &mut &[u8]) -> Result<[u8; N], String> {
-    let (bytes, rest) = input.split_first_chunk().ok_or(TRUNCATED)?;
-    *input = rest;
-    Ok(*bytes)
-}
-
 /// Removes a `fixed` of this size, or else a `string` or `bytes`.
 #[inline]
-pub fn take_bytes<'a>(input: &mut &'a [u8], size: Option<usize>) -> Result<&'a [u8], String> {
-    let length = match size {
-        Some(size) => size,
-        None => usize::try_from(take_long(input)?).map_err(|_| "it has a negative length")?,
-    };
-    Ok(input.split_off(..length).ok_or(TRUNCATED)?)
+pub fn take_sized<'a>(input: &mut &'a [u8], size: Option<usize>) -> Result<&'a [u8], Malformed> {
+    match size {
+        Some(size) => take(input, size),
+        None => take_bytes(input),
+    }
 }
 
 /// Removes the index of a union's branch or an enum's symbol, and returns that one of `choices`.
@@ -61,30 +41,6 @@ pub fn take_choice<'a, T>(input: &mut &[u8], choices: &'a [T]) -> Result<&'a T, 
     choice.ok_or_else(|| format!("it has the index {index} for a union or enum of {}", choices.len()))
 }
 
-/// Calls `take_item` for each item of an array or a map.
-pub fn take_items(
-    input: &mut &[u8],
-    mut take_item: impl FnMut(&mut &[u8]) -> Result<(), String>,
-) -> Result<(), String> {
-    loop {
-        let count = take_long(input)?;
-        match count {
-            0 => return Ok(()),
-            // A negative count is followed by the size of its items.
-            ..0 => _ = take_long(input)?,
-            _ => {}
-        }
-        for _ in 0..count.unsigned_abs() {
-            let before = input.len();
-            take_item(input)?;
-            // Otherwise a count alone could keep the loop running for ever.
-            if input.len() == before {
-                return Err("it has an array whose items take no bytes".to_owned());
-            }
-        }
-    }
-}
-
 /// Removes a value that no column reads.
 pub fn skip(input: &mut &[u8], schema: &Schema, id: TypeId, depth: usize) -> Result<(), String> {
     if depth > DEPTH_MAX {
@@ -92,44 +48,24 @@ pub fn skip(input: &mut &[u8], schema: &Schema, id: TypeId, depth: usize) -> Res
     }
     let inner = |input: &mut &[u8], id: TypeId| skip(input, schema, id, depth + 1);
     match &schema[id] {
-        Type::Null => Ok(()),
-        Type::Boolean => take_array::<1>(input).map(drop),
-        Type::Float => take_array::<4>(input).map(drop),
-        Type::Double => take_array::<8>(input).map(drop),
+        Type::Null => {}
+        Type::Boolean => _ = take(input, 1)?,
+        Type::Float => _ = take(input, 4)?,
+        Type::Double => _ = take(input, 8)?,
         Type::Int | Type::Long | Type::Date | Type::Time(_) | Type::Timestamp { .. } | Type::Enum(_) => {
-            take_long(input).map(drop)
+            take_long(input)?;
         }
-        Type::String => take_bytes(input, None).map(drop),
-        Type::Bytes(size) | Type::Decimal { size, .. } => take_bytes(input, *size).map(drop),
-        Type::Array(item) => take_items(input, |input| inner(input, *item)),
+        Type::String => _ = take_bytes(input)?,
+        Type::Bytes(size) | Type::Decimal { size, .. } => _ = take_sized(input, *size)?,
+        Type::Array(item) => take_items(input, |input| inner(input, *item))?,
         Type::Map(value) => take_items(input, |input| {
-            take_bytes(input, None)?;
+            take_bytes(input)?;
             inner(input, *value)
-        }),
-        Type::Union(branches) => {
-            let branch = *take_choice(input, branches)?;
-            inner(input, branch)
-        }
-        Type::Record(fields) => fields.iter().try_for_each(|field| inner(input, field.type_id)),
+        })?,
+        Type::Union(branches) => take_choice(input, branches).and_then(|branch| inner(input, *branch))?,
+        Type::Record(fields) => fields.iter().try_for_each(|field| inner(input, field.type_id))?,
     }
-}
-
-/// Appends an `int` or a `long`.
-#[inline]
-pub fn put_long(output: &mut Vec<u8>, value: i64) {
-    let mut stored = ((value << 1) ^ (value >> 63)) as u64;
-    while stored >= 0x80 {
-        output.push(stored as u8 | 0x80);
-        stored >>= 7;
-    }
-    output.push(stored as u8);
-}
-
-/// Appends a `string` or `bytes`.
-#[inline]
-pub fn put_bytes(output: &mut Vec<u8>, bytes: &[u8]) {
-    put_long(output, bytes.len() as i64);
-    output.extend_from_slice(bytes);
+    Ok(())
 }
 
 /// Encodes a field's default. Returns `None` if the default is not of the field's type.

@@ -9,13 +9,14 @@ use arrow::{
 };
 use bytes::Bytes;
 use thalweg_connector_core::error::{Error, Result};
+use thalweg_formats::avro::binary::{put_bytes, put_long};
 use thalweg_formats::{
     record::EncodeRecords,
     schema::{cast, type_text},
 };
 
 use super::{
-    binary::{MAGIC, encode_default, put_bytes, put_long},
+    binary::{MAGIC, encode_default},
     decode::fit_root,
     mapping::{Rescale, derive_schema, field_path},
     options::{ConfluentOptions, NAME},

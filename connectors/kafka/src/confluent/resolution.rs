@@ -1,10 +1,11 @@
 //! Schema resolution: plans how the values of a writer's schema are read into the table's columns, and reads them.
 
 use arrow::datatypes::{DataType, Field, Fields};
+use thalweg_formats::avro::binary::{take_array, take_items, take_long};
 use thalweg_formats::schema::{children, listed, match_fields, type_text};
 
 use super::{
-    binary::{encode_default, skip, take_array, take_bytes, take_choice, take_items, take_long},
+    binary::{encode_default, skip, take_choice, take_sized},
     column::Column,
     mapping::{Rescale, field_path},
     schema::{RecordField, Schema, Type, TypeId},
@@ -203,9 +204,9 @@ impl Plan {
             }
             Plan::Float => column.floats.push(f32::from_le_bytes(take_array(input)?).into()),
             Plan::Double => column.floats.push(f64::from_le_bytes(take_array(input)?)),
-            Plan::Bytes { size } => column.push_bytes(take_bytes(input, *size)?)?,
+            Plan::Bytes { size } => column.push_bytes(take_sized(input, *size)?)?,
             Plan::Decimal { size, factor } => {
-                let value = unscaled(take_bytes(input, *size)?).and_then(|value| value.checked_mul(*factor));
+                let value = unscaled(take_sized(input, *size)?).and_then(|value| value.checked_mul(*factor));
                 let value = value.ok_or_else(|| overflow(column))?;
                 column.decimals.push(value);
             }

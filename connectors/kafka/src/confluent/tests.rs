@@ -284,8 +284,7 @@ async fn tls_checks_the_certificates_of_both_sides() {
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, identity.cert.pem() + &identity.signing_key.serialize_pem()).unwrap();
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(thalweg_net::tls::provider());
     let mut roots = rustls::RootCertStore::empty();
     roots.add(identity.cert.der().clone()).unwrap();
     let clients =

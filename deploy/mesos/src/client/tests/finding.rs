@@ -111,8 +111,7 @@ fn settings_that_cannot_work_are_refused_at_once() {
 async fn secure(name: &str, reply: Reply) -> (Server, String) {
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let config = rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+    let config = rustls::ServerConfig::builder_with_provider(thalweg_net::tls::provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

@@ -72,8 +72,7 @@ fn serve_common_name_only() -> (String, String) {
     let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
     let key = KeyPair::generate().unwrap();
     let certificate = named("localhost").signed_by(&key, &authority).unwrap();
-    #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
-    let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+    let config = ServerConfig::builder_with_provider(thalweg_net::tls::provider().into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
