@@ -11,6 +11,7 @@
 
 pub mod error;
 pub mod outage;
+pub mod guarantees;
 pub mod options;
 pub mod keyring;
 pub mod hosts;
@@ -28,6 +29,7 @@ pub mod condition;
 mod environment;
 pub mod metastore;
 pub mod connector;
+pub mod custom;
 mod list;
 mod registry;
 mod not_null;
