@@ -19,7 +19,7 @@ curl                     | curl                       | curl
 debootstrap              | debootstrap                |
 faketime                 | faketime                   | libfaketime
 ip ss                    | iproute2                   |
-java                     | openjdk-17-jre-headless    | openjdk=17 maven
+java keytool             | openjdk-17-jre-headless    | openjdk=17 maven
 java8                    | openjdk-8-jre-headless     | openjdk=8
 javac jar                | openjdk-17-jdk-headless    | openjdk=17 maven
 jq                       | jq                         | jq
