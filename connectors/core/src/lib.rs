@@ -11,7 +11,6 @@
 
 pub mod error;
 pub mod outage;
-pub mod tls;
 pub mod guarantees;
 pub mod options;
 pub mod keyring;
@@ -33,6 +32,7 @@ pub mod metastore;
 pub mod connector;
 pub mod custom;
 mod list;
+mod mounted_buckets;
 mod registry;
 mod not_null;
 pub mod sink;

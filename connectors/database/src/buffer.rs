@@ -19,11 +19,12 @@ use thalweg_graph::{
     CheckpointId, FailureKind,
     table::{Committable, TableDescriptor},
 };
+use thalweg_net::Backoff;
 use thalweg_plan::stream::changelog::without_weight;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until},
 };
 
 use crate::{changes::Changes, write_order::WriteOrder};
@@ -299,7 +300,8 @@ impl Buffer {
     }
 
     async fn write_with_retries(&mut self, changes: &Changes) -> Result<()> {
-        let (mut delay, mut retries_left) = (self.options.retry_delay, self.options.max_retries);
+        let mut backoff = Backoff::new(self.options.retry_delay, RETRY_DELAY_MAX);
+        let mut retries_left = self.options.max_retries;
         loop {
             let Some(written) = self.lease.run(self.target.write(changes)).await else { continue };
             let error = match written {
@@ -313,8 +315,8 @@ impl Buffer {
                 return Err(error);
             }
             tracing::warn!(table = self.table, error = error.chain(), "rows cannot be written: trying again");
-            sleep(delay).await;
-            (delay, retries_left) = (RETRY_DELAY_MAX.min(delay.saturating_mul(2)), retries_left - 1);
+            backoff.wait().await;
+            retries_left -= 1;
         }
     }
 

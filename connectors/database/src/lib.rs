@@ -7,6 +7,5 @@ pub mod table;
 pub mod changes;
 pub mod write_order;
 pub mod buffer;
-pub mod tls;
 
 pub use datafusion::{catalog::TableProvider, common::ScalarValue, execution::SendableRecordBatchStream};
