@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use krafka::{Kafka, KrafkaError, admin::AdminClient, error::ErrorCode};
+use krafka::{Kafka, KrafkaError, ProtocolErrorKind, admin::AdminClient, error::ErrorCode};
 use thalweg_connector_core::{
     error::{Error, Result},
     outage,
@@ -14,6 +14,7 @@ use crate::{
     kerberos::{self, Failure, Relay},
     options::KafkaOptions,
     properties::Properties,
+    versions::Release,
 };
 
 /// The delay between retries of a failed request.
@@ -88,6 +89,11 @@ impl Client {
         }
     }
 
+    /// Returns whether the brokers have this release or a later one.
+    pub async fn has(&self, release: Release) -> Result<bool> {
+        release.is_on_all(&self.kafka).await.map_err(|error| failed("connect to", &self.servers, error))
+    }
+
     /// Returns an admin client. Its calls retry by themselves until they time out.
     pub fn admin(&self) -> AdminClient {
         self.kafka.admin()
@@ -109,6 +115,9 @@ async fn start_relay(servers: &str, properties: &Properties) -> Result<Option<Re
 pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error {
     if let Some(refusal) = kerberos::refusal(&error) {
         return KafkaError::Kerberos(refusal).into();
+    }
+    if let Some(reason) = too_old(&error) {
+        return Error::Unsupported(format!("cannot {action} `{subject}`: {reason}"));
     }
     let subject = subject.to_owned();
     let is_denied = match &error {
@@ -135,6 +144,33 @@ pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error 
             source: Box::new(error),
         },
         false => KafkaError::Request { action, subject, source: Box::new(error) }.into(),
+    }
+}
+
+/// Explains an error that comes from an old broker or an old message format.
+fn too_old(error: &KrafkaError) -> Option<String> {
+    match error {
+        KrafkaError::Protocol { kind: ProtocolErrorKind::UnknownApiVersion, .. }
+        | KrafkaError::Broker { code: ErrorCode::UnsupportedVersion, .. } => {
+            Some(format!("the broker is too old ({error}); Kafka 2.0 or later is needed"))
+        }
+        KrafkaError::Broker { code: ErrorCode::UnsupportedForMessageFormat, .. } => Some(
+            "the topic has the message format of Kafka 0.10 or earlier, which has no idempotence, transactions \
+             or timestamp search; set its `message.format.version` to 0.11 or later"
+                .to_owned(),
+        ),
+        // A small record of the old format is shorter than the header of a batch.
+        KrafkaError::Protocol { kind, message }
+            if *kind == ProtocolErrorKind::UnsupportedMagic || message.contains("invalid record batch length") =>
+        {
+            Some(
+                "the topic has records in the message format of Kafka 0.10 or earlier, which cannot be read; set \
+                 its `message.format.version` to 0.11 or later, and start after those records with \
+                 `scan.startup.mode`"
+                    .to_owned(),
+            )
+        }
+        _ => None,
     }
 }
 

@@ -168,7 +168,8 @@ impl TableSink for KafkaConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        sink::open(&revealed_sink(env, request.sink)?, request.attempt, request.partition).await
+        sink::open(&revealed_sink(env, request.sink)?, &request.schema, request.attempt, request.partition)
+            .await
     }
 }
 

@@ -3,7 +3,10 @@
 //! Like Kafka's own producer, it asks for the metadata of a missing topic. A broker with
 //! `auto.create.topics.enable` then creates the topic with its default settings.
 
-use krafka::admin::{ConfigResource, DescribeClusterOptions, DescribeConfigsOptions};
+use krafka::{
+    __private::kafka_metadata,
+    admin::{ConfigResource, DescribeConfigsOptions},
+};
 use thalweg_connector_core::error::{Error, Result};
 
 use crate::{
@@ -46,9 +49,7 @@ pub async fn ensure_topic(client: &Client, topic: &str) -> Result<()> {
 /// Reads a broker's setting. Returns `None` if it cannot, for example because the user lacks the permission.
 async fn creates_topics(client: &Client) -> Option<bool> {
     let admin = client.admin();
-    let cluster =
-        admin.describe_cluster(DescribeClusterOptions::default().timeout(ADMIN_TIMEOUT)).await.ok()?;
-    let broker = ConfigResource::broker(cluster.brokers.first()?.id);
+    let broker = ConfigResource::broker(kafka_metadata(&client.kafka).brokers().first()?.id());
     let options = DescribeConfigsOptions::default().timeout(ADMIN_TIMEOUT);
     let settings = admin.describe_configs([broker], options).await.ok()?.into_values().next()?.ok()?;
     settings.into_iter().find(|setting| setting.name == BROKER_SETTING)?.value?.parse().ok()

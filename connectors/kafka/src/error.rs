@@ -53,16 +53,8 @@ pub enum KafkaError {
         source: Cause,
     },
     /// Kafka aborted a transaction that belongs to a completed checkpoint, so its rows are lost.
-    #[error(
-        "{rows} rows of transaction `{transaction}` are lost: Kafka has aborted it before it could be committed, because it was \
-         open for longer than `properties.transaction.timeout.ms`, or because another job uses the same \
-         `sink.transactional-id-prefix`"
-    )]
-    LostTransaction {
-        /// The Kafka transactional id.
-        transaction: String,
-        rows: u64,
-    },
+    #[error("{0}")]
+    LostTransaction(String),
 }
 
 impl From<KafkaError> for Error {
@@ -76,7 +68,7 @@ impl From<KafkaError> for Error {
                 FailureKind::Unreachable
             }
             KafkaError::Request { .. } => FailureKind::Io,
-            KafkaError::LostTransaction { .. } => FailureKind::CommitFailed,
+            KafkaError::LostTransaction(_) => FailureKind::CommitFailed,
         };
         Error::external(kind, error)
     }

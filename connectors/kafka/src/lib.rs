@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod error;
+mod versions;
 mod jaas;
 mod kerberos;
 mod properties;

@@ -84,8 +84,8 @@ const KAFKA: &[OptionSpec] = &[
 ];
 
 const UPSERT: &[OptionSpec] = &[
-    refused("sink.buffer-flush.max-rows", "rows are written as they come; remove it"),
-    refused("sink.buffer-flush.interval", "rows are written as they come; remove it"),
+    option("sink.buffer-flush.max-rows", ValueType::Number, NO_EFFECT),
+    option("sink.buffer-flush.interval", ValueType::Duration, NO_EFFECT),
 ];
 
 /// The topics that make up a table.
@@ -263,8 +263,8 @@ impl KafkaOptions {
         let invalid = |text: &str| Err(Error::InvalidOption(text.to_owned()));
         if self.guarantee == Guarantee::ExactlyOnce && self.transactional_id_prefix.trim().is_empty() {
             return invalid(
-                "`sink.delivery-guarantee` = `exactly-once` needs `sink.transactional-id-prefix`: a prefix \
-                 that no other job on the cluster uses",
+                "`sink.delivery-guarantee` = `exactly-once` needs `sink.transactional-id-prefix`: the start \
+                 of the job's transactional ids, such as its name",
             );
         }
         Ok(())

@@ -7,9 +7,11 @@
 
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
 use krafka::{
-    __private::protocol::{ApiKey, EndTxnRequest, EndTxnResponse},
+    __private::{
+        network::BrokerConnection,
+        protocol::{ApiKey, EndTxnRequest, EndTxnResponse},
+    },
     KrafkaError,
     admin::{DescribeTransactionsOptions, TransactionDescription},
     error::ErrorCode,
@@ -17,6 +19,7 @@ use krafka::{
 use thalweg_connector_core::{
     committable,
     error::{Error, Result},
+    guarantees::LossPolicy,
     writer::CommitOutcome,
 };
 use thalweg_graph::{
@@ -27,23 +30,21 @@ use tokio::time::sleep;
 
 use super::{
     committable::Transaction,
-    coordinator::coordinator,
+    coordinator::{coordinator, fence},
     ids,
     outcome::{self, Outcome},
-    transactions::{OPEN_STATES, fence, list},
+    probing::fence_job,
+    transactions::{OPEN_STATES, list},
 };
 use crate::{
     client::{ADMIN_TIMEOUT, Client, RETRY_DELAY, failed},
     error::KafkaError,
     options::{Guarantee, KafkaOptions},
+    versions::{Release, call},
 };
 
 /// The poll interval while brokers complete a commit, which normally takes milliseconds.
 const COMMIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Request versions. Version 3 is the first with compact strings, and `EndTxn` 5 selects transaction protocol
-/// v2.
-const END_V1: i16 = 3;
-const END_V2: i16 = 5;
 
 /// Commits the prepared transactions. One that is already committed counts as success.
 pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Result<CommitOutcome> {
@@ -60,8 +61,13 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
         outcome.rows += transaction.rows;
         outcome.bytes += transaction.bytes;
         committed.extend(ids::owner(&options.transactional_id_prefix, &transaction.id));
-        if let Resolution::Unknown = commit_with_retries(&client, &transaction, api_timeout).await? {
-            unresolved.push(transaction);
+        match commit_with_retries(&client, &transaction, api_timeout).await? {
+            Resolution::Committed => {}
+            Resolution::Aborted => {
+                report_lost(sink, &transaction)?;
+                outcome.rows -= transaction.rows;
+            }
+            Resolution::Unknown => unresolved.push(transaction),
         }
     }
     // Check sample records last, because any open transaction hides later records from a `read_committed`
@@ -69,27 +75,34 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
     for transaction in unresolved {
         match outcome::read(&client, &transaction, api_timeout).await? {
             Outcome::Committed => {}
-            Outcome::Aborted => return Err(lost(&transaction)),
+            Outcome::Aborted => {
+                report_lost(sink, &transaction)?;
+                outcome.rows -= transaction.rows;
+            }
             Outcome::Gone => settle_unknown(sink, &transaction)?,
         }
     }
-    abort_superseded(&client, &options.transactional_id_prefix, &committed).await;
+    if client.has(Release::V3_0).await.unwrap_or(false) {
+        abort_superseded(&client, &options.transactional_id_prefix, &committed).await;
+    }
     Ok(outcome)
 }
 
-fn lost(transaction: &Transaction) -> Error {
-    KafkaError::LostTransaction { transaction: transaction.id.clone(), rows: transaction.rows }.into()
+fn report_lost(sink: &SinkDescriptor, Transaction { id, rows, .. }: &Transaction) -> Result<()> {
+    let reported = LossPolicy::of(&sink.table).found(format!(
+        "{rows} rows of transaction `{id}` are lost: Kafka has aborted it before it could be committed, because \
+         it was open for longer than `properties.transaction.timeout.ms`, or because someone asked for that"
+    ));
+    reported.map_err(|error| KafkaError::LostTransaction(error.to_string()).into())
 }
 
 /// Fails, unless the operator has decided that a transaction without any trace counts as committed.
 fn settle_unknown(sink: &SinkDescriptor, Transaction { id, rows, .. }: &Transaction) -> Result<()> {
     let decision = sink.table.options.get("sink.restore.unknown-transactions");
     if decision.is_some_and(|word| word.trim().eq_ignore_ascii_case("assume-committed")) {
-        tracing::warn!(
-            transaction = id,
-            rows,
-            "assuming that a transaction which Kafka has forgotten was committed"
-        );
+        LossPolicy::of(&sink.table).possible(format!(
+            "assuming that the {rows} rows of transaction `{id}`, which Kafka has forgotten, were committed"
+        ));
         return Ok(());
     }
     Err(Error::Invalid(format!(
@@ -105,17 +118,23 @@ fn settle_unknown(sink: &SinkDescriptor, Transaction { id, rows, .. }: &Transact
 enum Resolution {
     /// The rows are visible, or will be.
     Committed,
+    Aborted,
     /// The id has moved on, so the sample record must decide.
     Unknown,
 }
 
-/// Aborts every open transaction that has the sink's transactional id prefix.
-pub async fn abort(_job: JobId, sink: &SinkDescriptor) -> Result<()> {
+/// Aborts the job's open transactions. Other jobs may use the same prefix.
+pub async fn abort(job: JobId, sink: &SinkDescriptor) -> Result<()> {
     let options = KafkaOptions::of(&sink.table)?;
     if options.guarantee != Guarantee::ExactlyOnce {
         return Ok(());
     }
-    abort_open(&Client::connect(&options).await?, &options.transactional_id_prefix).await.map(|_| ())
+    let client = Client::connect(&options).await?;
+    let prefix = &options.transactional_id_prefix;
+    if !client.has(Release::V3_0).await? {
+        return fence_job(&client, prefix, job).await;
+    }
+    abort_matching(&client, |id| ids::owner(prefix, id).is_some_and(|owner| owner.job == job)).await.map(drop)
 }
 
 /// Aborts the open transactions with this prefix, and returns their ids.
@@ -168,7 +187,7 @@ async fn commit_with_retries(
             }
             // The commit is decided, and the brokers will complete it.
             Ok(CommitStatus::Committing) => return Ok(Resolution::Committed),
-            Ok(CommitStatus::Aborted) => return Err(lost(transaction)),
+            Ok(CommitStatus::Aborted) => return Ok(Resolution::Aborted),
             Ok(CommitStatus::Open | CommitStatus::Unknown) => return Ok(Resolution::Unknown),
             Err(error) if error.is_retriable() && started.elapsed() < retry_timeout => {
                 tracing::debug!(transaction = transaction.id, %error, "retrying a commit");
@@ -191,6 +210,10 @@ enum CommitStatus {
 }
 
 async fn try_commit(client: &Client, transaction: &Transaction) -> Result<CommitStatus, KrafkaError> {
+    let broker = coordinator(&client.kafka, &transaction.id).await?;
+    if !Release::V3_0.is_on(&broker) {
+        return commit_undescribed(&broker, transaction).await;
+    }
     let Some(description) = describe(client, &transaction.id).await? else {
         return Ok(CommitStatus::Unknown);
     };
@@ -198,9 +221,30 @@ async fn try_commit(client: &Client, transaction: &Transaction) -> Result<Commit
         return Err(concurrent(&transaction.id));
     }
     match status(transaction, &description.state, (description.producer_id, description.producer_epoch)) {
-        CommitStatus::Open => send_end_txn(client, transaction).await,
+        CommitStatus::Open => send_end_txn(&broker, transaction).await,
         status => Ok(status),
     }
+}
+
+/// Commits on a coordinator that cannot describe the id. Each transaction has its own epoch, so the request never
+/// ends a later one.
+async fn commit_undescribed(
+    broker: &BrokerConnection,
+    transaction: &Transaction,
+) -> Result<CommitStatus, KrafkaError> {
+    if send_end_txn(broker, transaction).await? == CommitStatus::Unknown {
+        return Ok(CommitStatus::Unknown);
+    }
+    // The commit is decided. A repeat gets this answer until the markers are written and the rows are visible.
+    let started = Instant::now();
+    while started.elapsed() < ADMIN_TIMEOUT {
+        let repeated = send_end_txn(broker, transaction).await;
+        if !matches!(repeated, Err(KrafkaError::Broker { code: ErrorCode::ConcurrentTransactions, .. })) {
+            break;
+        }
+        sleep(COMMIT_POLL_INTERVAL).await;
+    }
+    Ok(CommitStatus::Committed)
 }
 
 /// Deduces a transaction's status from the state, producer id and epoch of its transactional id.
@@ -231,17 +275,14 @@ async fn describe(client: &Client, id: &str) -> Result<Option<TransactionDescrip
     }
 }
 
-async fn send_end_txn(client: &Client, transaction: &Transaction) -> Result<CommitStatus, KrafkaError> {
-    let coordinator = coordinator(&client.kafka, &transaction.id).await?;
-    let version = if transaction.is_v2 { END_V2 } else { END_V1 };
+async fn send_end_txn(
+    broker: &BrokerConnection,
+    transaction: &Transaction,
+) -> Result<CommitStatus, KrafkaError> {
+    // Version 5 selects transaction protocol v2.
+    let versions = if transaction.is_v2 { 5..=5 } else { 0..=3 };
     let request = EndTxnRequest::commit(&transaction.id, transaction.producer_id, transaction.producer_epoch);
-    let mut response = coordinator
-        .send_request(ApiKey::EndTxn, version, |buffer: &mut BytesMut| request.encode_v3(buffer))
-        .await?;
-    let response = match transaction.is_v2 {
-        true => EndTxnResponse::decode_v5(&mut response)?,
-        false => EndTxnResponse::decode_v3(&mut response)?,
-    };
+    let response: EndTxnResponse = call(broker, ApiKey::EndTxn, versions, &request).await?;
     match response.error_code {
         ErrorCode::None => Ok(CommitStatus::Committing),
         ErrorCode::InvalidProducerEpoch

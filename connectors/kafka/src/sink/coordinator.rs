@@ -1,20 +1,63 @@
-//! Finds the broker that coordinates a transaction.
+//! Finds the broker that coordinates a transactional id, and fences the id's producer there.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
-use bytes::{Bytes, BytesMut};
 use krafka::{
     __private::{
         kafka_metadata, kafka_pool,
         network::BrokerConnection,
-        protocol::{ApiKey, FindCoordinatorRequest, FindCoordinatorResponse},
+        protocol::{
+            ApiKey, FindCoordinatorRequest, FindCoordinatorResponse, InitProducerIdRequest,
+            InitProducerIdResponse,
+        },
     },
     Kafka, KrafkaError,
     error::ErrorCode,
 };
+use thalweg_connector_core::error::Result;
+use tokio::time::sleep;
 
-/// The first version of the request with compact strings.
-const FIND_COORDINATOR: i16 = 3;
+use crate::{
+    client::{Client, failed},
+    versions::call,
+};
+
+/// The coordinator asks for a retry while it aborts a transaction, which takes milliseconds.
+const FENCE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// No transaction begins in the epoch of a fence, so its timeout only has to be one that brokers allow.
+const FENCE_TRANSACTION_TIMEOUT_MS: i32 = 1_000;
+
+/// The current producer of a transactional id.
+#[derive(Debug, Clone, Copy)]
+pub struct ProducerEpoch {
+    pub id: i64,
+    pub epoch: i16,
+}
+
+/// Initializes the id, which aborts its open transaction and fences its producer. Returns the new producer.
+pub async fn fence(client: &Client, id: &str) -> Result<ProducerEpoch> {
+    let started = Instant::now();
+    loop {
+        match initialize(&client.kafka, id).await {
+            Err(error) if error.is_retriable() && started.elapsed() < client.properties.api_timeout() => {}
+            outcome => return outcome.map_err(|error| failed("initialize transactional id", id, error)),
+        }
+        sleep(FENCE_POLL_INTERVAL).await;
+    }
+}
+
+async fn initialize(kafka: &Kafka, id: &str) -> Result<ProducerEpoch, KrafkaError> {
+    let broker = coordinator(kafka, id).await?;
+    let request = InitProducerIdRequest::transactional(id, FENCE_TRANSACTION_TIMEOUT_MS);
+    let response: InitProducerIdResponse = call(&broker, ApiKey::InitProducerId, 0..=5, &request).await?;
+    match response.error_code {
+        ErrorCode::None => Ok(ProducerEpoch { id: response.producer_id, epoch: response.producer_epoch }),
+        code => Err(KrafkaError::broker(code, "InitProducerId was refused")),
+    }
+}
 
 /// Connects to the transaction coordinator of a transactional id.
 pub async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection>, KrafkaError> {
@@ -24,10 +67,8 @@ pub async fn coordinator(kafka: &Kafka, id: &str) -> Result<Arc<BrokerConnection
         let lookup = async {
             let connection = pool.get_connection_by_id(broker.id(), broker.address()).await?;
             let request = FindCoordinatorRequest::for_transaction(id);
-            let encode = |buffer: &mut BytesMut| request.encode_v3(buffer);
-            let mut response: Bytes =
-                connection.send_request(ApiKey::FindCoordinator, FIND_COORDINATOR, encode).await?;
-            let found = FindCoordinatorResponse::decode_v3(&mut response)?;
+            let found: FindCoordinatorResponse =
+                call(&connection, ApiKey::FindCoordinator, 1..=3, &request).await?;
             match found.error_code {
                 ErrorCode::None => {
                     let address = format!("{}:{}", found.host, found.port);

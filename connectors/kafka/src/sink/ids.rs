@@ -9,7 +9,7 @@ use thalweg_graph::{Attempt, JobId, SubtaskId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdSpace {
     prefix: String,
-    attempt: Attempt,
+    pub attempt: Attempt,
 }
 
 impl IdSpace {
@@ -20,8 +20,18 @@ impl IdSpace {
 
     /// Formats the attempt's transactional id with this sequence number.
     pub fn id(&self, number: u32) -> String {
-        let Attempt { job, subtask, number: attempt } = self.attempt;
-        format!("{}-{job}-{}-{}-{attempt}-{number}", self.prefix, subtask.vertex.0, subtask.index)
+        format!("{}-{}-{number}", self.attempt_counter(), self.attempt.number)
+    }
+
+    /// Returns the id whose epoch bounds the job's sink vertices, on brokers that cannot list ids.
+    pub fn vertex_counter(&self) -> String {
+        format!("{}-{}", self.prefix, self.attempt.job)
+    }
+
+    /// Returns the id whose epoch bounds the subtask's attempts, on brokers that cannot list ids.
+    pub fn attempt_counter(&self) -> String {
+        let SubtaskId { vertex, index } = self.attempt.subtask;
+        format!("{}-{}-{index}", self.vertex_counter(), vertex.0)
     }
 
     /// Classifies an id's owner relative to this attempt. Returns `None` for another prefix or subtask.
@@ -33,11 +43,6 @@ impl IdSpace {
             true if owner.number > self.attempt.number => IdOwner::Later(owner.number),
             true => IdOwner::Own,
         })
-    }
-
-    /// Returns the attempt number that the ids contain.
-    pub fn attempt(&self) -> u32 {
-        self.attempt.number
     }
 }
 

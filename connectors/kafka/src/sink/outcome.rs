@@ -89,7 +89,9 @@ async fn sees(consumer: &Consumer, sample: &SampleRecord, deadline: Instant) -> 
             Err(error) => return Err(error),
         }
         if Instant::now() >= deadline {
-            return Err(KrafkaError::timeout("read"));
+            return Err(KrafkaError::timeout(
+                "the read of a record, which another open transaction may hide",
+            ));
         }
     }
 }

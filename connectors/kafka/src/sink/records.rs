@@ -2,9 +2,8 @@
 
 use arrow::{
     array::{AsArray as _, Int64Array, RecordBatch},
-    datatypes::Int64Type,
+    datatypes::{Int64Type, Schema},
 };
-use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     last_rows::last_of_each_key,
@@ -13,7 +12,7 @@ use thalweg_formats::record::EncodeRecords;
 use thalweg_graph::table::SinkDescriptor;
 use thalweg_plan::stream::changelog::is_updating;
 
-use super::producer::Record;
+use super::{producer::Record, written_metadata::WrittenMetadata};
 use crate::{
     columns::{ColumnSource, RecordSchemas},
     options::KafkaOptions,
@@ -25,6 +24,7 @@ pub struct RecordEncoder {
     /// The indices of the key columns, and their encoder.
     key: Option<(Vec<usize>, Box<dyn EncodeRecords>)>,
     value: (Vec<usize>, Box<dyn EncodeRecords>),
+    metadata: WrittenMetadata,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,8 +35,8 @@ enum Kind {
 }
 
 impl RecordEncoder {
-    /// Creates an encoder for rows with the sink's physical columns.
-    pub async fn new(sink: &SinkDescriptor, options: &KafkaOptions) -> Result<Self> {
+    /// Creates an encoder for rows with the sink's physical columns, followed by its written metadata columns.
+    pub async fn new(sink: &SinkDescriptor, schema: &Schema, options: &KafkaOptions) -> Result<Self> {
         let schemas = RecordSchemas::of(&sink.table, options)?;
         let (topic, timeout) = (options.sink_topic()?, options.properties.api_timeout());
         let column = |name: &str| {
@@ -63,7 +63,7 @@ impl RecordEncoder {
             false if options.is_upsert() => Kind::Upserts,
             false => Kind::Rows,
         };
-        Ok(Self { kind, key, value: (columns, encoder) })
+        Ok(Self { kind, key, value: (columns, encoder), metadata: WrittenMetadata::of(&sink.table, schema)? })
     }
 
     /// Encodes a batch in row order. An updating batch has its weights in the last column.
@@ -79,11 +79,16 @@ impl RecordEncoder {
         }
     }
 
-    fn keys(&mut self, rows: &RecordBatch) -> Result<Option<Vec<Bytes>>> {
-        match &mut self.key {
-            None => Ok(None),
-            Some((columns, encoder)) => encoder.encode(&project(rows, columns)?, None).map(Some),
+    /// Returns a record for each row, with its key and metadata but no value.
+    fn tombstones(&mut self, rows: &RecordBatch) -> Result<Vec<Record>> {
+        let mut records = vec![Record::default(); rows.num_rows()];
+        if let Some((columns, encoder)) = &mut self.key {
+            for (record, key) in records.iter_mut().zip(encoder.encode(&project(rows, columns)?, None)?) {
+                record.key = Some(key);
+            }
         }
+        self.metadata.apply(rows, &mut records)?;
+        Ok(records)
     }
 
     fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
@@ -94,40 +99,39 @@ impl RecordEncoder {
                     .to_owned(),
             ));
         }
-        let keys = self.keys(rows)?;
-        let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;
-        Ok(records(keys, values.into_iter().map(Some)))
+        self.changes(rows, None)
     }
 
+    /// Returns a record for each row, or with `weights` for each unit of a row's weight.
     fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
-        let mut keys = self.keys(rows)?;
-        if let (Some(keys), Some(weights)) = (&mut keys, weights) {
-            let repeated = |(key, weight): (&Bytes, &i64)| {
-                std::iter::repeat_n(key.clone(), weight.unsigned_abs() as usize)
+        let mut records = self.tombstones(rows)?;
+        if let Some(weights) = weights {
+            let repeated = |(record, weight): (Record, &i64)| {
+                std::iter::repeat_n(record, weight.unsigned_abs() as usize)
             };
-            *keys = keys.iter().zip(weights.values()).flat_map(repeated).collect();
+            records = records.into_iter().zip(weights.values()).flat_map(repeated).collect();
         }
         let values = self.value.1.encode(&project(rows, &self.value.0)?, weights)?;
-        Ok(records(keys, values.into_iter().map(Some)))
+        for (record, value) in records.iter_mut().zip(values) {
+            record.value = Some(value);
+        }
+        Ok(records)
     }
 
     /// Compacts an updating batch to one record per key: the new row, or a tombstone.
     fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
-        let keys = self.keys(rows)?.unwrap_or_default();
-        let values = self.value.1.encode(&project(rows, &self.value.0)?, None)?;
-        let Some(weights) = weights else {
-            return Ok(records(Some(keys), values.into_iter().map(Some)));
+        let mut records = self.changes(rows, None)?;
+        if weights.is_none() {
+            return Ok(records);
+        }
+        let keys: Vec<Option<&[u8]>> = records.iter().map(|record| record.key.as_deref()).collect();
+        let last = last_of_each_key(&keys, &records, weights);
+        let take = |(row, exists): (usize, bool)| {
+            let record = std::mem::take(&mut records[row]);
+            if exists { record } else { Record { value: None, ..record } }
         };
-        let last = last_of_each_key(&keys, &values, Some(weights));
-        let keys: Vec<Bytes> = last.iter().map(|(row, _)| keys[*row].clone()).collect();
-        let values = last.iter().map(|(row, exists)| exists.then(|| values[*row].clone()));
-        Ok(records(Some(keys), values))
+        Ok(last.into_iter().map(take).collect())
     }
-}
-
-fn records(keys: Option<Vec<Bytes>>, values: impl Iterator<Item = Option<Bytes>>) -> Vec<Record> {
-    let mut keys = keys.into_iter().flatten();
-    values.map(|value| Record { key: keys.next(), value }).collect()
 }
 
 fn project(rows: &RecordBatch, columns: &[usize]) -> Result<RecordBatch> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     writer::SinkWriter,
 };
 use thalweg_graph::{Attempt, SubtaskId, table::SinkDescriptor};
@@ -16,6 +17,7 @@ use super::{
     records::RecordEncoder,
     transactional::TransactionalWriter,
     transactions::Transactions,
+    written_metadata::WrittenMetadata,
 };
 use crate::{
     client::{Client, failed},
@@ -37,32 +39,30 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
             options.connector
         )));
     }
-    let written = |field: &str| sink.table.metadata.iter().any(|metadata| metadata.column.name == field);
-    match schema.fields().iter().find(|field| written(field.name())) {
-        None => Ok(()),
-        Some(field) => Err(Error::Unsupported(format!(
-            "metadata column `{}` cannot be written; declare it VIRTUAL",
-            field.name()
-        ))),
-    }
+    WrittenMetadata::of(&sink.table, schema).map(drop)
 }
 
 /// Opens an attempt's writer for one plan partition. Fails if the topic does not exist and the broker does
 /// not create it.
-pub async fn open(sink: &SinkDescriptor, attempt: Attempt, partition: u32) -> Result<Box<dyn SinkWriter>> {
+pub async fn open(
+    sink: &SinkDescriptor,
+    schema: &Schema,
+    attempt: Attempt,
+    partition: u32,
+) -> Result<Box<dyn SinkWriter>> {
     let options = KafkaOptions::of(&sink.table)?;
     let topic = options.sink_topic()?.to_owned();
     let settings = Settings::of(&options.properties)?;
     let partitioner = Partitioner::new(options.partitioner, partition, &settings);
     let client = Client::connect(&options).await?;
     ensure_topic(&client, &topic).await?;
-    let encoder = RecordEncoder::new(sink, &options).await?;
+    let encoder = RecordEncoder::new(sink, schema, &options).await?;
     let destination = Arc::new(Destination { kafka: client.kafka.clone(), topic, settings });
     if options.guarantee == Guarantee::ExactlyOnce {
         // A batch task may write several plan partitions, so each gets ids as if it were a subtask.
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };
         let ids = IdSpace::new(&options.transactional_id_prefix, Attempt { subtask, ..attempt });
-        let transactions = Transactions::open(client, ids).await?;
+        let transactions = Transactions::open(client, ids, &LossPolicy::of(&sink.table)).await?;
         return Ok(Box::new(TransactionalWriter::new(transactions, encoder, partitioner, destination)));
     }
     let identity = Identity::plain(&destination.kafka, &destination.settings).await;

@@ -61,8 +61,8 @@ impl TransactionalWriter {
         let Some(open) = &self.open else { return Ok(None) };
         let sample = open.producer.flush().await?;
         let Some(open) = self.open.take() else { return Ok(None) };
-        let mut transaction = self.transactions.prepared(open.transaction);
-        (transaction.rows, transaction.bytes, transaction.sample) = (open.rows, open.bytes, sample);
+        let mut transaction = self.transactions.prepared(open.transaction, sample);
+        (transaction.rows, transaction.bytes) = (open.rows, open.bytes);
         committable::encode(&transaction).map(Some)
     }
 }

@@ -3,21 +3,27 @@
 //! A producer alternates between writing and prepared. It can write again once the JobManager has committed
 //! its transaction. These producers only begin and end transactions: the records go through `producer`.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
 use krafka::{
     KrafkaError,
     admin::{DescribeTransactionsOptions, ListTransactionsOptions},
     error::ErrorCode,
     producer::TransactionalProducer,
 };
-use thalweg_connector_core::error::{Error, Result};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    guarantees::LossPolicy,
+};
 
 use super::{
-    committable::Transaction,
+    committable::{SampleRecord, Transaction},
+    coordinator::fence,
     ids::{IdOwner, IdSpace},
+    probing::ProbedIds,
 };
-use crate::client::{ADMIN_TIMEOUT, Client, failed};
+use crate::{
+    client::{ADMIN_TIMEOUT, Client, failed},
+    versions::Release,
+};
 
 /// The Kafka states of a transaction that is neither committed nor aborted.
 pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
@@ -41,18 +47,28 @@ pub struct Transactions {
     prepared: Vec<NumberedProducer>,
     /// The next unused sequence number.
     next: u32,
+    /// Replaces `prepared` and `next` if the brokers cannot describe transactions.
+    probed: Option<ProbedIds>,
 }
 
 impl Transactions {
-    /// Creates the pool, after aborting the transactions left open by earlier attempts and earlier jobs.
+    /// Creates the pool, after aborting the transactions left open by earlier attempts.
     /// Fails if a later attempt of the subtask has already started.
     ///
     /// Aborting is safe because the transactions of completed checkpoints are committed before a new attempt
     /// starts.
-    pub async fn open(client: Client, ids: IdSpace) -> Result<Self> {
-        // Read the clock first. If this process stalls, it must not abort transactions started in the
-        // meantime.
-        let opened = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    pub async fn open(client: Client, ids: IdSpace, policy: &LossPolicy) -> Result<Self> {
+        if !client.has(Release::V3_0).await? {
+            if !client.has(Release::V2_5).await? {
+                return Err(Error::Unsupported(format!(
+                    "`sink.delivery-guarantee` = `exactly-once` needs Kafka 2.5 or later, but a broker at `{}` is \
+                     older; upgrade it, or use `at-least-once`",
+                    client.servers
+                )));
+            }
+            let probed = Some(ProbedIds::open(&client, &ids).await?);
+            return Ok(Self { client, ids, prepared: Vec::new(), next: 0, probed });
+        }
         let known = list(&client).await?;
         let classify = |id: &str| ids.classify(id);
         let earlier = known.iter().filter_map(|(id, _)| match classify(id) {
@@ -67,20 +83,29 @@ impl Transactions {
                 Some(IdOwner::Later(later)) => {
                     let reason = format!(
                         "attempt {later} of this subtask has begun and supersedes attempt {}",
-                        ids.attempt()
+                        ids.attempt.number
                     );
                     let fenced = KrafkaError::broker(ErrorCode::ProducerFenced, reason);
                     return Err(failed("begin transactions at", &client.servers, fenced));
                 }
                 Some(IdOwner::Earlier(attempt)) => is_open || Some(attempt) == last,
-                Some(IdOwner::OtherJob) => is_open && started_before(&client, &id, opened).await?,
-                Some(IdOwner::Own) | None => false,
+                // That job may still run or be restored, and an abort would lose its rows.
+                Some(IdOwner::OtherJob) if is_open => {
+                    policy.possible(format!(
+                        "transaction `{id}` of another job with this `sink.transactional-id-prefix` is open, and \
+                         hides later rows of its partitions from `read_committed` consumers until it ends or \
+                         times out; once no job needs the prefix's transactions, `thalweg transactions abort` \
+                         ends them"
+                    ));
+                    false
+                }
+                Some(IdOwner::Own | IdOwner::OtherJob) | None => false,
             };
             if must_fence {
                 fence(&client, &id).await?;
             }
         }
-        Ok(Self { client, ids, prepared: Vec::new(), next: 0 })
+        Ok(Self { client, ids, prepared: Vec::new(), next: 0, probed: None })
     }
 
     async fn producer(&self, number: u32) -> Result<TransactionalProducer> {
@@ -105,9 +130,15 @@ impl Transactions {
         let numbered = match self.reclaim().await? {
             Some(numbered) => numbered,
             None => {
-                let number = self.next;
+                let number = match &mut self.probed {
+                    Some(probed) => probed.free_number(&self.client, &self.ids).await?,
+                    None => self.next,
+                };
                 let producer = self.producer(number).await?;
-                self.next += 1;
+                match &mut self.probed {
+                    Some(probed) => probed.initialized(number, &producer)?,
+                    None => self.next += 1,
+                }
                 NumberedProducer { number, producer }
             }
         };
@@ -118,7 +149,7 @@ impl Transactions {
 
     /// Parks the producer of a flushed transaction, and returns the identity that the JobManager needs to
     /// commit it.
-    pub fn prepared(&mut self, numbered: NumberedProducer) -> Transaction {
+    pub fn prepared(&mut self, numbered: NumberedProducer, sample: Option<SampleRecord>) -> Transaction {
         let producer = &numbered.producer;
         let transaction = Transaction {
             id: producer.transactional_id().to_owned(),
@@ -127,9 +158,12 @@ impl Transactions {
             is_v2: producer.transaction_version().is_v2(),
             rows: 0,
             bytes: 0,
-            sample: None,
+            sample: sample.clone(),
         };
-        self.prepared.push(numbered);
+        match &mut self.probed {
+            Some(probed) => probed.prepared(numbered.number, sample),
+            None => self.prepared.push(numbered),
+        }
         transaction
     }
 
@@ -185,27 +219,6 @@ impl Transactions {
         }
         Ok(free)
     }
-}
-
-/// Returns whether the id's transaction started before `time`, measured from the Unix epoch.
-async fn started_before(client: &Client, id: &str, time: Duration) -> Result<bool> {
-    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
-    let described = client.admin().describe_transactions([id], options).await;
-    let mut described =
-        described.map_err(|error| failed("describe the transactions at", &client.servers, error))?;
-    // An id that Kafka cannot describe has no open transaction.
-    let Some(Ok(description)) = described.remove(id) else { return Ok(false) };
-    let started = u64::try_from(description.start_time_ms).map(Duration::from_millis);
-    Ok(started.is_ok_and(|started| started < time))
-}
-
-/// Initializes a producer with this id, which aborts its open transaction and fences the previous producer.
-pub async fn fence(client: &Client, id: &str) -> Result<()> {
-    let builder = client.properties.producer(&client.kafka);
-    let builder = builder.transaction_timeout(client.properties.transaction_timeout());
-    let producer = builder.build_transactional(id).await;
-    let producer = producer.map_err(|error| failed("abort transaction", id, error))?;
-    producer.close().await.map_err(|error| failed("abort transaction", id, error))
 }
 
 /// Lists every transactional id in the cluster, with its state.

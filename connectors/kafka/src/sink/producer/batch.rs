@@ -2,7 +2,10 @@
 
 use bytes::{BufMut as _, Bytes};
 use krafka::{
-    __private::{protocol::RecordBatch, util::crc32c},
+    __private::{
+        protocol::{RecordBatch, RecordHeader},
+        util::crc32c,
+    },
     Compression, KrafkaError,
 };
 use tokio::time::Instant;
@@ -12,22 +15,32 @@ const HEADER_BYTES: usize = 61;
 const LENGTH_END: usize = 12;
 /// The checksum ends here, and covers all that follows.
 const CHECKSUM_END: usize = 21;
-/// The most that a record takes besides its key and value: five varints and two bytes.
-const RECORD_OVERHEAD_MAX: usize = 32;
+/// The most that a record takes besides its key, value and headers: six varints and a byte.
+const RECORD_OVERHEAD_MAX: usize = 36;
 const MAGIC: u8 = 2;
 const IS_TRANSACTIONAL: i16 = 1 << 4;
 
 /// A Kafka record. One without a value is a tombstone.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
+    /// `None` for the time at which the record is sent.
+    pub timestamp_ms: Option<i64>,
+    pub headers: Vec<RecordHeader>,
 }
 
 impl Record {
-    /// Returns the length of the key and the value.
+    /// Returns the length of the key, the value and the encoded headers.
     pub fn bytes(&self) -> usize {
-        self.key.as_ref().map_or(0, Bytes::len) + self.value.as_ref().map_or(0, Bytes::len)
+        let encoded = |part: Option<&[u8]>| varint_bytes(length(part)) + part.map_or(0, <[u8]>::len);
+        let headers = self
+            .headers
+            .iter()
+            .map(|header| encoded(Some(&header.key[..])) + encoded(header.value.as_deref()));
+        headers.sum::<usize>()
+            + self.key.as_ref().map_or(0, Bytes::len)
+            + self.value.as_ref().map_or(0, Bytes::len)
     }
 }
 
@@ -81,20 +94,24 @@ impl Batch {
 
     /// Appends a record.
     pub fn push(&mut self, record: &Record, epoch_ms: i64) {
-        let length = |part: &Option<Bytes>| part.as_ref().map_or(-1, |part| part.len() as i64);
         let (delay_ms, offset) = (epoch_ms - self.first.epoch_ms, i64::from(self.count));
-        let varints = [delay_ms, offset, length(&record.key), length(&record.value)].map(varint_bytes);
+        let headers = record.headers.len() as i64;
+        let varints =
+            [delay_ms, offset, length(record.key.as_deref()), length(record.value.as_deref()), headers]
+                .map(varint_bytes);
         let out = &mut self.records;
-        // The attributes and the number of headers take a byte each.
-        put_varint((2 + varints.iter().sum::<usize>() + record.bytes()) as i64, out);
+        // The attributes take one byte.
+        put_varint((1 + varints.iter().sum::<usize>() + record.bytes()) as i64, out);
         out.push(0);
         put_varint(delay_ms, out);
         put_varint(offset, out);
-        for part in [&record.key, &record.value] {
-            put_varint(length(part), out);
-            out.extend_from_slice(part.as_deref().unwrap_or_default());
+        put_part(record.key.as_deref(), out);
+        put_part(record.value.as_deref(), out);
+        put_varint(headers, out);
+        for header in &record.headers {
+            put_part(Some(&header.key[..]), out);
+            put_part(header.value.as_deref(), out);
         }
-        out.push(0);
         self.count += 1;
         self.latest_ms = self.latest_ms.max(epoch_ms);
     }
@@ -128,7 +145,15 @@ impl Batch {
         let decoded = RecordBatch::decode(&mut self.encode(BatchSequence::NONE))?;
         let records = decoded.records.into_iter().map(|record| {
             let arrival = SendTime { epoch_ms: self.first.epoch_ms + record.timestamp_delta, ..self.first };
-            (Record { key: record.key, value: record.value }, arrival)
+            (
+                Record {
+                    key: record.key,
+                    value: record.value,
+                    timestamp_ms: Some(arrival.epoch_ms),
+                    headers: record.headers,
+                },
+                arrival,
+            )
         });
         Ok(records.collect())
     }
@@ -137,6 +162,16 @@ impl Batch {
 /// Compresses an encoded batch. The library does so only for batches in its own form.
 pub fn compress(mut batch: Bytes, compression: Compression) -> Result<Bytes, KrafkaError> {
     RecordBatch::decode(&mut batch)?.with_compression(compression).encode()
+}
+
+fn length(part: Option<&[u8]>) -> i64 {
+    part.map_or(-1, |part| part.len() as i64)
+}
+
+#[inline]
+fn put_part(part: Option<&[u8]>, out: &mut Vec<u8>) {
+    put_varint(length(part), out);
+    out.extend_from_slice(part.unwrap_or_default());
 }
 
 fn zigzag(number: i64) -> u64 {
@@ -171,18 +206,21 @@ mod tests {
     proptest! {
         #[test]
         fn a_batch_is_encoded_as_by_the_client_library(
-            records in vec((part(), part(), -100..100_000_i64), 1..80),
+            records in vec((part(), part(), vec(part(), 0..3), -100..100_000_i64), 1..80),
             is_transactional: bool,
         ) {
             let first = SendTime { epoch_ms: 1_700_000_000_000, instant: Instant::now() };
             let (mut ours, mut theirs) = (Batch::new(first, 0), RecordBatch::new());
             (theirs.base_timestamp, theirs.max_timestamp) = (first.epoch_ms, first.epoch_ms);
-            for (offset, (key, value, delay_ms)) in (0..).zip(records) {
-                let record = protocol::Record::new(key.clone(), value.clone());
+            for (offset, (key, value, headers, delay_ms)) in (0..).zip(records) {
+                let header = |value| RecordHeader { key: Bytes::from_static(b"name"), value };
+                let headers: Vec<_> = headers.into_iter().map(header).collect();
+                let mut record = protocol::Record::new(key.clone(), value.clone());
+                record.headers.clone_from(&headers);
                 theirs.add_record(record.with_timestamp_delta(delay_ms).with_offset_delta(offset));
                 theirs.last_offset_delta = offset;
                 theirs.max_timestamp = theirs.max_timestamp.max(first.epoch_ms + delay_ms);
-                ours.push(&Record { key, value }, first.epoch_ms + delay_ms);
+                ours.push(&Record { key, value, timestamp_ms: None, headers }, first.epoch_ms + delay_ms);
             }
             (theirs.producer_id, theirs.producer_epoch, theirs.base_sequence) = (5, 6, 7);
             theirs.partition_leader_epoch = -1;

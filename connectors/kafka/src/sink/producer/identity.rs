@@ -3,7 +3,7 @@
 use krafka::{
     __private::{
         kafka_metadata,
-        protocol::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, VersionedDecode, VersionedEncode},
+        protocol::{ApiKey, InitProducerIdRequest, InitProducerIdResponse},
     },
     Kafka, KrafkaError,
     error::ErrorCode,
@@ -12,9 +12,7 @@ use krafka::{
 use tokio::time::{Instant, sleep};
 
 use super::{batch::BatchSequence, settings::Settings};
-
-/// The version of `InitProducerId`, which every broker since 2.0 knows.
-const INIT_PRODUCER_ID: i16 = 1;
+use crate::versions::call;
 
 /// The producer id and the transaction, if any, under which records are written.
 #[derive(Debug, Clone)]
@@ -60,10 +58,8 @@ impl Identity {
         };
         let connection = metadata.get_broker_connection(broker.id()).await?;
         let request = InitProducerIdRequest::idempotent();
-        let sent = connection.send_request(ApiKey::InitProducerId, INIT_PRODUCER_ID, |buffer| {
-            request.encode_versioned(INIT_PRODUCER_ID, buffer)
-        });
-        let response = InitProducerIdResponse::decode_versioned(INIT_PRODUCER_ID, &mut sent.await?)?;
+        let response: InitProducerIdResponse =
+            call(&connection, ApiKey::InitProducerId, 0..=1, &request).await?;
         match response.error_code {
             ErrorCode::None => {
                 Ok(Self::Idempotent { producer_id: response.producer_id, epoch: response.producer_epoch })

@@ -59,7 +59,7 @@ mod tests {
     fn records_without_a_key_rotate_in_batches() {
         let settings = Settings::with(&[("batch.size", "300")]).unwrap();
         let mut partitioner = Partitioner::new(SinkPartitioner::Default, 0, &settings);
-        let record = Record { key: None, value: Some(vec![0; 100].into()) };
+        let record = Record { value: Some(vec![0; 100].into()), ..Record::default() };
         let chosen: Vec<usize> = (0..12).map(|_| partitioner.partition(&record, 3)).collect();
         let expected: Vec<usize> = (0..12).map(|record| (chosen[0] + record / 3) % 3).collect();
         assert_eq!(chosen, expected);

@@ -200,7 +200,7 @@ mod tests {
 
         fn push(&mut self, records: usize) {
             for _ in 0..records {
-                let record = Record { key: None, value: Some(vec![0; 100].into()) };
+                let record = Record { value: Some(vec![0; 100].into()), ..Record::default() };
                 self.queue.push(&record, SendTime { epoch_ms: 0, instant: self.start });
             }
         }

@@ -8,7 +8,6 @@ use krafka::{
         kafka_metadata,
         protocol::{
             AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey, ProduceResponse, VersionedDecode,
-            VersionedEncode,
         },
         util::{duration_to_millis_i32, varint},
     },
@@ -19,14 +18,14 @@ use krafka::{
 use tokio::time::{Instant, timeout_at};
 
 use super::{batch::compress, identity::Identity, settings::Settings};
-use crate::sink::coordinator::coordinator;
+use crate::{sink::coordinator::coordinator, versions::call};
 
 /// The versions of `Produce` that have the first layout. Later ones add nothing that is used here.
 const PRODUCE: RangeInclusive<i16> = 3..=8;
 /// The version that selects transaction protocol v2. It has the compact layout.
 const PRODUCE_V2: i16 = 12;
-/// The last version of `AddPartitionsToTxn` that is meant for clients.
-const ADD_PARTITIONS: i16 = 3;
+/// The versions of `AddPartitionsToTxn` that are meant for clients.
+const ADD_PARTITIONS: RangeInclusive<i16> = 0..=3;
 /// The most that a request takes for a batch besides its bytes.
 pub const PARCEL_OVERHEAD: usize = 12;
 
@@ -143,10 +142,8 @@ impl Request {
             return Ok(());
         }
         let coordinator = coordinator(&self.destination.kafka, id).await?;
-        let encode = |buffer: &mut BytesMut| request.encode_versioned(ADD_PARTITIONS, buffer);
-        let mut response =
-            coordinator.send_request(ApiKey::AddPartitionsToTxn, ADD_PARTITIONS, encode).await?;
-        let response = AddPartitionsToTxnResponse::decode_versioned(ADD_PARTITIONS, &mut response)?;
+        let response: AddPartitionsToTxnResponse =
+            call(&coordinator, ApiKey::AddPartitionsToTxn, ADD_PARTITIONS, &request).await?;
         let codes = response.results.iter().flat_map(|topic| &topic.partitions).map(|added| added.error_code);
         // If one partition is refused, the others only say that they were not attempted.
         match codes.filter(|code| !code.is_ok()).min_by_key(|code| *code == ErrorCode::OperationNotAttempted)

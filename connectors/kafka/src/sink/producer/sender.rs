@@ -134,7 +134,8 @@ impl Sender {
                     &self.destination.settings,
                 ));
             }
-            self.queues[partition].push(record, arrival);
+            let epoch_ms = record.timestamp_ms.unwrap_or(arrival.epoch_ms);
+            self.queues[partition].push(record, SendTime { epoch_ms, ..arrival });
         }
         self.last_arrival = Some(Instant::now());
     }

@@ -1,0 +1,88 @@
+//! Sets the timestamps and headers of records from the metadata columns that a table does not declare VIRTUAL.
+
+use arrow::{
+    array::{Array as _, ArrayRef, AsArray as _, RecordBatch},
+    compute::{CastOptions, cast_with_options},
+    datatypes::{DataType, Schema, TimeUnit, TimestampMillisecondType},
+};
+use bytes::Bytes;
+use krafka::__private::protocol::RecordHeader;
+use thalweg_connector_core::error::{Error, Result};
+use thalweg_graph::table::TableDescriptor;
+
+use super::producer::Record;
+use crate::metadata::Metadata;
+
+/// The positions of the metadata columns in the sink's rows.
+#[derive(Default)]
+pub struct WrittenMetadata {
+    timestamp: Option<usize>,
+    headers: Option<usize>,
+}
+
+impl WrittenMetadata {
+    /// Fails if `schema` has a metadata column that cannot be written.
+    pub fn of(table: &TableDescriptor, schema: &Schema) -> Result<Self> {
+        let mut written = Self::default();
+        for column in &table.metadata {
+            let name = &column.column.name;
+            let Some((position, field)) = schema.column_with_name(name) else { continue };
+            let is_map = matches!(field.data_type(), DataType::Map(..));
+            match Metadata::parse(column)? {
+                Metadata::Timestamp if written.timestamp.is_none() => written.timestamp = Some(position),
+                Metadata::Headers if written.headers.is_none() && is_map => written.headers = Some(position),
+                _ => {
+                    return Err(Error::Unsupported(format!(
+                        "metadata column `{name}` cannot be written; declare it VIRTUAL: a record takes only \
+                         one `timestamp` and one map of `headers`"
+                    )));
+                }
+            }
+        }
+        Ok(written)
+    }
+
+    /// Sets the metadata of `records`, of which there is one for each row.
+    pub fn apply(&self, rows: &RecordBatch, records: &mut [Record]) -> Result<()> {
+        if let Some(position) = self.timestamp {
+            set_timestamps(rows.column(position), records)?;
+        }
+        self.headers.map_or(Ok(()), |position| set_headers(rows.column(position), records))
+    }
+}
+
+fn set_timestamps(column: &ArrayRef, records: &mut [Record]) -> Result<()> {
+    let times = cast(column, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
+    for (record, time_ms) in records.iter_mut().zip(times.as_primitive::<TimestampMillisecondType>()) {
+        if let Some(early_ms) = time_ms.filter(|time_ms| *time_ms < 0) {
+            return Err(Error::Invalid(format!(
+                "a Kafka record cannot have the timestamp {early_ms} ms, which is before 1970; write NULL to \
+                 the metadata `timestamp` for the current time"
+            )));
+        }
+        record.timestamp_ms = time_ms;
+    }
+    Ok(())
+}
+
+fn set_headers(column: &ArrayRef, records: &mut [Record]) -> Result<()> {
+    let maps = column.as_map();
+    let names = cast(maps.keys(), &DataType::Utf8)?;
+    let names = names.as_string::<i32>();
+    let values = cast(maps.values(), &DataType::Binary)?;
+    let values = values.as_binary::<i32>();
+    let header = |entry: usize| RecordHeader {
+        key: Bytes::copy_from_slice(names.value(entry).as_bytes()),
+        value: values.is_valid(entry).then(|| Bytes::copy_from_slice(values.value(entry))),
+    };
+    let offsets = maps.value_offsets();
+    for (row, record) in records.iter_mut().enumerate().filter(|(row, _)| maps.is_valid(*row)) {
+        record.headers = (offsets[row] as usize..offsets[row + 1] as usize).map(header).collect();
+    }
+    Ok(())
+}
+
+fn cast(column: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
+    let strict = CastOptions { safe: false, ..Default::default() };
+    cast_with_options(column, data_type, &strict).map_err(|error| Error::Rows(error.into()))
+}
