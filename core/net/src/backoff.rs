@@ -34,6 +34,11 @@ impl Backoff {
         Self { timeout, ..self }
     }
 
+    /// Returns the next delay before jitter and timeout, which shows how often the call has failed.
+    pub fn delay(&self) -> Duration {
+        self.delay
+    }
+
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
@@ -65,6 +70,15 @@ impl Backoff {
     pub async fn wait(&mut self) {
         sleep(self.next_delay()).await;
     }
+
+    /// Like [`wait`](Self::wait), but returns `false` at once after the timeout.
+    pub async fn try_wait(&mut self) -> bool {
+        if self.is_expired() {
+            return false;
+        }
+        self.wait().await;
+        true
+    }
 }
 
 #[cfg(test)]
@@ -76,7 +90,7 @@ mod tests {
         let hour = Duration::from_secs(3600);
         let mut backoff = Backoff::new(hour, hour * 5);
         let mut random = backoff.clone().with_jitter(0.5);
-        for delay in [1, 2, 4, 5, 5].map(|hours| hour * hours) {
+        for delay in [1_u32, 2, 4, 5, 5].map(|hours| hour * hours) {
             assert_eq!(backoff.next_delay(), delay);
             assert!((delay / 2..delay).contains(&random.next_delay()));
         }
