@@ -96,7 +96,8 @@ impl TableSource for FlumeConnector {
     ) -> Result<Option<Box<dyn SourceReader>>> {
         check_files(env, &request.scan.table)?;
         check_listener(env, &request.scan.table)?;
-        Ok(Some(Box::new(FlumeReader::open(request).await?)))
+        let scan = env.keyring.revealed_scan(request.scan)?;
+        Ok(Some(Box::new(FlumeReader::open(OpenReader { scan: &scan, ..request }).await?)))
     }
 }
 
@@ -118,7 +119,8 @@ impl TableSink for FlumeConnector {
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         check_files(env, &request.sink.table)?;
         check_agent(env, &request.sink.table)?;
-        Ok(Box::new(FlumeWriter::open(&request)?))
+        let sink = env.keyring.revealed_sink(request.sink)?;
+        Ok(Box::new(FlumeWriter::open(&OpenWriter { sink: &sink, ..request })?))
     }
 }
 

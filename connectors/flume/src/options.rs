@@ -10,7 +10,7 @@ use std::{
 use arrow::datatypes::SchemaRef;
 use thalweg_connector_core::{
     error::{Error, Result},
-    options::{self, OptionSpec, TableOptions, ValueType, option, refused},
+    options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
 };
 use thalweg_formats::{
     options::SESSION_ZONE,
@@ -23,7 +23,6 @@ use thalweg_plan::sql_type;
 use crate::network::Network;
 
 const CONNECTOR: &str = "flume";
-const STORES: &str = "Java key stores are not read; give `keystore` and `truststore` as PEM files";
 /// Flume's default for both of its timeouts.
 pub const FLUME_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -34,7 +33,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     option("port", ValueType::Text, "The port. A source may have several, separated by `;`"),
     option("ssl", ValueType::Bool, "Whether connections use TLS"),
     option("bind", ValueType::Text, "The IP address that a source listens on"),
-    option("keystore", ValueType::Text, "A PEM file with a source's certificate and key"),
+    option("keystore", ValueType::Text, "A source's certificate and key: JKS, PKCS12 or PEM"),
     option("scan.allowed-peers", ValueType::Text, "The networks of the agents, separated by `;`"),
     option(
         "scan.acknowledge",
@@ -50,13 +49,13 @@ pub const OPTIONS: &[OptionSpec] = &[
     option("sink.retry-timeout", ValueType::Duration, "How long a sink retries a batch"),
     option("compression-type", ValueType::OneOf(&["none", "deflate"]), "How a sink compresses"),
     option("compression-level", ValueType::Number, "From 0 to 9"),
-    option("truststore", ValueType::Text, "A PEM file with the authorities that a sink trusts"),
+    option("truststore", ValueType::Text, "The authorities that a sink trusts: JKS, PKCS12 or PEM"),
     option("verify-hostname", ValueType::Bool, "Whether the agent's certificate must name `hostname`"),
     option("trust-all-certs", ValueType::Bool, "Whether a sink accepts any certificate"),
-    refused("keystore-password", STORES),
-    refused("keystore-type", STORES),
-    refused("truststore-password", STORES),
-    refused("truststore-type", STORES),
+    option("keystore-password", ValueType::Text, "The password of `keystore`"),
+    option("keystore-type", ValueType::Text, NO_EFFECT),
+    option("truststore-password", ValueType::Text, "The password of `truststore`"),
+    option("truststore-type", ValueType::Text, NO_EFFECT),
     refused("ipFilterRules", "list the agents' networks in `scan.allowed-peers`"),
     refused("scan.parallelism", "a source has one subtask for each port; list several in `port`"),
 ];
@@ -81,21 +80,22 @@ pub enum Acknowledge {
     Receipt,
 }
 
-/// The options of a table that is read.
-#[derive(Debug, Clone)]
+/// The options of a table that is read. It has no `Debug`, because it holds a secret.
+#[derive(Clone)]
 pub struct SourceOptions {
     pub bind: IpAddr,
     /// `None` allows all peers, which only a loopback address does.
     pub allowed_peers: Option<Vec<Network>>,
     /// `None` without TLS.
     pub keystore: Option<PathBuf>,
+    pub keystore_password: Option<String>,
     pub acknowledge: Acknowledge,
     pub request_bytes_max: usize,
     pub skips_malformed: bool,
 }
 
-/// The options of a table that is written.
-#[derive(Debug, Clone)]
+/// The options of a table that is written. It has no `Debug`, because it holds a secret.
+#[derive(Clone)]
 pub struct SinkOptions {
     pub hostname: String,
     pub port: u16,
@@ -108,6 +108,7 @@ pub struct SinkOptions {
     /// `None` without TLS.
     pub trust: Option<Trust>,
     pub truststore: Option<PathBuf>,
+    pub truststore_password: Option<String>,
 }
 
 impl FlumeOptions {
@@ -160,7 +161,7 @@ impl SourceOptions {
         let keystore = given.text("keystore").map(PathBuf::from);
         if given.is_set("ssl") && keystore.is_none() {
             return invalid(
-                "a source with `ssl` = `true` needs `keystore`: a PEM file with its certificate and key",
+                "a source with `ssl` = `true` needs `keystore`: a file with its certificate and key",
             );
         }
         let is = |name: &str, value: &str| given.text(name).map(|text| text.eq_ignore_ascii_case(value));
@@ -171,6 +172,7 @@ impl SourceOptions {
             bind,
             allowed_peers,
             keystore,
+            keystore_password: given.get("keystore-password").cloned(),
             acknowledge: match is("scan.acknowledge", "receipt") {
                 Some(true) => Acknowledge::Receipt,
                 _ => Acknowledge::Checkpoint,
@@ -218,6 +220,7 @@ impl SinkOptions {
             compression_level: deflates.then_some(level),
             trust: given.is_set("ssl").then_some(trust),
             truststore: given.text("truststore").map(PathBuf::from),
+            truststore_password: given.get("truststore-password").cloned(),
         })
     }
 

@@ -383,7 +383,6 @@ fn invalid_options_are_named() {
         (("port", "1;2"), "a sink sends to one agent"),
         (("ssl", "true"), "needs `keystore`"),
         (("truststore", "/ca.pem"), "needs `ssl`"),
-        (("keystore-password", "hunter2"), "= `******` is not supported"),
         (("batch-size", "0"), "expected 1 to"),
         (("scan.allowed-peers", "*"), "networks such as"),
     ] {

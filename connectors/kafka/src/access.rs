@@ -12,10 +12,9 @@ use crate::{
     confluent,
     kerberos::{Tickets, check_login_file},
     properties::Properties,
+    tls,
 };
 
-const TLS_FILES: [&str; 3] =
-    ["properties.ssl.ca.location", "properties.ssl.certificate.location", "properties.ssl.key.location"];
 const REGISTRY_URLS: [&str; 2] = ["avro-confluent.url", "avro-confluent.schema-registry.url"];
 
 /// Fails if jobs may not name one of the table's files or servers. The login is a secret, so the check is
@@ -24,7 +23,7 @@ pub fn check_access(env: &Environment, table: &TableDescriptor) -> Result<()> {
     check_login_file(env, &table.options)?;
     let hosts = env.file_systems.hosts();
     for (name, value) in &table.options {
-        if TLS_FILES.contains(&name.as_str())
+        if tls::FILE_OPTIONS.contains(&name.as_str())
             || confluent::FILE_OPTIONS.iter().any(|option| name.ends_with(option))
         {
             env.check_path(value)?;

@@ -11,9 +11,10 @@ use thalweg_net::Backoff;
 
 use crate::{
     error::KafkaError,
-    kerberos::{self, Failure, Relay},
     options::KafkaOptions,
     properties::Properties,
+    relay::{self, Failure, Relay},
+    tls,
     versions::Release,
 };
 
@@ -51,11 +52,23 @@ impl Client {
     async fn open(servers: &str, properties: &Properties, creates_topics: bool) -> Result<Self> {
         let api_timeout = properties.api_timeout();
         let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(api_timeout);
-        let relay = start_relay(servers, properties).await?;
+        let mut relay = None;
+        let mut security = None;
+        if properties.kerberos()?.is_some() || tls::skips_host_check(properties) {
+            relay = Some(start_relay(servers, properties).await?);
+        } else {
+            security = properties
+                .security(properties.has_tls().then(|| tls::for_library(properties)).transpose()?)?;
+        }
         let mut cause = None;
+        let mut answers = false;
         loop {
-            let builder =
-                properties.connection(servers, relay.as_ref())?.allow_auto_create_topics(creates_topics);
+            let builder = properties.connection(servers).allow_auto_create_topics(creates_topics);
+            let builder = match (&relay, &security) {
+                (Some(relay), _) => relay.configure(builder),
+                (None, Some(security)) => builder.security(security.clone()),
+                (None, None) => builder,
+            };
             let error = match tokio::time::timeout(api_timeout, builder.connect()).await {
                 Ok(Ok(kafka)) => {
                     if let Some(relay) = relay {
@@ -69,6 +82,17 @@ impl Client {
             if !error.is_retriable() {
                 return Err(failed("connect to", servers, error));
             }
+            // A broker gives no reason when it closes the connection of a client that fails to log in.
+            if relay.is_none()
+                && let Ok(Some(broker)) =
+                    tokio::time::timeout(backoff.time_left(), relay::probe(servers, properties)).await
+            {
+                answers = true;
+                if broker.sasl_version < Some(1) && properties.login()?.is_some() {
+                    relay = Some(start_relay(servers, properties).await?);
+                    continue;
+                }
+            }
             cause = relay.as_ref().and_then(Relay::take_failure).or(cause);
             if !backoff.has_time() {
                 let (servers, seconds) = (servers.to_owned(), api_timeout.as_secs());
@@ -77,6 +101,7 @@ impl Client {
                         KafkaError::NoKdc { servers, seconds, source: error.into() }
                     }
                     Some(failure) => KafkaError::NoBroker { servers, seconds, source: failure.into() },
+                    None if answers => KafkaError::NoSession { servers, seconds, source: error.into() },
                     None => KafkaError::NoBroker { servers, seconds, source: error.into() },
                 }));
             }
@@ -100,21 +125,19 @@ impl Client {
     }
 }
 
-/// Starts a relay if the table authenticates with Kerberos.
-async fn start_relay(servers: &str, properties: &Properties) -> Result<Option<Relay>> {
-    let Some(settings) = properties.kerberos()? else { return Ok(None) };
-    let relay = Relay::start(settings, properties.tls()).await.map_err(|error| KafkaError::Request {
-        action: "open a loopback port to authenticate with Kerberos to",
-        subject: servers.to_owned(),
-        source: error.into(),
-    })?;
-    Ok(Some(relay))
+async fn start_relay(servers: &str, properties: &Properties) -> Result<Relay> {
+    let login = properties.login()?;
+    let started = Relay::start(properties.clone(), login).await;
+    let action = "open a loopback port to connect to";
+    started.map_err(|error| {
+        KafkaError::Request { action, subject: servers.to_owned(), source: error.into() }.into()
+    })
 }
 
 /// Converts a client error, distinguishing authorization and configuration errors from other failures.
 pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error {
-    if let Some(refusal) = kerberos::refusal(&error) {
-        return KafkaError::Kerberos(refusal).into();
+    if let Some(refusal) = relay::refusal(&error) {
+        return KafkaError::Login(refusal).into();
     }
     if let Some(reason) = too_old(&error) {
         return Error::Unsupported(format!("cannot {action} `{subject}`: {reason}"));

@@ -23,9 +23,15 @@ pub enum KafkaError {
         seconds: u64,
         source: Cause,
     },
-    /// The Kerberos login or a broker's refusal of it. The text names the broker and what to do.
+    /// The relay's login or a broker's refusal of it. The text names the broker and what to do.
     #[error("{0}")]
-    Kerberos(String),
+    Login(String),
+    /// A broker answers the requests that need no login, and closes the connection at the others.
+    #[error(
+        "Kafka at `{servers}` answers, but accepted no session within {seconds} s; check that \
+         `properties.security.protocol` and `properties.sasl.*` match the listener on that port"
+    )]
+    NoSession { servers: String, seconds: u64, source: Cause },
     /// No KDC responded before the timeout.
     #[error("cannot get a Kerberos ticket for Kafka at `{servers}`: gave up after {seconds} s")]
     NoKdc { servers: String, seconds: u64, source: Cause },
@@ -61,12 +67,13 @@ impl From<KafkaError> for Error {
     fn from(error: KafkaError) -> Self {
         let kind = match error {
             KafkaError::MalformedRecord { .. }
-            | KafkaError::Kerberos(_)
+            | KafkaError::Login(_)
             | KafkaError::RegistryTls { .. }
             | KafkaError::RegistryRefused { .. } => FailureKind::Deterministic,
-            KafkaError::NoBroker { .. } | KafkaError::NoKdc { .. } | KafkaError::NoRegistry { .. } => {
-                FailureKind::Unreachable
-            }
+            KafkaError::NoBroker { .. }
+            | KafkaError::NoKdc { .. }
+            | KafkaError::NoSession { .. }
+            | KafkaError::NoRegistry { .. } => FailureKind::Unreachable,
             KafkaError::Request { .. } => FailureKind::Io,
             KafkaError::LostTransaction(_) => FailureKind::CommitFailed,
         };

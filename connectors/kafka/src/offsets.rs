@@ -6,7 +6,11 @@ use krafka::{
     admin::{ListConsumerGroupOffsetsOptions, ListOffsetsOptions, OffsetSpec},
     consumer::{AutoOffsetReset, TopicPartition},
 };
-use thalweg_connector_core::error::{Error, Result};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    guarantees::LossPolicy,
+};
+use thalweg_graph::table::TableDescriptor;
 
 use crate::{
     client::{Client, failed, is_missing},
@@ -27,7 +31,11 @@ pub struct Range {
 /// Checks that each start offset exists. If one does not, applies `auto.offset.reset` or fails.
 ///
 /// Without this check, the client would silently reset an offset that is past the end of the log.
-pub async fn check_start_offsets(client: &Client, mut ranges: Vec<Range>) -> Result<Vec<Range>> {
+pub async fn check_start_offsets(
+    client: &Client,
+    mut ranges: Vec<Range>,
+    table: &TableDescriptor,
+) -> Result<Vec<Range>> {
     let partitions: Vec<_> = ranges.iter().map(|range| range.partition.clone()).collect();
     let earliest = list_offsets_with_isolation(client, &partitions, OffsetSpec::Earliest, false).await?;
     let latest = list_offsets_with_isolation(client, &partitions, OffsetSpec::Latest, false).await?;
@@ -43,13 +51,11 @@ pub async fn check_start_offsets(client: &Client, mut ranges: Vec<Range>) -> Res
             _ => return Err(out_of_range(&range.partition.topic, range.partition.partition, range.start)),
         };
         let TopicPartition { topic, partition, .. } = &range.partition;
-        tracing::warn!(
-            topic,
-            partition,
-            wanted = range.start,
-            start,
-            "the start offset is out of range; resetting it"
-        );
+        LossPolicy::of(table).possible(format!(
+            "partition {partition} of topic `{topic}` does not have offset {}; reading goes on at {start}, as \
+             `properties.auto.offset.reset` asks",
+            range.start
+        ));
         range.start = start;
     }
     Ok(ranges)

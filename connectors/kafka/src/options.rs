@@ -12,7 +12,8 @@ use thalweg_graph::table::{TableDescriptor, nearest};
 
 use crate::{
     format::{Format, Side, SideFormat},
-    properties::{self, Properties},
+    known_properties,
+    properties::Properties,
 };
 
 /// The default value of `scan.topic-partition-discovery.interval`.
@@ -235,7 +236,10 @@ impl KafkaOptions {
                 _ => Some(offset_mode(options, "bounded", "unbounded")?),
             },
             discovery_interval: Some(
-                options.value("scan.topic-partition-discovery.interval").unwrap_or(DISCOVERY_INTERVAL),
+                options
+                    .value("scan.topic-partition-discovery.interval")
+                    .or(properties.duration("partition.discovery.interval.ms"))
+                    .unwrap_or(DISCOVERY_INTERVAL),
             )
             .filter(|interval| !interval.is_zero()),
             malformed,
@@ -302,7 +306,7 @@ impl KafkaOptions {
 /// Returns the connector's options without those of its formats.
 pub fn general(connector: &str) -> Vec<OptionSpec> {
     let special = if connector == "kafka" { KAFKA } else { UPSERT };
-    [COMMON, special, properties::KNOWN].concat()
+    [COMMON, special, known_properties::KNOWN].concat()
 }
 
 fn check_names(
@@ -544,6 +548,22 @@ mod tests {
         refused(&[("properties.compression.type", "zstd")], "expected one of");
         let offsets = [("scan.startup.mode", "specific-offsets"), ("scan.startup.specific-offsets", "0:1")];
         refused(&offsets, "partition:0,offset:42");
+    }
+
+    #[test]
+    fn options_that_change_no_result_are_accepted() {
+        let java_client = [
+            ("properties.enable.auto.commit", "true"),
+            ("properties.session.timeout.ms", "30000"),
+            ("properties.retries", "3"),
+        ];
+        of("kafka", &java_client).unwrap();
+        let buffer = [
+            ("key.format", "json"),
+            ("sink.buffer-flush.max-rows", "10"),
+            ("sink.buffer-flush.interval", "1 s"),
+        ];
+        of("upsert-kafka", &buffer).unwrap();
     }
 
     #[test]

@@ -8,10 +8,7 @@ use krafka::{
     consumer::{AutoOffsetReset, ConsumerBuilder, IsolationLevel},
     producer::{Acks, ProducerBuilder},
 };
-use thalweg_connector_core::{
-    error::{Error, Result},
-    options::{OptionSpec, ValueType, option, refused},
-};
+use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::secret::is_sealed;
 
 use crate::{jaas, kerberos};
@@ -23,112 +20,11 @@ const API_TIMEOUT_MS: u64 = 60_000;
 /// time.
 const TRANSACTION_TIMEOUT_MS: u64 = 15 * 60_000;
 
-const JVM: &str = "it belongs to Kafka's client for the JVM; remove it";
-const GROUPS: &str = "readers own their partitions and join no consumer group; `properties.group.id` names where offsets are committed";
-const RENEWAL: &str = "tickets are renewed when half of their remaining time has passed; remove it";
-const STORES: &str =
-    "Java key stores are not read; set PEM files with `properties.ssl.ca.location` and the related options";
-
-/// The recognized `properties.*` options. Any other is an error.
-pub const KNOWN: &[OptionSpec] = &[
-    option("properties.bootstrap.servers", ValueType::Text, "The brokers to connect to first"),
-    option("properties.client.id", ValueType::Text, "The client's name in the brokers' logs"),
-    option("properties.client.rack", ValueType::Text, "The rack whose replicas are preferred"),
-    option("properties.group.id", ValueType::Text, "The group to commit offsets to"),
-    option("properties.request.timeout.ms", ValueType::Number, "How long to wait for one response"),
-    option("properties.default.api.timeout.ms", ValueType::Number, "How long to retry a call"),
-    option("properties.metadata.max.age.ms", ValueType::Number, "How often to refresh metadata"),
-    option("properties.connections.max.idle.ms", ValueType::Number, "When to close an idle connection"),
-    // Security.
-    option(
-        "properties.security.protocol",
-        ValueType::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
-        "Whether to use TLS and SASL",
-    ),
-    option(
-        "properties.sasl.mechanism",
-        ValueType::OneOf(&["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "GSSAPI"]),
-        "How to authenticate",
-    ),
-    option("properties.sasl.jaas.config", ValueType::Text, "The credentials, as for Java clients"),
-    option("properties.sasl.username", ValueType::Text, "The SASL user"),
-    option("properties.sasl.password", ValueType::Text, "The SASL password"),
-    option("properties.sasl.kerberos.service.name", ValueType::Text, "The brokers' Kerberos service"),
-    refused("properties.sasl.kerberos.kinit.cmd", "a table cannot name a program; put `kinit` on the PATH"),
-    refused("properties.sasl.kerberos.min.time.before.relogin", RENEWAL),
-    refused("properties.sasl.kerberos.ticket.renew.jitter", RENEWAL),
-    refused("properties.sasl.kerberos.ticket.renew.window.factor", RENEWAL),
-    option("properties.ssl.ca.location", ValueType::Text, "A PEM file with the trusted authorities"),
-    option(
-        "properties.ssl.certificate.location",
-        ValueType::Text,
-        "A PEM file with the client's certificate",
-    ),
-    option("properties.ssl.key.location", ValueType::Text, "A PEM file with the client's key"),
-    refused(
-        "properties.ssl.key.password",
-        "encrypted keys are not supported; use an unencrypted key that only this user can read",
-    ),
-    refused("properties.ssl.truststore.location", STORES),
-    refused("properties.ssl.truststore.password", STORES),
-    refused("properties.ssl.keystore.location", STORES),
-    refused("properties.ssl.keystore.password", STORES),
-    // Consumer.
-    option(
-        "properties.isolation.level",
-        ValueType::OneOf(&["read_committed", "read_uncommitted"]),
-        "Whether to read uncommitted records",
-    ),
-    option(
-        "properties.auto.offset.reset",
-        ValueType::OneOf(&["earliest", "latest", "none"]),
-        "Where to start if an offset is missing",
-    ),
-    option("properties.fetch.min.bytes", ValueType::Number, "The bytes that a fetch waits for"),
-    option("properties.fetch.max.bytes", ValueType::Number, "The size limit of a fetch"),
-    option("properties.fetch.max.wait.ms", ValueType::Number, "How long a fetch waits"),
-    option(
-        "properties.max.partition.fetch.bytes",
-        ValueType::Number,
-        "The size limit of a fetch per partition",
-    ),
-    option("properties.max.poll.records", ValueType::Number, "The most records that one poll returns"),
-    refused("properties.key.deserializer", JVM),
-    refused("properties.value.deserializer", JVM),
-    refused("properties.enable.auto.commit", GROUPS),
-    refused("properties.auto.commit.interval.ms", GROUPS),
-    refused("properties.session.timeout.ms", GROUPS),
-    refused("properties.heartbeat.interval.ms", GROUPS),
-    refused("properties.partition.assignment.strategy", GROUPS),
-    // Producer.
-    option("properties.allow.auto.create.topics", ValueType::Bool, "Have the broker create a missing topic"),
-    option(
-        "properties.acks",
-        ValueType::OneOf(&["all", "-1", "1", "0"]),
-        "The replicas that must acknowledge a batch",
-    ),
-    option("properties.enable.idempotence", ValueType::Bool, "Have brokers drop repeated batches"),
-    option("properties.batch.size", ValueType::Number, "The limit for a batch before compression"),
-    option("properties.linger.ms", ValueType::Number, "How long a batch waits for more records"),
-    option(
-        "properties.compression.type",
-        ValueType::OneOf(&["none", "gzip", "snappy", "lz4"]),
-        "The codec for batches",
-    ),
-    option(
-        "properties.buffer.memory",
-        ValueType::Number,
-        "The unacknowledged bytes at which a subtask waits",
-    ),
-    option("properties.max.request.size", ValueType::Number, "The size limit of a request"),
-    option("properties.max.block.ms", ValueType::Number, "How long a subtask may wait for buffer space"),
-    option("properties.delivery.timeout.ms", ValueType::Number, "How long a batch may take, with retries"),
-    option("properties.retry.backoff.ms", ValueType::Number, "The pause before a retry"),
-    option("properties.transaction.timeout.ms", ValueType::Number, "How long a transaction may stay open"),
-    refused("properties.transactional.id", "transactional ids are made from `sink.transactional-id-prefix`"),
-    refused("properties.key.serializer", JVM),
-    refused("properties.value.serializer", JVM),
-];
+/// A table's SASL login. It has no `Debug`, because it holds a secret.
+pub enum Login {
+    Kerberos(kerberos::Settings),
+    Password { username: String, password: String },
+}
 
 /// A table's validated client settings, without the `properties.` prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -141,7 +37,7 @@ impl Properties {
             name.strip_prefix("properties.").map(|name| (name.to_owned(), value.clone()))
         };
         let properties = Self(options.iter().filter_map(own).collect());
-        properties.security()?;
+        properties.login()?;
         Ok(properties)
     }
 
@@ -185,9 +81,16 @@ impl Properties {
 
     /// Returns whether a writer may have the broker create a missing topic, which is the default.
     pub fn may_create_topics(&self) -> bool {
-        !self
-            .text("allow.auto.create.topics")
-            .is_some_and(|allows| allows.trim().eq_ignore_ascii_case("false"))
+        !self.is_off("allow.auto.create.topics")
+    }
+
+    /// Returns the consumer group to which a reader commits its offsets.
+    pub fn commit_group(&self) -> Option<&str> {
+        self.text("group.id").filter(|_| !self.is_off("commit.offsets.on.checkpoint"))
+    }
+
+    fn is_off(&self, name: &str) -> bool {
+        self.text(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
     }
 
     /// Returns the `auto.offset.reset` policy. `None` means that a missing offset is an error.
@@ -199,14 +102,9 @@ impl Properties {
         }
     }
 
-    /// Returns a connection builder with the security and timeout settings applied. Kerberos needs a relay.
-    pub fn connection(&self, servers: &str, relay: Option<&kerberos::Relay>) -> Result<KafkaBuilder> {
+    /// Returns a connection builder with the timeouts applied, and without security.
+    pub fn connection(&self, servers: &str) -> KafkaBuilder {
         let mut builder = Kafka::builder(servers).client_id(self.text("client.id").unwrap_or("thalweg"));
-        if let Some(relay) = relay {
-            builder = relay.configure(builder);
-        } else if let Some(security) = self.security()? {
-            builder = builder.security(security);
-        }
         if let Some(timeout) = self.duration("request.timeout.ms") {
             builder = builder.request_timeout(timeout).connect_timeout(timeout.min(Duration::from_secs(10)));
         }
@@ -216,19 +114,31 @@ impl Properties {
         if let Some(idle) = self.duration("connections.max.idle.ms") {
             builder = builder.connections_max_idle(Some(idle));
         }
-        Ok(builder)
+        builder
     }
 
-    /// Returns the client library's own security settings. With Kerberos, the relay has the settings.
-    fn security(&self) -> Result<Option<AuthConfig>> {
-        if self.kerberos()?.is_some() {
-            return Ok(None);
+    /// Returns the client library's own security settings. Kerberos needs the relay instead.
+    pub fn security(&self, tls: Option<TlsConfig>) -> Result<Option<AuthConfig>> {
+        let Some(Login::Password { username, password }) = self.login()? else {
+            return Ok(tls.map(AuthConfig::ssl));
+        };
+        let sasl = match self.mechanism().as_str() {
+            "SCRAM-SHA-256" => AuthConfig::sasl_scram_sha256(username, password),
+            "SCRAM-SHA-512" => AuthConfig::sasl_scram_sha512(username, password),
+            _ => AuthConfig::sasl_plain(username, password),
+        };
+        Ok(Some(match tls {
+            Some(tls) => sasl.with_tls(tls),
+            None => sasl,
+        }))
+    }
+
+    /// Returns the login, if the protocol has SASL.
+    pub fn login(&self) -> Result<Option<Login>> {
+        match self.kerberos()? {
+            Some(settings) => Ok(Some(Login::Kerberos(settings))),
+            None => self.protocol().starts_with("SASL_").then(|| self.password_login()).transpose(),
         }
-        let sasl = self.protocol().starts_with("SASL_").then(|| self.password_login()).transpose()?;
-        Ok(match (sasl, self.tls()) {
-            (Some(sasl), Some(tls)) => Some(sasl.with_tls(tls)),
-            (sasl, tls) => sasl.or(tls.map(AuthConfig::ssl)),
-        })
     }
 
     fn protocol(&self) -> String {
@@ -236,7 +146,7 @@ impl Properties {
     }
 
     /// Returns the SASL mechanism. Kafka's default is GSSAPI, but earlier releases of Thalweg had PLAIN.
-    fn mechanism(&self) -> String {
+    pub fn mechanism(&self) -> String {
         let names_kerberos = self.text("sasl.kerberos.service.name").is_some()
             || self.text("sasl.jaas.config").is_some_and(jaas::is_kerberos);
         let default = if names_kerberos { "GSSAPI" } else { "PLAIN" };
@@ -252,7 +162,7 @@ impl Properties {
         kerberos::Settings::new(jaas, self.text("sasl.kerberos.service.name")).map(Some)
     }
 
-    fn password_login(&self) -> Result<AuthConfig> {
+    fn password_login(&self) -> Result<Login> {
         let jaas = self.text("sasl.jaas.config").unwrap_or_default();
         let given = |name: &str, in_jaas: &str| {
             let text = self.text(name).or_else(|| jaas::option(jaas, in_jaas));
@@ -265,26 +175,12 @@ impl Properties {
                 ))
             })
         };
-        let (username, password) = (given("sasl.username", "username")?, given("sasl.password", "password")?);
-        Ok(match self.mechanism().as_str() {
-            "SCRAM-SHA-256" => AuthConfig::sasl_scram_sha256(username, password),
-            "SCRAM-SHA-512" => AuthConfig::sasl_scram_sha512(username, password),
-            _ => AuthConfig::sasl_plain(username, password),
-        })
+        let username = given("sasl.username", "username")?.to_owned();
+        Ok(Login::Password { username, password: given("sasl.password", "password")?.to_owned() })
     }
 
-    /// Returns the TLS settings, if the protocol has TLS.
-    pub fn tls(&self) -> Option<TlsConfig> {
-        let mut tls = TlsConfig::new();
-        if let Some(authorities) = self.text("ssl.ca.location") {
-            tls = tls.with_ca_cert(authorities);
-        }
-        if let (Some(certificate), Some(key)) =
-            (self.text("ssl.certificate.location"), self.text("ssl.key.location"))
-        {
-            tls = tls.with_client_cert(certificate, key);
-        }
-        self.protocol().ends_with("SSL").then_some(tls)
+    pub fn has_tls(&self) -> bool {
+        self.protocol().ends_with("SSL")
     }
 
     /// Returns a builder for a consumer that joins no group. The caller assigns its partitions.
@@ -384,7 +280,7 @@ mod tests {
     fn a_login_is_read_from_jaas() {
         let jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password='a b';";
         let protocol = ("properties.security.protocol", "SASL_PLAINTEXT");
-        let security = properties(&[protocol, ("properties.sasl.jaas.config", jaas)]).unwrap().security();
+        let security = properties(&[protocol, ("properties.sasl.jaas.config", jaas)]).unwrap().security(None);
         assert!(security.unwrap().unwrap().requires_sasl());
         let error = properties(&[protocol]).unwrap_err().to_string();
         assert!(error.contains("`properties.sasl.jaas.config`"), "{error}");

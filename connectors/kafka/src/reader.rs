@@ -113,7 +113,7 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
         None => offsets::ranges(&client, &options, own).await?,
         Some(positions) => restored(&client, &options, own, positions, request.subtask).await?,
     };
-    let ranges = offsets::check_start_offsets(&client, ranges).await?;
+    let ranges = offsets::check_start_offsets(&client, ranges, &request.scan.table).await?;
     let rows = RowDecoder::new(table, &options, request.scan.projection.as_deref(), &request.schema)?;
     let subtask = Some(request.subtask);
     Ok(Box::new(KafkaReader::open(client, options, rows, ranges, subtask, request.batch_rows).await?))
@@ -341,7 +341,7 @@ impl SourceReader for KafkaReader {
 
     /// Commits the offsets to the consumer group, for monitoring only. Recovery uses the checkpoint.
     async fn checkpoint_completed(&mut self, positions: &[SplitPosition]) -> Result<()> {
-        let Some(group) = self.options.properties.text("group.id") else { return Ok(()) };
+        let Some(group) = self.options.properties.commit_group() else { return Ok(()) };
         let mut offsets = Vec::with_capacity(positions.len());
         for position in positions {
             let Position { topic, partition, next, .. } = Position::decode(position)?;

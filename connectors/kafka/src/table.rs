@@ -69,7 +69,7 @@ impl KafkaTable {
         let client = Client::connect(&KafkaOptions::of(&revealed)?).await?;
         let partitions = topics::partitions(&client, &self.options.topics).await?;
         let ranges = offsets::ranges(&client, &self.options, partitions).await?;
-        let ranges = offsets::check_start_offsets(&client, ranges).await?;
+        let ranges = offsets::check_start_offsets(&client, ranges, &self.descriptor).await?;
         let part = |range: Range| {
             let Range { partition: TopicPartition { topic, partition, .. }, start, stop } = range;
             KafkaSplit { topic, partition, start, stop: stop.unwrap_or(i64::MAX) }

@@ -36,14 +36,16 @@ fn buffered(transport: impl Transport + 'static) -> Stream {
 }
 
 /// Reads a source's certificate and key.
-pub fn tls_acceptor(keystore: &Path) -> Result<TlsAcceptor> {
-    Ok(Arc::new(tls::server_config(KeyStore::new(keystore, "option `keystore`"))?).into())
+pub fn tls_acceptor(keystore: &Path, password: Option<&str>) -> Result<TlsAcceptor> {
+    Ok(Arc::new(tls::server_config(KeyStore::new(keystore, "option `keystore`").with_password(password))?)
+        .into())
 }
 
 /// Returns a sink's TLS settings and the name that it expects, if it uses TLS.
 pub fn tls_connector(options: &SinkOptions) -> Result<Option<(TlsConnector, ServerName<'static>)>> {
     let Some(trust) = options.trust else { return Ok(None) };
     let authorities = options.truststore.as_deref().map(|path| KeyStore::new(path, "option `truststore`"));
+    let authorities = authorities.map(|store| store.with_password(options.truststore_password.as_deref()));
     let name = ServerName::try_from(options.hostname.clone()).map_err(|_| {
         Error::InvalidOption(format!("option `hostname` cannot be `{}`: expected a host", options.hostname))
     })?;

@@ -72,7 +72,9 @@ struct Response {
 impl Listener {
     /// Starts listening.
     pub async fn open(table: &TablePath, options: &SourceOptions, port: u16) -> Result<Self> {
-        let tls = options.keystore.as_deref().map(transport::tls_acceptor).transpose()?;
+        let password = options.keystore_password.as_deref();
+        let tls =
+            options.keystore.as_deref().map(|path| transport::tls_acceptor(path, password)).transpose()?;
         let (address, deadline) = (SocketAddr::new(options.bind, port), Instant::now() + BIND_TIMEOUT);
         let socket = loop {
             match bind(address) {

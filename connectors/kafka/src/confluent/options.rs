@@ -22,8 +22,9 @@ const USER_INFO: &str = "avro-confluent.basic-auth.user-info";
 const BASIC_SOURCE: &str = "avro-confluent.basic-auth.credentials-source";
 const TOKEN: &str = "avro-confluent.bearer-auth.token";
 const BEARER_SOURCE: &str = "avro-confluent.bearer-auth.credentials-source";
-const STORES: &str =
-    "Java key stores are not read; give the store's location as a PEM file, without a password";
+const TRUSTSTORE_PASSWORD: &str = "avro-confluent.ssl.truststore.password";
+const KEYSTORE_PASSWORD: &str = "avro-confluent.ssl.keystore.password";
+const AUTO_REGISTER: &str = "avro-confluent.properties.auto.register.schemas";
 
 pub const OPTIONS: &[OptionSpec] = &[
     option("avro-confluent.url", ValueType::Text, "The schema registry's URLs, separated by `,`"),
@@ -37,10 +38,11 @@ pub const OPTIONS: &[OptionSpec] = &[
     option(BEARER_SOURCE, ValueType::Text, "`STATIC_TOKEN`"),
     option(USER_INFO, ValueType::Text, "The login, as `user:password`"),
     option(TOKEN, ValueType::Text, "The bearer token"),
-    option(TRUSTSTORE, ValueType::Text, "A PEM file with the trusted authorities"),
-    option(KEYSTORE, ValueType::Text, "A PEM file with the client's certificate and key"),
-    refused("avro-confluent.ssl.truststore.password", STORES),
-    refused("avro-confluent.ssl.keystore.password", STORES),
+    option(TRUSTSTORE, ValueType::Text, "The trusted authorities: JKS, PKCS12 or PEM"),
+    option(KEYSTORE, ValueType::Text, "The client's key store: JKS, PKCS12 or PEM"),
+    option(TRUSTSTORE_PASSWORD, ValueType::Text, "The password of the trust store"),
+    option(KEYSTORE_PASSWORD, ValueType::Text, "The password of the key store"),
+    option(AUTO_REGISTER, ValueType::Bool, "Whether a sink may register its schema"),
     refused(
         "avro-confluent.properties",
         "the registry's Java client is not used; set the format's own options",
@@ -59,6 +61,9 @@ pub struct ConfluentOptions {
     pub(super) token: Option<String>,
     pub(super) truststore: Option<PathBuf>,
     pub(super) keystore: Option<PathBuf>,
+    pub(super) truststore_password: Option<String>,
+    pub(super) keystore_password: Option<String>,
+    pub(super) may_register: bool,
 }
 
 impl ConfluentOptions {
@@ -89,6 +94,9 @@ impl ConfluentOptions {
             token: options.get(TOKEN).cloned(),
             truststore: options.get(TRUSTSTORE).map(PathBuf::from),
             keystore: options.get(KEYSTORE).map(PathBuf::from),
+            truststore_password: options.get(TRUSTSTORE_PASSWORD).cloned(),
+            keystore_password: options.get(KEYSTORE_PASSWORD).cloned(),
+            may_register: options.value(AUTO_REGISTER).unwrap_or(true),
         })
     }
 }

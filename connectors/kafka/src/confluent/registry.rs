@@ -77,8 +77,14 @@ impl Registry {
     /// Creates the client without connecting. A registry that is down is retried for `retry_timeout`.
     pub fn new(options: ConfluentOptions, retry_timeout: Duration) -> Result<Self> {
         let (trusted, own) = (format!("option `{TRUSTSTORE}`"), format!("option `{KEYSTORE}`"));
-        let authorities = options.truststore.as_deref().map(|path| KeyStore::new(path, &trusted));
-        let identity = options.keystore.as_deref().map(|path| KeyStore::new(path, &own));
+        let authorities = options
+            .truststore
+            .as_deref()
+            .map(|path| KeyStore::new(path, &trusted).with_password(options.truststore_password.as_deref()));
+        let identity = options
+            .keystore
+            .as_deref()
+            .map(|path| KeyStore::new(path, &own).with_password(options.keystore_password.as_deref()));
         let tls = tls::client_config(Trust::AuthorityAndHost, authorities, identity.zip(identity))?;
         let http = client_builder(tls, Proxies::None).build().map_err(thalweg_net::Error::Http)?;
         Ok(Self { options, http, retry_timeout, schemas: Mutex::default() })
@@ -155,6 +161,9 @@ impl Registry {
     /// Registers a schema unless the subject has it already, and returns its id.
     pub(super) async fn register(&self, subject: &str, schema: &str) -> Result<u32> {
         let body = serde_json::json!({ "schema": schema }).to_string();
+        if !self.options.may_register {
+            return self.look_up(subject, &body).await;
+        }
         let path = ["subjects", subject, "versions"];
         let mut answer = self.call(&path, Some(&body)).await?;
         for _ in 0..CONFLICT_RETRIES {
@@ -168,6 +177,20 @@ impl Registry {
             _ => {
                 Err(self.refused(&answer, &format!("register the table's schema under subject `{subject}`")))
             }
+        }
+    }
+
+    /// Returns the id of a schema that the subject has. This needs only the right to read the subject.
+    async fn look_up(&self, subject: &str, body: &str) -> Result<u32> {
+        let answer = self.call(&["subjects", subject], Some(body)).await?;
+        match (answer.id, answer.error_code) {
+            (Some(id), _) if answer.status.is_success() => Ok(id),
+            (_, Some(SUBJECT_NOT_FOUND | SCHEMA_NOT_FOUND)) => Err(Error::Invalid(format!(
+                "subject `{subject}` of the schema registry at `{}` lacks the table's schema, and \
+                 `auto.register.schemas` is `false`; set `avro-confluent.schema` to one of its versions",
+                self.address()
+            ))),
+            _ => Err(self.refused(&answer, &format!("look up the table's schema in subject `{subject}`"))),
         }
     }
 

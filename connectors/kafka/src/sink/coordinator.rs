@@ -1,9 +1,6 @@
 //! Finds the broker that coordinates a transactional id, and fences the id's producer there.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use krafka::{
     __private::{
@@ -18,15 +15,15 @@ use krafka::{
     error::ErrorCode,
 };
 use thalweg_connector_core::error::Result;
-use tokio::time::sleep;
+use thalweg_net::Backoff;
 
 use crate::{
-    client::{Client, failed},
+    client::{Client, RETRY_DELAY, failed},
     versions::call,
 };
 
 /// The coordinator asks for a retry while it aborts a transaction, which takes milliseconds.
-const FENCE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const FENCE_RETRY_DELAY: Duration = Duration::from_millis(10);
 /// No transaction begins in the epoch of a fence, so its timeout only has to be one that brokers allow.
 const FENCE_TRANSACTION_TIMEOUT_MS: i32 = 1_000;
 
@@ -39,13 +36,14 @@ pub struct ProducerEpoch {
 
 /// Initializes the id, which aborts its open transaction and fences its producer. Returns the new producer.
 pub async fn fence(client: &Client, id: &str) -> Result<ProducerEpoch> {
-    let started = Instant::now();
+    let mut backoff =
+        Backoff::new(FENCE_RETRY_DELAY, RETRY_DELAY).with_timeout(client.properties.api_timeout());
     loop {
         match initialize(&client.kafka, id).await {
-            Err(error) if error.is_retriable() && started.elapsed() < client.properties.api_timeout() => {}
+            Err(error) if error.is_retriable() && backoff.has_time() => {}
             outcome => return outcome.map_err(|error| failed("initialize transactional id", id, error)),
         }
-        sleep(FENCE_POLL_INTERVAL).await;
+        backoff.wait().await;
     }
 }
 

@@ -35,12 +35,15 @@ enum Kind {
 }
 
 impl RecordEncoder {
-    /// Creates an encoder for rows with the sink's physical columns, followed by its written metadata columns.
+    /// Creates an encoder for rows with the sink's physical columns and its written metadata columns.
     pub async fn new(sink: &SinkDescriptor, schema: &Schema, options: &KafkaOptions) -> Result<Self> {
         let schemas = RecordSchemas::of(&sink.table, options)?;
         let (topic, timeout) = (options.sink_topic()?, options.properties.api_timeout());
+        let metadata = WrittenMetadata::of(&sink.table, schema)?;
+        let positions = metadata.physical_positions(sink.table.columns.len());
         let column = |name: &str| {
             let position = sink.table.columns.iter().position(|column| column.name == name);
+            let position = position.map(|position| positions[position]);
             position.ok_or_else(|| Error::Internal(format!("column `{name}` is not in the table")))
         };
         let key = match &options.key {
@@ -55,7 +58,7 @@ impl RecordEncoder {
         let value = &options.value;
         let encoder = value.encoder(&schemas.value, topic, timeout).await?;
         let in_value = |(position, source): (usize, &ColumnSource)| {
-            matches!(source, ColumnSource::Value(_)).then_some(position)
+            matches!(source, ColumnSource::Value(_)).then_some(positions[position])
         };
         let columns = schemas.physical.iter().enumerate().filter_map(in_value).collect();
         let kind = match value.format.is_changelog() {
@@ -63,7 +66,7 @@ impl RecordEncoder {
             false if options.is_upsert() => Kind::Upserts,
             false => Kind::Rows,
         };
-        Ok(Self { kind, key, value: (columns, encoder), metadata: WrittenMetadata::of(&sink.table, schema)? })
+        Ok(Self { kind, key, value: (columns, encoder), metadata })
     }
 
     /// Encodes a batch in row order. An updating batch has its weights in the last column.

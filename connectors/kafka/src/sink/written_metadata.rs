@@ -42,6 +42,14 @@ impl WrittenMetadata {
         Ok(written)
     }
 
+    /// Returns the positions of the physical columns, between which metadata columns may be declared.
+    pub fn physical_positions(&self, count: usize) -> Vec<usize> {
+        (0..)
+            .filter(|position| ![self.timestamp, self.headers].contains(&Some(*position)))
+            .take(count)
+            .collect()
+    }
+
     /// Sets the metadata of `records`, of which there is one for each row.
     pub fn apply(&self, rows: &RecordBatch, records: &mut [Record]) -> Result<()> {
         if let Some(position) = self.timestamp {

@@ -6,7 +6,7 @@ use krafka::KrafkaError;
 use thalweg_hadoop::kerberos;
 
 /// The start of the message with which the relay refuses a connection.
-const REFUSAL: &str = "cannot authenticate with Kerberos to the Kafka broker";
+const REFUSAL: &str = "cannot log in to the Kafka broker";
 
 /// A failed attempt to open an authenticated connection to a broker.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +42,7 @@ pub enum Failure {
     NoSasl,
     #[error(
         "the listener offers only {offered}; change `properties.sasl.mechanism`, or ask the administrator \
-         for the port of a listener with GSSAPI"
+         for the port of another listener"
     )]
     OtherMechanisms { offered: String },
     #[error(
@@ -50,6 +50,10 @@ pub enum Failure {
          administrator to check the broker's keytab and `sasl.kerberos.principal.to.local.rules`"
     )]
     Refused { principal: String, reason: String },
+    #[error("the password was refused ({0}); check the login in `properties.sasl.*`")]
+    Password(String),
+    #[error("the broker is too old for this SASL handshake; Kafka 2.0 or later is needed")]
+    TooOld,
 }
 
 impl Failure {

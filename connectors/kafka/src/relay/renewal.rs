@@ -12,7 +12,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::settings::{Settings, Tickets};
+use crate::kerberos::{Settings, Tickets};
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const KINIT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use krafka::{__private::kafka_pool, Kafka, KafkaBuilder, ProxyConfig, auth::TlsConfig};
+use krafka::{__private::kafka_pool, Kafka, KafkaBuilder, ProxyConfig};
 use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
@@ -17,12 +17,11 @@ use tokio::{
 };
 
 use super::{
-    broker,
     client_handshake::{Handshake, Password},
     failure::Failure,
-    renewal,
-    settings::Settings,
+    login, renewal,
 };
+use crate::properties::{Login, Properties};
 
 /// The limit for each of the two handshakes. It exceeds the client library's 10 s, so that a slow KDC's
 /// ticket is in the cache for the library's next attempt.
@@ -39,20 +38,26 @@ pub struct Relay {
 }
 
 struct Shared {
-    settings: Settings,
-    tls: Option<TlsConfig>,
+    properties: Properties,
+    login: Option<Login>,
     password: Password,
     last_failure: Mutex<Option<Failure>>,
 }
 
 impl Relay {
-    /// Starts a relay. With `tls`, the relay encrypts its connections to the brokers.
-    pub async fn start(settings: Settings, tls: Option<TlsConfig>) -> io::Result<Self> {
+    /// Starts a relay. If the table has TLS, the relay encrypts its connections to the brokers.
+    pub async fn start(properties: Properties, login: Option<Login>) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
-        renewal::start(&settings);
-        let shared =
-            Arc::new(Shared { settings, tls, password: Password::random(), last_failure: Mutex::default() });
+        if let Some(Login::Kerberos(settings)) = &login {
+            renewal::start(settings);
+        }
+        let shared = Arc::new(Shared {
+            properties,
+            login,
+            password: Password::random(),
+            last_failure: Mutex::default(),
+        });
         Ok(Self { address, listener: tokio::spawn(accept(listener, Arc::clone(&shared))), shared })
     }
 
@@ -93,7 +98,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
         let shared = Arc::clone(&shared);
         tokio::spawn(async move {
             if let Err(error) = serve(stream, &shared).await {
-                tracing::debug!(%error, "a connection through the Kerberos relay ended");
+                tracing::debug!(%error, "a connection through the relay ended");
             }
         });
     }
@@ -101,13 +106,14 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
 
 async fn serve(client: TcpStream, shared: &Shared) -> io::Result<()> {
     let handshake = timeout(HANDSHAKE_TIMEOUT, Handshake::receive(client, &shared.password)).await??;
-    let connecting = broker::connect(&shared.settings, shared.tls.as_ref(), &handshake.host, handshake.port);
+    let connecting =
+        login::connect(&shared.properties, shared.login.as_ref(), &handshake.host, handshake.port);
     let connected = timeout(HANDSHAKE_TIMEOUT, connecting).await?;
     let broker = format!("{}:{}", handshake.host, handshake.port);
     let session = match connected {
         Ok(session) => session,
         Err(failure) if failure.is_transient() => {
-            tracing::info!(broker, %failure, "cannot connect to a Kafka broker with Kerberos");
+            tracing::info!(broker, %failure, "cannot connect to a Kafka broker");
             *shared.last_failure.lock() = Some(failure);
             return Ok(());
         }
