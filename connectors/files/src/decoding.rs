@@ -15,6 +15,7 @@ use thalweg_formats::{
     json::JsonDecoder,
     legacy_rows,
     malformed::Decoded,
+    options::HIVE_SERDE,
     orc::OrcScan,
     sequence_file,
     text::{self, DamagePolicy, TextRange},
@@ -45,7 +46,8 @@ impl SplitDecoder {
         policy: DamagePolicy,
     ) -> Result<Self> {
         let wanted = Arc::new(stored.project(&projection).map_err(|error| Error::Rows(error.into()))?);
-        let orc = OrcScan::new(Arc::clone(&stored), Arc::clone(&wanted), batch_rows);
+        let is_hive = TableOptions(&options).is_set(HIVE_SERDE.name);
+        let orc = OrcScan::new(Arc::clone(&stored), Arc::clone(&wanted), batch_rows, is_hive);
         Ok(Self { format, options, stored, projection, wanted, batch_rows, policy, orc })
     }
 

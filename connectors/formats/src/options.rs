@@ -20,6 +20,17 @@ pub const LEGACY_ROWS: OptionSpec =
 pub const AVRO_GREGORIAN: OptionSpec =
     option("avro.proleptic.gregorian", ValueType::Bool, "`false` counts early dates as Hive does");
 
+/// Marks the files of a table that has one of Hive's SerDes, as opposed to a data source of Spark.
+pub const HIVE_SERDE: OptionSpec =
+    option("hive.serde", ValueType::Bool, "Read and write files as Hive does, set by the Hive catalog");
+
+/// Gives the Avro encoder the lengths of strings, which Arrow's types lack.
+pub const HIVE_ROW_TYPE: OptionSpec =
+    option("hive.row-type", ValueType::Text, "The columns as a ROW type, set by the Hive catalog");
+
+/// How many of the table's columns a partition of Hive's text has. The later ones are NULL.
+pub const HIVE_TEXT_COLUMNS: &str = "hive-text.columns";
+
 /// The values that `parquet.compression` accepts.
 pub const PARQUET_COMPRESSIONS: &[&str] =
     &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];
@@ -164,7 +175,7 @@ const HIVE_TEXT: &[OptionSpec] = &[
     option("hive-text.collection-delimiter", ValueType::Character, "Separates the parts of a nested column"),
     option("hive-text.map-key-delimiter", ValueType::Character, "Separates a map's key from its value"),
     option("hive-text.escape-character", ValueType::Character, "Makes the next character literal"),
-    option("hive-text.escape-line-ends", ValueType::Bool, "An escaped `n` or `r` is a line end"),
+    option("hive-text.escape-line-ends", ValueType::Bool, "Write a line end as an escaped `n` or `r`"),
     option("hive-text.null-literal", ValueType::Text, "The string that represents NULL"),
     option("hive-text.header-lines", ValueType::Number, "Lines to skip at the start of each file"),
     option("hive-text.footer-lines", ValueType::Number, "Lines to skip at the end of each file"),

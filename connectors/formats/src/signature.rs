@@ -1,4 +1,4 @@
-//! Recognises a binary file in a CSV or JSON table by its first bytes.
+//! Recognises a binary file in a CSV or JSON table by its first bytes or its extension.
 
 use thalweg_connector_core::error::{Error, Result};
 
@@ -16,8 +16,14 @@ const SIGNATURES: &[(&[u8], &str, &str)] = &[
     (b"SEQ\x06", "SequenceFile", "set `format` to `sequence-file`, or move the file"),
 ];
 
+/// The extensions of Hadoop's codecs that are not supported, with their names. `LzoCodec` writes no signature.
+const EXTENSIONS: &[(&str, &str)] = &[(".lzo_deflate", "LZO"), (".4mc", "4mc"), (".4mz", "4mz")];
+
 /// Fails if `head`, the start of a file after decompression, is not text.
 pub fn check(url: &str, head: &[u8]) -> Result<()> {
+    if let Some((_, kind)) = EXTENSIONS.iter().find(|(extension, _)| url.ends_with(extension)) {
+        return Err(Error::Invalid(format!("`{url}` holds {kind} data, not text; decompress it")));
+    }
     match SIGNATURES.iter().find(|(start, ..)| head.starts_with(start)) {
         Some((_, kind, advice)) => {
             Err(Error::Invalid(format!("`{url}` holds {kind} data, not text; {advice}")))

@@ -127,8 +127,12 @@ async fn merge_parquet(layout: &Layout<'_>, pieces: Vec<Piece>, output: &mut Out
             source: Box::new(error),
         };
         let rows = ParquetRecordBatchStreamBuilder::new(ParquetPiece(piece)).await.map_err(corrupt)?;
+        let is_julian = int96::is_julian(rows.metadata());
         let mut rows = rows.with_batch_size(BATCH_ROWS).build().map_err(corrupt)?;
-        while let Some(batch) = rows.try_next().await.map_err(corrupt)? {
+        while let Some(mut batch) = rows.try_next().await.map_err(corrupt)? {
+            if is_julian {
+                batch = int96::from_julian(batch).map_err(|error| corrupt(error.into()))?;
+            }
             encoder.write(&batch)?;
             output.write_pieces(encoder.take_pieces()).await?;
         }

@@ -7,6 +7,7 @@ mod calendar;
 mod header;
 mod columns;
 mod mapping;
+mod lengths;
 mod write;
 
 use std::io::{BufRead, Cursor, Read as _};

@@ -19,7 +19,7 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 
-use super::{calendar::Calendar, header, mapping::derive};
+use super::{calendar::Calendar, header, lengths, mapping::derive};
 use crate::{
     block_codec::{BlockCodec, failed},
     compress::Compressor,
@@ -62,7 +62,8 @@ impl AvroEncoder {
         let codec_name = options.text("avro.codec").unwrap_or("snappy").to_ascii_lowercase();
         let codec = Codec::named(&codec_name)?;
         let marker = rand::random();
-        let output = header::encode(&json, &codec_name, calendar, &marker);
+        let for_hive = lengths::declared(&json, options);
+        let output = header::encode(for_hive.as_ref().unwrap_or(&json), &codec_name, calendar, &marker);
         let stored = Schema::new(columns.fields().iter().map(with_string_keys).collect::<Vec<_>>());
         let declared = stored.clone().with_metadata(HashMap::from([(SCHEMA_METADATA_KEY.to_owned(), json)]));
         let encoder = WriterBuilder::new(declared).build_encoder::<AvroBinaryFormat>().map_err(unwritable)?;

@@ -6,7 +6,7 @@ use std::{borrow::Cow, collections::HashSet, ops::Range, sync::Arc};
 use arrow::{
     array::{
         Array as _, ArrayRef, BinaryArray, BooleanArray, ListArray, MapArray, RecordBatch,
-        RecordBatchOptions, StructArray,
+        RecordBatchOptions, StructArray, new_null_array,
     },
     buffer::{NullBuffer, OffsetBuffer},
     compute::filter,
@@ -36,7 +36,7 @@ type Result<T> = std::result::Result<T, ArrowError>;
 /// Decodes some columns of a table.
 pub struct RowDecoder {
     pub syntax: Syntax,
-    /// The number of columns in a row.
+    /// The number of columns in a row. Later columns are NULL.
     pub columns: usize,
     /// The position of each of the `wanted` columns.
     pub projection: Vec<usize>,
@@ -47,11 +47,14 @@ impl RowDecoder {
     /// Decodes the rows that lie in `bytes`. They have no line ends.
     pub fn decode(&self, bytes: &[u8], rows: &[Cell]) -> Result<RecordBatch> {
         let block = TextBlock { syntax: &self.syntax, bytes, text: simdutf8::basic::from_utf8(bytes).ok() };
-        let count = self.projection.iter().max().map_or(0, |last| last + 1);
+        let count = self.projection.iter().max().map_or(0, |last| last + 1).min(self.columns);
         let takes_rest = self.syntax.last_column_takes_rest && count == self.columns;
         let fields = block.fields(rows, 0, count, takes_rest);
         let columns = self.projection.iter().zip(self.wanted.fields());
-        let columns = columns.map(|(position, field)| block.column(&fields[*position], field.data_type(), 1));
+        let columns = columns.map(|(position, field)| match fields.get(*position) {
+            Some(cells) => block.column(cells, field.data_type(), 1),
+            None => Ok(new_null_array(field.data_type(), rows.len())),
+        });
         let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
         RecordBatch::try_new_with_options(Arc::clone(&self.wanted), columns.collect::<Result<_>>()?, &options)
     }
@@ -189,6 +192,7 @@ impl TextBlock<'_> {
                     if data_type.is_string() { self.unescaped(value) } else { self.bytes[value].into() };
                 let text = String::from_utf8_lossy(&bytes);
                 normalized(&text, data_type).is_some_and(|text| values.push(text))
+                    || padded_time(&text, data_type).is_some_and(|text| values.push(&text))
             });
             if !is_pushed {
                 values.push_null();
@@ -202,10 +206,13 @@ impl TextBlock<'_> {
             return bytes.into();
         };
         let (mut rest, mut plain) = (bytes.iter().copied(), Vec::with_capacity(bytes.len()));
+        let is_line_end = |letter: u8| {
+            self.syntax.escapes_line_ends || (letter != escape && !self.syntax.delimiters.contains(&letter))
+        };
         while let Some(byte) = rest.next() {
             plain.push(match (byte == escape).then(|| rest.next()).flatten() {
-                Some(b'n') if self.syntax.escapes_line_ends => b'\n',
-                Some(b'r') if self.syntax.escapes_line_ends => b'\r',
+                Some(b'n') if is_line_end(b'n') => b'\n',
+                Some(b'r') if is_line_end(b'r') => b'\r',
                 escaped => escaped.unwrap_or(byte),
             });
         }
@@ -226,4 +233,28 @@ fn normalized<'a>(text: &'a str, data_type: &DataType) -> Option<&'a str> {
     }
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     (is_digits(whole.strip_prefix(['+', '-']).unwrap_or(whole)) && is_digits(fraction)).then_some(whole)
+}
+
+/// Returns the usual spelling of a date or timestamp. Hive allows spaces around it and parts without leading
+/// zeros, and ignores what follows a date.
+fn padded_time(text: &str, data_type: &DataType) -> Option<String> {
+    let (date, rest) = padded_numbers(text.trim(), '-', 4)?;
+    match data_type {
+        DataType::Date32 => Some(date),
+        DataType::Timestamp(..) => match rest.strip_prefix(' ').and_then(|time| padded_numbers(time, ':', 2))
+        {
+            Some((time, fraction)) => Some(format!("{date} {time}{fraction}")),
+            None => Some(date + rest),
+        },
+        _ => None,
+    }
+}
+
+/// Pads the three numbers at the start of `text`, and returns them and the rest. The first has `width` digits.
+fn padded_numbers(text: &str, separator: char, width: usize) -> Option<(String, &str)> {
+    let (first, rest) = text.split_once(separator)?;
+    let (second, rest) = rest.split_once(separator)?;
+    let (third, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+    let is_complete = ![first, second, third].contains(&"");
+    is_complete.then(|| (format!("{first:0>width$}{separator}{second:0>2}{separator}{third:0>2}"), rest))
 }

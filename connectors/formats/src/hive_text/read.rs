@@ -19,6 +19,7 @@ use thalweg_connector_core::{
 use super::{decode::RowDecoder, syntax::Syntax};
 use crate::{
     malformed::Decoded,
+    options::HIVE_TEXT_COLUMNS,
     records::Quoting,
     scalar::Cell,
     schema, sequence_file,
@@ -83,7 +84,9 @@ pub fn read_sequence_file(
 fn decoder(options: TableOptions<'_>, table: &Schema, projection: &[usize]) -> Result<RowDecoder> {
     let wanted = Arc::new(table.project(projection).map_err(|error| Error::Rows(error.into()))?);
     let syntax = Syntax::of(options, &wanted)?;
-    Ok(RowDecoder { syntax, columns: table.fields().len(), projection: projection.to_vec(), wanted })
+    let columns =
+        options.value::<u64>(HIVE_TEXT_COLUMNS).map_or(table.fields().len(), |count| count as usize);
+    Ok(RowDecoder { syntax, columns, projection: projection.to_vec(), wanted })
 }
 
 impl DecodeRecords for RowDecoder {

@@ -19,7 +19,7 @@ pub struct Syntax {
     /// The first separates columns. A row or an array takes one level, and a map two.
     pub delimiters: [u8; DELIMITERS.len()],
     pub escape: Option<u8>,
-    /// Whether an escaped `n` or `r` is a line end.
+    /// Whether a line end is written as an escaped `n` or `r`. Hive reads those so in any case.
     pub escapes_line_ends: bool,
     pub null_literal: Vec<u8>,
     pub last_column_takes_rest: bool,

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use orc_rust::{
     ArrowSchemaOptions, TimestampPrecision,
     projection::ProjectionMask,
@@ -11,7 +11,7 @@ use orc_rust::{
 use thalweg_connector_core::error::Result;
 
 use super::{annotated, footer::Footer, time::SECONDS};
-use crate::schema::{self, StoredField};
+use crate::schema::{self, StoredField, retyped};
 
 /// The columns to decode from one file.
 pub struct Selection {
@@ -20,17 +20,22 @@ pub struct Selection {
     pub decoded: SchemaRef,
     /// The wanted columns and fields that the file lacks.
     pub missing: Vec<String>,
+    /// The wanted columns with the file's types, if Hive has [`retyped`] any.
+    pub before_retyping: Option<SchemaRef>,
 }
 
 impl Selection {
     /// Finds the columns `wanted` of `table` in a file, and checks their types.
-    pub fn of(url: &str, footer: &Footer, table: &Schema, wanted: &Schema) -> Result<Self> {
+    pub fn of(url: &str, footer: &Footer, table: &Schema, wanted: &Schema, is_hive: bool) -> Result<Self> {
         let root = footer.metadata.root_data_type();
         let file = file_schema(footer);
         let mut fields = file.fields().to_vec();
         let mut selected = Vec::new();
-        for (column, found) in table.fields().iter().zip(schema::match_columns(file.fields(), table.fields()))
-        {
+        let mut positions = schema::match_columns(file.fields(), table.fields());
+        if is_hive {
+            match_renamed(file.fields(), table.fields(), &mut positions);
+        }
+        for (column, found) in table.fields().iter().zip(positions) {
             let Some(position) = found else { continue };
             fields[position] = renamed(&fields[position], column);
             selected.extend(wanted.fields().find(column.name()).map(|_| position));
@@ -42,11 +47,28 @@ impl Selection {
         };
         let decoded = selected.iter().map(|position| schema::map_leaves(&fields[*position], &as_decoded));
         let ids = selected.iter().map(|position| root.children()[*position].data_type().column_index());
+        let decoded = Arc::new(Schema::new(decoded.collect::<Vec<_>>()));
+        let file = Schema::new(fields);
+        let stored =
+            |columns: &Schema| is_hive.then(|| retyped::with_stored_types(file.fields(), columns.fields()));
         Ok(Self {
             root: root.project(&ProjectionMask::roots(root, ids)),
-            decoded: Arc::new(Schema::new(decoded.collect::<Vec<_>>())),
-            missing: schema::check_columns(url, &Schema::new(fields), table, wanted)?,
+            decoded,
+            missing: schema::check_columns(url, &file, stored(table).as_ref().unwrap_or(table), wanted)?,
+            before_retyping: stored(wanted).filter(|stored| stored.fields() != wanted.fields()).map(Arc::new),
         })
+    }
+}
+
+/// Gives a column that no name matches the file's column at its position, if that is free and has a readable
+/// type. Hive reads ORC by position, so renaming a column does not rewrite its files.
+fn match_renamed(file: &Fields, table: &Fields, positions: &mut [Option<usize>]) {
+    for (position, (stored, column)) in file.iter().zip(table).enumerate() {
+        if positions[position].is_none() && !positions.contains(&Some(position)) {
+            let stored = renamed(stored, column);
+            let read = retyped::stored_type(stored.data_type(), column.data_type());
+            positions[position] = schema::can_read(stored.data_type(), &read).then_some(position);
+        }
     }
 }
 

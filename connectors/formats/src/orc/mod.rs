@@ -33,7 +33,7 @@ use thalweg_plan::functions::zone::Zone;
 pub use self::write::OrcEncoder;
 use self::{columns::Selection, footer::Footer};
 use crate::{
-    schema::{self, StoredField},
+    schema::{self, StoredField, retyped},
     text::{TextRange, vanished},
 };
 
@@ -111,7 +111,7 @@ pub(super) async fn missing_columns(
     let footer = open(&mut file).await?;
     match footer.metadata.stripe_metadatas() {
         [] => Ok(Vec::new()),
-        _ => Ok(Selection::of(&file.url, &footer, table, wanted)?.missing),
+        _ => Ok(Selection::of(&file.url, &footer, table, wanted, false)?.missing),
     }
 }
 
@@ -122,7 +122,7 @@ pub fn read(
     wanted: SchemaRef,
     batch_size: usize,
 ) -> BoxStream<'static, Result<RecordBatch>> {
-    OrcScan::new(Arc::clone(&wanted), wanted, batch_size).read(file, range)
+    OrcScan::new(Arc::clone(&wanted), wanted, batch_size, false).read(file, range)
 }
 
 /// Reads some of a table's columns from its files.
@@ -130,14 +130,16 @@ pub struct OrcScan {
     table: SchemaRef,
     wanted: SchemaRef,
     batch_size: usize,
+    /// Whether renamed and retyped columns are read as in Hive.
+    is_hive: bool,
     /// A scan warns only of the first file that lacks a column.
     warning: Once,
 }
 
 impl OrcScan {
     /// Creates a scan of the columns `wanted`. `table` holds all columns that are stored in files.
-    pub fn new(table: SchemaRef, wanted: SchemaRef, batch_size: usize) -> Arc<Self> {
-        Arc::new(Self { table, wanted, batch_size, warning: Once::new() })
+    pub fn new(table: SchemaRef, wanted: SchemaRef, batch_size: usize, is_hive: bool) -> Arc<Self> {
+        Arc::new(Self { table, wanted, batch_size, is_hive, warning: Once::new() })
     }
 
     /// Keeps the scan from warning of missing columns.
@@ -168,7 +170,7 @@ impl OrcScan {
             return Ok(stream::empty().boxed());
         }
         let url = file.url.clone();
-        let selection = Selection::of(&url, &footer, &self.table, &self.wanted)?;
+        let selection = Selection::of(&url, &footer, &self.table, &self.wanted, self.is_hive)?;
         if !selection.missing.is_empty() {
             self.warning.call_once(|| schema::warn_missing(&url, &selection.missing));
         }
@@ -204,10 +206,17 @@ impl OpenedFile {
     }
 
     fn convert(&self, batch: &RecordBatch, zone: Zone) -> Result<RecordBatch> {
-        schema::convert_batch(batch, &self.scan.wanted, &|array, to| {
-            self.footer.rebased.convert(zone, array, to)
-        })
-        .map_err(|error| schema::unfit(&self.file.url, &error))
+        let wanted = &self.scan.wanted;
+        let read = |columns: &SchemaRef| {
+            schema::convert_batch(batch, columns, &|array, to| self.footer.rebased.convert(zone, array, to))
+        };
+        let converted = match &self.selection.before_retyping {
+            Some(stored) => {
+                read(stored).and_then(|rows| schema::convert_batch(&rows, wanted, &retyped::convert))
+            }
+            None => read(wanted),
+        };
+        converted.map_err(|error| schema::unfit(&self.file.url, &error))
     }
 }
 

@@ -27,7 +27,11 @@ use parquet::file::metadata::KeyValue;
 use thalweg_connector_core::error::Error;
 use thalweg_plan::{functions::zone::Zone, tree::Tree as _};
 
-use super::{delta_strings::DeltaStrings, time::FileTime};
+use super::{
+    delta_strings::DeltaStrings,
+    origin,
+    time::{FileTime, is_retyped},
+};
 use crate::schema;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -49,8 +53,11 @@ impl PhysicalExprAdapterFactory for Adapters {
     fn create(&self, table: SchemaRef, file: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
         let time = file.metadata().get(FILE_TIME).and_then(|time| serde_json::from_str(time).ok());
         let positions = schema::match_columns(file.fields(), table.fields());
-        let (time, delta_strings) = (time.unwrap_or_default(), DeltaStrings::of(&file));
-        Ok(Arc::new(Adapter { table, file, positions, time, zone: self.0, delta_strings }))
+        let time: FileTime = time.unwrap_or_default();
+        let delta_strings = DeltaStrings::of(&file);
+        let zone = file.metadata().get(origin::ZONE).filter(|_| time.has_own_zone);
+        let zone = zone.and_then(|name| Zone::named(name)).unwrap_or(self.0);
+        Ok(Arc::new(Adapter { table, file, positions, time, zone, delta_strings }))
     }
 }
 
@@ -114,7 +121,7 @@ impl Casts {
     fn suffice(&self, from: &DataType, to: &DataType) -> bool {
         use DataType::*;
         match (from, to) {
-            _ if self.time.changes(from, to) => false,
+            _ if self.time.changes(from, to) || is_retyped(from, to) => false,
             (Struct(from), Struct(to)) => self.suffice_for_row(from, to),
             (List(from), List(to)) => self.suffice_for_field(from, to),
             // Within a map, rows would be matched by position.

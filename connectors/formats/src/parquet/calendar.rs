@@ -29,7 +29,7 @@ impl Rebased {
         let written = match file.schema().name() {
             "spark_schema" => Self::by_spark(file),
             "hive_schema" => Self::by_hive(file),
-            _ => Self::default(),
+            _ => Self { int96: int96::is_julian(footer), ..Self::default() },
         };
         Self {
             dates: written.dates && may_have_julian_dates(footer),
@@ -45,16 +45,17 @@ impl Rebased {
                 || origin::value(file, key).is_some()
         };
         let dates = is_old([3, 0], SPARK_LEGACY);
-        Self { dates, int64: dates, int96: is_old([3, 1], "org.apache.spark.legacyINT96") }
+        Self { dates, int64: dates, int96: is_old([3, 1], origin::JULIAN_INT96) }
     }
 
     fn by_hive(file: &FileMetaData) -> Self {
-        let is_old = match origin::value(file, "writer.date.proleptic") {
+        let is_old = match origin::value(file, origin::GREGORIAN) {
             Some(is_proleptic) => is_proleptic == "false",
             // Hive 3.1 is Gregorian, and names its zone but no calendar.
-            None => origin::value(file, "writer.time.zone").is_none(),
+            None => origin::value(file, origin::ZONE).is_none(),
         };
-        Self { dates: is_old, int64: false, int96: is_old }
+        // The stated calendar applies only to dates.
+        Self { dates: is_old, int64: false, int96: true }
     }
 
     /// Returns whether values of the type `stored` are among the rebased ones.

@@ -18,7 +18,7 @@ use thalweg_connector_core::error::{Error, Result};
 use super::{renaming, statistics, time::ReadTime};
 use crate::{
     blocks::vanished,
-    schema::{self, ColumnMapping, StoredField},
+    schema::{self, ColumnMapping, StoredField, retyped},
 };
 
 /// The maximum number of footers fetched concurrently.
@@ -48,9 +48,15 @@ pub struct Columns {
 impl Columns {
     /// Checks a file's columns, and returns the wanted columns and fields that the file lacks.
     pub(super) fn check(&self, url: &str, file: &Schema) -> Result<Vec<String>> {
-        match self.mapping {
-            Some(_) => schema::missing_columns(url, file, &self.table, &self.wanted),
-            None => schema::check_columns(url, file, &self.table, &self.wanted),
+        let check = |table: &Schema| match self.mapping {
+            Some(_) => schema::missing_columns(url, file, table, &self.wanted),
+            None => schema::check_columns(url, file, table, &self.wanted),
+        };
+        match check(&self.table) {
+            Err(_) if self.time.is_hive => {
+                check(&retyped::with_stored_types(file.fields(), self.table.fields()))
+            }
+            checked => checked,
         }
     }
 

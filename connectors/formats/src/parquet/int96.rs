@@ -3,18 +3,27 @@
 //! The Parquet library cannot write them, and silently wraps those that overflow the unit it reads. Their
 //! pages are the same as those of 12-byte arrays, so it handles them as such and only the footer is changed.
 
-use std::sync::Arc;
+use std::{cell::Cell, sync::Arc};
 
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::{
+    array::{Array as _, ArrayRef, AsArray as _, FixedSizeBinaryArray, RecordBatch},
+    datatypes::{DataType, TimeUnit},
+    error::ArrowError,
+};
 use parquet::{
     basic::{ConvertedType, Type as Physical},
     errors::Result,
     file::metadata::{ColumnChunkMetaData, FileMetaData, KeyValue, ParquetMetaData, RowGroupMetaData},
     schema::types::{ColumnDescPtr, SchemaDescPtr, SchemaDescriptor, Type, TypePtr},
 };
+use thalweg_plan::functions::zone::Zone;
 
-use super::amend;
-use crate::epoch_time::{EpochTime, NANOS_PER_SECOND, SECONDS_PER_DAY};
+use super::{amend, origin};
+use crate::{
+    epoch_time::{EpochTime, NANOS_PER_SECOND, SECONDS_PER_DAY},
+    rebase::{self, FIRST_GREGORIAN_DAY},
+    schema,
+};
 
 pub const WIDTH: i32 = 12;
 /// The Arrow type of undecoded values. No SQL type maps to it.
@@ -38,6 +47,50 @@ pub fn encode(epoch_time: EpochTime) -> [u8; WIDTH as usize] {
     bytes[..8].copy_from_slice(&nanos.to_le_bytes());
     bytes[8..].copy_from_slice(&(day as i32).to_le_bytes());
     bytes
+}
+
+/// Returns whether a file of ours has values that [`to_julian`] has changed.
+pub fn is_julian(footer: &ParquetMetaData) -> bool {
+    origin::states(footer.file_metadata(), origin::JULIAN_INT96)
+}
+
+/// Moves the early values in a batch to the Julian calendar, the only one in which Hive reads INT96. Returns
+/// `None` if there are none.
+pub fn to_julian(batch: &RecordBatch) -> Result<Option<RecordBatch>, ArrowError> {
+    map_early(batch, |time| {
+        rebase::to_java_instant(Zone::UTC, time).ok_or_else(|| {
+            ArrowError::CastError(
+                "Hive's Parquet files have no timestamps from 1582-10-05 to 1582-10-14; change the value, or \
+                 use ORC"
+                    .to_owned(),
+            )
+        })
+    })
+}
+
+/// Reverses [`to_julian`].
+pub fn from_julian(batch: RecordBatch) -> Result<RecordBatch, ArrowError> {
+    Ok(map_early(&batch, |time| Ok(rebase::timestamp(time)))?.unwrap_or(batch))
+}
+
+fn map_early(
+    batch: &RecordBatch,
+    change: fn(EpochTime) -> Result<EpochTime, ArrowError>,
+) -> Result<Option<RecordBatch>, ArrowError> {
+    let is_early = |time: EpochTime| time.seconds < i64::from(FIRST_GREGORIAN_DAY) * SECONDS_PER_DAY;
+    let has_early = Cell::new(false);
+    let changed = schema::convert_batch(batch, batch.schema_ref(), &|array, _| {
+        let times = || array.as_fixed_size_binary().iter().map(|bytes| decode(bytes?));
+        if *array.data_type() != BYTES || !times().flatten().any(is_early) {
+            return Ok(Arc::clone(array));
+        }
+        has_early.set(true);
+        let times =
+            times().map(|time| time.map(change).transpose()).collect::<Result<Vec<_>, ArrowError>>()?;
+        let values = times.into_iter().map(|time| time.map(encode));
+        Ok(Arc::new(FixedSizeBinaryArray::try_from_sparse_iter_with_size(values, WIDTH)?) as ArrayRef)
+    })?;
+    Ok(has_early.get().then_some(changed))
 }
 
 /// Returns an amended footer by which INT96 columns are read as [`BYTES`].

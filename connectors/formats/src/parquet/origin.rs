@@ -4,6 +4,16 @@ use parquet::file::metadata::FileMetaData;
 
 /// The start of `created_by` in the files that we write.
 pub const THALWEG: &str = "thalweg version";
+/// The same in our files with shifted INT96. Hive shifts those back only if the name starts with `parquet-mr`.
+pub const THALWEG_FOR_HIVE: &str = "parquet-mr-compatible thalweg version";
+/// Hive's footer key for the zone from which INT96 was shifted.
+pub const ZONE: &str = "writer.time.zone";
+/// Hive's footer key for whether dates are Gregorian.
+pub const GREGORIAN: &str = "writer.date.proleptic";
+/// Hive's footer key for whether INT96 was shifted by the offsets of Java's old classes.
+pub const JAVA_OFFSETS: &str = "writer.zone.conversion.legacy";
+/// Spark's footer key for INT96 in the Julian calendar.
+pub const JULIAN_INT96: &str = "org.apache.spark.legacyINT96";
 /// The footer key by which our files say that they hold no NaN outside of lists and maps, by which nothing is
 /// pruned.
 pub const NO_NAN: &str = "thalweg.no-nan";
@@ -15,6 +25,11 @@ pub fn is_by(file: &FileMetaData, prefix: &str) -> bool {
     file.created_by().is_some_and(|writer| writer.starts_with(prefix))
 }
 
+/// Returns whether we wrote the file.
+pub fn is_by_thalweg(file: &FileMetaData) -> bool {
+    is_by(file, THALWEG) || is_by(file, THALWEG_FOR_HIVE)
+}
+
 /// Returns whether Flink wrote the file. It uses parquet-mr like Hive and Spark, but names the schema.
 pub fn is_by_flink(file: &FileMetaData) -> bool {
     file.schema().name() == "flink_schema"
@@ -22,7 +37,7 @@ pub fn is_by_flink(file: &FileMetaData) -> bool {
 
 /// Returns whether we wrote the file and set `key`. Other writers may copy the keys of files they have read.
 pub fn states(file: &FileMetaData, key: &str) -> bool {
-    is_by(file, THALWEG) && value(file, key).is_some()
+    is_by_thalweg(file) && value(file, key).is_some()
 }
 
 /// Returns the value of a footer key, which may be empty.

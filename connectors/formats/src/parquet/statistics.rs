@@ -13,7 +13,7 @@ use datafusion::{
 use parquet::{arrow::parquet_column, file::metadata::ParquetMetaData};
 
 use super::{bounds, time::FileTime};
-use crate::schema;
+use crate::schema::{self, retyped};
 
 /// Returns the statistics of each column of `table` in a file with the schema `file`.
 pub fn of(footer: Arc<ParquetMetaData>, file: &Schema, table: &Schema, time: FileTime) -> Result<Statistics> {
@@ -22,8 +22,9 @@ pub fn of(footer: Arc<ParquetMetaData>, file: &Schema, table: &Schema, time: Fil
     let renamed = columns.map(|(field, found)| {
         Field::clone(field).with_name(found.map_or(field.name(), |position| file.field(position).name()))
     });
-    let renamed = Arc::new(Schema::new(renamed.collect::<Vec<_>>()));
-    let mut statistics = DFParquetMetadata::statistics_from_parquet_metadata(&footer, &renamed)?;
+    let renamed = Schema::new(renamed.collect::<Vec<_>>());
+    let stored = Arc::new(retyped::with_stored_types(file.fields(), renamed.fields()));
+    let mut statistics = DFParquetMetadata::statistics_from_parquet_metadata(&footer, &stored)?;
     for (column, field) in statistics.column_statistics.iter_mut().zip(renamed.fields()) {
         // Writers may estimate this count.
         column.distinct_count = column.distinct_count.to_inexact();

@@ -22,8 +22,9 @@ use super::{
 };
 use crate::{
     epoch_time::{self, EpochTime},
-    options::{SESSION_ZONE, session_zone},
-    rebase, schema,
+    options::{HIVE_SERDE, SESSION_ZONE, session_zone},
+    rebase,
+    schema::{self, retyped},
 };
 
 const UTC_TIMEZONE: &str = "parquet.utc-timezone";
@@ -39,6 +40,9 @@ pub struct ReadTime {
     /// Whether it is `true`.
     #[serde(default)]
     never: bool,
+    /// Whether the table is Hive's, whose timestamps do not depend on the session's zone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_hive: bool,
 }
 
 /// How the dates and timestamps of one file are read.
@@ -49,6 +53,12 @@ pub struct FileTime {
     /// Flink rounds the seconds of INT96 towards 1970, and then adds the fraction.
     rounds_int96_up: bool,
     pub may_precede_epoch: bool,
+    /// Whether the zone that the file names takes the place of the session's.
+    pub has_own_zone: bool,
+    /// Since version 3.1, Hive shifts by a zone's real offsets, and changes the calendar in UTC.
+    rebases_in_utc: bool,
+    /// Whether we have rebased the file. Unlike Java, we know no daylight saving time after 2099.
+    is_rebased_by_us: bool,
 }
 
 /// Which timestamps of one file are shifted from UTC to the session's zone.
@@ -70,7 +80,8 @@ impl ReadTime {
         let utc = options.value::<bool>(UTC_TIMEZONE);
         let never = utc == Some(true);
         let zone = options.text(SESSION_ZONE.name).filter(|_| !never && session_zone(options) != Zone::UTC);
-        Self { zone: zone.map(str::to_owned), always: utc == Some(false), never }
+        let is_hive = options.is_set(HIVE_SERDE.name);
+        Self { zone: zone.map(str::to_owned), always: utc == Some(false), never, is_hive }
     }
 
     /// Returns the zone to which instants are shifted.
@@ -87,12 +98,23 @@ impl ReadTime {
             true => Rebased { dates: false, int64: may_precede_epoch || self.zone.is_some(), int96: true },
             false => Rebased::of(footer),
         };
-        FileTime { shift: self.shift(file), rebased, rounds_int96_up: is_flinks_default, may_precede_epoch }
+        let named = origin::value(file, origin::ZONE).and_then(Zone::named);
+        let own = named.filter(|_| !self.never && (self.is_hive || !origin::is_by_thalweg(file)));
+        FileTime {
+            shift: self.shift(file, own.unwrap_or_else(|| self.zone())),
+            rebased,
+            rounds_int96_up: is_flinks_default,
+            may_precede_epoch,
+            has_own_zone: own.is_some(),
+            is_rebased_by_us: int96::is_julian(footer),
+            rebases_in_utc: int96::is_julian(footer)
+                || (named.is_some() && origin::value(file, origin::JAVA_OFFSETS) != Some("true")),
+        }
     }
 
-    fn shift(&self, file: &FileMetaData) -> Shift {
-        let is_verbatim = origin::is_by(file, origin::THALWEG) && !origin::states(file, origin::INSTANTS);
-        if self.zone.is_none() || is_verbatim {
+    fn shift(&self, file: &FileMetaData, zone: Zone) -> Shift {
+        let is_verbatim = origin::is_by_thalweg(file) && !origin::states(file, origin::INSTANTS);
+        if zone == Zone::UTC || is_verbatim {
             Shift::Nothing
         } else if origin::is_by_flink(file) {
             Shift::All
@@ -134,6 +156,7 @@ impl FileTime {
             DataType::Timestamp(..) if from != to || self.changes(from, to) => {
                 convert(array, to, self.conversion(zone, from, to))
             }
+            _ if is_retyped(from, to) => retyped::convert(&self.read(zone, array, &decoded_type(from))?, to),
             _ => schema::cast(array, to),
         }
     }
@@ -145,12 +168,29 @@ impl FileTime {
             stored.seconds -=
                 i64::from(is_rounded_up && stored.seconds < 0 && stored.nanos >= NANOS_PER_MILLI);
             match (is_rebased && rebase::affects(stored), is_shifted) {
+                (true, true) if self.rebases_in_utc && (stored.seconds < 0 || self.is_rebased_by_us) => {
+                    rebase::timestamp(stored).shifted(|instant| zone.local(instant))
+                }
+                (true, false) if self.rebases_in_utc => rebase::timestamp(stored),
                 (true, true) => rebase::timestamp(rebase::local(zone, stored)),
                 (true, false) => rebase::instant(zone, stored),
                 (false, true) => stored.shifted(|instant| zone.local(instant)),
                 (false, false) => stored,
             }
         }
+    }
+}
+
+/// Returns whether values stored as `from` are read as `to` only after Hive has changed the column's type.
+pub fn is_retyped(from: &DataType, to: &DataType) -> bool {
+    retyped::applies(&decoded_type(from), to)
+}
+
+fn decoded_type(stored: &DataType) -> DataType {
+    match stored {
+        DataType::FixedSizeBinary(int96::WIDTH) => DataType::Timestamp(TimeUnit::Microsecond, None),
+        DataType::Timestamp(unit, _) => DataType::Timestamp(*unit, None),
+        other => other.clone(),
     }
 }
 
@@ -176,6 +216,14 @@ impl WriteTime {
             _ => TimeUnit::Microsecond,
         });
         Self { is_int96, zone: (!is_utc).then(|| session_zone(options)), unit }
+    }
+
+    /// Returns Java's name for the zone from which INT96 is shifted, if it is.
+    pub fn int96_zone(&self) -> Option<String> {
+        Some(match self.zone.filter(|_| self.is_int96)? {
+            Zone::Region(region) => region.name().to_owned(),
+            Zone::Fixed(offset) => format!("GMT{offset}"),
+        })
     }
 
     /// Returns the type in which a type that is not nested is stored.

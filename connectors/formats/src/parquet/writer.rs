@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::{
     array::{ArrayRef, AsArray, RecordBatch},
-    datatypes::{DataType, Float32Type, Float64Type, Schema, SchemaRef},
+    datatypes::{DataType, FieldRef, Float32Type, Float64Type, Schema, SchemaRef},
 };
 use bytes::Bytes;
 use parquet::{
@@ -31,7 +31,7 @@ use super::{
     origin,
     time::WriteTime,
 };
-use crate::{encode_file::EncodeFile, schema};
+use crate::{encode_file::EncodeFile, options::HIVE_SERDE, rebase::SPARK_VERSION, schema};
 
 /// The default `parquet.block.size`. It is small enough for a worker to buffer several row groups, and large
 /// enough for efficient column reads.
@@ -50,6 +50,9 @@ pub struct ParquetEncoder {
     /// The columns with their timestamps as they are stored.
     stored: SchemaRef,
     has_nan: bool,
+    /// Whether early INT96 values are moved to the Julian calendar.
+    rebases: bool,
+    has_rebased: bool,
 }
 
 impl ParquetEncoder {
@@ -69,13 +72,21 @@ impl ParquetEncoder {
             schema.fields().iter().map(|field| schema::map_leaves(field, &|leaf| time.stored_type(leaf)));
         let stored = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         let mut settings = ArrowWriterOptions::new()
-            .with_properties(properties(options)?)
+            .with_properties(properties(options, time)?)
             .with_skip_arrow_metadata(time.is_int96 || !has_arrow_schema);
         if options.is_set("parquet.write.fixed-length-decimals") {
             settings = settings.with_parquet_schema(decimals::of_fixed_length(&stored).map_err(unwritable)?);
         }
         let writer = FileWriter::new(Arc::clone(&stored), settings);
-        Ok(Self { writer: writer.map_err(unwritable)?, time, stored, has_nan: false })
+        let rebases = options.is_set(HIVE_SERDE.name) && has_type(stored.fields(), &int96::BYTES);
+        Ok(Self {
+            writer: writer.map_err(unwritable)?,
+            time,
+            stored,
+            has_nan: false,
+            rebases,
+            has_rebased: false,
+        })
     }
 
     /// Ends the file, and returns its remaining bytes with what a table format records of it.
@@ -92,9 +103,7 @@ impl ParquetEncoder {
     fn end(&mut self) -> Result<(Vec<Bytes>, ParquetMetaData)> {
         self.flush()?;
         let mut pieces = self.writer.take();
-        let facts = [(origin::NO_NAN, !self.has_nan), (origin::INSTANTS, self.time.zone.is_some())];
-        let facts = facts.into_iter().filter(|(_, holds)| *holds);
-        let keys = facts.map(|(key, _)| KeyValue::new(key.to_owned(), "true".to_owned()));
+        let keys = self.footer_keys().into_iter();
         let footer = self.writer.finish(keys).map_err(unwritable)?;
         let mut tail = self.writer.take().concat();
         if self.time.is_int96 || self.has_nan {
@@ -102,6 +111,37 @@ impl ParquetEncoder {
         }
         pieces.push(tail.into());
         Ok((pieces, footer))
+    }
+
+    fn footer_keys(&self) -> Vec<KeyValue> {
+        let zone = self.time.int96_zone();
+        let keys = [
+            (origin::NO_NAN, (!self.has_nan).then_some("true")),
+            (origin::INSTANTS, self.time.zone.map(|_| "true")),
+            (
+                origin::GREGORIAN,
+                (self.time.is_int96 || has_type(self.stored.fields(), &DataType::Date32)).then_some("true"),
+            ),
+            (origin::ZONE, zone.as_deref()),
+            (origin::JAVA_OFFSETS, zone.as_ref().map(|_| "false")),
+            (origin::JULIAN_INT96, self.has_rebased.then_some("")),
+            // Spark looks for the key above only in a file that names one of its versions.
+            (SPARK_VERSION, self.has_rebased.then_some("3.2.1")),
+            ("org.apache.spark.timeZone", self.has_rebased.then_some("UTC")),
+        ];
+        keys.into_iter()
+            .filter_map(|(key, value)| Some(KeyValue::new(key.to_owned(), value?.to_owned())))
+            .collect()
+    }
+
+    fn write_stored(&mut self, batch: &RecordBatch) -> Result<()> {
+        if self.rebases
+            && let Some(rebased) = int96::to_julian(batch).map_err(|error| Error::Rows(error.into()))?
+        {
+            self.has_rebased = true;
+            return self.writer.write(&rebased).map_err(unwritable);
+        }
+        self.writer.write(batch).map_err(unwritable)
     }
 
     /// Replaces the footer at the end of `tail`.
@@ -125,10 +165,10 @@ impl EncodeFile for ParquetEncoder {
     fn write(&mut self, batch: &RecordBatch) -> Result<()> {
         self.has_nan = self.has_nan || batch.columns().iter().any(has_nan);
         if batch.schema_ref().fields() == self.stored.fields() {
-            return self.writer.write(batch).map_err(unwritable);
+            return self.write_stored(batch);
         }
         let stored = schema::convert_batch(batch, &self.stored, &|array, to| self.time.write(array, to));
-        self.writer.write(&stored.map_err(|error| Error::Rows(error.into()))?).map_err(unwritable)
+        self.write_stored(&stored.map_err(|error| Error::Rows(error.into()))?)
     }
 
     fn flush(&mut self) -> Result<()> {
@@ -156,6 +196,12 @@ impl EncodeFile for ParquetEncoder {
     }
 }
 
+fn has_type(fields: &[FieldRef], leaf: &DataType) -> bool {
+    fields
+        .iter()
+        .any(|field| field.data_type() == leaf || has_type(schema::children(field.data_type()), leaf))
+}
+
 /// May also find a NaN under a NULL, which only costs some pruning.
 fn has_nan(array: &ArrayRef) -> bool {
     match array.data_type() {
@@ -166,11 +212,12 @@ fn has_nan(array: &ArrayRef) -> bool {
     }
 }
 
-fn properties(options: TableOptions<'_>) -> Result<WriterProperties> {
+fn properties(options: TableOptions<'_>, time: WriteTime) -> Result<WriterProperties> {
     let MemorySize(block) = options.value("parquet.block.size").unwrap_or(MemorySize(ROW_GROUP_BYTES));
+    let writer = if time.int96_zone().is_some() { origin::THALWEG_FOR_HIVE } else { origin::THALWEG };
     let mut properties = WriterProperties::builder()
         .set_writer_version(WriterVersion::PARQUET_1_0)
-        .set_created_by(format!("{} {}", origin::THALWEG, env!("CARGO_PKG_VERSION")))
+        .set_created_by(format!("{writer} {}", env!("CARGO_PKG_VERSION")))
         .set_compression(compression(options.text("parquet.compression").unwrap_or("snappy"))?)
         .set_dictionary_enabled(options.value("parquet.enable.dictionary").unwrap_or(true))
         .set_bloom_filter_enabled(options.is_set("parquet.bloom.filter.enabled"))

@@ -6,6 +6,7 @@ mod check;
 mod union;
 mod convert;
 mod mapping;
+pub mod retyped;
 
 pub use self::{
     check::check,

@@ -117,3 +117,23 @@ fn the_values_of_a_sequence_file_are_rows() {
         block_on(read.unwrap().map_ok(|rows| rows.into_rows().unwrap()).try_collect()).unwrap();
     assert_eq!(rows(&batches), ["1|a\nb", "2|NULL"]);
 }
+
+#[test]
+fn short_times_and_escaped_line_ends_are_read_as_in_hive() {
+    let t = with_commas("d DATE, t TIMESTAMP(6), s STRING").with("escape-character", "\\");
+    assert_eq!(
+        t.read(" 2024-01-02,2024-1-2 3:4:5.5,a\\nb\n24-1-2 x, 2024-1-2 ,\\t\n2024-2-30,2024-1-2 ::,"),
+        ["2024-01-02|2024-01-02T03:04:05.500|a\nb", "0024-01-02|2024-01-02T00:00:00|t", "NULL|NULL|"]
+    );
+}
+
+#[test]
+fn columns_that_a_partition_lacks_are_null() {
+    assert_eq!(with_commas("i INT, s STRING").with("columns", "1").read("1,a"), ["1|NULL"]);
+}
+
+#[test]
+fn lzo_without_a_signature_is_refused() {
+    let error = hive("i INT").scan(file("0.lzo_deflate", b"\0\0\0\x06\0\0\0\n\x174\n"), &[0]).unwrap_err();
+    assert!(error.contains("holds LZO data"), "{error}");
+}

@@ -117,7 +117,7 @@ impl Writer {
     }
 
     /// Formats the whole column.
-    pub(crate) fn write_all(&self) -> Result<ArrayRef> {
+    pub fn write_all(&self) -> Result<ArrayRef> {
         match &self.shape {
             Shape::Boolean(values) => return short_text::booleans(values),
             Shape::Integer(values) => return Ok(Arc::new(short_text::integers(values))),
