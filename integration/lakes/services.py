@@ -1,4 +1,4 @@
-"""Starts the metastore, the REST catalog, Spark, MinIO and Hadoop of `integration/services` on first use.
+"""Starts Hive, its metastore, the REST catalog, Spark, MinIO and Hadoop of `integration/services` on first use.
 
 They end with this process. If THALWEG_LAKES names a directory, they keep their data there and stay up, so that
 the next run finds them.
@@ -7,6 +7,7 @@ the next run finds them.
 import atexit
 import functools
 import os
+import socket
 import subprocess
 from multiprocessing.connection import Client
 from pathlib import Path
@@ -132,6 +133,35 @@ class Spark(Service):
             lines = response.splitlines()
             raise SparkError("\n".join(line for line in lines if not line.startswith("\t")))
         return response
+
+
+class Hive(Service):
+    """One session of Hive's own SQL engine. All tests share it, so they name tables in full."""
+
+    ZONE = "America/New_York"
+
+    def __init__(self) -> None:
+        super().__init__("hive", "hive", metastore().folder, self.ZONE)
+
+    def sql(self, *statements: str) -> list[tuple[str, ...]]:
+        """Runs statements, and returns the rows of the last as Hive prints them."""
+        lines: list[str] = []
+        for statement in statements:
+            with socket.socket(socket.AF_UNIX) as server:
+                server.settimeout(TIMEOUT_S)
+                server.connect(str(self.folder / "socket"))
+                server.sendall(statement.encode())
+                server.shutdown(socket.SHUT_WR)
+                with server.makefile(encoding="utf-8") as answer:
+                    status, *lines = answer.read().removesuffix("\n").split("\n")
+            if status != "ok":
+                raise RuntimeError(f"Hive has failed on {statement}: {lines}\n{self.log_tail()}")
+        return [tuple(line.split("\t")) for line in lines]
+
+
+@functools.cache
+def hive() -> Hive:
+    return Hive()
 
 
 @functools.cache

@@ -17,7 +17,10 @@ use thalweg_files::{
     file_list::{ColumnMapping, DataFile, FileLayout, ScanColumns},
     list_data_files,
 };
-use thalweg_formats::options::{AVRO_GREGORIAN, SESSION_ZONE};
+use thalweg_formats::{
+    FileFormat,
+    options::{AVRO_GREGORIAN, HIVE_SERDE, HIVE_TEXT_COLUMNS, SESSION_ZONE},
+};
 use thalweg_graph::table::TableDescriptor;
 use thalweg_metastore::{Metastore, Partition, Table};
 
@@ -82,8 +85,14 @@ impl DataDirectory {
                     "the metastore lacks its location or its values; drop the partition in Hive",
                 ));
             }
-            let layout =
+            let mut layout =
                 layout(definition.encoding_of(partition).map_err(|reason| refuse(&reason))?, planned);
+            // Hive splits a line by the partition's columns, which `ADD COLUMNS` changes only with `CASCADE`.
+            let columns = partition.storage.columns.len();
+            let is_text = matches!(layout.format, FileFormat::HiveText | FileFormat::SequenceFile);
+            if is_text && (1..definition.table.storage.columns.len()).contains(&columns) {
+                layout.options.insert(HIVE_TEXT_COLUMNS.to_owned(), columns.to_string());
+            }
             let shared =
                 directories.last().map(|last| &last.layout).filter(|last| ***last == layout).cloned();
             directories.push(Self {
@@ -157,8 +166,9 @@ pub fn remove_replaced(files: &mut Vec<DataFile>, table: &Location, replaced: &H
 }
 
 fn layout(FileEncoding { format, mut options }: FileEncoding, planned: &TableDescriptor) -> FileLayout {
-    let is_inherited =
-        |name: &str| [SESSION_ZONE.name, AVRO_GREGORIAN.name, "parquet.utc-timezone"].contains(&name);
+    let is_inherited = |name: &str| {
+        [SESSION_ZONE.name, AVRO_GREGORIAN.name, HIVE_SERDE.name, "parquet.utc-timezone"].contains(&name)
+    };
     options.extend(
         planned.options.iter().filter(|(name, _)| is_inherited(name)).map(|(a, b)| (a.clone(), b.clone())),
     );

@@ -109,5 +109,9 @@ fn folder_of(target: &Target, values: &[Option<String>]) -> String {
         Err(_) => target.sink.static_partition.get(key).cloned().flatten(),
     };
     let values: Vec<Option<String>> = keys.iter().map(value).collect();
-    partition::folder(keys, &values, &target.options.default_partition_name)
+    let folder = partition::folder(keys, &values, &target.options.default_partition_name);
+    match &target.conventions {
+        Some(conventions) => conventions.folder(&folder),
+        None => folder,
+    }
 }

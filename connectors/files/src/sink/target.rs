@@ -1,9 +1,12 @@
 //! Validates and resolves a `filesystem` table as the target of an INSERT, during planning and again in each
 //! task.
 
-use std::sync::Arc;
+use std::{fmt::Debug, sync::Arc};
 
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::{
+    array::RecordBatch,
+    datatypes::{Field, Schema, SchemaRef},
+};
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
@@ -24,6 +27,16 @@ pub struct Target {
     pub location: Location,
     /// The input columns, with the table's types.
     pub row_schema: SchemaRef,
+    pub conventions: Option<Box<dyn TableConventions>>,
+}
+
+/// How the system that owns a table stores values and names partitions, where it differs from this sink.
+pub trait TableConventions: Debug + Send + Sync {
+    /// Returns the rows as they are stored, with the same schema.
+    fn stored_rows(&self, batch: RecordBatch) -> Result<RecordBatch>;
+
+    /// Returns the directory of the partition that this sink calls `folder`.
+    fn folder(&self, folder: &str) -> String;
 }
 
 impl Target {
@@ -63,7 +76,7 @@ impl Target {
             encode::encoder(options.format, TableOptions(&sink.table.options), &Arc::new(stored))?;
         }
         let location = file_systems.locate(&options.path)?;
-        Ok(Self { sink: sink.clone(), options, location, row_schema })
+        Ok(Self { sink: sink.clone(), options, location, row_schema, conventions: None })
     }
 }
 

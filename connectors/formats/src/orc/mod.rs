@@ -107,11 +107,12 @@ pub(super) async fn missing_columns(
     mut file: OrcFile,
     table: &Schema,
     wanted: &Schema,
+    is_hive: bool,
 ) -> Result<Vec<String>> {
     let footer = open(&mut file).await?;
     match footer.metadata.stripe_metadatas() {
         [] => Ok(Vec::new()),
-        _ => Ok(Selection::of(&file.url, &footer, table, wanted, false)?.missing),
+        _ => Ok(Selection::of(&file.url, &footer, table, wanted, is_hive)?.missing),
     }
 }
 

@@ -103,7 +103,7 @@ impl ParquetEncoder {
     fn end(&mut self) -> Result<(Vec<Bytes>, ParquetMetaData)> {
         self.flush()?;
         let mut pieces = self.writer.take();
-        let keys = self.footer_keys().into_iter();
+        let keys = self.footer_keys();
         let footer = self.writer.finish(keys).map_err(unwritable)?;
         let mut tail = self.writer.take().concat();
         if self.time.is_int96 || self.has_nan {
