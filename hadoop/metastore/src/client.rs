@@ -73,7 +73,10 @@ impl Method {
             }
         };
         // A stack trace may follow.
-        let first_line = text.lines().next().unwrap_or(self.name).to_owned();
+        let mut first_line = text.lines().next().unwrap_or(self.name).to_owned();
+        if kind == EXCEPTION && first_line.starts_with("Invalid method name") {
+            first_line.push_str("; use a metastore of Hive 2.3 or later");
+        }
         Err(if DENIALS.iter().any(|denial| text.contains(denial)) {
             Error::Denied(first_line)
         } else {
