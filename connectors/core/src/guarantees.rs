@@ -13,6 +13,11 @@ use tracing::Span;
 
 use crate::error::{Error, Result};
 
+/// Like [`LossPolicy::possible`], for the storage layer, which knows a URL but no table.
+pub fn warn_of_storage(what: &str) {
+    tracing::warn!("{}", what.replace(['\n', '\r'], " "));
+}
+
 /// Takes a connector's reports of lost, repeated or changed rows of one table.
 ///
 /// A report says what has happened and what to do, and leaves out the table's name.

@@ -1,6 +1,10 @@
 //! Makes the engine's requests with any of `object_store`'s three clients.
 
-use std::{fmt, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -16,6 +20,7 @@ use object_store::{
 };
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::warn_of_storage,
     storage::{
         FileStatus, concurrently,
         objects::bucket::{Bucket, ListRequest, Page},
@@ -28,6 +33,9 @@ use crate::{
     failure::{Failure, Refusal},
     transport::Transport,
 };
+
+/// The S3 endpoints that were seen to honour `If-None-Match`. Some compatible servers ignore it.
+static CONDITIONAL: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 pub trait Store: ObjectStore + MultipartStore + PaginatedListStore {}
 
@@ -62,6 +70,18 @@ impl StoreBucket {
 
     fn failed(&self, action: &'static str, path: &str) -> impl Fn(object_store::Error) -> Error {
         move |error| self.diagnosis.of_error(action, path, &error)
+    }
+
+    async fn put_conditionally(&self, path: &str, content: Bytes) -> Result<()> {
+        let exists = |refusal: &Refusal| {
+            matches!(refusal.status.as_u16(), 304 | 412) || refusal.code == "BlobAlreadyExists"
+        };
+        match self.store.put_opts(&self.key(path)?, content.into(), PutMode::Create.into()).await {
+            Err(error) if Failure::behind(&error).and_then(Failure::refusal).is_some_and(exists) => {
+                Err(Error::AlreadyExists { path: format!("{}{path}", self.diagnosis.root) })
+            }
+            put => put.map(drop).map_err(self.failed("write", path)),
+        }
     }
 
     /// Aborts the uploads of a path whose ids were lost. `object_store` cannot list them.
@@ -161,15 +181,28 @@ impl Bucket for StoreBucket {
     }
 
     async fn put_if_absent(&self, path: &str, content: Bytes) -> Result<()> {
-        let exists = |refusal: &Refusal| {
-            matches!(refusal.status.as_u16(), 304 | 412) || refusal.code == "BlobAlreadyExists"
-        };
-        match self.store.put_opts(&self.key(path)?, content.into(), PutMode::Create.into()).await {
-            Err(error) if Failure::behind(&error).and_then(Failure::refusal).is_some_and(exists) => {
-                Err(Error::AlreadyExists { path: format!("{}{path}", self.diagnosis.root) })
-            }
-            put => put.map(drop).map_err(self.failed("write", path)),
+        let Diagnosis { root, endpoint, .. } = self.diagnosis.as_ref();
+        let is_known = CONDITIONAL.lock().unwrap_or_else(PoisonError::into_inner).contains(endpoint);
+        if is_known || !root.starts_with("s3:") || endpoint.contains(".amazonaws.com") {
+            return self.put_conditionally(path, content).await;
         }
+        match self.head(path).await {
+            Ok(Some(_)) => return Err(Error::AlreadyExists { path: format!("{root}{path}") }),
+            Err(error @ Error::Unreachable { .. }) => return Err(error),
+            _ => self.put_conditionally(path, content.clone()).await?,
+        }
+        // The server must refuse the same request now. Any other failure leaves the question open.
+        match self.put_conditionally(path, content).await {
+            Err(Error::AlreadyExists { .. }) => {
+                CONDITIONAL.lock().unwrap_or_else(PoisonError::into_inner).insert(endpoint.clone());
+            }
+            Err(_) => {}
+            Ok(()) => warn_of_storage(&format!(
+                "`{endpoint}` ignores `If-None-Match`, so one of two concurrent commits to a table may be lost; \
+                 upgrade the server, or let one job write at a time"
+            )),
+        }
+        Ok(())
     }
 
     async fn copy(&self, from: &str, to: &str) -> Result<()> {
@@ -237,7 +270,7 @@ fn empty_request(url: &str, path: &str) -> Result<HttpRequest> {
 fn file_status(meta: ObjectMeta) -> FileStatus {
     let modified_ms = meta.last_modified.timestamp_millis();
     // Azure quotes the tag in a header, but not in a listing.
-    let e_tag = meta.e_tag.map(|tag| tag.trim_matches('"').to_owned());
+    let e_tag = Some(meta.e_tag.unwrap_or_default().trim_matches('"').to_owned());
     FileStatus { path: format!("/{}", meta.location), is_dir: false, bytes: meta.size, modified_ms, e_tag }
 }
 

@@ -50,6 +50,18 @@ impl Diagnosis {
                 );
                 Error::external(FailureKind::Deterministic, Rejected { action, url, reason })
             }
+            (None, _)
+                if self.root.starts_with("gs:")
+                    && ["non-partial response", "Content-Length"]
+                        .iter()
+                        .any(|text| root_cause(error).contains(text)) =>
+            {
+                let reason =
+                    "the store ignores ranges, as it does for `Content-Encoding: gzip`; remove that \
+                              metadata, and end the object's name in `.gz`"
+                        .to_owned();
+                Error::external(FailureKind::Deterministic, Rejected { action, url, reason })
+            }
             (None, _) => {
                 let source = format!("unexpected response from `{}`: {}", self.endpoint, root_cause(error));
                 Error::Io { action, path: url, source: source.into() }
@@ -108,6 +120,10 @@ impl Diagnosis {
             )
         } else if status == StatusCode::NOT_FOUND {
             return Error::NotFound { path: url };
+        } else if matches!(refusal.code.as_str(), "InvalidObjectState" | "BlobArchived") {
+            format!(
+                "the object is archived ({refusal}); restore it, or leave it out with a filter or a pattern"
+            )
         } else if let Some(region) = &refusal.region {
             let name = root.trim_start_matches("s3://");
             format!(

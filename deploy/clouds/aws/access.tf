@@ -91,6 +91,16 @@ resource "aws_iam_role_policy" "bucket" {
   })
 }
 
+resource "aws_iam_role_policy" "kms" {
+  count = length(var.kms_key_arns) > 0 ? 1 : 0
+  role  = aws_iam_role.node.id
+
+  policy = jsonencode({
+    Version   = "2012-10-17"
+    Statement = [{ Effect = "Allow", Action = ["kms:GenerateDataKey", "kms:Decrypt"], Resource = var.kms_key_arns }]
+  })
+}
+
 resource "aws_iam_instance_profile" "node" {
   name_prefix = "${var.name}-"
   role        = aws_iam_role.node.name

@@ -98,6 +98,12 @@ variable "ami" {
   default     = null
 }
 
+variable "kms_key_arns" {
+  description = "The KMS keys that encrypt the buckets."
+  type        = list(string)
+  default     = []
+}
+
 variable "key_name" {
   description = "An EC2 key pair for ssh. Open its port with `security_group_ids`."
   type        = string
