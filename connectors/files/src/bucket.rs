@@ -1,11 +1,11 @@
 //! The checkpointed state of a watched directory: which files have been read.
 //!
 //! Each file is hashed by its path into one of a fixed number of buckets. Like key groups, buckets let the
-//! state be restored at any parallelism. A bucket stores only the hashes of files that still exist, so the
+//! state be restored at any parallelism. A bucket remembers only a few files that no longer exist, so the
 //! size of the directory bounds the size of the state.
 
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::{BTreeMap, HashSet, VecDeque},
     sync::OnceLock,
 };
 
@@ -14,15 +14,18 @@ use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     error::{Error, Result},
     source::{SplitPosition, Subtask},
+    storage::FileStatus,
 };
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::digest::Digest;
 
 /// The number of buckets, which is also the maximum number of subtasks that get files to read.
 pub const BUCKETS: u8 = 128;
 /// The format version of an encoded bucket.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
+/// How many finished files a bucket remembers after they have left the directory, in case they return.
+const REMOVED_MAX: usize = 32;
 
 /// The XXH3 hash of a file's path. Checkpoints store it, so the hash function must never change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,6 +46,21 @@ impl FileId {
 /// Returns whether a bucket is assigned to the subtask.
 pub fn is_own(bucket: u8, subtask: Subtask) -> bool {
     u32::from(bucket) % subtask.parallelism.max(1) == subtask.index
+}
+
+/// Hashes a file's size, time and ETag. Checkpoints store the result.
+pub fn version_of(file: &FileStatus) -> u64 {
+    let tag = xxh3_64_with_seed(file.e_tag.as_deref().unwrap_or_default().as_bytes(), file.bytes);
+    xxh3_64_with_seed(&file.modified_ms.to_le_bytes(), tag)
+}
+
+/// What was read of a finished file. Checkpoints of earlier releases have the default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FinishedFile {
+    /// See [`version_of`].
+    pub version: u64,
+    pub rows: u64,
+    pub digest: Option<Digest>,
 }
 
 /// A partly read file, and how many of its rows were emitted.
@@ -66,7 +84,9 @@ pub struct PartlyReadFile {
 /// The read progress of the files in one bucket.
 #[derive(Debug, Default)]
 pub struct Bucket {
-    done: BTreeSet<FileId>,
+    done: BTreeMap<FileId, FinishedFile>,
+    /// The finished files that a listing has lacked, oldest first.
+    removed: VecDeque<(FileId, FinishedFile)>,
     /// Usually at most one file, unless some were removed.
     partly_read: Vec<PartlyReadFile>,
     /// Caches the encoding until the bucket changes, since it can be large and every checkpoint needs it.
@@ -74,9 +94,14 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Returns whether all rows of the file were emitted.
-    pub fn is_done(&self, file: FileId) -> bool {
-        self.done.contains(&file)
+    /// Returns what was read of a file, if all its rows were emitted.
+    pub fn finished(&self, file: FileId) -> Option<FinishedFile> {
+        self.done.get(&file).copied()
+    }
+
+    /// Returns the same for a file that has left the directory.
+    pub fn removed(&self, file: FileId) -> Option<FinishedFile> {
+        self.removed.iter().find(|(id, _)| *id == file).map(|(_, read)| *read)
     }
 
     /// Returns a partly read file that was not removed, if there is one.
@@ -95,22 +120,27 @@ impl Bucket {
         self.partly_read.push(file);
     }
 
-    /// Forgets how far a partly read file was read.
+    /// Forgets how far a file was read.
     pub fn forget(&mut self, id: FileId) {
         self.encoded.take();
+        self.done.remove(&id);
         self.partly_read.retain(|file| FileId::of(&file.path) != id);
     }
 
     /// Marks a file as completely read.
-    pub fn finish(&mut self, file: FileId) {
+    pub fn finish(&mut self, file: FileId, read: FinishedFile) {
         self.forget(file);
-        self.done.insert(file);
+        self.removed.retain(|(id, _)| *id != file);
+        self.done.insert(file, read);
     }
 
-    /// Forgets the finished files that are missing from the latest listing.
+    /// Marks the finished files that the latest listing lacks as removed.
     pub fn retain(&mut self, listed: &HashSet<FileId>) {
         let known = self.done.len();
-        self.done.retain(|file| listed.contains(file));
+        let missing = self.done.iter().filter(|(id, _)| !listed.contains(*id));
+        self.removed.extend(missing.map(|(id, read)| (*id, *read)));
+        self.removed.drain(..self.removed.len().saturating_sub(REMOVED_MAX));
+        self.done.retain(|id, _| listed.contains(id));
         if self.done.len() < known {
             self.encoded.take();
         }
@@ -118,7 +148,7 @@ impl Bucket {
 
     /// Returns the bucket's state for a checkpoint, or `None` if the bucket is empty.
     pub fn position(&self, table: &str, number: u8) -> Result<Option<SplitPosition>> {
-        if self.done.is_empty() && self.partly_read.is_empty() {
+        if self.done.is_empty() && self.removed.is_empty() && self.partly_read.is_empty() {
             return Ok(None);
         }
         let position = match self.encoded.get() {
@@ -131,14 +161,17 @@ impl Bucket {
         Ok(Some(SplitPosition { split: format!("{table}-{number}"), position }))
     }
 
-    /// Layout: version (`u8`), bucket index (`u8`), file count (`u32`), one `u64` per finished file, then each
-    /// partly read file as JSON. Integers are little-endian.
+    /// Layout: version (`u8`), bucket index (`u8`), the finished files, the removed files, then each partly read
+    /// file as JSON. Each list is a count (`u32`) and five `u64` per file. Integers are little-endian. Version 1
+    /// has one `u64` per finished file, and no removed files.
     fn encode(&self, number: u8) -> Result<Bytes> {
-        let mut bytes = BytesMut::with_capacity(6 + 8 * self.done.len());
+        let mut bytes = BytesMut::with_capacity(10 + 40 * (self.done.len() + self.removed.len()));
         bytes.put_u8(VERSION);
         bytes.put_u8(number);
         bytes.put_u32_le(self.done.len() as u32);
-        self.done.iter().for_each(|file| bytes.put_u64_le(file.0));
+        self.done.iter().for_each(|(id, read)| put_file(&mut bytes, *id, read));
+        bytes.put_u32_le(self.removed.len() as u32);
+        self.removed.iter().for_each(|(id, read)| put_file(&mut bytes, *id, read));
         for partly_read in &self.partly_read {
             let text = serde_json::to_vec(partly_read).map_err(|error| Error::Internal(error.to_string()))?;
             bytes.put_slice(&text);
@@ -152,19 +185,43 @@ impl Bucket {
             Error::Internal(format!("the position of split `{}` cannot be read: {reason}", position.split))
         };
         let mut bytes = position.position.clone();
-        if bytes.len() < 6 || bytes.get_u8() != VERSION {
+        if bytes.len() < 6 || !(1..=VERSION).contains(&bytes[0]) {
             return Err(unreadable("its format version is unknown".to_owned()));
         }
+        let version = bytes.get_u8();
         let number = bytes.get_u8();
-        let count = bytes.get_u32_le() as usize;
-        if number >= BUCKETS || bytes.len() / 8 < count {
-            return Err(unreadable("it is truncated".to_owned()));
-        }
-        let done = (0..count).map(|_| FileId(bytes.get_u64_le())).collect();
+        let done = get_files(&mut bytes, version).filter(|_| number < BUCKETS);
+        let removed = if version == 1 { Some(VecDeque::new()) } else { get_files(&mut bytes, version) };
+        let (done, removed) = done.zip(removed).ok_or_else(|| unreadable("it is truncated".to_owned()))?;
         let partly_read = serde_json::Deserializer::from_slice(&bytes).into_iter().collect::<Result<_, _>>();
         let partly_read = partly_read.map_err(|error| unreadable(error.to_string()))?;
-        Ok((number, Self { done, partly_read, encoded: OnceLock::new() }))
+        Ok((
+            number,
+            Self { done: done.into_iter().collect(), removed, partly_read, encoded: OnceLock::new() },
+        ))
     }
+}
+
+fn put_file(bytes: &mut BytesMut, id: FileId, read: &FinishedFile) {
+    let digest = read.digest.unwrap_or(Digest { columns: 0, rows: 0 });
+    for number in [id.0, read.version, read.rows, digest.columns, digest.rows] {
+        bytes.put_u64_le(number);
+    }
+}
+
+fn get_files(bytes: &mut Bytes, version: u8) -> Option<VecDeque<(FileId, FinishedFile)>> {
+    let mut files = VecDeque::new();
+    for _ in 0..bytes.try_get_u32_le().ok()? {
+        let id = FileId(bytes.try_get_u64_le().ok()?);
+        let mut next = || if version == 1 { Some(0) } else { bytes.try_get_u64_le().ok() };
+        let read = FinishedFile {
+            version: next()?,
+            rows: next()?,
+            digest: Some(Digest { columns: next()?, rows: next()? }).filter(|digest| digest.columns != 0),
+        };
+        files.push_back((id, read));
+    }
+    Some(files)
 }
 
 #[cfg(test)]
@@ -176,7 +233,8 @@ mod tests {
         let mut bucket = Bucket::default();
         assert_eq!(bucket.position("t", 7).unwrap(), None);
         let (a, b) = (FileId::of("/t/a"), FileId::of("/t/b"));
-        bucket.finish(a);
+        let read = FinishedFile { version: 1, rows: 2, digest: Some(Digest { columns: 3, rows: 4 }) };
+        bucket.finish(a, read);
         let partly_read = PartlyReadFile {
             path: "/t/b".to_owned(),
             bytes: 10,
@@ -189,19 +247,26 @@ mod tests {
         let position = bucket.position("t", 7).unwrap().unwrap();
         assert_eq!(position.split, "t-7");
         let (number, restored) = Bucket::decode(&position).unwrap();
-        assert_eq!((number, restored.is_done(a), restored.is_done(b)), (7, true, false));
+        assert_eq!((number, restored.finished(a), restored.finished(b)), (7, Some(read), None));
         assert_eq!(restored.partly_read(), Some(&partly_read));
-        bucket.finish(b);
+        bucket.finish(b, read);
         bucket.retain(&HashSet::from([b]));
         let (_, restored) = Bucket::decode(&bucket.position("t", 7).unwrap().unwrap()).unwrap();
-        assert_eq!((restored.is_done(a), restored.is_done(b), restored.partly_read()), (false, true, None));
+        assert_eq!(
+            (restored.finished(a), restored.finished(b), restored.partly_read()),
+            (None, Some(read), None)
+        );
+        assert_eq!(restored.removed(a), Some(read));
     }
 
     #[test]
     fn a_partly_read_file_of_an_earlier_release_is_restored() {
-        let position = Bytes::from_static(b"\x01\x07\0\0\0\0{\"path\":\"/t/b\",\"bytes\":10,\"rows\":3}");
+        let position = Bytes::from_static(
+            b"\x01\x07\x01\0\0\0\x09\0\0\0\0\0\0\0{\"path\":\"/t/b\",\"bytes\":10,\"rows\":3}",
+        );
         let (_, bucket) = Bucket::decode(&SplitPosition { split: "t-7".to_owned(), position }).unwrap();
         assert_eq!(bucket.partly_read().map(|file| (file.rows, file.digest)), Some((3, None)));
+        assert_eq!(bucket.finished(FileId(9)), Some(FinishedFile::default()));
     }
 
     #[test]

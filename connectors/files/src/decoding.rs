@@ -22,7 +22,7 @@ use thalweg_formats::{
 
 /// Decodes the same columns of several splits.
 pub struct SplitDecoder {
-    format: FileFormat,
+    pub format: FileFormat,
     options: BTreeMap<String, String>,
     /// The columns stored in the files, in table order.
     stored: SchemaRef,

@@ -18,8 +18,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 pub struct Digest {
     /// Covers the names and types of the columns, which a changed query may read differently, and the
     /// version of Arrow, whose row format may change.
-    columns: u64,
-    rows: u64,
+    pub columns: u64,
+    pub rows: u64,
 }
 
 impl Digest {

@@ -1,12 +1,12 @@
 //! Lists a table's files together with their partition values and metadata column values.
 
 use std::{
+    cmp::Reverse,
     collections::HashSet,
     sync::atomic::{AtomicBool, Ordering},
-    time::Duration,
 };
 
-use chrono::DateTime;
+use futures::future::join_all;
 use object_store::{ObjectMeta, ObjectStoreExt as _, path::Path};
 use thalweg_connector_core::storage::{
     concurrently,
@@ -19,9 +19,8 @@ use thalweg_connector_core::{
         listing::{self, ListingFilter},
     },
 };
-use thalweg_formats::parquet;
+use thalweg_formats::{FileFormat, parquet, pinned::hash_tail, version::FileVersion};
 use thalweg_graph::table::TableDescriptor;
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{commit_lock, metadata, object_lock, options::FilesystemOptions, partition};
 
@@ -56,29 +55,42 @@ impl TableFile {
 pub(super) fn object_meta(status: &FileStatus) -> Result<ObjectMeta> {
     let location =
         Path::parse(&status.path).map_err(|error| Error::from_store("read", &status.path, error.into()))?;
-    // DataFusion's cache of Parquet footers compares only path, size and time, and S3's times are seconds. So
-    // the tag goes below the millisecond, where nothing else looks.
-    let tag = status.e_tag.as_ref().map_or(0, |tag| xxh3_64(tag.as_bytes()) % 1_000_000);
-    let modified = DateTime::from_timestamp_millis(status.modified_ms).unwrap_or_default();
     Ok(ObjectMeta {
         location,
-        last_modified: modified + Duration::from_nanos(tag),
+        last_modified: FileVersion::of(status).pack(),
         size: status.bytes,
         e_tag: None,
         version: None,
     })
 }
 
-/// Lists the table's data files, without empty ones and the directories that `filter` leaves out.
-pub(super) async fn list_filtered(
+/// The number of files whose last bytes are read during planning. Writers append to the newest ones.
+const TAILS_MAX: usize = 32;
+
+/// Returns the version of each file.
+pub(super) async fn versions(
     location: &Location,
-    options: &FilesystemOptions,
-    table: &TableDescriptor,
-    filter: &dyn ListingFilter,
-) -> Result<Vec<TableFile>> {
-    let (files, replaced) = between_commits(location, || list_data_files(location, filter)).await?;
-    let files = files.into_iter().filter(|file| !replaced.contains(&file.path));
-    files.map(|file| TableFile::of(file, options, table)).collect()
+    files: &[TableFile],
+    format: FileFormat,
+) -> Vec<FileVersion> {
+    let mut versions: Vec<_> = files.iter().map(|file| FileVersion::of(&file.status)).collect();
+    if location.file_system.is_object_store() || matches!(format, FileFormat::Parquet | FileFormat::Orc) {
+        return versions;
+    }
+    let mut newest: Vec<usize> = (0..files.len()).collect();
+    newest.sort_unstable_by_key(|index| Reverse(files[*index].status.modified_ms));
+    let reads: Vec<_> = newest.iter().take(TAILS_MAX).map(|index| tail(location, &files[*index])).collect();
+    let tails = join_all(reads).await;
+    for (index, tail) in newest.into_iter().zip(tails) {
+        versions[index].tail = tail;
+    }
+    versions
+}
+
+/// A file that cannot be read is left for its reader to report.
+async fn tail(location: &Location, file: &TableFile) -> Option<u64> {
+    let file = file.object_meta().ok()?;
+    hash_tail(location.file_system.object_store().as_ref(), &file.location, file.size).await.ok()
 }
 
 /// Calls `list` at a time when no sink commits to the table. Also returns the paths of the files that a

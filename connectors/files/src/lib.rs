@@ -17,6 +17,8 @@ mod decision;
 mod commit_lock;
 mod object_lock;
 mod files;
+mod table_formats;
+mod scan_listing;
 mod splits;
 mod digest;
 mod bucket;

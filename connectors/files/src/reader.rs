@@ -195,15 +195,17 @@ impl Scan {
         let location = Path::parse(&resolved.path)
             .map_err(|error| Error::from_store("read", &split.url, error.into()))?;
         let (url, file_bytes, range) = (split.url, split.file_bytes, split.start..split.end);
-        self.decoder.decode(TextRange { store, location, url, range, file_bytes })
+        let file = TextRange { store, location, url, range, file_bytes };
+        self.decoder.decode(match split.version {
+            Some(version) => file.pinned(version, self.decoder.format),
+            None => file,
+        })
     }
 
-    /// Looks up the file's modification time, which splits do not carry. The size stays the listed one.
+    /// Looks up the file's current version. A Parquet file is one split here, so it is read whole in that version.
     async fn status(&self, split: &FileSplit) -> Result<FileStatus> {
         let Location { file_system, path } = self.file_systems.locate(&split.url)?;
-        let status =
-            file_system.status(&path).await?.ok_or_else(|| Error::Vanished { path: split.url.clone() })?;
-        Ok(FileStatus { bytes: split.file_bytes, ..status })
+        file_system.status(&path).await?.ok_or_else(|| Error::Vanished { path: split.url.clone() })
     }
 
     /// Adds the split's partition and metadata values, and puts the columns in output order.

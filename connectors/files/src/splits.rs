@@ -16,7 +16,7 @@ use thalweg_connector_core::{
     options::TableOptions,
     storage::FileSystem,
 };
-use thalweg_formats::{FileFormat, compression::Compression, csv, hive_text};
+use thalweg_formats::{FileFormat, compression::Compression, csv, hive_text, version::FileVersion};
 use thalweg_graph::source::Split;
 use thalweg_plan::locality::{self, BatchJob, CutAtBlocks};
 
@@ -43,6 +43,9 @@ pub struct FileSplit {
     pub file_bytes: u64,
     /// The partition values followed by the metadata values, as strings. `None` is NULL.
     pub constants: Vec<Option<String>>,
+    /// `None` in the plans of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<FileVersion>,
 }
 
 impl FileSplit {

@@ -16,9 +16,10 @@ use datafusion::{
 };
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     options::TableOptions,
     provider::PlanScan,
-    storage::Location,
+    storage::{Location, listing::NoFilter},
 };
 use thalweg_formats::{
     FileFormat, infer, missing,
@@ -43,7 +44,9 @@ use crate::{
     parquet_scan::{self, ParquetScan},
     partition,
     pruning::Pruning,
+    scan_listing,
     splits::{self, FileSplit, Splitter},
+    table_formats,
 };
 
 /// In the name of the first file that a task of Spark writes to a partition.
@@ -131,6 +134,21 @@ impl FilesystemTable {
         self.constant_schema.fields().iter().zip(&file.constants).map(typed).collect()
     }
 
+    /// Reports a watched directory that belongs to a table format. Its readers report a failure to reach it.
+    async fn check_watched(&self, policy: &LossPolicy) -> Result<()> {
+        let file_system = self.location.file_system.as_ref();
+        if matches!(self.options.format, FileFormat::Parquet | FileFormat::Orc | FileFormat::Avro)
+            && let Ok(Some(owner)) = table_formats::owner_of(file_system, &self.location.path).await
+        {
+            match scan_listing::list(&self.location, &NoFilter, policy).await {
+                Ok(_) | Err(Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+            policy.possible(owner.explain(file_system, "whose rows are read again when it rewrites a file"));
+        }
+        Ok(())
+    }
+
     /// Plans the scan of a watched directory. It has no splits, because the readers discover the files.
     fn watched_scan(
         &self,
@@ -214,10 +232,18 @@ impl FilesystemTable {
         // Dead letters count lines from the start of the file, and must not depend on the parallelism.
         let keeps_whole = self.options.dead_letter_path.is_some() || format == FileFormat::Parquet;
         let options = TableOptions(&self.descriptor.options);
+        let versions = files::versions(&self.location, &files, format).await;
         let encode = |index: usize, Range { start, end }, hosts| {
             let TableFile { status, constants } = files[index].clone();
-            FileSplit { url: file_system.url(&status.path), start, end, file_bytes: status.bytes, constants }
-                .encode(hosts)
+            FileSplit {
+                url: file_system.url(&status.path),
+                start,
+                end,
+                file_bytes: status.bytes,
+                constants,
+                version: Some(versions[index]),
+            }
+            .encode(hosts)
         };
         let splitter = Splitter { session, file_system, format, options, keeps_whole, limit };
         let splits = splitter.assign(&sizes, encode).await?;
@@ -258,17 +284,20 @@ impl PlanScan for FilesystemTable {
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        let policy = LossPolicy::of(&self.descriptor);
         if self.options.monitor_interval.is_some() {
+            self.check_watched(&policy).await?;
             return self.watched_scan(session, projection);
         }
         let instants = self.ambiguous_key(session);
         let pruning = self.pruning(session, if instants.is_some() { &[] } else { filters })?;
         let may_be_missing = TableOptions(&self.descriptor.options).value("scan.ignore-missing-path");
-        let files =
-            match files::list_filtered(&self.location, &self.options, &self.descriptor, &pruning).await {
-                Err(Error::NotFound { .. }) if may_be_missing == Some(true) => Vec::new(),
-                listed => listed?,
-            };
+        let files = match scan_listing::list(&self.location, &pruning, &policy).await {
+            Err(Error::NotFound { .. }) if may_be_missing == Some(true) => Vec::new(),
+            listed => listed?,
+        };
+        let files = files.into_iter().map(|file| TableFile::of(file, &self.options, &self.descriptor));
+        let files = files.collect::<Result<Vec<_>>>()?;
         if let Some(key) = instants
             && let Some(file) = files.iter().find(|file| file.status.name().contains(SPARK_FILE_COUNTER))
         {

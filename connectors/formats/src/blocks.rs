@@ -11,10 +11,13 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, path::Path};
 use thalweg_connector_core::error::{Error, Result};
 
 use crate::{
+    FileFormat,
     ahead::ahead,
     compression::Compression,
     decompress,
+    pinned::PinnedFile,
     records::{Framing, Scanner, line_ends},
+    version::FileVersion,
 };
 
 /// The size of each fetch. The next chunk is prefetched while one is decoded.
@@ -56,6 +59,13 @@ impl TextRange {
             range: 0..file.size,
             file_bytes: file.size,
         }
+    }
+
+    /// Makes all reads fail once the file no longer has this version.
+    pub fn pinned(self, version: FileVersion, format: FileFormat) -> Self {
+        let may_grow = !matches!(format, FileFormat::Parquet | FileFormat::Orc);
+        let store = PinnedFile::new(&self.store, &self.url, self.file_bytes, version, may_grow);
+        Self { store: Arc::new(store), ..self }
     }
 
     /// Streams decompressed bytes up to the end of the file. It starts one byte before the range, so that the
@@ -237,6 +247,37 @@ impl Blocks {
                         self.url, self.offset
                     )));
                 }
+            }
+        }
+    }
+
+    /// Returns whether the cursor stands at a record that is too long.
+    pub(super) fn is_at_long_record(&self) -> bool {
+        self.chunks.is_some() && self.buffer.len() >= RECORD_BYTES_MAX
+    }
+
+    /// Moves past such a record, and returns its start. Fails if it spans lines, which may be the rows behind
+    /// an unclosed quote.
+    pub(super) async fn skip_long_record(&mut self, framing: Framing) -> Result<Bytes> {
+        let refusal = Error::Unsupported(format!(
+            "`{}`, byte {}: a record longer than 64 MB that is not one line cannot be skipped, because it may \
+             hold other rows; is a quote not closed? Correct or remove the file",
+            self.url, self.offset
+        ));
+        let Framing::Lines(quoting) = framing else { return Err(refusal) };
+        let start = Bytes::copy_from_slice(&self.buffer[..HEAD_BYTES as usize]);
+        let mut record = Scanner::new(quoting);
+        let mut line = Scanner::new(Default::default());
+        loop {
+            let end = line.first_end(&self.buffer);
+            let length = end.unwrap_or(self.buffer.len());
+            if record.first_end(&self.buffer) != end {
+                return Err(refusal);
+            }
+            self.take(length);
+            self.fill(1).await?;
+            if end.is_some() || self.buffer.is_empty() {
+                return Ok(start);
             }
         }
     }

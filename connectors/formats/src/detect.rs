@@ -116,6 +116,12 @@ async fn csv_options(files: &[TextRange], given: TableOptions<'_>) -> Result<Vec
         control if control.is_ascii_control() => format!("\\u{control:04x}"),
         visible => char::from(visible).to_string(),
     };
+    if matches!(first.first_row, FirstRow::Words(_)) && !given.contains_key("csv.header") {
+        tracing::warn!(
+            "`{first_url}` has only words, and its first row is taken as the header; set `csv.header` in an \
+             OPTIONS hint, to `false` if that row is data"
+        );
+    }
     let header = first.first_row != FirstRow::Values;
     let mut options = vec![("csv.field-delimiter", delimiter), ("csv.header", header.to_string())];
     options.extend((first.skip_rows > 0).then(|| (SKIP_ROWS, first.skip_rows.to_string())));

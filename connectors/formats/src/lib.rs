@@ -17,6 +17,8 @@ mod block_codec;
 mod hadoop_blocks;
 pub mod decompress;
 mod ahead;
+pub mod version;
+pub mod pinned;
 mod blocks;
 mod look_back;
 mod signature;

@@ -39,8 +39,8 @@ impl Outcome {
 
 /// Returns the scanner that has read the file from the record at `first_record` up to `place`.
 ///
-/// Returns `None` if an earlier range is certain to stop: at a record that is too long, or at a malformed one
-/// unless the table `tolerates` that.
+/// Returns `None` if an earlier range is certain to fail, at a record that is too long or malformed. That never
+/// holds for a table that `tolerates` such records.
 pub async fn scanner_at(
     file: &TextRange,
     quoting: Quoting,
@@ -64,7 +64,11 @@ pub async fn scanner_at(
         let is_possible = |outcome: &&Outcome| place - start < REFUSED_RECORD_BYTES || !is_refused(outcome);
         let mut possible = outcomes.iter().filter(is_possible).map(|outcome| &outcome.scanner);
         let first = possible.next();
-        if start > first_record && possible.all(|other| Some(other) == first) {
+        // A table that tolerates a long record goes on behind it.
+        if start > first_record
+            && (first.is_some() || !tolerates)
+            && possible.all(|other| Some(other) == first)
+        {
             return Ok(first.cloned());
         }
     }

@@ -38,6 +38,7 @@ use crate::{
         time::ReadTime,
     },
     schema,
+    version::FileChanged,
 };
 
 /// Limits the search. The task has already failed, and the search only improves the message.
@@ -53,6 +54,9 @@ pub async fn explain(
     plan: &Arc<dyn ExecutionPlan>,
     runtime: &RuntimeEnv,
 ) -> Option<Error> {
+    if let Some(changed) = FileChanged::behind(error) {
+        return Some(changed.into_error());
+    }
     let null_column = column_with_null(error);
     if null_column.is_none() && !is_from_decoder(error) {
         return None;
@@ -114,6 +118,9 @@ async fn search(scans: &[FileScanConfig], runtime: &RuntimeEnv, null_column: Opt
             let path = format!("{root}{}", file.object_meta.location);
             let Some(column) = null_column else {
                 let Err(source) = read_through(&readers, file).await else { continue };
+                if let Some(changed) = FileChanged::behind(&*source) {
+                    return Some(changed.into_error());
+                }
                 let error = Error::damaged(&path, "Parquet", source);
                 return Some(if is_of_catalog(scan) { error.without_advice_to_skip() } else { error });
             };

@@ -265,6 +265,11 @@ impl Reader {
                     self.reject(self.line, None, "the array does not end".to_owned());
                 }
                 Ok(None) => self.has_ended = true,
+                Err(Error::Invalid(reason)) if self.tolerates && self.blocks.is_at_long_record() => {
+                    let start = self.blocks.skip_long_record(self.framing).await?;
+                    self.reject(self.line, Some(start), reason);
+                    self.line += 1;
+                }
                 Err(error) if self.tolerates => {
                     self.has_ended = true;
                     self.reject(self.line, None, error.into_fault()?);

@@ -120,7 +120,7 @@ impl DataDirectory {
         };
         let files = listed.into_iter().map(|status| DataFile {
             modified_ms: status.modified_ms,
-            e_tag: status.e_tag,
+            e_tag: Some(thalweg_formats::version::listed_tag(&status).to_owned()),
             constants: self.values.clone(),
             ..DataFile::new(file_system.url(&status.path), status.bytes, &self.layout)
         });

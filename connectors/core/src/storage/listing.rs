@@ -9,12 +9,15 @@ use super::{
     flat_listing::FlatListing,
     glob::{Glob, expand_braces, is_glob},
 };
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    guarantees::warn_of_storage,
+};
 
 /// The maximum number of directories listed concurrently.
 pub const CONCURRENCY: usize = 16;
-/// The entries that a NameNode returns in one call by default (`dfs.ls.limit`).
-const PAGE_ENTRIES: usize = 1000;
+/// A directory of fewer entries is always listed whole, which takes ten calls to a NameNode or a store.
+const WHOLE_ENTRIES_MAX: usize = 10_000;
 
 /// Returns whether readers skip this name. Staging directories, success files and checksums are hidden,
 /// and so is a file that `hdfs dfs -put` is still writing.
@@ -49,6 +52,9 @@ pub trait ListingFilter: Sync {
 
     /// Removes the directories that are not needed. All are below `base`, at the same depth.
     fn choose(&self, _base: &str, _folders: &mut Vec<String>) {}
+
+    /// Called for each hidden entry that the listing skips.
+    fn handle_hidden(&self, _path: &str) {}
 }
 
 /// The filter that leaves nothing out.
@@ -136,7 +142,9 @@ async fn walk(
         let flat = &flat;
         let listings = stream::iter(std::mem::take(&mut level)).map(|folder| async move {
             let contents = match flat.is_complete() {
-                true => flat.list(&folder).await.map(|entries| visible(entries.into_iter().collect())),
+                true => {
+                    flat.list(&folder).await.map(|entries| visible(entries.into_iter().collect(), filter))
+                }
                 false => needed_contents(file_system, &folder, filter).await,
             };
             match contents {
@@ -165,15 +173,15 @@ async fn walk(
     Ok(files)
 }
 
-/// Stops after the first page if the filter can name what it needs, and all of that exists. A missing
+/// Stops after the first pages if the filter can name what it needs, and all of that exists. A missing
 /// directory may have another spelling, which only the whole listing shows.
 async fn needed_contents(
     file_system: &dyn FileSystem,
     folder: &str,
     filter: &dyn ListingFilter,
 ) -> Result<Contents> {
-    let enough = if filter.may_name() { PAGE_ENTRIES } else { usize::MAX };
-    let first = visible(file_system.contents(folder, enough).await?);
+    let enough = if filter.may_name() { WHOLE_ENTRIES_MAX } else { usize::MAX };
+    let first = visible(file_system.contents(folder, enough).await?, filter);
     if !first.is_partial {
         return Ok(first);
     }
@@ -185,10 +193,15 @@ async fn needed_contents(
         let statuses = stream::iter(paths).map(|path| async move { file_system.status(&path).await });
         let statuses: Vec<_> = statuses.buffered(CONCURRENCY).try_collect().await?;
         if let Some(named) = statuses.into_iter().collect() {
-            return Ok(visible(named));
+            warn_of_storage(&format!(
+                "`{}` has {WHOLE_ENTRIES_MAX} entries or more, so its partitions are looked up by name, which \
+                 may miss a second directory that spells the same value differently; filter by a range to list all",
+                file_system.url(folder)
+            ));
+            return Ok(visible(named, filter));
         }
     }
-    Ok(visible(file_system.contents(folder, usize::MAX).await?))
+    Ok(visible(file_system.contents(folder, usize::MAX).await?, filter))
 }
 
 async fn lists_existing_paths(Location { file_system, path }: &Location) -> Result<bool> {
@@ -200,9 +213,13 @@ async fn lists_existing_paths(Location { file_system, path }: &Location) -> Resu
     Ok(false)
 }
 
-fn visible(mut contents: Contents) -> Contents {
-    contents.files.retain(|file| !is_hidden(file.name()));
-    contents.folders.retain(|folder| !is_hidden(file_name(folder)));
+fn visible(mut contents: Contents, filter: &dyn ListingFilter) -> Contents {
+    for file in contents.files.extract_if(.., |file| is_hidden(file.name())) {
+        filter.handle_hidden(&file.path);
+    }
+    for folder in contents.folders.extract_if(.., |folder| is_hidden(file_name(folder))) {
+        filter.handle_hidden(&folder);
+    }
     contents
 }
 

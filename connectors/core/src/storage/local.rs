@@ -291,6 +291,15 @@ impl FileSystem for Local {
         spawn_blocking(move || has_reliable_times(&folder)).await.unwrap_or(false)
     }
 
+    #[cfg(target_os = "linux")]
+    async fn is_on_fuse(&self, folder: &str) -> bool {
+        const FUSE: u32 = 0x6573_5546;
+        let folder = folder.to_owned();
+        let is_fuse =
+            move || rustix::fs::statfs(folder.as_str()).is_ok_and(|found| found.f_type as u32 == FUSE);
+        spawn_blocking(is_fuse).await.unwrap_or(false)
+    }
+
     async fn write_all(&self, files: Vec<(String, Vec<Bytes>)>) -> Result<()> {
         let paths: Vec<&str> = files.iter().map(|(path, _)| path.as_str()).collect();
         self.check(&paths).await?;

@@ -198,6 +198,11 @@ pub trait FileSystem: Debug + Send + Sync {
         false
     }
 
+    /// Returns whether a directory is on a FUSE mount, which may be a bucket without atomic renames.
+    async fn is_on_fuse(&self, _folder: &str) -> bool {
+        false
+    }
+
     /// Returns whether a directory is known to hold more than its quota. An entry that is moved out of such a
     /// directory may not fit back in.
     async fn exceeds_quota(&self, _folder: &str) -> bool {

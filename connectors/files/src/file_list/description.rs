@@ -44,8 +44,9 @@ pub struct DataFile {
     /// Not percent-encoded.
     pub url: String,
     pub bytes: u64,
-    /// With `e_tag`, tells the cache of footers that a file was replaced. Immutable files need neither.
+    /// Tells the cache of footers that a file was replaced.
     pub modified_ms: i64,
+    /// The file's `listed_tag`. With it, a scan fails if the file is replaced. Immutable files have none.
     pub e_tag: Option<String>,
     /// The exact number of rows, including deleted ones.
     pub rows: Option<u64>,
@@ -107,8 +108,9 @@ impl DataFile {
 
     /// Describes the file for DataFusion. `path` is its path within its file system.
     pub(super) fn partitioned(&self, path: String) -> Result<PartitionedFile> {
-        let (bytes, modified_ms, e_tag) = (self.bytes, self.modified_ms, self.e_tag.clone());
-        let status = FileStatus { path, is_dir: false, bytes, modified_ms, e_tag };
+        let e_tag = Some(self.e_tag.clone().unwrap_or_default());
+        let status =
+            FileStatus { path, is_dir: false, bytes: self.bytes, modified_ms: self.modified_ms, e_tag };
         Ok(PartitionedFile::new_from_meta(object_meta(&status)?)
             .with_partition_values(self.constants.clone()))
     }

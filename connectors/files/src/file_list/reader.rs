@@ -31,6 +31,7 @@ use thalweg_formats::{
     parquet::{self, single_file::SingleFile, time::ReadTime},
     schema::{self, StoredField},
     text::{DamagePolicy, TextRange},
+    version::FileVersion,
 };
 
 use super::{
@@ -169,7 +170,8 @@ impl FileReader {
             &file_system.object_store(),
             file_system.root(),
             partitioned.object_meta.clone(),
-        );
+        )
+        .pinned(FileVersion::unpack(&partitioned.object_meta), file.layout.format);
         let deciding = deletes.filters.iter().flat_map(|filter| filter.columns());
         let needed: BTreeSet<&usize> = self.projection.iter().chain(deciding).collect();
         let stored = self.columns.stored(&file.layout);

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use thalweg_connector_core::{
     connector::UndoableCommit,
     error::{Error, Result},
+    guarantees::warn_of_storage,
     storage::{Location, concurrently, file_name},
     writer::CommitOutcome,
 };
@@ -208,6 +209,12 @@ async fn finish_or_undo(
         Decision::Abort => {
             for (of_sink, manifest) in manifests(table, job).await? {
                 restore(table, &of_sink, &manifest).await?;
+                warn_of_storage(&format!(
+                    "a commit to `{}` was undone, but a request that was under way may still add a file or \
+                     remove a success file; delete any file named `{}*` that appears",
+                    table.url(),
+                    staging::file_prefix(job)
+                ));
             }
         }
     }

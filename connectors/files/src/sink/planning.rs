@@ -22,6 +22,7 @@ use crate::{
     job_folders::{entries, inside},
     options::FilesystemOptions,
     partition,
+    table_formats::{self, Owner},
 };
 
 /// A name relative to the table, and whether it is a directory.
@@ -72,6 +73,7 @@ pub async fn complete(table: &Location, mut manifest: Manifest) -> Result<Manife
         let mut found = concurrently(found.collect()).await?.concat();
         found.extend(manifest.replaced.iter().map(|name| (name.clone(), true)));
         manifest.replaced = files_of(table, &listing, found).await?;
+        check_owner(table, &manifest).await?;
         return Ok(manifest);
     }
     let missing = concurrently(needed.iter().map(|name| missing(table, name)).collect()).await?;
@@ -86,9 +88,17 @@ pub async fn complete(table: &Location, mut manifest: Manifest) -> Result<Manife
     concurrently(named.collect()).await?;
     manifest.created = missing.into_iter().map(str::to_owned).collect();
     manifest.replaced.extend(found.into_iter().map(|(name, _)| name));
+    check_owner(table, &manifest).await?;
     check_permissions(table, &manifest).await?;
     check_quotas(table, &manifest).await?;
     Ok(manifest)
+}
+
+async fn check_owner(table: &Location, manifest: &Manifest) -> Result<()> {
+    if manifest.replaced.iter().all(|name| manifest.is_success_file(name)) {
+        return Ok(());
+    }
+    table_formats::refuse_deleting(table, &manifest.replaced).await
 }
 
 /// Returns the names of the files among some entries, and below those that are directories. They include the
@@ -186,6 +196,9 @@ async fn check_deletable(file_system: &dyn FileSystem, mut folders: Vec<String>)
         let checks = folders.iter().map(|folder| async move {
             let found = entries(file_system, folder).await?;
             let paths: Vec<_> = found.iter().map(|entry| entry.path.clone()).collect();
+            if let Some(owner) = paths.iter().find_map(|path| Owner::of_entry(path)) {
+                return Err(owner.refusal(file_system));
+            }
             if !paths.is_empty() {
                 check_writable(file_system, folder, &paths).await?;
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     options::TableOptions,
     storage::{Location, glob::is_glob, registry::FileSystems},
 };
@@ -64,6 +65,23 @@ impl Target {
         }
         let location = file_systems.locate(&options.path)?;
         Ok(Self { sink: sink.clone(), options, location, row_schema })
+    }
+
+    /// Finds out, before rows are written into `folder`, whether the storage can commit them.
+    pub async fn check_storage(&self, folder: &str) -> Result<()> {
+        let file_system = &self.location.file_system;
+        if file_system.is_object_store() {
+            // A policy may allow adding objects but not deleting them.
+            return file_system.delete_files(&[format!("{folder}/.probe")]).await;
+        }
+        if file_system.is_on_fuse(folder).await {
+            LossPolicy::of(&self.sink.table).possible(format!(
+                "`{}` is on a FUSE mount, where a commit may lose or repeat rows unless renames are atomic; if \
+                 it is a bucket, name it by its URL",
+                self.location.url()
+            ));
+        }
+        Ok(())
     }
 }
 

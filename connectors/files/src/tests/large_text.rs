@@ -62,3 +62,13 @@ async fn a_large_gzip_file_is_read_to_its_end_or_its_fault() {
     skipping.file("f.csv.gz", truncated);
     assert_eq!(skipping.query(SUMS).await.unwrap(), ["2999|4495501"]);
 }
+
+#[tokio::test]
+async fn a_record_that_is_too_long_takes_no_other_rows_with_it() {
+    let t = table(&[("scan.malformed-records", "skip")]);
+    let long = "x".repeat(69 << 20);
+    t.file("f.csv", format!("1,a\n2,{long}\n4,b\n"));
+    assert_eq!(t.query(SUMS).await.unwrap(), ["2|5"]);
+    t.file("f.csv", format!("1,\"a\n2,{long}\n4,b\n"));
+    assert!(t.query(SUMS).await.unwrap_err().contains("cannot be skipped"));
+}

@@ -8,7 +8,7 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
-use object_store::{GetOptions, GetResult, GetResultPayload, PutPayload};
+use object_store::{GetOptions, GetResult, GetResultPayload, ObjectMeta, PutPayload};
 use thalweg_connector_core::{
     error::{Error, Result},
     storage::{
@@ -115,7 +115,8 @@ impl Bucket for MemoryBucket {
         let range = options.range.map_or(0..status.bytes, |range| range.as_range(status.bytes).unwrap());
         let content = content.slice(range.start as usize..range.end as usize);
         let payload = GetResultPayload::Stream(stream::iter([Ok(content)]).boxed());
-        Ok(GetResult { payload, meta: object_meta(&status)?, range, attributes: Default::default() })
+        let meta = ObjectMeta { e_tag: status.e_tag.clone(), ..object_meta(&status)? };
+        Ok(GetResult { payload, meta, range, attributes: Default::default() })
     }
 
     /// Every listing of more than one page has an empty page at its end, as S3 may have anywhere.

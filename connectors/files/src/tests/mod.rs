@@ -17,6 +17,7 @@ mod memory_bucket;
 mod metadata;
 mod mutation;
 mod object_store;
+mod other_writers;
 mod overwrite;
 mod pruning;
 mod read;

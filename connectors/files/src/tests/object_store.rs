@@ -119,13 +119,22 @@ async fn requests_grow_with_pages_and_new_files_but_not_with_directories() {
     let rows = RecordBatch::try_from_iter(columns.map(|(name, values)| (name, column(values)))).unwrap();
     t.insert(&t.overwrite(), job(1), &[rows]).await;
     let made = requests(&t);
-    assert!(made["copy"] == 100 && made.values().sum::<usize>() < 2 * 100 + 60, "{made:?}");
+    assert!(made["copy"] == 100 && made.values().sum::<usize>() < 2 * 100 + 70, "{made:?}");
     assert_eq!(t.files().len(), 2500);
 
     t.insert(&Mutation::Truncate.sink(t.table.clone()), job(2), &[]).await;
-    assert!(requests(&t).values().sum::<usize>() < 60);
+    assert!(requests(&t).values().sum::<usize>() < 70);
     assert_eq!(t.query("SELECT count(*) FROM t").await.unwrap(), ["0"]);
     assert_eq!(t.bucket().state().objects.len(), 1, "only the last release of the lock stays");
+}
+
+#[tokio::test]
+async fn a_partition_of_a_very_large_directory_is_looked_up_by_name() {
+    let t = table(&["n INT", "k INT"], &["k"], "csv");
+    (0..10_100).for_each(|k| t.file(&format!("k={k}/f"), "1\n"));
+    // A whole listing would refuse this file.
+    t.file("stray", "2\n");
+    assert_eq!(t.query("SELECT n FROM t WHERE k = 9999").await.unwrap(), ["1"]);
 }
 
 #[tokio::test]

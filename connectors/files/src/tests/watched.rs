@@ -67,7 +67,7 @@ async fn each_file_is_read_once_in_the_order_of_modification(storage: Storage) {
     folder.file("empty", "");
     let mut reader = open(&folder, (0, 1), 100, None).await;
     assert_eq!(take(&mut *reader, usize::MAX).await, ["1", "2", "3", "4"]);
-    folder.file("old", "7\n8\n");
+    folder.set_time("old", 30);
     folder.file("empty", "5\n");
     assert_eq!(
         take(&mut *reader, 1).await,
@@ -187,6 +187,46 @@ async fn a_removed_file_is_resumed_if_it_returns_and_its_name_may_be_reused(stor
     }
 }
 
+async fn a_finished_file_may_grow_and_return_but_not_change(storage: Storage) {
+    let mut folder = watched(storage, &["a INT"], &[], "csv");
+    let write = |name: &str, rows: &str, seconds: u64| {
+        folder.file(name, rows);
+        folder.set_time(name, seconds);
+    };
+    write("f", "1\n", 0);
+    let mut reader = open(&folder, (0, 1), 9, None).await;
+    assert_eq!(take(&mut *reader, 1).await, ["1"]);
+    write("f", "1\n2\n", 1);
+    write("g", "3\n", 2);
+    assert_eq!(take(&mut *reader, 2).await, ["2", "3"]);
+    folder.remove("f");
+    write("h", "4\n", 3);
+    assert_eq!(take(&mut *reader, 1).await, ["4"]);
+    write("f", "1\n2\n", 1);
+    write("i", "5\n", 4);
+    assert_eq!(take(&mut *reader, 1).await, ["5"]);
+
+    let positions = reader.positions().unwrap();
+    write("f", "7\n8\n", 5);
+    let error = loop {
+        match reader.next().await {
+            Err(error) => break error.to_string(),
+            Ok(event) => assert!(!matches!(event, Some(SourceEvent::Rows { .. }))),
+        }
+    };
+    assert!(error.contains("/f` has changed within its first 2 rows"), "{error}");
+    folder.table.options.insert("on-data-loss".to_owned(), "warn".to_owned());
+    assert_eq!(take(&mut *open(&folder, (0, 1), 9, Some(&positions)).await, 2).await, ["7", "8"]);
+}
+
+async fn a_file_that_is_replaced_before_it_is_read_gives_its_new_rows(storage: Storage) {
+    let folder = watched(storage, &["a INT"], &[], "csv");
+    folder.file("f", "1\n");
+    let mut reader = open(&folder, (0, 1), 9, None).await;
+    folder.file("f", "234\n");
+    assert_eq!(take(&mut *reader, 1).await, ["234"]);
+}
+
 async fn skipped_records_and_files_are_counted(storage: Storage) {
     let mut folder = watched(storage, &["a INT"], &[], "csv");
     folder.table.options.insert("scan.malformed-records".to_owned(), "skip".to_owned());
@@ -226,6 +266,8 @@ on_each_storage!(
     a_change_within_the_rows_that_were_read_is_refused,
     options_that_change_the_rows_that_were_read_are_refused,
     a_removed_file_is_resumed_if_it_returns_and_its_name_may_be_reused,
+    a_finished_file_may_grow_and_return_but_not_change,
+    a_file_that_is_replaced_before_it_is_read_gives_its_new_rows,
     skipped_records_and_files_are_counted,
     a_file_that_vanishes_before_it_is_read_is_named,
 );

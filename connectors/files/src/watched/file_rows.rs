@@ -27,7 +27,12 @@ use super::{
     closing::wait_until_readable,
     tree::{ListingOutcome, Tree},
 };
-use crate::{files::TableFile, options::FilesystemOptions, reader, splits::FileSplit};
+use crate::{
+    files::{TableFile, versions},
+    options::FilesystemOptions,
+    reader,
+    splits::FileSplit,
+};
 
 /// The batches of one file, in order.
 pub type Rows = BoxStream<'static, Result<RecordBatch>>;
@@ -80,19 +85,32 @@ impl FileRows {
         }
     }
 
+    /// Makes the next look list everything, and report all files as new.
+    pub async fn forget_listing(&self) {
+        *self.tree.lock().await = Tree::new(self.location.clone(), Instant::now());
+    }
+
     /// Adds a file's partition and metadata values.
     pub fn describe(&self, status: FileStatus) -> Result<TableFile> {
         TableFile::of(status, &self.options, &self.scan.table)
     }
 
-    /// Waits until a listed file is fully readable, then opens it.
-    pub async fn open(&self, file: TableFile) -> Result<Rows> {
+    /// Opens the current version of a listed file, once that is fully readable. Also returns its status.
+    pub async fn open(&self, mut file: TableFile) -> Result<(FileStatus, Rows)> {
+        if !self.location.file_system.is_object_store()
+            && let Some(status) = self.location.file_system.status(&file.status.path).await?
+            && status.bytes > 0
+        {
+            file = self.describe(status)?;
+        }
         let url = self.location.file_system.url(&file.status.path);
         wait_until_readable(&self.location, &file)
             .await
             .map_err(|error| explain_deleted_file(error, &url))?;
         let bytes = file.status.bytes;
-        let split = FileSplit { url, start: 0, end: bytes, file_bytes: bytes, constants: file.constants };
+        let version = versions(&self.location, std::slice::from_ref(&file), self.options.format).await.pop();
+        let split =
+            FileSplit { url, start: 0, end: bytes, file_bytes: bytes, constants: file.constants, version };
         let (splits, schema) = ([split.encode(Vec::new())?], Arc::clone(&self.schema));
         let rows = reader::open(
             &self.file_systems,
@@ -102,9 +120,9 @@ impl FileRows {
             &self.context,
             self.skipped.clone(),
         )?;
-        Ok(rows
-            .map(move |batch| batch.map_err(|error| explain_deleted_file(error.into(), &split.url)))
-            .boxed())
+        let rows =
+            rows.map(move |batch| batch.map_err(|error| explain_deleted_file(error.into(), &split.url)));
+        Ok((file.status, rows.boxed()))
     }
 }
 

@@ -13,15 +13,17 @@ use datafusion::{execution::runtime_env::RuntimeEnv, physical_plan::metrics::Cou
 use futures::{StreamExt as _, future::BoxFuture};
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
     storage::{FileStatus, registry::FileSystems},
 };
+use thalweg_formats::version::FileChanged;
 use thalweg_graph::FailureKind;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::{
     file_rows::{FileRows, Rows},
-    reading::{NextStep, Reading},
+    reading::{NextStep, Reading, is_unread},
     tree::ListingOutcome,
 };
 use crate::{
@@ -45,6 +47,7 @@ pub struct WatchedDirectoryReader {
     table: String,
     files: Arc<FileRows>,
     digester: Digester,
+    policy: LossPolicy,
     subtask: Subtask,
     interval: Duration,
     /// How long the next listing may wait, if that is more than `interval`.
@@ -70,7 +73,7 @@ pub struct WatchedDirectoryReader {
 enum Step {
     Waiting(Pin<Box<Sleep>>),
     Listing(BoxFuture<'static, Result<ListingOutcome>>),
-    Opening(TableFile, BoxFuture<'static, Result<Rows>>),
+    Opening(TableFile, BoxFuture<'static, Result<(FileStatus, Rows)>>),
     Reading(TableFile, Reading, Rows),
 }
 
@@ -95,6 +98,7 @@ pub async fn open_reader(
         table: request.scan.table.path.table.clone(),
         files: Arc::new(FileRows::new(file_systems, runtime, &request)?),
         digester: Digester::new(&request.schema, &metadata::constant_columns(&request.scan.table))?,
+        policy: LossPolicy::of(&request.scan.table),
         subtask: request.subtask,
         interval,
         pause: Duration::ZERO,
@@ -130,8 +134,9 @@ impl WatchedDirectoryReader {
         let mut new = Vec::new();
         for status in found {
             let id = FileId::of(&status.path);
-            let is_done = self.buckets.get(&id.bucket()).is_some_and(|bucket| bucket.is_done(id));
-            if is_own(id.bucket(), self.subtask) && !is_done {
+            if is_own(id.bucket(), self.subtask)
+                && is_unread(&status, self.buckets.entry(id.bucket()).or_default(), &self.policy)
+            {
                 new.push(self.files.describe(status)?);
             }
         }
@@ -141,9 +146,9 @@ impl WatchedDirectoryReader {
                 bucket.partly_read().filter(|file| !existing.contains(&FileId::of(&file.path)))
             {
                 let PartlyReadFile { path, rows, .. } = file;
-                tracing::warn!(
+                self.policy.possible(format!(
                     "`{path}` was removed after {rows} of its rows were read; going on without the rest"
-                );
+                ));
                 bucket.given(PartlyReadFile { was_removed: true, ..file.clone() });
             }
         }
@@ -169,6 +174,18 @@ impl WatchedDirectoryReader {
         };
         let (files, opened) = (Arc::clone(&self.files), file.clone());
         self.step = Step::Opening(file, Box::pin(async move { files.open(opened).await }));
+    }
+
+    /// Leaves a file that has changed while it was read. The next listing queues its new version.
+    fn list_again(&mut self, url: &str) {
+        tracing::info!("`{url}` has changed while it was read; listing the directory again");
+        let files = Arc::clone(&self.files);
+        let pause = self.interval.min(Duration::from_secs(1));
+        self.step = Step::Listing(Box::pin(async move {
+            sleep(pause).await;
+            files.forget_listing().await;
+            files.look().await
+        }));
     }
 
     fn listed(&mut self, look: Result<ListingOutcome>) -> Result<()> {
@@ -208,7 +225,7 @@ impl WatchedDirectoryReader {
             }
             NextStep::Skip => return Ok(None),
             NextStep::Finish => {
-                bucket.finish(id);
+                reading.finish(bucket);
                 self.unfinished_bytes -= file.status.bytes;
                 self.finished = (self.finished.0 + reading.rows(), self.finished.1 + file.status.bytes);
             }
@@ -278,14 +295,21 @@ impl SourceReader for WatchedDirectoryReader {
                     self.listed(listed)?;
                 }
                 Step::Opening(file, opening) => {
-                    let rows = opening.await?;
+                    let (status, rows) = opening.await?;
                     let file = file.clone();
-                    let earlier = self.progress_of(&file).cloned();
-                    let reading = Reading::new(file.status.clone(), earlier, &self.digester);
+                    let bucket = self.buckets.entry(FileId::of(&file.status.path).bucket()).or_default();
+                    let reading = Reading::new(status, bucket, &self.digester, self.policy.clone());
                     self.step = Step::Reading(file, reading, rows);
                 }
                 Step::Reading(_, _, rows) => {
-                    let batch = rows.next().await.transpose()?;
+                    let batch = match rows.next().await.transpose() {
+                        Ok(batch) => batch,
+                        Err(error) => {
+                            let changed = FileChanged::behind(&error).ok_or(error)?;
+                            self.list_again(&changed.url);
+                            continue;
+                        }
+                    };
                     if let Some(batch) = self.read(batch)? {
                         return Ok(Some(SourceEvent::Rows { split: 0, batch }));
                     }

@@ -6,11 +6,12 @@
 use arrow::array::RecordBatch;
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     storage::FileStatus,
 };
 
 use crate::{
-    bucket::PartlyReadFile,
+    bucket::{Bucket, FileId, FinishedFile, PartlyReadFile, version_of},
     digest::{Digest, Digester},
 };
 
@@ -21,6 +22,7 @@ pub struct Reading {
     digest: Digest,
     /// The restored progress, until as many rows have been read again.
     earlier: Option<PartlyReadFile>,
+    policy: LossPolicy,
 }
 
 /// What the reader does after a batch, or at the end of the file.
@@ -30,14 +32,40 @@ pub enum NextStep {
     /// The batch has no such rows.
     Skip,
     Finish,
-    /// Another file has taken the name of one that was removed, and must be read from its start.
+    /// Another file has taken the name of one that was read, and must be read from its start.
     StartOver,
 }
 
 impl Reading {
-    /// `earlier` is the restored progress in a file of this path.
-    pub fn new(status: FileStatus, earlier: Option<PartlyReadFile>, digester: &Digester) -> Self {
-        Self { status, rows: 0, digest: digester.empty, earlier }
+    /// Prepares to skip the rows that `bucket` records for a file of this path.
+    pub fn new(status: FileStatus, bucket: &Bucket, digester: &Digester, policy: LossPolicy) -> Self {
+        let finished = bucket.finished(FileId::of(&status.path)).filter(|read| read.rows > 0);
+        // A finished file is read again only if it has changed, which the size of 0 says.
+        let finished = finished.map(|FinishedFile { rows, digest, .. }| PartlyReadFile {
+            path: status.path.clone(),
+            bytes: 0,
+            modified_ms: None,
+            rows,
+            digest,
+            was_removed: false,
+        });
+        let earlier = bucket.progress_of(&status.path).cloned().or(finished);
+        Self { status, rows: 0, digest: digester.empty, earlier, policy }
+    }
+
+    /// Records that the whole file was read.
+    pub fn finish(&self, bucket: &mut Bucket) {
+        let path = &self.status.path;
+        let read =
+            FinishedFile { version: version_of(&self.status), rows: self.rows, digest: Some(self.digest) };
+        let removed = bucket.removed(FileId::of(path));
+        if self.rows > 0 && removed.is_some_and(|old| old.rows == read.rows && old.digest == read.digest) {
+            self.policy.possible(format!(
+                "`{path}` was removed and written again with the same rows, which were read twice; deliver each \
+                 file once"
+            ));
+        }
+        bucket.finish(FileId::of(path), read);
     }
 
     /// Returns the number of rows read so far.
@@ -98,7 +126,7 @@ impl Reading {
         match (has_changed, is_same) {
             (false, Some(true) | None) => {}
             (true, Some(true)) => {
-                tracing::info!("`{path}` was corrected; going on after its first {rows} rows")
+                tracing::info!("`{path}` has changed; going on after its first {rows} rows")
             }
             // An earlier release may have emitted wrong rows of a corrupt file, which are now left out.
             (false, Some(false)) if earlier.digest.is_none() => {}
@@ -109,10 +137,10 @@ impl Reading {
                      (`scan.malformed-records` = `skip` keeps the rows that `fail` gave)"
                 )));
             }
-            (true, None) => tracing::warn!(
+            (true, None) => self.policy.possible(format!(
                 "`{path}` has changed; going on after its first {rows} rows, which cannot be compared with \
                  those that were read"
-            ),
+            )),
             (true, Some(false)) if *was_removed => {
                 tracing::warn!(
                     "`{path}` no longer begins with the {rows} rows that were read; it counts as a new file"
@@ -120,12 +148,33 @@ impl Reading {
                 return Ok(false);
             }
             (true, Some(false)) => {
-                return Err(Error::Invalid(format!(
+                self.policy.found(format!(
                     "`{path}` has changed within its first {rows} rows, which the job has already read; put \
                      those rows back, or give the file another name, and all its rows will be read"
-                )));
+                ))?;
+                return Ok(false);
             }
         }
         Ok(true)
     }
+}
+
+/// Returns whether a listed file may have rows that were not emitted. If not, records it as finished.
+pub fn is_unread(file: &FileStatus, bucket: &mut Bucket, policy: &LossPolicy) -> bool {
+    let id = FileId::of(&file.path);
+    let version = version_of(file);
+    let returned = bucket.removed(id).filter(|read| read.version == version);
+    let Some(read) = bucket.finished(id).or(returned) else { return true };
+    if read.version != version && read.digest.is_some() {
+        return true;
+    }
+    if read.version != version && read != FinishedFile::default() {
+        policy.possible(format!(
+            "`{}` has changed since an earlier release read it, and is not read again; give it another name \
+             to read all its rows",
+            file.path
+        ));
+    }
+    bucket.finish(id, FinishedFile { version, ..read });
+    false
 }

@@ -18,13 +18,15 @@ use thalweg_connector_core::{
     },
 };
 
-use crate::bucket::FileId;
+use crate::bucket::{FileId, version_of};
 
 /// A change within one tick of the file system's clock leaves the time as it is. So a listing counts as final
 /// only if it began this long after the time was first seen.
 const TICK_MAX: Duration = Duration::from_secs(2);
 /// A time that is this old by our clock is over by the file system's clock too.
 const SKEW_MAX: Duration = Duration::from_secs(3600);
+/// An append does not move the directory's time. So a directory is listed until its new files are this old.
+const WRITER_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Everything is listed this often, for changes that leave no trace, such as a time that was set back.
 const FULL_LISTING_INTERVAL: Duration = Duration::from_secs(600);
 /// A call costs about as much as this many entries of a listing.
@@ -36,10 +38,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// The outcome of a look.
 #[derive(Debug)]
 pub enum ListingOutcome {
-    /// Files have come or gone. Empty files count as absent.
+    /// Files have come, changed or gone. Empty files count as absent.
     Changed {
         existing: HashSet<FileId>,
-        /// Includes every file that the previous look did not find.
+        /// Includes every file that the previous look did not find in this version.
         new: Vec<FileStatus>,
     },
     /// The next look may wait for `pause`, which grows with the cost of a look and the time without a change.
@@ -63,8 +65,8 @@ struct Folder {
     /// Whether any change since the listing must have moved the time.
     is_final: bool,
     entries: usize,
-    /// The files with data, sorted.
-    files: Vec<FileId>,
+    /// The files with data and their versions, sorted.
+    files: Vec<(FileId, u64)>,
     /// The subdirectories and the empty files.
     restless: Vec<String>,
 }
@@ -143,7 +145,8 @@ impl Tree {
             });
         }
         self.changed = now;
-        let existing: HashSet<_> = self.folders.values().flat_map(|folder| &folder.files).copied().collect();
+        let existing: HashSet<_> =
+            self.folders.values().flat_map(|folder| &folder.files).map(|(id, _)| *id).collect();
         match root.is_pattern() && existing.is_empty() {
             true => Err(Error::NotFound { path: self.location.url() }),
             false => Ok(ListingOutcome::Changed { existing, new }),
@@ -213,9 +216,11 @@ impl Visitor<'_> {
             } else if self.root.includes(&entry) && entry.bytes == 0 {
                 folder.restless.push(entry.path);
             } else if self.root.includes(&entry) {
-                let id = FileId::of(&entry.path);
-                folder.files.push(id);
-                visit.new.extend(before.binary_search(&id).is_err().then_some(entry));
+                let file = (FileId::of(&entry.path), version_of(&entry));
+                folder.is_final &=
+                    age(modified_ms) >= Some(SKEW_MAX) || age(entry.modified_ms) >= Some(WRITER_PAUSE_MAX);
+                folder.files.push(file);
+                visit.new.extend(before.binary_search(&file).is_err().then_some(entry));
             }
         }
         folder.files.sort_unstable();

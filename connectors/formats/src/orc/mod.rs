@@ -218,6 +218,9 @@ fn corrupt(url: &str, source: Cause) -> Error {
         if let Some(io) = error.downcast_ref::<std::io::Error>()
             && let Some(own) = io.get_ref().and_then(|inner| inner.downcast_ref::<Error>())
         {
+            if let Some(changed) = crate::version::FileChanged::behind(own) {
+                return changed.into_error();
+            }
             return match own {
                 Error::Vanished { path } => Error::Vanished { path: path.clone() },
                 own => Error::Io { action: "read", path: url.to_owned(), source: own.chain().into() },

@@ -3,7 +3,7 @@
 //! The object store's way hands each read to another thread, and zeroes its buffer first. That is a tenth of
 //! a scan. These reads never wait for a disk, and whatever they cannot do is left to the store.
 
-use std::{fs::File, ops::Range};
+use std::{fs::File, ops::Range, time::UNIX_EPOCH};
 
 use bytes::Bytes;
 use object_store::{local::LocalFileSystem, path::Path};
@@ -32,6 +32,12 @@ impl CachedFile {
         }
         let file = self.file.as_ref()?;
         ranges.iter().map(|range| without_waiting(file, range).map(Bytes::from)).collect()
+    }
+
+    /// Returns the size and the modification time in milliseconds, once the file is open.
+    pub fn status(&self) -> Option<(u64, i64)> {
+        let metadata = self.file.as_ref()?.metadata().ok()?;
+        Some((metadata.len(), metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis() as i64))
     }
 }
 

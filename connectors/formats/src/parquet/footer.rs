@@ -18,6 +18,7 @@ use thalweg_connector_core::error::{Error, Result};
 use super::{renaming, statistics, time::ReadTime};
 use crate::{
     blocks::vanished,
+    pinned::PinnedFile,
     schema::{self, ColumnMapping, StoredField},
 };
 
@@ -106,7 +107,7 @@ pub async fn footers_for(
     let warning = &Once::new();
     let read = |meta: ObjectMeta| async move {
         let path = format!("{root}/{}", meta.location);
-        let (mut footer, mut schema) = fetch(session, store.as_ref(), &path, &meta).await?;
+        let (mut footer, mut schema) = fetch(session, store, &path, &meta).await?;
         let damaged = |error: ParquetError| unreadable(&path, error.into());
         if let Some(renamed) = columns.renamed(&footer).map_err(damaged)? {
             schema =
@@ -133,7 +134,7 @@ pub async fn infer(
 ) -> Result<Schema> {
     let read = |meta: ObjectMeta| async move {
         let path = format!("{root}/{}", meta.location);
-        let (_, schema) = fetch(session, store.as_ref(), &path, &meta).await?;
+        let (_, schema) = fetch(session, store, &path, &meta).await?;
         Ok::<_, Error>((path, schema))
     };
     let mut footers = stream::iter(files).map(read).buffered(FOOTER_CONCURRENCY);
@@ -164,13 +165,14 @@ pub async fn stored_columns(
 
 async fn fetch(
     session: &dyn Session,
-    store: &dyn ObjectStore,
+    store: &Arc<dyn ObjectStore>,
     path: &str,
     meta: &ObjectMeta,
 ) -> Result<(Arc<ParquetMetaData>, Schema)> {
     let options = read_options(session);
     let cache = session.runtime_env().cache_manager.get_file_metadata_cache();
-    let reader = DFParquetMetadata::new(store, meta)
+    let store = PinnedFile::of_parquet(store, path, meta);
+    let reader = DFParquetMetadata::new(&store, meta)
         .with_metadata_size_hint(options.global.metadata_size_hint)
         .with_coerce_int96(Some(TimeUnit::Microsecond))
         .with_file_metadata_cache(Some(cache));

@@ -23,6 +23,7 @@ use datafusion::{
     physical_plan::metrics::{Count, ExecutionPlanMetricsSet, MetricValue},
 };
 use futures::{FutureExt as _, future::BoxFuture};
+use object_store::{ObjectStore, path::Path};
 use parquet::{
     arrow::{arrow_reader::ArrowReaderOptions, async_reader::AsyncFileReader, parquet_to_arrow_schema},
     errors::ParquetError,
@@ -41,6 +42,7 @@ use super::{
     int96, offsets, read_types, shared_footer, text_columns,
     time::ReadTime,
 };
+use crate::pinned::PinnedFile;
 
 /// The key in the source's options under which [`ReadTime`] travels to the workers.
 const READ_TIME: &str = "read-time";
@@ -112,7 +114,7 @@ fn wanted(source: &ParquetSource, table: &Schema) -> Schema {
 /// Opens the files of one scan.
 #[derive(Debug)]
 pub(crate) struct Readers {
-    inner: CachedParquetFileReaderFactory,
+    store: Arc<dyn ObjectStore>,
     footers: Arc<FileMetadataCache>,
     root: String,
     columns: Arc<Columns>,
@@ -122,12 +124,7 @@ impl Readers {
     pub(crate) fn new(root: &ObjectStoreUrl, runtime: &RuntimeEnv, columns: Columns) -> Result<Self> {
         let store = runtime.object_store(root)?;
         let footers = runtime.cache_manager.get_file_metadata_cache();
-        Ok(Self {
-            inner: CachedParquetFileReaderFactory::new(store, Arc::clone(&footers)),
-            footers,
-            root: root.as_str().to_owned(),
-            columns: Arc::new(columns),
-        })
+        Ok(Self { store, footers, root: root.as_str().to_owned(), columns: Arc::new(columns) })
     }
 }
 
@@ -142,19 +139,22 @@ impl ParquetFileReaderFactory for Readers {
         let url = format!("{}{}", self.root, file.object_meta.location);
         let file_bytes = file.object_meta.size;
         let (location, own) = (file.object_meta.location.clone(), ExecutionPlanMetricsSet::new());
+        let pinned = Arc::new(PinnedFile::of_parquet(&self.store, &url, &file.object_meta));
+        let readers =
+            CachedParquetFileReaderFactory::new(Arc::<PinnedFile>::clone(&pinned), Arc::clone(&self.footers));
         let is_local = self.root.starts_with("file:");
         let is_cached =
             || self.footers.get(&location).is_some_and(|footer| footer.is_valid_for(&file.object_meta));
         let footer_reader = match is_local || is_cached() {
             true => None,
-            false => Some(self.inner.create_reader(
+            false => Some(readers.create_reader(
                 partition,
                 file.clone(),
                 footer_bytes.or(Some(REMOTE_FOOTER_BYTES)),
                 &Default::default(),
             )?),
         };
-        let inner = self.inner.create_reader(partition, file, footer_bytes, &own)?;
+        let inner = readers.create_reader(partition, file, footer_bytes, &own)?;
         let mut bytes_read = Count::new();
         for metric in own.clone_inner().iter() {
             if let MetricValue::Count { name, count } = metric.value()
@@ -164,11 +164,13 @@ impl ParquetFileReaderFactory for Readers {
             }
             metrics.register(Arc::clone(metric));
         }
-        let cached = is_local.then(|| (CachedFile::new(location), bytes_read));
+        let cached = is_local.then(|| (CachedFile::new(location.clone()), bytes_read));
         Ok(Box::new(Reader {
             inner,
             footer_reader,
             cached,
+            pinned,
+            location,
             url,
             file_bytes,
             columns: Arc::clone(&self.columns),
@@ -183,6 +185,8 @@ struct Reader {
     footer_reader: Option<Box<dyn AsyncFileReader + Send>>,
     /// For a local file, the way around `inner`, and `inner`'s count of the bytes read.
     cached: Option<(CachedFile, Count)>,
+    pinned: Arc<PinnedFile>,
+    location: Path,
     url: String,
     file_bytes: u64,
     columns: Arc<Columns>,
@@ -195,11 +199,22 @@ impl Reader {
         ranges.iter().try_for_each(|range| self.check(range))?;
         if let Some((file, bytes_read)) = &mut self.cached
             && let Some(parts) = file.read(ranges).await
+            && file.status().is_some_and(|(bytes, modified_ms)| self.pinned.is_unchanged(bytes, modified_ms))
         {
             bytes_read.add(parts.iter().map(Bytes::len).sum());
             return Ok(parts);
         }
         self.inner.get_byte_ranges(ranges.to_vec()).await.map_err(|error| self.explain(error))
+    }
+
+    async fn stored_footer(
+        &mut self,
+        options: Option<&ArrowReaderOptions>,
+    ) -> Result<Arc<ParquetMetaData>, ParquetError> {
+        if let Some(reader) = self.footer_reader.take() {
+            shared_footer::fill_cache(&self.url, reader, options.cloned()).await?;
+        }
+        self.inner.get_metadata(options).await
     }
 
     /// A file whose footer is in the cache may have been deleted since.
@@ -266,10 +281,14 @@ impl AsyncFileReader for Reader {
         options: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, Result<Arc<ParquetMetaData>, ParquetError>> {
         async move {
-            if let Some(reader) = self.footer_reader.take() {
-                shared_footer::fill_cache(&self.url, reader, options.cloned()).await?;
-            }
-            let footer = self.inner.get_metadata(options).await?;
+            let footer = match self.stored_footer(options).await {
+                Ok(footer) => footer,
+                // DataFusion keeps only the text of the cause.
+                Err(error) => {
+                    let change = self.pinned.change(&self.location).await;
+                    return Err(change.map_or(error, |change| ParquetError::External(change.into())));
+                }
+            };
             let footer = self.columns.renamed(&footer)?.unwrap_or(footer);
             let Columns { table, wanted, time, .. } = self.columns.as_ref();
             let file = footer.file_metadata();

@@ -117,7 +117,7 @@ async fn tables_are_written_read_and_overwritten() {
 }
 
 #[tokio::test]
-async fn a_filter_goes_straight_to_one_of_many_partitions() {
+async fn a_filter_finds_every_spelling_among_many_partitions() {
     let hdfs = Hdfs::shared();
     let mut table = Table::new(hdfs, "hdfs:///many", "csv", Timeouts::default());
     table.descriptor.columns[1].data_type = "INT".to_owned();
@@ -129,15 +129,9 @@ async fn a_filter_goes_straight_to_one_of_many_partitions() {
     let sum = async |filter: &str| table.query(&format!("SELECT sum(a) AS s FROM t WHERE {filter}")).await;
     put("b=777/f", "1").await;
     put("b=999/f", "2").await;
-    // This file is an error, but only a listing beyond the first page finds it.
-    put("stray", "0").await;
     assert_eq!(sum("b = 777").await.unwrap(), ["1"]);
     assert_eq!(sum("b IN (5, 6, 777, 999, NULL)").await.unwrap(), ["3"]);
-    for filter in ["b > 776", "b = 5000", "b = 777 OR b IS NULL"] {
-        assert!(sum(filter).await.unwrap_err().contains("/many/stray"), "{filter}");
-    }
-    client.remove("/many/stray").await.unwrap();
-    for spelling in ["b=0777", "B=777", "b=+777", "b=%3777"] {
+    for spelling in ["b=0777", "B=777", "b=+777", "b=%3777", "other/b=777"] {
         files.write_all(vec![(format!("/many/{spelling}/f"), vec!["10".into()])]).await.unwrap();
         assert_eq!(sum("b = 777").await.unwrap(), ["11"], "{spelling}");
         files.delete(&format!("/many/{spelling}")).await.unwrap();

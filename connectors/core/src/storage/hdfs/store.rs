@@ -25,7 +25,7 @@ use object_store::{
 use thalweg_hadoop::hdfs::FileReader;
 
 use super::{connection::Connection, mounts::Mounts, retry::final_error};
-use crate::error::Error;
+use crate::{error::Error, guarantees::warn_of_storage};
 
 /// The usual block sizes are multiples of this, and so is the listed size of an open file.
 pub const BLOCK_UNIT_BYTES: u64 = 512;
@@ -50,10 +50,10 @@ struct OpenFile {
 
 /// Says that a scan gets only the start of a file, or none of it.
 pub fn warn_of_open_file(url: &str, bytes: u64) {
-    tracing::warn!(
+    warn_of_storage(&format!(
         "`{url}` is still open for writing, so at most {bytes} bytes of it are read; wait for its writer, or close it \
          with `hdfs debug recoverLease`"
-    );
+    ));
 }
 
 impl HdfsStore {

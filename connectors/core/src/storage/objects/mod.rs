@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use object_store::{GetOptions, ObjectStore, PutPayload};
 
+pub use self::store::get_coalesced;
 use self::{
     bucket::{Bucket, ListRequest, ObjectStores, Page, StorageSettings},
     store::BucketStore,

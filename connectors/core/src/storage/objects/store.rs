@@ -24,6 +24,19 @@ const GAP_BYTES_MAX: u64 = 256 << 10;
 #[derive(Debug)]
 pub struct BucketStore(pub ObjectFileSystem);
 
+/// Reads ranges of an object, and those that are close together with one request.
+pub async fn get_coalesced(
+    store: &dyn ObjectStore,
+    location: &Path,
+    ranges: &[Range<u64>],
+) -> Result<Vec<Bytes>> {
+    // HTTP cannot ask for an empty range.
+    let fetch = |range: Range<u64>| async move {
+        if range.is_empty() { Ok(Bytes::new()) } else { store.get_range(location, range).await }
+    };
+    coalesce_ranges(ranges, fetch, GAP_BYTES_MAX).await
+}
+
 fn read_only(operation: &str) -> object_store::Error {
     object_store::Error::NotImplemented {
         operation: operation.to_owned(),
@@ -44,11 +57,7 @@ impl ObjectStore for BucketStore {
     }
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        // HTTP cannot ask for an empty range.
-        let fetch = |range: Range<u64>| async move {
-            if range.is_empty() { Ok(Bytes::new()) } else { self.get_range(location, range).await }
-        };
-        coalesce_ranges(ranges, fetch, GAP_BYTES_MAX).await
+        get_coalesced(self, location, ranges).await
     }
 
     async fn put_opts(&self, _: &Path, _: PutPayload, _: PutOptions) -> Result<PutResult> {

@@ -111,6 +111,9 @@ impl FilesystemWriter {
         let file_schema = row_schema.project(&file_positions).map_err(|error| Error::Rows(error.into()))?;
         let folder = staging::of_writer(&target.location.path, attempt, partition);
         target.location.file_system.create_dirs(&folder).await?;
+        if partition == 0 {
+            target.check_storage(&folder).await?;
+        }
         Ok(Self {
             partitioner: Partitioner::new(&target, partition_positions)?,
             backlog: Backlog::new(Arc::clone(&runtime), &file_schema),

@@ -1,0 +1,140 @@
+//! Recognises the directories of Delta, Iceberg, Hudi and Hive ACID tables, which a `filesystem` table must not
+//! empty. `obsolete` decides whether their files can be read as plain files.
+
+pub mod obsolete;
+
+use thalweg_connector_core::{
+    error::{Error, Result},
+    storage::{FileSystem, Location, concurrently, file_name, parent},
+};
+
+use crate::job_folders::{entries, inside};
+
+/// A table format whose metadata says which files hold the table's rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TableFormat {
+    Delta,
+    Iceberg,
+    Hudi,
+    HiveAcid,
+}
+
+/// The directory of such a table, or of one of its partitions for Hudi and Hive.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Owner {
+    pub root: String,
+    pub format: TableFormat,
+}
+
+impl Owner {
+    /// Recognises a table by the name of an entry.
+    pub fn of_entry(path: &str) -> Option<Self> {
+        let folder = parent(path);
+        let (root, format) = match file_name(path) {
+            "_delta_log" => (folder, TableFormat::Delta),
+            ".hoodie" => (folder, TableFormat::Hudi),
+            name if name.starts_with(".hoodie_partition_metadata") => (folder, TableFormat::Hudi),
+            name if name.ends_with(".metadata.json") && file_name(folder) == "metadata" => {
+                (parent(folder), TableFormat::Iceberg)
+            }
+            name => write_ids(name).map(|_| (folder, TableFormat::HiveAcid))?,
+        };
+        Some(Self { root: root.to_owned(), format })
+    }
+
+    /// Looks for the metadata of a table in `root`. What the user may not see counts as absent.
+    pub async fn find(file_system: &dyn FileSystem, root: &str) -> Result<Option<Self>> {
+        let names = ["_delta_log", ".hoodie", ".hoodie_partition_metadata", "metadata"];
+        let probes = names.map(|name| Self::probe(file_system, inside(root, name)));
+        match concurrently(Vec::from(probes)).await {
+            Err(Error::PermissionDenied { .. } | Error::NotAllowed { .. }) => Ok(None),
+            found => Ok(found?.into_iter().flatten().min()),
+        }
+    }
+
+    async fn probe(file_system: &dyn FileSystem, path: String) -> Result<Option<Self>> {
+        Ok(match file_system.status(&path).await? {
+            Some(status) if status.is_dir && status.name() == "metadata" => {
+                entries(file_system, &path).await?.iter().find_map(|entry| Self::of_entry(&entry.path))
+            }
+            Some(_) => Self::of_entry(&path),
+            None => None,
+        })
+    }
+
+    /// Says what the directory holds, what follows from that, and how to reach the table instead.
+    pub fn explain(&self, file_system: &dyn FileSystem, consequence: &str) -> String {
+        let (table, advice) = match self.format {
+            TableFormat::Delta => ("a Delta table", "use the connector `delta`"),
+            TableFormat::Iceberg => ("an Iceberg table", "use a catalog of type `iceberg`"),
+            TableFormat::Hudi => ("a Hudi table", "use an engine that supports Hudi"),
+            TableFormat::HiveAcid => ("a transactional (ACID) Hive table", "use Hive"),
+        };
+        format!("`{}` holds {table}, {consequence}; {advice}", file_system.url(&self.root))
+    }
+
+    /// Returns the error for a statement that would delete files of the table.
+    pub fn refusal(&self, file_system: &dyn FileSystem) -> Error {
+        let reason = self.explain(file_system, "whose files this statement would delete");
+        Error::Invalid(format!("{reason}, or delete the directory first"))
+    }
+}
+
+/// Fails if the entries `names` of a `filesystem` table belong to a table of another format.
+pub async fn refuse_deleting(table: &Location, names: &[String]) -> Result<()> {
+    let file_system = table.file_system.as_ref();
+    let mut owner = names.iter().find_map(|name| {
+        let ends = name.match_indices('/').map(|(end, _)| end).chain([name.len()]);
+        ends.map(|end| inside(&table.path, &name[..end])).find_map(|path| Owner::of_entry(&path))
+    });
+    if owner.is_none() {
+        owner = owner_of(file_system, &table.path).await?;
+    }
+    owner.map_or(Ok(()), |owner| Err(owner.refusal(file_system)))
+}
+
+/// Finds the table whose directory, partition or data directory is `folder`.
+pub async fn owner_of(file_system: &dyn FileSystem, folder: &str) -> Result<Option<Owner>> {
+    match Owner::find(file_system, folder).await? {
+        None => owner_above(file_system, folder).await,
+        owner => Ok(owner),
+    }
+}
+
+/// Finds the table whose partition or data directory is `folder`. Other directories cost no request.
+async fn owner_above(file_system: &dyn FileSystem, folder: &str) -> Result<Option<Owner>> {
+    let root = above_partitions(folder);
+    if root != folder
+        && let Some(owner) = Owner::find(file_system, root).await?
+    {
+        return Ok(Some(owner));
+    }
+    if file_name(root) != "data" {
+        return Ok(None);
+    }
+    match Owner::probe(file_system, inside(parent(root), "metadata")).await {
+        Err(Error::PermissionDenied { .. } | Error::NotAllowed { .. }) => Ok(None),
+        owner => owner,
+    }
+}
+
+/// Removes the `key=value` directories from the end of a path.
+pub fn above_partitions(mut path: &str) -> &str {
+    while file_name(path).contains('=') {
+        path = parent(path);
+    }
+    path
+}
+
+/// Returns the first and last write id of a directory such as `base_0000005` or `delta_0000006_0000006_0000`.
+fn write_ids(name: &str) -> Option<(u32, u32)> {
+    let mut parts = name.strip_prefix("delete_").unwrap_or(name).split('_');
+    let kind = parts.next()?;
+    // Hive pads to seven digits. `base_20260131` is somebody's date.
+    let mut id = || parts.next().filter(|id| id.len() == 7 && id.starts_with('0'))?.parse::<u32>().ok();
+    match kind {
+        "base" => Some((0, id()?)),
+        "delta" => Some((id()?, id()?)),
+        _ => None,
+    }
+}
