@@ -118,8 +118,8 @@ async fn csv_options(files: &[TextRange], given: TableOptions<'_>) -> Result<Vec
     };
     if matches!(first.first_row, FirstRow::Words(_)) && !given.contains_key("csv.header") {
         tracing::warn!(
-            "`{first_url}` has only words, and its first row is taken as the header; set `csv.header` in an \
-             OPTIONS hint, to `false` if that row is data"
+            "`{first_url}` holds only words, and its first row is taken as the header; if it is data, set \
+             `csv.header` to `false` in an OPTIONS hint"
         );
     }
     let header = first.first_row != FirstRow::Values;

@@ -15,7 +15,7 @@ use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
     ObjectStoreExt as _, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, path::Path,
 };
-use thalweg_connector_core::{error::Error, guarantees::warn_of_storage, storage::objects::get_coalesced};
+use thalweg_connector_core::{error::Error, guarantees::warn, storage::objects::get_coalesced};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::version::{FileChanged, FileVersion, tag_of};
@@ -106,7 +106,7 @@ impl PinnedFile {
             }
             None if has_grown => {
                 self.warning.call_once(|| {
-                    warn_of_storage(&format!(
+                    warn(&format!(
                         "`{}` has grown since it was listed, and its first {} bytes are read; if it was \
                          replaced and not appended to, run the query again",
                         self.url, self.bytes

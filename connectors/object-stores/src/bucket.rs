@@ -20,7 +20,7 @@ use object_store::{
 };
 use thalweg_connector_core::{
     error::{Error, Result},
-    guarantees::warn_of_storage,
+    guarantees::warn,
     storage::{
         FileStatus, concurrently,
         objects::bucket::{Bucket, ListRequest, Page},
@@ -197,7 +197,7 @@ impl Bucket for StoreBucket {
                 CONDITIONAL.lock().unwrap_or_else(PoisonError::into_inner).insert(endpoint.clone());
             }
             Err(_) => {}
-            Ok(()) => warn_of_storage(&format!(
+            Ok(()) => warn(&format!(
                 "`{endpoint}` ignores `If-None-Match`, so one of two concurrent commits to a table may be lost; \
                  upgrade the server, or let one job write at a time"
             )),

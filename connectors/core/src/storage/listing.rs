@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     error::{Error, Result},
-    guarantees::warn_of_storage,
+    guarantees::warn,
 };
 
 /// The maximum number of directories listed concurrently.
@@ -193,7 +193,7 @@ async fn needed_contents(
         let statuses = stream::iter(paths).map(|path| async move { file_system.status(&path).await });
         let statuses: Vec<_> = statuses.buffered(CONCURRENCY).try_collect().await?;
         if let Some(named) = statuses.into_iter().collect() {
-            warn_of_storage(&format!(
+            warn(&format!(
                 "`{}` has {WHOLE_ENTRIES_MAX} entries or more, so its partitions are looked up by name, which \
                  may miss a second directory that spells the same value differently; filter by a range to list all",
                 file_system.url(folder)
