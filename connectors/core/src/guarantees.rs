@@ -3,10 +3,10 @@
 use std::fmt::Display;
 
 use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::guarantees::allows_data_loss;
 pub use thalweg_plan::guarantees::{
-    Fencing, ON_DATA_LOSS, Resume, SinkGuarantees, SourceGuarantees, Visibility,
+    Fencing, ON_DATA_LOSS, Resume, SinkGuarantees, SourceGuarantees, Visibility, warn,
 };
-use thalweg_plan::guarantees::{allows_data_loss, warn};
 use tracing::Span;
 
 use crate::error::{Error, Result};
