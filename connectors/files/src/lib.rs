@@ -17,6 +17,8 @@ mod decision;
 mod commit_lock;
 mod object_lock;
 mod files;
+mod table_formats;
+mod scan_listing;
 mod splits;
 mod digest;
 mod bucket;
@@ -50,5 +52,6 @@ pub use sink::{
     checkpoint_commit::commit_checkpoint,
     committable::{StagedFile, StagedFiles},
     job_files::count_files,
+    target::TableConventions,
     undo::undo_and_abort,
 };

@@ -1,16 +1,6 @@
 # Writes the configuration of the server and of its clients. Sourced by the first run of start.sh.
 # shellcheck shell=bash disable=SC2154
 
-# Turns the lines "key value" on standard input into a configuration file.
-site() {
-  local key value
-  echo '<configuration>'
-  while read -r key value; do
-    [[ -z $key || $key == \#* ]] || echo "  <property><name>$key</name><value>$value</value></property>"
-  done
-  echo '</configuration>'
-}
-
 mkdir -p "$data"/{conf,server,warehouse,lake}
 cp -RT "$programs/empty-db" "$data/db"
 cp "$here/log4j2.properties" "$data/server"

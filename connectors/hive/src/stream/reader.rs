@@ -11,12 +11,16 @@ use futures::{StreamExt as _, future::BoxFuture, stream::BoxStream};
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    guarantees::LossPolicy,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
 use thalweg_files::file_list::{DataFile, FileReader, FileRows};
+use thalweg_formats::options::SESSION_ZONE;
 use tokio::time::sleep;
 
 use super::{
+    compaction::CompactionCheck,
+    digest::{self, RowDigest},
     monitor::{PartitionFiles, PartitionMonitor},
     progress::{FileVersion, PartitionProgress},
 };
@@ -28,12 +32,18 @@ const ROWS: u32 = 0;
 /// in time.
 const BACKLOG: u32 = 1;
 
+/// The time that another writer gets to finish replacing files, which it does one by one.
+const REWRITE_WAIT: Duration = Duration::from_secs(5);
+
+/// The progress in each partition, by its name.
+type Progress = BTreeMap<String, PartitionProgress>;
+
 struct PartitionReader {
     monitor: Arc<PartitionMonitor>,
-    files: FileReader,
-    padded: PaddedColumns,
+    check: Arc<CompactionCheck>,
+    digest_version: u64,
     interval: Duration,
-    progress: BTreeMap<String, PartitionProgress>,
+    progress: Progress,
     /// The unread files, each with its partition and its next position.
     queue: VecDeque<(String, DataFile, u64)>,
     events: VecDeque<SourceEvent>,
@@ -42,7 +52,7 @@ struct PartitionReader {
 
 /// Owns the pending future, which makes `next` cancel safe.
 enum ReaderState {
-    Polling(BoxFuture<'static, Result<PartitionFiles>>),
+    Polling(BoxFuture<'static, Result<(PartitionFiles, Progress)>>),
     Reading(String, FileVersion, BoxStream<'static, Result<FileRows>>),
 }
 
@@ -57,18 +67,26 @@ pub async fn open_reader(
     let columns = scan_columns(&TableDefinition::fetch(&metastore, &table).await?, &table);
     let begin = SourceEvent::Begin { split: ROWS, name: table.path.table.clone() };
     let monitor = Arc::new(PartitionMonitor { env: env.clone(), metastore, table, subtask: request.subtask });
+    let zone = monitor.table.options.get(SESSION_ZONE.name).map_or("", String::as_str);
+    let digest_version = digest::version(&request.schema, zone);
     let mut progress = BTreeMap::new();
     for SplitPosition { split, position } in request.restored.unwrap_or_default() {
         if monitor.owns(split) {
             let damaged =
                 |error| Error::Invalid(format!("the position in partition `{split}` is damaged: {error}"));
-            progress.insert(split.clone(), serde_json::from_slice(position).map_err(damaged)?);
+            let restored: PartitionProgress = serde_json::from_slice(position).map_err(damaged)?;
+            progress.insert(split.clone(), restored.with_digest_version(digest_version));
         }
     }
-    Ok(Box::new(PartitionReader {
+    let check = Arc::new(CompactionCheck {
         files: FileReader::new(env, columns, request.scan.projection.clone(), request.batch_rows, None)?,
         padded: PaddedColumns::of(&monitor.table),
-        state: poll_after(&monitor, Duration::ZERO),
+        policy: LossPolicy::of(&monitor.table),
+    });
+    Ok(Box::new(PartitionReader {
+        state: poll_after(&monitor, &check, progress.clone(), Duration::ZERO),
+        check,
+        digest_version,
         monitor,
         interval,
         progress,
@@ -77,25 +95,46 @@ pub async fn open_reader(
     }))
 }
 
-fn poll_after(monitor: &Arc<PartitionMonitor>, pause: Duration) -> ReaderState {
+/// Lists the partitions, and brings a copy of the progress up to date with their compactions.
+fn poll_after(
+    monitor: &Arc<PartitionMonitor>,
+    check: &Arc<CompactionCheck>,
+    mut progress: Progress,
+    pause: Duration,
+) -> ReaderState {
     let monitor = Arc::clone(monitor);
+    let check = Arc::clone(check);
     ReaderState::Polling(Box::pin(async move {
         sleep(pause).await;
-        monitor.poll().await
+        let mut listing = monitor.poll().await?;
+        if has_rewrite(&progress, &listing) {
+            sleep(REWRITE_WAIT).await;
+            listing = monitor.poll().await?;
+            for (partition, files) in &listing {
+                if let Some(progress) = progress.get_mut(partition) {
+                    check.apply(partition, files, progress).await?;
+                }
+            }
+        }
+        Ok((listing, progress))
     }))
 }
 
-fn version(file: &DataFile) -> FileVersion {
-    FileVersion { url: file.url.clone(), bytes: file.bytes, modified_ms: file.modified_ms }
+fn has_rewrite(progress: &Progress, listing: &PartitionFiles) -> bool {
+    listing.iter().any(|(partition, files)| {
+        let listed = Vec::from_iter(files.iter().map(FileVersion::of));
+        progress.get(partition).is_some_and(|progress| progress.is_rewritten(&listed))
+    })
 }
 
 impl PartitionReader {
     /// Queues the unread files, and forgets the partitions that were dropped.
-    fn enqueue(&mut self, listing: PartitionFiles) -> Result<()> {
-        let mut earlier = std::mem::take(&mut self.progress);
+    fn enqueue(&mut self, listing: PartitionFiles, mut earlier: Progress) -> Result<()> {
+        self.progress.clear();
         for (partition, files) in listing {
-            let mut progress = earlier.remove(&partition).unwrap_or_default();
-            let unread = progress.unread(&partition, &Vec::from_iter(files.iter().map(version)))?;
+            let progress =
+                earlier.remove(&partition).unwrap_or_default().with_digest_version(self.digest_version);
+            let unread = progress.unread(&Vec::from_iter(files.iter().map(FileVersion::of)))?;
             self.queue.extend(
                 unread.into_iter().map(|(index, from)| (partition.clone(), files[index].clone(), from)),
             );
@@ -111,7 +150,8 @@ impl PartitionReader {
     /// Opens the next file, or schedules the next poll.
     fn advance(&mut self) {
         if let Some((partition, file, from)) = self.queue.pop_front() {
-            self.state = ReaderState::Reading(partition, version(&file), self.files.read(file, from));
+            self.state =
+                ReaderState::Reading(partition, FileVersion::of(&file), self.check.files.read(file, from));
             return;
         }
         if matches!(self.state, ReaderState::Reading(..)) {
@@ -121,7 +161,7 @@ impl PartitionReader {
         if self.monitor.subtask.parallelism > 1 {
             self.events.push_back(SourceEvent::Idle { split: ROWS });
         }
-        self.state = poll_after(&self.monitor, self.interval);
+        self.state = poll_after(&self.monitor, &self.check, self.progress.clone(), self.interval);
     }
 }
 
@@ -131,15 +171,15 @@ impl SourceReader for PartitionReader {
         while self.events.is_empty() {
             match &mut self.state {
                 ReaderState::Polling(poll) => {
-                    let listing = poll.await?;
-                    self.enqueue(listing)?;
+                    let (listing, progress) = poll.await?;
+                    self.enqueue(listing, progress)?;
                 }
                 ReaderState::Reading(partition, file, rows) => {
                     let rows = rows.next().await.transpose()?;
                     let progress = self.progress.entry(partition.clone()).or_default();
                     if let Some(FileRows { batch, next_position }) = rows {
-                        let batch = self.padded.trim_batch(batch)?;
-                        progress.advance(file, next_position);
+                        let batch = self.check.padded.trim_batch(batch)?;
+                        progress.advance(file, next_position, RowDigest::of(&batch)?);
                         return Ok(Some(SourceEvent::Rows { split: ROWS, batch }));
                     }
                     progress.finish(file);
