@@ -42,6 +42,7 @@ mapreduce        | services |  3 | services 2 mapreduce::         | hadoop mapre
 object-stores    | services |  3 | services 3 object_stores::     | minio azurite curl openssl faketime | $harness
 zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $harness deploy/mesos
 kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
+kafka-old        | services |  3 | services 2 kafka_old::         | java kafka-old | $harness
 schema-registry  | services |  2 | services 3 schema_registry::   | kafka schema-registry python-tools | $harness $python
 flume            | services |  3 | services 3 flume::             | flume hadoop openssl | $harness
 postgres         | services |  3 | services 2 postgres::          | postgres openssl | $harness

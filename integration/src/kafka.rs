@@ -61,19 +61,28 @@ impl Kafka {
 
     /// Like [`Kafka::start`], for a broker whose JVM reads this `krb5.conf`.
     pub fn start_in_realm(krb5_conf: Option<&Path>, properties: &[&str]) -> Result<Self> {
+        Self::start_with(&script("run.sh"), krb5_conf, properties)
+    }
+
+    /// Starts a release of `integration/services/kafka-old`. It cannot be killed or restarted.
+    pub fn start_old(version: &str) -> Result<Self> {
+        Self::start_with(&checkout::integration("services/kafka-old/run.sh"), None, &[version])
+    }
+
+    fn start_with(script: &Path, krb5_conf: Option<&Path>, arguments: &[&str]) -> Result<Self> {
         for _ in 1..START_ATTEMPTS_MAX {
-            match Self::try_start(krb5_conf, properties) {
+            match Self::try_start(script, krb5_conf, arguments) {
                 Ok(kafka) => return Ok(kafka),
                 Err(error) => eprintln!("starting Kafka again: {error:#}"),
             }
         }
-        Self::try_start(krb5_conf, properties)
+        Self::try_start(script, krb5_conf, arguments)
     }
 
-    fn try_start(krb5_conf: Option<&Path>, properties: &[&str]) -> Result<Self> {
+    fn try_start(script: &Path, krb5_conf: Option<&Path>, arguments: &[&str]) -> Result<Self> {
         let java_options = krb5_conf.map(|path| format!("-Djava.security.krb5.conf={}", path.display()));
-        let mut guard = Command::new(script("run.sh"))
-            .args(properties)
+        let mut guard = Command::new(script)
+            .args(arguments)
             .envs(java_options.map(|options| ("JDK_JAVA_OPTIONS", options)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

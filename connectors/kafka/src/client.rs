@@ -205,3 +205,22 @@ pub fn is_missing(error: &KrafkaError) -> bool {
         _ => false,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use krafka::__private::protocol::RecordBatchHeader;
+
+    use super::*;
+
+    #[test]
+    fn records_of_an_old_format_are_not_called_corrupt() {
+        for length in [30_u8, 100] {
+            let mut record = vec![0; 12 + usize::from(length)];
+            record[11] = length;
+            // The magic byte of Kafka 0.10.
+            record[16] = 1;
+            let error = failed("read from", "t", RecordBatchHeader::peek(&record).unwrap_err());
+            assert!(error.to_string().contains("`message.format.version`"), "{error}");
+        }
+    }
+}

@@ -1,13 +1,14 @@
 //! Tests the Kafka connectors against a real broker.
 
-mod table;
+pub mod table;
 mod formats;
 mod source;
 mod source_faults;
-mod sink;
+pub mod sink;
 mod producer;
 mod transactions;
 mod expiry;
+mod key_stores;
 mod sql;
 mod catalog;
 mod waiting;

@@ -12,6 +12,7 @@ mod hadoop_sites;
 mod hbase;
 mod hdfs;
 mod kafka;
+mod kafka_old;
 mod kerberos;
 mod kubernetes;
 mod manual;

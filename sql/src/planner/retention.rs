@@ -2,7 +2,9 @@
 
 use thalweg_graph::{
     Options,
-    options::{CHECKPOINT_INTERVAL, CHECKPOINT_RETENTION, CHECKPOINTS_RETAINED, CheckpointRetention},
+    options::{
+        CHECKPOINT_INTERVAL, CHECKPOINT_RETENTION, CHECKPOINTS_RETAINED, CheckpointRetention, RECOVERY_PATH,
+    },
     sql_error::SqlErrorCode,
     table::TableDescriptor,
 };
@@ -19,6 +21,14 @@ pub(super) fn keep_newest_checkpoint(
 ) -> Result<(), PlanError> {
     if options.get(&CHECKPOINT_INTERVAL)?.is_zero() {
         return Ok(());
+    }
+    if !options.get(&RECOVERY_PATH)?.is_empty() {
+        tracing::warn!(
+            "table `{}` cannot read its rows again: if a job has read from it after the state in `{}` was taken, \
+             this job lacks those rows; resume from the newest checkpoint, or from the savepoint of `thalweg stop`",
+            table.path,
+            RECOVERY_PATH.name
+        );
     }
     options.0.entry(CHECKPOINT_RETENTION.name.to_owned()).or_insert_with(|| RETAIN.to_owned());
     let (risk, option, value) = if options.choice::<CheckpointRetention>()? != CheckpointRetention::Always {

@@ -161,6 +161,16 @@ async fn a_conflict_with_another_subtask_is_retried() {
 }
 
 #[tokio::test]
+async fn a_schema_is_only_looked_up_if_it_may_not_be_registered() {
+    let registry =
+        ScriptedRegistry::start(vec![(200, json!({"id": 7})), (404, json!({"error_code": 40403}))]).await;
+    let client = registry.client(&[("properties.auto.register.schemas", "false")]);
+    assert_eq!(client.register("s", "\"int\"").await.unwrap(), 7);
+    let error = client.register("s", "\"long\"").await.unwrap_err().to_string();
+    assert!(error.contains("lacks the table's schema"), "{error}");
+}
+
+#[tokio::test]
 async fn records_of_many_schemas_keep_their_order_and_get_defaults() {
     let list =
         json!({"type": "record", "name": "list", "fields": [{"name": "next", "type": ["null", "list"]}]});

@@ -224,3 +224,25 @@ async fn a_failed_check_aborts_the_transaction() {
         assert_eq!(text(&client.sql("SELECT COUNT(*), SUM(n) FROM t").await.unwrap()), "2,9", "{deployment}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn timestamps_and_headers_are_written() {
+    let topics = Kafka::shared().topics().await.unwrap();
+    topics.create("stamped", 1).await.unwrap();
+    let mut client = Deployment::Embedded(2).client().await;
+    let script = format!(
+        "CREATE TABLE t (ts TIMESTAMP_LTZ(3) METADATA FROM 'timestamp', id INT,
+           headers MAP<STRING, BYTES> METADATA, k STRING) {};
+         INSERT INTO t (id, k) VALUES (1, 'a');
+         INSERT INTO t SELECT TO_TIMESTAMP_LTZ(1234, 3), 2, MAP['h', x'01'], 'b'",
+        with("stamped", ", 'key.format' = 'raw', 'key.fields' = 'k'")
+    );
+    client.sql(&script).await.unwrap();
+    let records = topics.read("stamped", 2).await.unwrap();
+    assert!(records[0].timestamp > 1234 && records[0].headers.is_empty());
+    assert_eq!((records[1].key_str(), records[1].value_str()), (Some("b"), Some(r#"{"id":2,"k":"b"}"#)));
+    assert_eq!(records[1].timestamp, 1234);
+    let (name, value) = &records[1].headers[0];
+    assert_eq!((name.as_str(), value.as_deref()), ("h", Some(&[1_u8][..])));
+    assert!(client.sql("INSERT INTO t (ts) SELECT TO_TIMESTAMP_LTZ(-1, 3)").await.is_err());
+}

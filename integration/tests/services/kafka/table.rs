@@ -24,6 +24,8 @@ pub const ONLY_SUBTASK: Subtask = Subtask { index: 0, parallelism: 1 };
 pub struct Table {
     connectors: Arc<ConnectorRegistry>,
     pub descriptor: TableDescriptor,
+    /// The job that writes and commits.
+    pub job: JobId,
 }
 
 impl Table {
@@ -52,6 +54,7 @@ impl Table {
         }
         Self {
             connectors: thalweg_connectors::registry(ConnectorsConfig::default()).unwrap(),
+            job: JobId(7),
             descriptor: TableDescriptor {
                 path: TablePath { catalog: text("c"), database: text("d"), table: text("t") },
                 columns: physical.collect(),
@@ -119,25 +122,25 @@ impl Table {
         SinkDescriptor { table: self.descriptor.clone(), overwrite: false, static_partition: BTreeMap::new() }
     }
 
-    /// Opens a writer for the given attempt of job 7, vertex 3, subtask 0.
+    /// Opens a writer for the given attempt of vertex 3, subtask 0.
     pub async fn writer(&self, schema: SchemaRef, attempt: u32) -> Result<Box<dyn SinkWriter>, Error> {
         let sink = self.sink();
         self.connectors.validate_sink(&sink, &schema).map_err(|error| Error::Invalid(error.message))?;
         let subtask = SubtaskId { vertex: VertexId(3), index: 0 };
-        let attempt = Attempt { job: JobId(7), subtask, number: attempt };
+        let attempt = Attempt { job: self.job, subtask, number: attempt };
         sink::open(&self.connectors, &sink, schema, attempt, 0).await
     }
 
     /// Commits prepared transactions and returns their row count.
     pub async fn commit(&self, committables: &[Committable]) -> Result<u64, Error> {
-        commit::commit(&self.connectors, JobId(7), &self.sink(), committables)
+        commit::commit(&self.connectors, self.job, &self.sink(), committables)
             .await
             .map(|outcome| outcome.rows)
     }
 
     /// Aborts all open transactions of the job.
     pub async fn abort(&self) -> Result<(), Error> {
-        commit::abort(&self.connectors, JobId(7), &self.sink()).await
+        commit::abort(&self.connectors, self.job, &self.sink()).await
     }
 }
 
