@@ -234,6 +234,11 @@ impl EventTime {
         (known(&self.input_ms), known(&self.output_ms), self.is_idle.load(Relaxed))
     }
 
+    /// Returns the highest watermark among the splits.
+    pub fn highest_split_ms(&self) -> Option<i64> {
+        self.splits.lock().values().filter_map(|split| split.watermark_ms).max()
+    }
+
     /// Returns at most `limit` splits, lowest watermark first and idle splits last.
     pub fn slowest_splits(&self, limit: usize) -> Vec<SplitProgress> {
         let splits = self.splits.lock();

@@ -416,6 +416,7 @@ async fn handle_command(
                 tasks.checkpoint(&attempts, &barrier);
             }
         }
+        ToWorker::TableWatermark { attempt, watermark_ms } => tasks.share_watermark(attempt, watermark_ms),
         ToWorker::AlignSource { attempt, allowed_ms } => tasks.align_source(attempt, allowed_ms),
         ToWorker::ResultTaken { attempt, chunks } => tasks.result_taken(attempt, chunks),
         ToWorker::CheckpointCompleted { term, attempts, checkpoint } => {

@@ -321,6 +321,11 @@ impl TaskTable {
         self.running(attempts).for_each(|task| task.checkpoint(barrier.clone()));
     }
 
+    /// Tells a subtask that polls a table the highest watermark among the table's subtasks.
+    pub fn share_watermark(&self, attempt: Attempt, watermark_ms: i64) {
+        self.running(&[attempt]).for_each(|task| task.share_watermark(watermark_ms));
+    }
+
     /// Sets the highest watermark up to which a source may read.
     pub fn align_source(&self, attempt: Attempt, allowed_ms: i64) {
         self.running(&[attempt]).for_each(|task| task.align(allowed_ms));

@@ -30,8 +30,6 @@ fn follow(trigger: &str, query: &str, parallelism: u32) {
         site.write("in/.arriving", &format!("1,2026-01-0{day} 10:00:00\n2,2026-01-0{day} 11:00:00\n"));
         fs::rename(site.path("in/.arriving"), site.path(&format!("in/{day}.csv"))).unwrap();
     };
-    // These hold back the watermark from the start. A later file must follow a success file, or an idle
-    // subtask could be overtaken.
     (1..=1 + lag_days).for_each(deliver);
     let job = site.start("job", &["sql", "-f", "days.sql"]);
     let partition = |day: u32| site.path(&format!("days/d=2026-01-0{day}"));

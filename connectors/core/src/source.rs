@@ -4,7 +4,10 @@
 //! every split. On restore, each reader receives the positions of all subtasks and picks its own splits, so
 //! the parallelism may change.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use async_trait::async_trait;
@@ -100,6 +103,15 @@ pub trait SourceReader: Send {
     /// Returns about how many rows have arrived and are still to be read, if the reader can tell. The
     /// autoscaler follows this. It is called after every event, so it must be cheap.
     fn backlog_rows(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns when the latest poll began, if several subtasks poll one table and each reads its share.
+    ///
+    /// Such a reader returns a time from the start, and emits [`SourceEvent::Idle`] after the rows of every
+    /// poll. Its split then does not become idle, but advances to the watermark that the other subtasks had
+    /// reached before the poll.
+    fn poll_started(&self) -> Option<Instant> {
         None
     }
 

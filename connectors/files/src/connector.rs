@@ -128,7 +128,7 @@ impl TableSource for FilesystemConnector {
     }
 
     fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
-        // Subtasks without a new file cannot know how far the directory's event time has come.
+        // With several subtasks, the watermark waits for one more listing.
         if is_watched(table) {
             table.options.entry("scan.parallelism".to_owned()).or_insert_with(|| "1".to_owned());
         }

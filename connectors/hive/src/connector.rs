@@ -122,7 +122,7 @@ impl TableSource for HiveConnector {
     }
 
     fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
-        // Subtasks without a new partition cannot know how far the table's event time has come.
+        // With several subtasks, the watermark waits for one more poll.
         if !self.is_bounded(table) {
             table.options.entry(PARALLELISM.to_owned()).or_insert_with(|| "1".to_owned());
         }

@@ -92,6 +92,9 @@ pub enum ToLeader {
     Draining,
     /// Asks for a delegation token of an impersonated user. The leader replies with [`ToWorker::Token`].
     RequestToken { request: u64, user: String, kind: String, service: String },
+    /// Reports the watermark of a subtask that polls a table. The leader replies with
+    /// [`ToWorker::TableWatermark`].
+    PolledWatermark { attempt: Attempt, watermark_ms: Option<i64> },
 }
 
 /// The events about one job in the part of a process's log that it keeps in memory.
@@ -224,6 +227,11 @@ pub enum ToWorker {
     /// worker cancels its tasks that write.
     BackupLease {
         duration: Duration,
+    },
+    /// The highest watermark that a subtask of the attempt's source has reported.
+    TableWatermark {
+        attempt: Attempt,
+        watermark_ms: i64,
     },
 }
 

@@ -155,6 +155,9 @@ impl TaskTable {
     /// Does nothing: simulated sources do not use watermark alignment.
     pub fn align_source(&self, _: Attempt, _: i64) {}
 
+    /// Does nothing: simulated sources poll no table.
+    pub fn share_watermark(&self, _: Attempt, _: i64) {}
+
     /// Does nothing: simulated tasks have no live results.
     pub fn result_taken(&self, _: Attempt, _: u32) {}
 

@@ -133,6 +133,8 @@ pub enum SplitChange {
     Rows(u32),
     /// The watermark ignores this split until it produces rows again.
     Idle(u32),
+    /// The split has reached this watermark, in milliseconds, without rows of its own.
+    Advance(u32, i64),
     /// The split has been read completely.
     End(u32),
 }

@@ -95,6 +95,7 @@ struct CommandSenders {
     completed: mpsc::Sender<CheckpointId>,
     /// The highest watermark that watermark alignment allows.
     allowed: watch::Sender<i64>,
+    table_watermark: watch::Sender<i64>,
     spill: Arc<Notify>,
 }
 
@@ -235,6 +236,17 @@ impl TaskAttempt {
     pub fn checkpoint_completed(&self, checkpoint: CheckpointId) {
         if let Some(commands) = self.commands.get() {
             let _ = commands.completed.try_send(checkpoint);
+        }
+    }
+
+    /// Passes on the highest watermark among the subtasks of the source, if it has advanced.
+    pub fn share_watermark(&self, watermark_ms: i64) {
+        if let Some(commands) = self.commands.get() {
+            commands.table_watermark.send_if_modified(|known| {
+                let has_advanced = watermark_ms > *known;
+                *known = watermark_ms.max(*known);
+                has_advanced
+            });
         }
     }
 
@@ -423,6 +435,7 @@ impl TaskAttempt {
                 let (barriers, barriers_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
                 let (completed, completed_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
                 let (allowed, allowed_receiver) = watch::channel(i64::MAX);
+                let (table_watermark, table_watermark_receiver) = watch::channel(i64::MIN);
                 let parts = StreamingParts {
                     descriptor: &self.descriptor,
                     context,
@@ -432,11 +445,18 @@ impl TaskAttempt {
                     barriers: barriers_receiver,
                     completed: completed_receiver,
                     allowed: allowed_receiver,
+                    table_watermark: table_watermark_receiver,
                     last: Arc::clone(&self.last),
                 };
                 let task = parts.build().await?;
                 let spill = Arc::clone(&task.spill_requested);
-                self.commands.get_or_init(|| CommandSenders { barriers, completed, allowed, spill });
+                self.commands.get_or_init(|| CommandSenders {
+                    barriers,
+                    completed,
+                    allowed,
+                    table_watermark,
+                    spill,
+                });
                 TaskWork::Streaming(Box::new(task))
             }
         };

@@ -39,7 +39,7 @@ use thalweg_plan::{
         splits::{Scan, for_each_scan},
     },
     stream::{
-        ChainInput, OperatorKind, OperatorSpec, StreamFragment, TwoInputKind, WatermarkAlignment,
+        ChainInput, OperatorKind, OperatorSpec, StreamFragment, TwoInputKind, WatermarkOptions,
         changelog::with_weight,
     },
 };
@@ -48,7 +48,10 @@ use tokio::sync::{mpsc, watch};
 use super::{
     checkpointing::Checkpointing,
     ended::TaskError,
-    input::{Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TaskInput, Timing, check_ranges},
+    input::{
+        Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput, Timing,
+        check_ranges,
+    },
     lookups,
     streaming::StreamingTask,
 };
@@ -92,6 +95,8 @@ pub struct StreamingParts<'a> {
     pub completed: mpsc::Receiver<CheckpointId>,
     /// The highest watermark that watermark alignment allows.
     pub allowed: watch::Receiver<i64>,
+    /// The highest watermark among the subtasks of a source that polls a table.
+    pub table_watermark: watch::Receiver<i64>,
     /// Receives the task's final snapshot.
     pub last: Arc<OnceLock<SubtaskSnapshot>>,
 }
@@ -152,9 +157,14 @@ impl StreamingParts<'_> {
                 let source = opener
                     .source(uid, plan, restored.as_deref(), !over.is_empty(), self.barriers, counters)
                     .await?;
-                let alignment = alignment_of(&fragment.chain)
-                    .map(|spec| Alignment::new(spec, self.descriptor.attempt, self.leader, self.allowed));
-                TaskInput::Source(source.aligned(alignment))
+                let attempt = self.descriptor.attempt;
+                let watermarks = watermark_options(&fragment.chain);
+                let table_watermark = watermarks
+                    .map(|_| TableWatermark::new(attempt, Arc::clone(&self.leader), self.table_watermark));
+                let alignment = watermarks
+                    .and_then(|options| options.alignment.clone())
+                    .map(|spec| Alignment::new(spec, attempt, self.leader, self.allowed));
+                TaskInput::Source(source.aligned(alignment).with_table_watermark(table_watermark))
             }
             ChainInput::Edges { edges, columns } => {
                 let producers = opener.producers(&self.gates, Side::Left, edges, columns)?;
@@ -295,11 +305,11 @@ fn cannot_restore(error: store::Error) -> TaskError {
     TaskError::failed(FailureKind::StateLost, format!("the state of the checkpoint cannot be read: {why}"))
 }
 
-/// Returns the source table's watermark alignment settings, if it has any.
-fn alignment_of(chain: &[OperatorSpec]) -> Option<WatermarkAlignment> {
+/// Returns the source table's watermark settings, if it has a watermark.
+fn watermark_options(chain: &[OperatorSpec]) -> Option<&WatermarkOptions> {
     chain.iter().find_map(|operator| match &operator.kind {
         OperatorKind::Watermarks { options, .. } | OperatorKind::WatermarksWithinBatches { options, .. } => {
-            options.alignment.clone()
+            Some(options)
         }
         _ => None,
     })

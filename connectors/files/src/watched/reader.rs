@@ -61,8 +61,9 @@ pub struct WatchedDirectoryReader {
     /// Whether `SourceEvent::Begin` was emitted for the split with the rows.
     started: bool,
     has_backlog: bool,
-    /// Whether `SourceEvent::Idle` was emitted since the last rows.
+    /// Whether `SourceEvent::Idle` was emitted for the latest listing.
     idle: bool,
+    listing_started: Instant,
     failing_since: Option<Instant>,
 }
 
@@ -106,6 +107,7 @@ pub async fn open_reader(
         started: false,
         has_backlog: false,
         idle: false,
+        listing_started: Instant::now(),
         failing_since: None,
     };
     // List at once, so that existing files hold back the watermark from the start in every subtask.
@@ -203,7 +205,6 @@ impl WatchedDirectoryReader {
         match verdict {
             NextStep::Emit(batch) => {
                 bucket.given(reading.progress());
-                self.idle = false;
                 return Ok(Some(batch));
             }
             NextStep::Skip => return Ok(None),
@@ -226,7 +227,7 @@ impl WatchedDirectoryReader {
         let waits = matches!(self.step, Step::Waiting(_));
         // A sole reader is never idle: other tables' event time would pass the rows of its next file.
         let is_alone = self.subtask.parallelism == 1;
-        if (is_alone || !waits) && !std::mem::replace(&mut self.started, true) {
+        if !std::mem::replace(&mut self.started, true) {
             return Some(SourceEvent::Begin { split: 0, name: self.table.clone() });
         }
         if !self.queue.is_empty() && !std::mem::replace(&mut self.has_backlog, true) {
@@ -238,7 +239,7 @@ impl WatchedDirectoryReader {
         if waits && std::mem::take(&mut self.has_backlog) {
             return Some(SourceEvent::End { split: BACKLOG });
         }
-        let is_caught_up = !is_alone && waits && self.started && self.failing_since.is_none();
+        let is_caught_up = !is_alone && waits && self.failing_since.is_none();
         (is_caught_up && !std::mem::replace(&mut self.idle, true)).then_some(SourceEvent::Idle { split: 0 })
     }
 }
@@ -270,6 +271,8 @@ impl SourceReader for WatchedDirectoryReader {
             match &mut self.step {
                 Step::Waiting(sleep) => {
                     sleep.await;
+                    self.idle = false;
+                    self.listing_started = Instant::now();
                     let files = Arc::clone(&self.files);
                     self.step = Step::Listing(Box::pin(async move { files.look().await }));
                 }
@@ -297,6 +300,10 @@ impl SourceReader for WatchedDirectoryReader {
     fn positions(&self) -> Result<Vec<SplitPosition>> {
         let positions = self.buckets.iter().map(|(number, bucket)| bucket.position(&self.table, *number));
         positions.filter_map(Result::transpose).collect()
+    }
+
+    fn poll_started(&self) -> Option<std::time::Instant> {
+        (self.subtask.parallelism > 1).then(|| self.listing_started.into_std())
     }
 
     fn skipped(&self) -> Option<Count> {

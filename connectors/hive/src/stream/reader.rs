@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
@@ -38,11 +38,12 @@ struct PartitionReader {
     queue: VecDeque<(String, DataFile, u64)>,
     events: VecDeque<SourceEvent>,
     state: ReaderState,
+    poll_started: Instant,
 }
 
 /// Owns the pending future, which makes `next` cancel safe.
 enum ReaderState {
-    Polling(BoxFuture<'static, Result<PartitionFiles>>),
+    Polling(BoxFuture<'static, Result<(Instant, PartitionFiles)>>),
     Reading(String, FileVersion, BoxStream<'static, Result<FileRows>>),
 }
 
@@ -74,6 +75,7 @@ pub async fn open_reader(
         progress,
         queue: VecDeque::new(),
         events: VecDeque::from([begin]),
+        poll_started: Instant::now(),
     }))
 }
 
@@ -81,7 +83,8 @@ fn poll_after(monitor: &Arc<PartitionMonitor>, pause: Duration) -> ReaderState {
     let monitor = Arc::clone(monitor);
     ReaderState::Polling(Box::pin(async move {
         sleep(pause).await;
-        monitor.poll().await
+        let started = Instant::now();
+        monitor.poll().await.map(|listing| (started, listing))
     }))
 }
 
@@ -131,7 +134,8 @@ impl SourceReader for PartitionReader {
         while self.events.is_empty() {
             match &mut self.state {
                 ReaderState::Polling(poll) => {
-                    let listing = poll.await?;
+                    let (started, listing) = poll.await?;
+                    self.poll_started = started;
                     self.enqueue(listing)?;
                 }
                 ReaderState::Reading(partition, file, rows) => {
@@ -148,6 +152,10 @@ impl SourceReader for PartitionReader {
             self.advance();
         }
         Ok(self.events.pop_front())
+    }
+
+    fn poll_started(&self) -> Option<Instant> {
+        (self.monitor.subtask.parallelism > 1).then_some(self.poll_started)
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {

@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
@@ -18,6 +18,7 @@ use thalweg_connector_core::{
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
 use thalweg_files::file_list::{DataFile, FileReader, FileRows};
+use tokio::sync::watch;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
@@ -65,6 +66,7 @@ pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<B
             stored.map(|stored| serde_json::from_slice(&stored.position)).transpose().map_err(undecodable)?;
         cursors.insert(bucket, stored.unwrap_or_else(|| start.clone()));
     }
+    let (poll_sender, poll_receiver) = watch::channel(Instant::now());
     let table = Table::load(env, &scan.table).await?;
     let follower = ReadPlanner {
         steps: VecDeque::from([ReadStep::Event(SourceEvent::Begin {
@@ -79,16 +81,18 @@ pub async fn open_reader(env: &Environment, request: OpenReader<'_>) -> Result<B
             .unwrap_or_else(|| (0..scan.table.readable_columns().count()).collect()),
         is_alone: subtask.parallelism == 1,
         cursors: cursors.clone(),
-        state: ReaderState::Started,
+        state: ReaderState::Polled,
+        poll_started: poll_sender,
         table,
         columns,
         predicate,
         batch_rows,
     };
+    let poll_started = (follower.follows() && !follower.is_alone).then_some(poll_receiver);
     let steps = stream::try_unfold(follower, |mut follower| async move {
         Ok::<_, Error>(follower.next_step().await?.map(|step| (step.run(), follower)))
     });
-    Ok(Box::new(SnapshotReader { cursors, progress: steps.try_flatten().boxed() }))
+    Ok(Box::new(SnapshotReader { cursors, poll_started, progress: steps.try_flatten().boxed() }))
 }
 
 fn split_name(bucket: u32) -> String {
@@ -105,6 +109,7 @@ type Progress = (Option<SourceEvent>, Cursors);
 /// Keeps the pending work in a stream, which makes `next` cancel safe.
 struct SnapshotReader {
     cursors: Cursors,
+    poll_started: Option<watch::Receiver<Instant>>,
     progress: BoxStream<'static, Result<Progress>>,
 }
 
@@ -118,6 +123,10 @@ impl SourceReader for SnapshotReader {
             }
         }
         Ok(None)
+    }
+
+    fn poll_started(&self) -> Option<Instant> {
+        self.poll_started.as_ref().map(|started| *started.borrow())
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {
@@ -143,6 +152,7 @@ struct ReadPlanner {
     cursors: Cursors,
     steps: VecDeque<ReadStep>,
     state: ReaderState,
+    poll_started: watch::Sender<Instant>,
 }
 
 /// What the reader does next: emit an event, read a file, or move the cursors of finished buckets.
@@ -154,7 +164,7 @@ enum ReadStep {
 
 #[derive(Clone, Copy, PartialEq)]
 enum ReaderState {
-    Started,
+    Polled,
     CatchingUp,
     CaughtUp,
     Ended,
@@ -239,6 +249,8 @@ impl ReadPlanner {
         if before == ReaderState::CaughtUp {
             let interval = TableOptions(&self.options).value("monitor-interval").unwrap_or(MONITOR_INTERVAL);
             tokio::time::sleep(interval.max(Duration::from_millis(10))).await;
+            self.state = ReaderState::Polled;
+            self.poll_started.send_replace(Instant::now());
             return self.table.refresh().await;
         }
         if before == ReaderState::CatchingUp {

@@ -113,6 +113,11 @@ pub enum Event {
     OutputRolledBack(CheckpointId, Result<(), Failure>),
     /// The result of [`Action::RecoverOutput`].
     OutputRecovered(Result<(), Failure>),
+    /// A subtask that polls a table reports the watermark of the rows that it has read.
+    PolledWatermark {
+        attempt: Attempt,
+        watermark_ms: Option<i64>,
+    },
     /// A source reports its watermark for watermark alignment.
     SourceTime {
         attempt: Attempt,
@@ -214,6 +219,12 @@ pub enum Action {
         worker: WorkerId,
         attempts: Vec<Attempt>,
         barrier: Barrier,
+    },
+    /// Send a subtask that polls a table the highest watermark among the table's subtasks.
+    ShareWatermark {
+        worker: WorkerId,
+        attempt: Attempt,
+        watermark_ms: i64,
     },
     /// Send a source the highest watermark that it may reach.
     AlignSource {

@@ -326,6 +326,7 @@ impl JobMaster {
             Event::CheckpointCommitted { checkpoint, outcome } => {
                 self.checkpoint_committed(checkpoint, outcome, now);
             }
+            Event::PolledWatermark { attempt, watermark_ms } => self.share_watermark(attempt, watermark_ms),
             Event::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 self.align_source(attempt, &group, watermark_ms, max_drift_ms);
             }

@@ -241,6 +241,14 @@ impl Operator for Watermarks {
                 self.counters.event_time.change_split(split, |progress| progress.is_idle = true);
                 self.aligned.idle(input)
             }
+            SplitChange::Advance(split, watermark_ms) => {
+                let input = self.input_of(split);
+                self.counters.event_time.change_split(split, |progress| {
+                    progress.watermark_ms = progress.watermark_ms.max(Some(watermark_ms));
+                    progress.is_idle = false;
+                });
+                self.aligned.advance(input, Watermark(watermark_ms))
+            }
             SplitChange::End(split) => {
                 let input = self.input_of(split);
                 self.aligned.advance(input, Watermark::END)

@@ -3,6 +3,7 @@
 mod alignment;
 mod edges;
 mod plan_reader;
+mod table_watermark;
 mod source;
 
 use std::time::Duration;
@@ -15,6 +16,7 @@ pub use self::{
     edges::EdgeInput,
     plan_reader::{PlanReader, PlannedSplit, check_ranges},
     source::{SourceInput, Timing},
+    table_watermark::TableWatermark,
 };
 use super::ended::TaskError;
 use crate::{

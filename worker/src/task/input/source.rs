@@ -18,7 +18,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{Alignment, InputElement};
+use super::{Alignment, InputElement, TableWatermark};
 use crate::{
     counters::TaskCounters,
     operator::traits::{Side, SplitChange},
@@ -54,6 +54,7 @@ pub struct SourceInput {
     /// The reader's count of malformed input, if it keeps one.
     skipped: Option<Count>,
     alignment: Option<Alignment>,
+    table_watermark: Option<Box<TableWatermark>>,
     /// Set once a stop-with-savepoint barrier has been emitted.
     stopped: bool,
 }
@@ -131,6 +132,7 @@ impl SourceInput {
             plan,
             counters,
             alignment: None,
+            table_watermark: None,
             stopped: false,
         }
     }
@@ -138,6 +140,12 @@ impl SourceInput {
     /// Sets the source's watermark alignment.
     pub fn aligned(self, alignment: Option<Alignment>) -> Self {
         Self { alignment, ..self }
+    }
+
+    /// Follows the watermark of the other subtasks, if the reader polls a table together with them.
+    pub fn with_table_watermark(self, table_watermark: Option<TableWatermark>) -> Self {
+        let table_watermark = table_watermark.filter(|_| self.reader.poll_started().is_some());
+        Self { table_watermark: table_watermark.map(Box::new), ..self }
     }
 
     /// Returns whether a stop-with-savepoint barrier has been emitted.
@@ -196,6 +204,7 @@ impl SourceInput {
                 Some(barrier) = self.barriers.recv() => return Ok(Some(self.barrier(barrier))),
                 () = until(idle_deadline) => self.mark_idle(),
                 () = wait_for_alignment(&mut self.alignment, &self.counters) => {}
+                () = exchange_watermarks(self.table_watermark.as_deref_mut(), &self.counters) => {}
                 event = next_event, if !is_ahead => match event {
                     Ok(Some(event)) => self.event(event),
                     Ok(None) => return Ok(None),
@@ -237,6 +246,13 @@ impl SourceInput {
                 self.queued.push_back(InputElement::Split(SplitChange::Rows(split)));
                 self.queued.push_back(InputElement::Rows(Side::Left, batch));
             }
+            SourceEvent::Idle { split } if self.table_watermark.is_some() => self.poll_finished(split),
+            // A program may assign watermarks further on, which a subtask without any file must not hold back.
+            SourceEvent::Idle { .. }
+                if self.reader.poll_started().is_some() && self.counters.records_in.get() == 0 =>
+            {
+                self.queued.push_back(InputElement::Time(TimeChange::Idle));
+            }
             // A configured idle timeout overrides the reader's own idleness detection.
             SourceEvent::Idle { split } if self.idle_timeout.is_none() => {
                 self.queued.push_back(InputElement::Split(SplitChange::Idle(split)));
@@ -247,6 +263,15 @@ impl SourceInput {
                 self.counters.event_time.end_split(split);
                 self.queued.push_back(InputElement::Split(SplitChange::End(split)));
             }
+        }
+    }
+
+    fn poll_finished(&mut self, split: u32) {
+        let polled = self.table_watermark.as_mut().zip(self.reader.poll_started());
+        if let Some(watermark_ms) = polled.and_then(|(table, started)| table.take_before(started)) {
+            // The idle timeout counts from the last rows of any subtask.
+            self.splits.insert(split, Activity { last: Instant::now(), idle: false });
+            self.queued.push_back(InputElement::Split(SplitChange::Advance(split, watermark_ms)));
         }
     }
 
@@ -289,6 +314,13 @@ async fn explain(
 async fn wait_for_alignment(alignment: &mut Option<Alignment>, counters: &TaskCounters) {
     match alignment {
         Some(alignment) => alignment.wait_for_alignment(&counters.event_time).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn exchange_watermarks(table_watermark: Option<&mut TableWatermark>, counters: &TaskCounters) {
+    match table_watermark {
+        Some(table_watermark) => table_watermark.exchange(&counters.event_time).await,
         None => std::future::pending().await,
     }
 }

@@ -51,6 +51,9 @@ impl Cluster {
             Action::TriggerCheckpoint { worker, attempts, barrier } => {
                 self.send(&worker, ToWorker::Checkpoint { term, attempts, barrier });
             }
+            Action::ShareWatermark { worker, attempt, watermark_ms } => {
+                self.send(&worker, ToWorker::TableWatermark { attempt, watermark_ms });
+            }
             Action::AlignSource { worker, attempt, allowed_ms } => {
                 self.send(&worker, ToWorker::AlignSource { attempt, allowed_ms });
             }

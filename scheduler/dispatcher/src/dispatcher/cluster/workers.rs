@@ -156,6 +156,9 @@ impl Cluster {
             ToLeader::Snapshot { attempt, checkpoint, snapshot } => {
                 self.dispatch_event(attempt.job, Event::Snapshot { attempt, checkpoint, snapshot }, now);
             }
+            ToLeader::PolledWatermark { attempt, watermark_ms } => {
+                self.dispatch_event(attempt.job, Event::PolledWatermark { attempt, watermark_ms }, now);
+            }
             ToLeader::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 let event = Event::SourceTime { attempt, group, watermark_ms, max_drift_ms };
                 self.dispatch_event(attempt.job, event, now);

@@ -140,7 +140,9 @@ impl World {
             }
             Action::AdoptSlot { worker, allocation } => drop(self.slots.insert(allocation, worker)),
             Action::LoadGraph(_) => panic!("the graph is complete"),
-            Action::AlignSource { .. } => panic!("a batch has no event time: {action:?}"),
+            Action::AlignSource { .. } | Action::ShareWatermark { .. } => {
+                panic!("a batch has no event time: {action:?}")
+            }
             Action::TriggerCheckpoint { .. }
             | Action::NotifyCheckpoint { .. }
             | Action::StoreCheckpoint { .. }
