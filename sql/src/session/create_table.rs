@@ -161,7 +161,11 @@ impl Session {
         }
         let is_text =
             descriptor.options.get("format").is_some_and(|format| format == "csv" || format == "json");
-        if let Some(mark) = is_text.then_some(INFERRED_COLUMNS).or(may_be_base.then_some(INFERRED_BASE)) {
+        // Files may gain a column while a lasting table keeps its own.
+        let is_lasting = descriptor.connector() == "filesystem" && self.catalogs.is_lasting(&path.catalog);
+        if let Some(mark) =
+            (is_text || is_lasting).then_some(INFERRED_COLUMNS).or(may_be_base.then_some(INFERRED_BASE))
+        {
             table.options.entry(mark.to_owned()).or_insert_with(|| true.to_string());
         }
         Ok(None)

@@ -2,6 +2,7 @@
 //! columns with static partition values or NULL.
 
 mod assignment;
+mod stale_columns;
 
 use std::collections::BTreeMap;
 
@@ -72,6 +73,9 @@ impl Binder<'_> {
         let mut reader = *self;
         reader.name_scope.written = Some(&path).filter(|_| !insert.hint.contains_key("path"));
         let plan = reader.bind_query(&insert.query).await?;
+        if insert.overwrite {
+            Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
+        }
         let partition = static_partition(&path, &table, &insert.partition)?;
         let given = match &insert.columns {
             Some(columns) => by_name(&table, columns, &partition)?,
