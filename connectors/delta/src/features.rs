@@ -7,7 +7,8 @@ use crate::types::any_field;
 
 const WRITER_VERSION_MAX: i32 = 7;
 
-/// The writer features that ask nothing more of an append or an overwrite, or that are checked below.
+/// The writer features that ask nothing more of an append or an overwrite, or that are checked below. A change
+/// data feed needs no change files where whole files are added and removed.
 const KNOWN_FEATURES: &[&str] = &[
     "allowColumnDefaults",
     "appendOnly",
@@ -42,7 +43,7 @@ pub fn check_writable(url: &str, snapshot: &Snapshot, overwrites: bool) -> Resul
             "cannot write the Delta table `{url}`: {reason} is not supported; write the table with Spark"
         )))
     };
-    let (protocol, properties) = (snapshot.table_configuration().protocol(), snapshot.table_properties());
+    let protocol = snapshot.table_configuration().protocol();
     if protocol.min_writer_version() > WRITER_VERSION_MAX {
         return refuse(format!("its writer version {}", protocol.min_writer_version()));
     }
@@ -55,16 +56,15 @@ pub fn check_writable(url: &str, snapshot: &Snapshot, overwrites: bool) -> Resul
     {
         return refuse(format!("the feature `checkConstraints`, which its constraint `{name}` uses,"));
     }
-    if properties.enable_change_data_feed == Some(true) {
-        return refuse("its feature `changeDataFeed`".to_owned());
-    }
     for (feature, prefix) in COLUMN_FEATURES {
         let uses = |field: &StructField| field.metadata.keys().any(|key| key.starts_with(prefix));
         if let Some(column) = snapshot.schema().fields().find(|column| any_field(column, &uses)) {
             return refuse(format!("the feature `{feature}`, which its column `{}` uses,", column.name));
         }
     }
-    if overwrites && properties.append_only == Some(true) {
+    // The kernel reads only `true`, whereas Spark ignores case.
+    let append_only = snapshot.metadata_configuration().get("delta.appendOnly");
+    if overwrites && append_only.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         return Err(Error::Invalid(format!(
             "the Delta table `{url}` has `delta.appendOnly` set; use INSERT INTO"
         )));

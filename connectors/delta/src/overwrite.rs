@@ -34,7 +34,10 @@ pub async fn replaced_files(
     let replaced = async |snapshot: SnapshotRef| {
         let mut replaced = Vec::new();
         for file in live_files::list(table, snapshot, None).await? {
-            let values = partition_values::parse_all(&schema, &file.partition_values, zone)?;
+            // Some writers log an empty string, whose rows belong to the partition NULL.
+            let mut texts = file.partition_values.clone();
+            texts.retain(|_, text| text.as_deref() != Some(""));
+            let values = partition_values::parse_all(&schema, &texts, zone)?;
             if table_as::replaces_table(sink) || partitions.contains(&values) {
                 replaced.push(file);
             }
