@@ -26,6 +26,7 @@ mod installation;
 mod job_logs;
 mod job_states;
 mod jobs;
+mod lakes;
 mod library;
 mod messages;
 mod new_project;

@@ -27,6 +27,7 @@ pub mod committable;
 pub mod last_rows;
 pub mod condition;
 mod environment;
+pub mod hadoop_conf_dir;
 pub mod metastore;
 pub mod connector;
 pub mod custom;

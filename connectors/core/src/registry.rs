@@ -19,6 +19,7 @@ use datafusion::{
     execution::{
         SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext, runtime_env::RuntimeEnv,
     },
+    logical_expr::Expr,
     physical_plan::metrics::Count,
 };
 use futures::{StreamExt, stream};
@@ -365,6 +366,16 @@ impl Connectors for ConnectorRegistry {
         // The writer of a mutation does not know its attempt.
         guarantees.allows_concurrent_attempts &= Mutation::of(sink).is_none();
         Some(guarantees)
+    }
+
+    async fn prepare_row_changes(
+        &self,
+        table: &mut TableDescriptor,
+        statement: &str,
+        filters: &[Expr],
+    ) -> Result<(), SqlError> {
+        let mutator = self.mutator(table)?;
+        Ok(mutator.prepare_row_changes(&self.env, table, statement, filters).await?)
     }
 
     fn granularity(&self, table: &TableDescriptor) -> Option<Granularity> {

@@ -7,12 +7,12 @@ use std::{
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
+use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream, logical_expr::Expr};
 use thalweg_connector_core::{
     Connector, Environment, committable,
     connector::{Capabilities, Committer, Mutator, TableCatalog, TableSink, TableSource},
     error::{Error, Result},
-    guarantees::{SinkGuarantees, SourceGuarantees},
+    guarantees::{LossPolicy, SinkGuarantees, SourceGuarantees},
     options::{DeclaredOptions, TableOptions},
     provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
@@ -32,7 +32,7 @@ use thalweg_plan::{
 };
 
 use crate::{
-    commit::{self, SinkCommittable},
+    commit::{self, ReadRows, SinkCommittable},
     definition::describe,
     manifest::entry::FileContent,
     operation::Operation,
@@ -274,9 +274,30 @@ impl Committer for IcebergConnector {
     }
 }
 
+#[async_trait]
 impl Mutator for IcebergConnector {
     fn granularity(&self) -> Option<Granularity> {
         Some(Granularity::Position)
+    }
+
+    async fn prepare_row_changes(
+        &self,
+        env: &Environment,
+        descriptor: &mut TableDescriptor,
+        statement: &str,
+        filters: &[Expr],
+    ) -> Result<()> {
+        let table = Table::load(env, descriptor).await?;
+        let property = format!("write.{statement}.mode");
+        if table.metadata().property::<String>(&property).as_deref() == Some("copy-on-write") {
+            LossPolicy::of(descriptor).possible(format!(
+                "`{property}` is `copy-on-write`, but the statement writes delete files; if a reader cannot \
+                 apply those, call `rewrite_data_files` afterwards"
+            ));
+        }
+        let read = ReadRows::new(&table, descriptor, statement, filters)?;
+        read.set(descriptor);
+        Ok(())
     }
 }
 

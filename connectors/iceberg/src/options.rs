@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    hadoop_conf_dir,
     options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
 };
 use thalweg_graph::table::TableDescriptor;
@@ -14,8 +15,13 @@ pub const DATABASE: &str = "catalog-database";
 pub const TABLE: &str = "catalog-table";
 pub const TABLE_UUID: &str = "table-uuid";
 pub const UPSERT: &str = "write.upsert.enabled";
+pub const UPSERT_HINT: &str = "upsert-enabled";
 pub const TARGET_FILE_BYTES: &str = "write.target-file-size-bytes";
 pub const IGNORE_MISSING_OUTPUT: &str = "sink.restore.ignore-missing-output";
+/// The options that name the snapshot at which a stream starts.
+const STARTS: [&str; 3] = ["start-snapshot-id", "start-tag", "start-snapshot-timestamp"];
+/// Begins the options that add a header to the requests to a REST catalog.
+pub const HEADER_PREFIX: &str = "header.";
 /// The options that select a snapshot other than the current one.
 pub const TIME_TRAVEL: [&str; 4] = ["snapshot-id", "as-of-timestamp", "branch", "tag"];
 
@@ -25,6 +31,11 @@ pub const CONNECTION_OPTIONS: &[OptionSpec] = &[
     option("uri", ValueType::Text, "The address of the REST catalog or the metastore"),
     option("warehouse", ValueType::Text, "The directory of new tables, or the REST catalog's name for it"),
     option("hive-conf-dir", ValueType::Text, "The directory with `hive-site.xml`"),
+    hadoop_conf_dir::OPTION,
+    option("prefix", ValueType::Text, "The path after `v1`, unless the REST catalog overrides it"),
+    option("rest.auth.type", ValueType::OneOf(&["none", "basic", "oauth2", "sigv4"]), "How to log in"),
+    option("rest.auth.basic.username", ValueType::Text, "The user for `basic`"),
+    option("rest.auth.basic.password", ValueType::Text, "The password for `basic`"),
     option("credential", ValueType::Text, "OAuth's `client-id:secret`"),
     option("token", ValueType::Text, "A bearer token"),
     option("scope", ValueType::Text, "OAuth's scope"),
@@ -36,11 +47,11 @@ pub const CONNECTION_OPTIONS: &[OptionSpec] = &[
     option("rest.secret-access-key", ValueType::Text, "The AWS secret key"),
     option("rest.session-token", ValueType::Text, "The AWS session token"),
     option("cache-enabled", ValueType::Bool, NO_EFFECT),
+    option("cache.expiration-interval-ms", ValueType::Text, NO_EFFECT),
     option("clients", ValueType::Number, NO_EFFECT),
     option("io-impl", ValueType::Text, NO_EFFECT),
     option("property-version", ValueType::Number, NO_EFFECT),
     refused("catalog-impl", "set `catalog-type` to `hive`, `hadoop` or `rest`; AWS Glue is a REST catalog"),
-    refused("hadoop-conf-dir", "set HADOOP_CONF_DIR for the process"),
 ];
 
 const CATALOG_OPTIONS: &[OptionSpec] = &[
@@ -54,7 +65,10 @@ const STARTING_STRATEGIES: &[&str] = &[
     "INCREMENTAL_FROM_LATEST_SNAPSHOT_EXCLUSIVE",
     "INCREMENTAL_FROM_EARLIEST_SNAPSHOT",
     "INCREMENTAL_FROM_SNAPSHOT_ID",
+    "INCREMENTAL_FROM_SNAPSHOT_TIMESTAMP",
 ];
+
+const NEW_PROPERTY: &str = "A property of the table that the first insert creates";
 
 /// The options that only a table has.
 pub const TABLE_OPTIONS: &[OptionSpec] = &[
@@ -71,6 +85,8 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option("monitor-interval", ValueType::Duration, "How often a stream looks for new snapshots"),
     option("starting-strategy", ValueType::OneOf(STARTING_STRATEGIES), "Where a stream starts"),
     option("start-snapshot-id", ValueType::Number, "The snapshot after which a stream starts"),
+    option("start-tag", ValueType::Text, "The tag after which a stream starts"),
+    option("start-snapshot-timestamp", ValueType::Number, "A stream starts at these epoch milliseconds"),
     option("streaming-skip-delete-snapshots", ValueType::Bool, "Lets a stream ignore deletes"),
     option(
         "streaming-skip-overwrite-snapshots",
@@ -80,6 +96,32 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option(UPSERT, ValueType::Bool, "Replaces the row that has the same primary key"),
     option(TARGET_FILE_BYTES, ValueType::Number, "The size at which a new data file is started"),
     option(IGNORE_MISSING_OUTPUT, ValueType::Bool, "Restores although a checkpoint's output cannot be found"),
+    option(UPSERT_HINT, ValueType::Bool, "Overrides `write.upsert.enabled`"),
+    option("target-file-size-bytes", ValueType::Number, "Overrides `write.target-file-size-bytes`"),
+    option("write-format", ValueType::OneOf(&["parquet"]), "The format of new data files"),
+    option("format-version", ValueType::OneOf(&["2"]), NEW_PROPERTY),
+    option("write.format.default", ValueType::OneOf(&["parquet"]), NEW_PROPERTY),
+    option("write.parquet.compression-codec", ValueType::Text, NEW_PROPERTY),
+    option("write.distribution-mode", ValueType::OneOf(&["none", "hash", "range"]), NEW_PROPERTY),
+    option("write.metadata.delete-after-commit.enabled", ValueType::Bool, NEW_PROPERTY),
+    option("write.metadata.previous-versions-max", ValueType::Number, NEW_PROPERTY),
+    option("case-sensitive", ValueType::Bool, NO_EFFECT),
+    option("include-column-stats", ValueType::Bool, NO_EFFECT),
+    option("split-size", ValueType::Number, NO_EFFECT),
+    option("split-lookback", ValueType::Number, NO_EFFECT),
+    option("split-file-open-cost", ValueType::Number, NO_EFFECT),
+    option("max-planning-snapshot-count", ValueType::Number, NO_EFFECT),
+    option("max-allowed-planning-failures", ValueType::Text, NO_EFFECT),
+    option("write-parallelism", ValueType::Number, NO_EFFECT),
+    option("distribution-mode", ValueType::Text, NO_EFFECT),
+    option("compression-codec", ValueType::Text, NO_EFFECT),
+    option("compression-level", ValueType::Text, NO_EFFECT),
+    option("compression-strategy", ValueType::Text, NO_EFFECT),
+    refused("overwrite-enabled", "use INSERT OVERWRITE or INSERT INTO"),
+    refused("limit", "use LIMIT"),
+    refused("watermark-column", "declare a table with WATERMARK FOR"),
+    refused("end-snapshot-id", "a bounded scan reads a whole snapshot, which `snapshot-id` selects"),
+    refused("end-tag", "a bounded scan reads a whole snapshot, which `tag` selects"),
 ];
 
 /// The values of `catalog-type`.
@@ -150,30 +192,38 @@ fn check_name(part: &str, name: &str) -> Result<()> {
 
 /// Validates the options of `CREATE CATALOG`.
 pub fn check_catalog(env: &Environment, options: &BTreeMap<String, String>) -> Result<()> {
-    options::check(CONNECTOR, options, &[CATALOG_OPTIONS, CONNECTION_OPTIONS].concat())?;
+    check_options(options, CATALOG_OPTIONS)?;
     check_connection(env, TableOptions(options))
 }
 
 /// Validates the options that a user can give a table.
 pub fn check_table(env: &Environment, options: &BTreeMap<String, String>) -> Result<()> {
-    options::check(CONNECTOR, options, &[TABLE_OPTIONS, CONNECTION_OPTIONS].concat())?;
+    check_options(options, TABLE_OPTIONS)?;
     let given = TableOptions(options);
     let is_streaming = given.is_set("streaming");
     let selectors = TIME_TRAVEL.into_iter().filter(|name| options.contains_key(*name));
     let mut selectors =
         selectors.chain((is_streaming && !options.contains_key("branch")).then_some("streaming"));
-    if let (Some(first), Some(second)) = (selectors.next(), selectors.next()) {
+    let mut starts = STARTS.into_iter().filter(|name| options.contains_key(*name));
+    if let Some((first, second)) = selectors.next().zip(selectors.next()).or(starts.next().zip(starts.next()))
+    {
         return Err(Error::InvalidOption(format!("options `{first}` and `{second}` exclude each other")));
     }
-    let start =
-        ["start-snapshot-id", "starting-strategy"].into_iter().find(|name| options.contains_key(*name));
+    let start = STARTS.into_iter().chain(["starting-strategy"]).find(|name| options.contains_key(*name));
     if let Some(name) = start.filter(|_| !is_streaming) {
         return Err(Error::InvalidOption(format!("option `{name}` needs `streaming` = `true`")));
     }
     check_connection(env, given)
 }
 
+fn check_options(options: &BTreeMap<String, String>, own: &[OptionSpec]) -> Result<()> {
+    let mut named = options.clone();
+    named.retain(|name, _| !name.starts_with(HEADER_PREFIX));
+    options::check(CONNECTOR, &named, &[own, CONNECTION_OPTIONS].concat())
+}
+
 fn check_connection(env: &Environment, given: TableOptions<'_>) -> Result<()> {
+    hadoop_conf_dir::check(env, given)?;
     match CatalogType::of(given) {
         CatalogType::Hadoop => env.check_path(given.required(CONNECTOR, "warehouse")?),
         CatalogType::Rest => given.required(CONNECTOR, "uri").map(drop),

@@ -98,7 +98,8 @@ pub fn head(table: &Table, branch: Option<&str>) -> Result<Option<i64>> {
     }
 }
 
-fn reference(table: &Table, kind: &str, name: &str) -> Result<i64> {
+/// Returns the snapshot of a `tag` or a `branch`.
+pub fn reference(table: &Table, kind: &str, name: &str) -> Result<i64> {
     let found = table.metadata().refs.get(name).filter(|reference| reference.kind == kind);
     let missing = || Error::Invalid(format!("the Iceberg table `{}` has no {kind} `{name}`", table.name));
     found.map(|reference| reference.snapshot_id).ok_or_else(missing)

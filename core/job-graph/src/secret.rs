@@ -15,6 +15,7 @@ pub fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     // The masters' address may include a ZooKeeper login, and functions get their passwords as job parameters.
     matches!(name.as_str(), "mesos.master" | "pipeline.global-job-parameters")
+        || name.strip_prefix("header.").is_some_and(|header| header.contains("auth") || header == "cookie")
         || WORDS.iter().any(|word| name.contains(word))
 }
 

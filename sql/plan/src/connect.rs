@@ -12,6 +12,7 @@ use datafusion::{
     catalog::TableProvider,
     common::ScalarValue,
     execution::{SessionState, runtime_env::RuntimeEnv},
+    logical_expr::Expr,
 };
 use thalweg_graph::{
     Options, SqlError,
@@ -184,6 +185,17 @@ pub trait Connectors: Debug + Send + Sync {
     /// Returns what a job gets that writes to the sink, or `None` if it cannot be written.
     fn sink_guarantees(&self, _sink: &SinkDescriptor) -> Option<SinkGuarantees> {
         None
+    }
+
+    /// Adds to the sink's `table` what its commit needs to find conflicts with rows that are changed by position.
+    /// `statement` is `delete`, `update` or `merge`, and has read only rows that pass all `filters`.
+    async fn prepare_row_changes(
+        &self,
+        _table: &mut TableDescriptor,
+        _statement: &str,
+        _filters: &[Expr],
+    ) -> Result<(), SqlError> {
+        Ok(())
     }
 
     /// Returns what `DELETE` and other mutations can change in the table, or `None` if it supports none.

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use datafusion::{
     catalog::view::ViewTable,
-    common::ScalarValue,
+    common::{ScalarValue, tree_node::TreeNodeRecursion},
     logical_expr::{Case, Expr, LogicalPlan, LogicalPlanBuilder, lit},
 };
 use thalweg_graph::{
@@ -19,6 +19,7 @@ use thalweg_plan::{
     functions::relational::changed_once,
     row_changes::{self, FILE_COLUMN, FILE_KEY, INSERT_COLUMN, POSITION_COLUMN, POSITION_KEY},
     sql_type::{self, SqlType},
+    tree::Tree as _,
 };
 
 use super::{
@@ -95,11 +96,33 @@ impl Binder<'_> {
         let selected = MergeQuery::new(table, query, clauses, merge)?;
         let target = self.table(path, &with_positions(table), &no_hint).await?;
         let rows = self.bind_over(&selected.query, target).await?;
+        let statement = match (merge, clauses) {
+            (Some(_), _) => "merge",
+            (None, [MergeClause { action: MergeAction::Delete, .. }]) => "delete",
+            (None, _) => "update",
+        };
+        let filters = self.target_filters(&rows).unwrap_or_default();
+        self.connectors.prepare_row_changes(&mut sink.table, statement, &filters).await?;
         let mut plan = self.new_rows(table, rows, clauses, &selected)?;
         if merge.is_some() && clauses.iter().any(|clause| clause.case == MergeCase::Matched) {
             plan = self.refuse_repeated_changes(plan).await?;
         }
         Ok(InsertInto { plan, sink })
+    }
+
+    /// Returns the filters that the optimizer pushes into the only scan of the target.
+    fn target_filters(&self, rows: &LogicalPlan) -> Option<Vec<Expr>> {
+        let optimized = self.state.optimize(rows).ok()?;
+        let mut scans = Vec::new();
+        let walk = optimized.apply(|node| {
+            if let LogicalPlan::TableScan(scan) = node
+                && scan.source.schema().fields().find(POSITION_COLUMN).is_some()
+            {
+                scans.push(scan.filters.clone());
+            }
+            Ok(TreeNodeRecursion::Continue)
+        });
+        scans.pop().filter(|_| walk.is_ok() && scans.is_empty())
     }
 
     /// Keeps the rows to which a clause applies, and projects them to the columns that the sink expects.

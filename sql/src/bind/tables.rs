@@ -185,6 +185,9 @@ impl Binder<'_> {
                 changing_table::mark(with_statistics(provider, TableStatistics::of(table)?), &descriptor)
             }
         };
+        if descriptor.connector() == "iceberg" {
+            self.declared().expect_uuids();
+        }
         self.declared().add_table(&provider, columns);
         let is_physical = |column: &TableColumn| matches!(column.kind, ColumnKind::Physical { .. });
         if watermark.is_none() && !is_normalized && table.columns.iter().all(is_physical) {

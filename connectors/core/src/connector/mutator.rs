@@ -2,6 +2,7 @@
 
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
+use datafusion::logical_expr::Expr;
 use thalweg_graph::{
     JobId,
     table::{Committable, TableDescriptor},
@@ -19,6 +20,18 @@ use crate::{
 pub trait Mutator: Send + Sync {
     /// Returns what `DELETE` and other mutations can change, or `None` if the connector supports none.
     fn granularity(&self) -> Option<Granularity>;
+
+    /// Adds to the sink's `table` what its commit needs to find conflicts with rows that are changed by position.
+    /// `statement` is `delete`, `update` or `merge`, and has read only rows that pass all `filters`.
+    async fn prepare_row_changes(
+        &self,
+        _env: &Environment,
+        _table: &mut TableDescriptor,
+        _statement: &str,
+        _filters: &[Expr],
+    ) -> Result<()> {
+        Ok(())
+    }
 
     /// Opens a writer that stages a mutation's changes, which have `schema`.
     async fn open_mutation(

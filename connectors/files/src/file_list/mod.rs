@@ -4,6 +4,7 @@
 //! the other formats, become splits that a [`FileReader`] reads in the task.
 
 mod description;
+mod size;
 mod deletes;
 mod reader;
 mod split;

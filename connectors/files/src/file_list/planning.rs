@@ -30,6 +30,7 @@ use thalweg_plan::{
 
 use super::{
     description::{DataFile, FileLayout, ScanColumns, project},
+    size::explain_size,
     split::{self, SharedSettings},
 };
 use crate::{
@@ -207,7 +208,13 @@ impl GroupPlanner<'_> {
         };
         let files =
             group.files.iter().map(|(path, file)| file.partitioned(path.clone())).collect::<Result<_>>()?;
-        let config = scan.config(self.session, files).await?;
+        let config = match scan.config(self.session, files).await {
+            Ok(config) => config,
+            Err(error) => {
+                let files = group.files.iter().map(|(_, file)| file).collect();
+                return Err(explain_size(self.scan.file_systems, files, error).await);
+            }
+        };
         // Of many files, only a sample of the footers was read. The table's metadata has the exact count.
         let mut statistics = config.statistics();
         if let (Precision::Inexact(_), Some(rows)) = (statistics.num_rows, rows(group)) {

@@ -36,6 +36,7 @@ use thalweg_formats::{
 use super::{
     deletes::{Deletes, LoadDeletes},
     description::{DataFile, ScanColumns, project},
+    size::explain_size,
 };
 use crate::{decoding::SplitDecoder, reader::sliced, skipping::Skipping};
 
@@ -119,10 +120,18 @@ impl FileReader {
         range: Range<u64>,
         from: u64,
     ) -> BoxStream<'static, Result<FileRows>> {
+        let listed = Arc::new((Arc::clone(&self.env.file_systems), file.clone()));
         let opened = (!range.is_empty()).then(|| self.clone().open(file, range, from));
         stream::iter(opened)
             .then(|opened| opened)
             .try_flatten()
+            .or_else(move |error| {
+                let listed = Arc::clone(&listed);
+                async move {
+                    let (file_systems, file) = &*listed;
+                    Err::<FileRows, _>(explain_size(file_systems, vec![file], error).await)
+                }
+            })
             .map_err(Error::without_advice_to_skip)
             .boxed()
     }

@@ -137,12 +137,14 @@ impl Casts {
 
     fn suffice_for_row(&self, from: &Fields, to: &Fields) -> bool {
         let found = to.iter().zip(schema::match_fields(from, to));
-        let mut both = found.filter_map(|(to, position)| Some((&from[position?], to)));
-        both.all(|(from, to)| {
-            from.name() == to.name()
-                && from.is_nullable() == to.is_nullable()
-                && self.suffice(from.data_type(), to.data_type())
-        })
+        let mut both = found.filter_map(|(to, position)| Some((&from[position?], to))).peekable();
+        // DataFusion refuses to cast between rows that have no field in common.
+        both.peek().is_some()
+            && both.all(|(from, to)| {
+                from.name() == to.name()
+                    && from.is_nullable() == to.is_nullable()
+                    && self.suffice(from.data_type(), to.data_type())
+            })
     }
 
     fn suffice_for_field(&self, from: &Field, to: &Field) -> bool {

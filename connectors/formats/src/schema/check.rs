@@ -6,8 +6,7 @@ use thalweg_graph::table::TablePath;
 use thalweg_plan::sql_type::SqlType;
 
 use super::{
-    mapping::UNMATCHED,
-    names::{match_columns, match_fields},
+    names::{UNMATCHED, match_columns, match_fields},
     types::{can_read, children, type_text},
 };
 

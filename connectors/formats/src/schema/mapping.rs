@@ -12,11 +12,9 @@ use thalweg_connector_core::error::{Error, Result};
 
 use super::{
     convert::cast,
+    names::UNMATCHED,
     types::{children, with_children},
 };
-
-/// How the names begin that are to match nothing.
-pub const UNMATCHED: &str = "$unmatched-";
 
 /// How a scan finds the table's columns in a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,9 @@ use std::collections::HashMap;
 
 use arrow::datatypes::Fields;
 
+/// How the names begin that are to match nothing.
+pub const UNMATCHED: &str = "$unmatched-";
+
 /// Returns the position in `file` of each field of `table`.
 ///
 /// Equal names match first. The rest match without regard to case, if that leaves no choice: Hive's tables

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema};
 
-use super::names::match_fields;
+use super::names::{UNMATCHED, match_fields};
 
 /// Returns whether the type `file` can be read as `table`. Numbers may widen but never narrow, and a date
 /// may become a `TIMESTAMP`. Strings, times and lists may change their representation or unit. Rows may gain
-/// and lose fields, but must keep one.
+/// and lose fields, but must keep one unless their fields were matched by id.
 pub fn can_read(file: &DataType, table: &DataType) -> bool {
     use DataType::*;
     if file == table {
@@ -44,7 +44,8 @@ pub fn can_read(file: &DataType, table: &DataType) -> bool {
             .all(|(file, table)| can_read(file.data_type(), table.data_type())),
         (Struct(file), Struct(table)) => {
             let positions = match_fields(file, table);
-            positions.iter().any(Option::is_some)
+            let is_mapped = file.iter().any(|field| field.name().starts_with(UNMATCHED));
+            (is_mapped || positions.iter().any(Option::is_some))
                 && table.iter().zip(positions).all(|(field, found)| match found {
                     Some(position) => can_read(file[position].data_type(), field.data_type()),
                     None => field.is_nullable(),

@@ -12,6 +12,7 @@ use thalweg_graph::table::SinkDescriptor;
 use thalweg_plan::table_as;
 
 use super::{
+    isolation::{self, conflict},
     snapshot::{BaseManifests, SnapshotChange},
     staging::StagedFiles,
 };
@@ -44,13 +45,15 @@ pub async fn plan(
     let deltas: Vec<_> = staged.into_iter().flat_map(|staged| staged.deltas).collect();
     match Operation::of(sink)? {
         Operation::Insert => insert(table, base, deltas),
-        Operation::Overwrite => overwrite(table, sink, base, deltas.concat()).await,
+        Operation::Overwrite => overwrite(table, sink, base, deltas).await,
         Operation::RowChanges(pin) => {
             base.read(table, |_| true).await?;
-            if has_unmatched_rows {
-                check_no_new_rows(table, base, pin)?;
-            }
-            change_rows(table, base, pin, deltas.concat())
+            let change = change_rows(table, base, pin, deltas.concat())?;
+            let added = base
+                .entries()
+                .filter(|entry| entry.file.content == FileContent::Data && entry.sequence > pin.sequence);
+            isolation::check(table, &sink.table, &Vec::from_iter(added), has_unmatched_rows)?;
+            Ok(change)
         }
         Operation::Compaction(compaction) => compact(table, base, &compaction, deltas.concat()).await,
         Operation::Expiry(_) => Err(Error::Internal("an expiry has staged files".to_owned())),
@@ -91,21 +94,24 @@ async fn overwrite(
     table: &Table,
     sink: &SinkDescriptor,
     base: &mut BaseManifests,
-    files: Vec<ContentFile>,
+    deltas: Vec<Vec<ContentFile>>,
 ) -> Result<SnapshotChange> {
     let spec = table.metadata().spec(table.metadata().default_spec_id)?;
     let spec_id = spec.spec.spec_id;
     let is_whole = spec.spec.is_unpartitioned() || table_as::replaces_table(sink);
     let identities = identity_columns(table, &spec);
     let is_lacking = |key: &String| !identities.iter().flatten().any(|(name, _)| name == key);
-    if files.iter().any(|file| file.spec_id != spec_id) || sink.table.partition_keys.iter().any(is_lacking) {
+    if deltas.iter().flatten().any(|file| file.spec_id != spec_id)
+        || sink.table.partition_keys.iter().any(is_lacking)
+    {
         let name = &table.name;
         return Err(Error::Invalid(format!(
             "`{name}` is not partitioned as the statement expects, so it is not overwritten"
         )));
     }
     check_one_spec(table, base, spec_id, "an overwrite")?;
-    let mut partitions: HashSet<Partition> = files.iter().map(|file| file.partition.clone()).collect();
+    let mut partitions: HashSet<Partition> =
+        deltas.iter().flatten().map(|file| file.partition.clone()).collect();
     if partitions.is_empty() && !is_whole {
         partitions.extend(static_partition(sink, &spec, &identities)?);
     }
@@ -130,12 +136,21 @@ async fn overwrite(
             return Err(conflict(table, "changed rows that would be overwritten", ""));
         }
     }
-    Ok(SnapshotChange {
-        operation: "overwrite",
-        added: at_next_sequence(table, files),
-        removed,
-        ..SnapshotChange::default()
-    })
+    let (deltas, unused) = without_needless_deletes(deltas);
+    Ok(SnapshotChange { operation: "overwrite", removed, unused, ..insert(table, base, deltas)? })
+}
+
+/// Takes out the equality deletes of an overwrite that follow none of its rows, and returns their paths.
+fn without_needless_deletes(mut deltas: Vec<Vec<ContentFile>>) -> (Vec<Vec<ContentFile>>, Vec<String>) {
+    let mut written = HashSet::<Partition>::new();
+    let mut unused = Vec::new();
+    for delta in &mut deltas {
+        let is_needless =
+            |file: &mut ContentFile| file.content != FileContent::Data && !written.contains(&file.partition);
+        unused.extend(delta.extract_if(.., is_needless).map(|file| file.path));
+        written.extend(delta.iter().map(|file| file.partition.clone()));
+    }
+    (deltas, unused)
 }
 
 /// Returns whether a snapshot after `pin` may have deleted rows. One that has expired may have.
@@ -201,21 +216,6 @@ fn may_hold_any(manifest: &Manifest, spec: &TypedSpec, partitions: &HashSet<Part
             bounds.iter().zip(partition).filter_map(|(bounds, value)| bounds.as_ref().zip(value.as_ref()));
         known.all(|(bounds, value)| bounds.contains(value))
     })
-}
-
-fn check_no_new_rows(table: &Table, base: &BaseManifests, pin: PinnedSnapshot) -> Result<()> {
-    let is_serializable =
-        table.metadata().property::<String>("write.merge.isolation-level").as_deref() != Some("snapshot");
-    if is_serializable
-        && base
-            .entries()
-            .any(|entry| entry.file.content == FileContent::Data && entry.sequence > pin.sequence)
-    {
-        let advice =
-            "; with the table property `write.merge.isolation-level` = `snapshot`, new rows are no conflict";
-        return Err(conflict(table, "added rows that the MERGE might have matched", advice));
-    }
-    Ok(())
 }
 
 /// Gives each position delete file the partition of its data file, or removes that file if no row is left.
@@ -299,11 +299,4 @@ async fn compact(
 
 fn at_next_sequence(table: &Table, files: Vec<ContentFile>) -> Vec<(i64, ContentFile)> {
     files.into_iter().map(|file| (table.metadata().last_sequence_number + 1, file)).collect()
-}
-
-fn conflict(table: &Table, what: &str, advice: &str) -> Error {
-    Error::Invalid(format!(
-        "another commit to `{}` has {what} while the job ran; nothing was changed, so run the statement again{advice}",
-        table.name
-    ))
 }

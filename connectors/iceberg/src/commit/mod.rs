@@ -4,10 +4,12 @@
 mod staging;
 mod marker;
 mod snapshot;
+mod isolation;
 mod change;
 mod committer;
 
 pub use self::{
     committer::commit,
+    isolation::ReadRows,
     staging::{SinkCommittable, SinkId, StagedFiles, abort},
 };

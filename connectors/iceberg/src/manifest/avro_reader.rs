@@ -51,6 +51,13 @@ impl<'a> Value<'a> {
         fields.iter().find(|(own, _)| *own == id).map_or(&Value::Null, |(_, value)| value)
     }
 
+    /// Returns the key and the value of an entry of a map whose keys are field ids.
+    pub fn entry(&self) -> Option<(i32, &Value<'a>)> {
+        let Value::Record(fields) = self else { return None };
+        let [(_, key), (_, value)] = fields.as_slice() else { return None };
+        Some((key.long()? as i32, value))
+    }
+
     /// Returns an `int`, a `long` or a boolean.
     pub fn long(&self) -> Option<i64> {
         if let Value::Long(value) = self { Some(*value) } else { None }
@@ -146,8 +153,12 @@ fn parse_schema(schema: &Json, named: &mut HashMap<String, Encoding>) -> Option<
             fixed
         }
         "record" => {
-            let field =
-                |field: &Json| Some((field["field-id"].as_i64()?, parse_schema(&field["type"], named)?));
+            let field = |field: &Json| {
+                // BigQuery gives no ids to the keys and values of maps.
+                let is_of_map = field["name"] == "key" || field["name"] == "value";
+                let id = field["field-id"].as_i64().or(is_of_map.then_some(-1))?;
+                Some((id, parse_schema(&field["type"], named)?))
+            };
             Encoding::Record(schema["fields"].as_array()?.iter().map(field).collect::<Option<_>>()?)
         }
         name => named.get(name)?.clone(),

@@ -70,13 +70,13 @@ fn partition(record: &Value<'_>, spec: &TypedSpec) -> Decoded<Partition> {
 
 fn content_file(record: &Value<'_>, spec_id: i32, partition: Partition) -> Decoded<ContentFile> {
     let long = |id: i64| record.field(id).long();
-    let counts = |id: i64, key: i64| {
-        record.field(id).items(|pair| Some((pair.field(key).long()? as i32, pair.field(key + 1).long()?)))
+    let counts = |id: i64| {
+        record.field(id).items(|pair| pair.entry().and_then(|(key, count)| Some((key, count.long()?))))
     };
-    let bounds = |id: i64, key: i64| {
+    let bounds = |id: i64| {
         record
             .field(id)
-            .items(|pair| Some((pair.field(key).long()? as i32, pair.field(key + 1).bytes()?.to_vec())))
+            .items(|pair| pair.entry().and_then(|(key, bound)| Some((key, bound.bytes()?.to_vec()))))
     };
     if record.field(131).bytes().is_some_and(|key| !key.is_empty()) {
         return Err("it lists an encrypted file, and encryption is not supported".into());
@@ -95,12 +95,12 @@ fn content_file(record: &Value<'_>, spec_id: i32, partition: Partition) -> Decod
         rows: long(103).ok_or(INCOMPLETE)?,
         bytes: long(104).ok_or(INCOMPLETE)?,
         metrics: Metrics {
-            column_bytes: counts(108, 117)?,
-            values: counts(109, 119)?,
-            nulls: counts(110, 121)?,
-            nans: counts(137, 138)?,
-            lower_bounds: bounds(125, 126)?,
-            upper_bounds: bounds(128, 129)?,
+            column_bytes: counts(108)?,
+            values: counts(109)?,
+            nulls: counts(110)?,
+            nans: counts(137)?,
+            lower_bounds: bounds(125)?,
+            upper_bounds: bounds(128)?,
         },
         split_offsets: record.field(132).items(|offset| offset.long())?,
         equality_ids: record.field(135).items(|id| Some(id.long()? as i32))?,

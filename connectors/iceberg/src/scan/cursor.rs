@@ -6,7 +6,13 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 
-use crate::{options::CONNECTOR, pin::head, spec::metadata::Snapshot, table::Table};
+use crate::{
+    options::CONNECTOR,
+    pin::{head, reference},
+    spec::metadata::Snapshot,
+    storage::now_ms,
+    table::Table,
+};
 
 /// How far some of a table's files have been read. Checkpoints store it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,16 +36,29 @@ impl StreamCursor {
     /// Returns where a new stream begins.
     pub fn start(table: &Table, given: TableOptions<'_>) -> Result<Self> {
         let head = head(table, given.text("branch"))?;
-        let start_id = given.value::<u64>("start-snapshot-id").map(|id| id as i64);
-        Ok(match (given.text("starting-strategy").map(str::to_ascii_uppercase).as_deref(), start_id) {
+        let tagged = given.text("start-tag").map(|tag| reference(table, "tag", tag)).transpose()?;
+        let start_id = given.value::<u64>("start-snapshot-id").map(|id| id as i64).or(tagged);
+        let strategy = given.text("starting-strategy").map(str::to_ascii_uppercase);
+        if let Some(time_ms) = given.value::<u64>("start-snapshot-timestamp") {
+            return match strategy.as_deref() {
+                None | Some("INCREMENTAL_FROM_SNAPSHOT_TIMESTAMP") => Self::at_time(table, head, time_ms),
+                Some(other) => Err(Error::InvalidOption(format!(
+                    "strategy `{other}` excludes `start-snapshot-timestamp`"
+                ))),
+            };
+        }
+        let needs =
+            |name: &str| Error::InvalidOption(format!("connector `{CONNECTOR}` needs the option `{name}`"));
+        Ok(match (strategy.as_deref(), start_id) {
             (None, Some(id)) => Self::After(Some(id)),
-            (Some("INCREMENTAL_FROM_SNAPSHOT_ID"), _) => {
-                given.required(CONNECTOR, "start-snapshot-id")?;
-                Self::before(start_id, false)
+            (Some("INCREMENTAL_FROM_SNAPSHOT_ID"), Some(_)) => Self::before(start_id, false),
+            (Some("INCREMENTAL_FROM_SNAPSHOT_ID"), None) => return Err(needs("start-snapshot-id")),
+            (Some("INCREMENTAL_FROM_SNAPSHOT_TIMESTAMP"), _) => {
+                return Err(needs("start-snapshot-timestamp"));
             }
             (Some(strategy), Some(_)) => {
                 return Err(Error::InvalidOption(format!(
-                    "strategy `{strategy}` excludes `start-snapshot-id`"
+                    "strategy `{strategy}` excludes `start-snapshot-id` and `start-tag`"
                 )));
             }
             (Some("INCREMENTAL_FROM_LATEST_SNAPSHOT"), _) => Self::before(head, false),
@@ -49,6 +68,18 @@ impl StreamCursor {
             }
             _ => Self::before(head, true),
         })
+    }
+
+    /// Returns the position after the snapshots that are older than `time_ms`. If all of those have expired,
+    /// [`next`](Self::next) fails, because later ones may have expired too.
+    fn at_time(table: &Table, head: Option<i64>, time_ms: u64) -> Result<Self> {
+        let time_ms =
+            i64::try_from(time_ms).ok().filter(|time_ms| *time_ms <= now_ms()).ok_or_else(|| {
+                Error::InvalidOption("option `start-snapshot-timestamp` cannot be in the future".to_owned())
+            })?;
+        let history = table.metadata().ancestors(head);
+        let older = history.iter().find(|snapshot| snapshot.timestamp_ms < time_ms);
+        Ok(Self::After(older.map(|snapshot| snapshot.snapshot_id)))
     }
 
     /// Returns the position before the rows of a snapshot.

@@ -10,6 +10,8 @@ mod file_groups;
 mod provider;
 
 pub use self::{
+    columns::ResolvedColumns,
+    predicate::Predicate,
     provider::{IcebergTable, open_scan},
     stream::open_reader,
 };

@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use thalweg_connector_core::{
     Environment, committable,
     error::{Error, Result},
+    guarantees::LossPolicy,
     options::TableOptions,
     writer::{OpenWriter, SinkOutcome, SinkWriter},
 };
@@ -32,7 +33,7 @@ use crate::{
     definition::new_table,
     manifest::entry::FileContent,
     operation::Operation,
-    options::{TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT},
+    options::{TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT, UPSERT_HINT},
     position_deletes::PositionsByFile,
     spec::{
         schema::{Field, Schema},
@@ -56,7 +57,10 @@ pub async fn open_writer(env: &Environment, request: OpenWriter<'_>) -> Result<B
         ));
     }
     let (given, metadata) = (TableOptions(&sink.table.options), table.metadata());
-    let configured_bytes = given.value(TARGET_FILE_BYTES).unwrap_or(metadata.target_file_bytes());
+    let configured_bytes = given
+        .value("target-file-size-bytes")
+        .or(given.value(TARGET_FILE_BYTES))
+        .unwrap_or(metadata.target_file_bytes());
     let (schema, target_file_bytes) = match &operation {
         Operation::RowChanges(pin) => (pin.schema(&table)?, configured_bytes),
         // A group slightly exceeds the target, and should not end in a small file.
@@ -74,15 +78,23 @@ pub async fn open_writer(env: &Environment, request: OpenWriter<'_>) -> Result<B
     let optional: Vec<_> =
         schema.fields.iter().map(|field| Field { required: false, ..field.clone() }).collect();
     let columns = arrow_schema(&optional)?;
-    let upserts = is_updating(&input) || given.value(UPSERT).or(metadata.property(UPSERT)).unwrap_or(false);
+    let is_enabled = given.value(UPSERT_HINT).or(given.value(UPSERT)).or(metadata.property(UPSERT));
+    let upserts = is_updating(&input) || is_enabled.unwrap_or(false);
+    let by_key = || -> Result<BufferedDeletes> {
+        let key = upsert_key(&table, schema, &sink.table)?;
+        let writer =
+            PartitionedWriter::new(env, &table, &key, FileContent::EqualityDeletes, target_file_bytes)?;
+        Ok(BufferedDeletes::Keys(UpsertBuffer::new(env, &columns, &key).map_err(rows_error)?, writer))
+    };
     let deletes = match operation {
         Operation::RowChanges(_) => BufferedDeletes::Positions(PositionsByFile::default()),
-        Operation::Insert if upserts => {
-            let key = upsert_key(&table, schema, &sink.table)?;
-            let writer =
-                PartitionedWriter::new(env, &table, &key, FileContent::EqualityDeletes, target_file_bytes)?;
-            BufferedDeletes::Keys(UpsertBuffer::new(env, &columns, &key).map_err(rows_error)?, writer)
-        }
+        Operation::Insert if upserts => by_key()?,
+        // A table whose key does not allow upserts can still be overwritten.
+        Operation::Overwrite if upserts => by_key().unwrap_or_else(|error| {
+            LossPolicy::of(&sink.table)
+                .possible(format!("the overwrite keeps all rows of a repeated key: {error}"));
+            BufferedDeletes::None
+        }),
         _ => BufferedDeletes::None,
     };
     Ok(Box::new(IcebergWriter {

@@ -1,4 +1,8 @@
+use datafusion::prelude::{col, lit};
+use thalweg_connector_core::connector::Mutator as _;
+
 use super::lake::{Lake, Row, StagedJob, batch};
+use crate::IcebergConnector;
 
 const ROWS: [Row; 4] = [(1, 0), (2, 0), (3, 0), (4, 0)];
 
@@ -113,4 +117,35 @@ async fn upserts_during_a_compaction_apply_to_its_files() {
     lake.upsert(&[(1, 2), (2, 2)]).await;
     lake.commit(&job).await.unwrap();
     assert_eq!(lake.rows().await, [(1, 2), (2, 2), (3, 0), (4, 0)]);
+}
+
+#[tokio::test]
+async fn a_serializable_statement_conflicts_with_new_rows_that_it_might_match() {
+    let lake = Lake::new(&[("write.update.isolation-level", "serializable")]).await;
+    lake.insert(&ROWS).await;
+    let update = async |id: i64| {
+        let mut job = lake.merge(&format!("id = {id}"), &[]).await;
+        let filters = [col("id").eq(lit(id))];
+        IcebergConnector
+            .prepare_row_changes(&lake.env, &mut job.sink.table, "update", &filters)
+            .await
+            .unwrap();
+        job
+    };
+    let matching = update(1).await;
+    let other = update(2).await;
+    lake.insert(&[(1, 1)]).await;
+    assert_conflict(&lake, matching, "write.update.isolation-level").await;
+    lake.commit(&other).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_overwrite_with_upserts_leaves_one_row_for_each_key() {
+    let lake = Lake::new(&[("write.upsert.enabled", "true")]).await;
+    let mut job = lake.pinned_job().await;
+    job.sink.overwrite = true;
+    let job = lake.stage(job, &[batch(&[(1, 1), (2, 1), (2, 2)]), batch(&[(1, 1)])]).await;
+    lake.commit(&job).await.unwrap();
+    assert_eq!(lake.rows().await, [(1, 1), (2, 2)]);
+    assert_eq!(lake.files(".parquet").len(), 4, "only the partition of both writers keeps a delete file");
 }

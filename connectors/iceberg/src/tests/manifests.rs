@@ -67,3 +67,18 @@ async fn filters_skip_manifests_and_files() {
     assert_eq!(count(col("part").not_eq(lit("even"))).await.unwrap(), 2);
     assert!(count(col("v").lt(lit(20_i64))).await.unwrap_err().to_string().contains("may have expired"));
 }
+
+#[tokio::test]
+async fn the_entries_of_maps_need_no_field_ids() {
+    let lake = Lake::new(&[]).await;
+    lake.insert(&[(1, 0)]).await;
+    let path = lake.files("-m0.avro").remove(0);
+    let mut file = fs::read(&path).unwrap();
+    for id in [119, 120, 126, 127] {
+        let member = format!("field-id\":{id}");
+        let at = file.windows(member.len()).position(|bytes| bytes == member.as_bytes()).unwrap();
+        file[at] = b'x';
+    }
+    fs::write(&path, file).unwrap();
+    assert_eq!(lake.rows().await, [(1, 0)]);
+}

@@ -110,6 +110,7 @@ async fn a_stream_starts_where_it_is_told_and_refuses_updates() {
     assert_eq!(ids(&[("starting-strategy", "INCREMENTAL_FROM_LATEST_SNAPSHOT")]).await, Ok(vec![3]));
     assert_eq!(ids(&[("starting-strategy", "INCREMENTAL_FROM_LATEST_SNAPSHOT_EXCLUSIVE")]).await, Ok(vec![]));
     assert_eq!(ids(&[("starting-strategy", "INCREMENTAL_FROM_EARLIEST_SNAPSHOT")]).await, Ok(vec![1, 2, 3]));
+    assert_eq!(ids(&[("start-snapshot-timestamp", "1")]).await, Ok(vec![1, 2, 3]));
     let (after_first, skips) =
         (("start-snapshot-id", first.as_str()), ("streaming-skip-overwrite-snapshots", "true"));
     lake.upsert(&[(1, 1)]).await;

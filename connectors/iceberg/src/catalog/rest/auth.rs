@@ -1,7 +1,8 @@
-//! Authenticates requests: with a bearer token, with OAuth's client credentials, or with AWS's signature.
+//! Authenticates requests: with a password, a bearer token, OAuth's client credentials or AWS's signature.
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::{
     HeaderValue, Method,
     header::{AUTHORIZATION, CONTENT_TYPE},
@@ -63,9 +64,18 @@ struct TokenResponse {
 impl Auth {
     /// Chooses the method by the options. `catalog` is the catalog's URL, without a final slash.
     pub fn new(env: &Environment, given: TableOptions<'_>, catalog: &str) -> Result<Self> {
-        match (given.is_set("rest.sigv4-enabled"), given.text("credential"), given.text("token")) {
+        if has_type(given, "none") {
+            return Ok(Self::None);
+        }
+        if has_type(given, "basic") {
+            let user = given.required(CONNECTOR, "rest.auth.basic.username")?;
+            let password = given.required(CONNECTOR, "rest.auth.basic.password")?;
+            return authorization("Basic", &BASE64_STANDARD.encode(format!("{user}:{password}")))
+                .map(Self::Token);
+        }
+        match (is_signed(given), given.text("credential"), given.text("token")) {
             (false, None, None) => Ok(Self::None),
-            (false, None, Some(token)) => bearer(token).map(Self::Token),
+            (false, None, Some(token)) => authorization("Bearer", token).map(Self::Token),
             (false, Some(credential), None) => OAuth::new(given, credential, catalog).map(Self::OAuth),
             (true, None, None) => SigV4::new(env, given, catalog).map(Self::SigV4),
             _ => Err(Error::InvalidOption(
@@ -100,9 +110,17 @@ pub fn check_hosts(env: &Environment, given: TableOptions<'_>) -> Result<()> {
     if let Some(server) = given.text("oauth2-server-uri").filter(|_| given.contains_key("credential")) {
         hosts.check_url(&parse_url("oauth2-server-uri", server)?, Credentials::Script)?;
     }
-    let uses_process_keys = given.is_set("rest.sigv4-enabled") && !given.contains_key("rest.access-key-id");
+    let uses_process_keys = is_signed(given) && !given.contains_key("rest.access-key-id");
     let credentials = if uses_process_keys { Credentials::Cluster } else { Credentials::Script };
     hosts.check_url(&parse_url("uri", given.required(CONNECTOR, "uri")?)?, credentials)
+}
+
+fn has_type(given: TableOptions<'_>, name: &str) -> bool {
+    given.text("rest.auth.type").is_some_and(|own| own.eq_ignore_ascii_case(name))
+}
+
+fn is_signed(given: TableOptions<'_>) -> bool {
+    given.is_set("rest.sigv4-enabled") || has_type(given, "sigv4")
 }
 
 impl OAuth {
@@ -136,15 +154,15 @@ impl OAuth {
             // The caller must not take this server's "not found" for the catalog's.
             Err(error) => return Err(RestError::Credentials(error.into())),
         };
-        let header = bearer(&grant.access_token).map_err(RestError::Credentials)?;
+        let header = authorization("Bearer", &grant.access_token).map_err(RestError::Credentials)?;
         let age_max = grant.expires_in.map_or(TOKEN_AGE_MAX, |seconds| Duration::from_secs(seconds) / 2);
         *token = Some((header.clone(), Instant::now() + age_max.min(TOKEN_AGE_MAX)));
         Ok(header)
     }
 }
 
-fn bearer(token: &str) -> Result<HeaderValue> {
-    let mut header = HeaderValue::try_from(format!("Bearer {token}"))
+fn authorization(scheme: &str, token: &str) -> Result<HeaderValue> {
+    let mut header = HeaderValue::try_from(format!("{scheme} {token}"))
         .map_err(|_| Error::InvalidOption("the catalog's token has a control character".to_owned()))?;
     header.set_sensitive(true);
     Ok(header)

@@ -6,11 +6,16 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderValue, Method, StatusCode, header::CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header::CONTENT_TYPE};
 use reqwest::Request;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
-use thalweg_connector_core::{Environment, error::Result, options::TableOptions, outage};
+use thalweg_connector_core::{
+    Environment,
+    error::{Error, Result},
+    options::TableOptions,
+    outage,
+};
 use thalweg_net::Backoff;
 use tokio::sync::OnceCell;
 use url::{Url, form_urlencoded::byte_serialize};
@@ -20,12 +25,13 @@ use super::{
     error::RestError,
     transport::{ResponseBody, Transport, parse_url},
 };
-use crate::options::{CONNECTION_OPTIONS, CONNECTOR};
+use crate::options::{CONNECTION_OPTIONS, CONNECTOR, HEADER_PREFIX};
 
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 const DELAY_MAX: Duration = Duration::from_secs(2);
 const CLIENTS_MAX: usize = 16;
+const HEADERS_MAX: usize = 64;
 /// The protocol's default between the levels of a namespace. No name has this control character.
 pub const SEPARATOR: &str = "%1F";
 
@@ -38,6 +44,8 @@ static CLIENTS: Mutex<BTreeMap<ConnectionOptions, Arc<Client>>> = Mutex::new(BTr
 pub struct Client {
     catalog: Url,
     warehouse: Option<String>,
+    prefix: Option<String>,
+    headers: HeaderMap,
     transport: Transport,
     auth: Auth,
     paths: OnceCell<PathSettings>,
@@ -64,8 +72,11 @@ impl Client {
     pub fn shared(env: &Environment, given: TableOptions<'_>) -> Result<Arc<Self>> {
         check_hosts(env, given)?;
         let user = env.file_systems.user().map(|user| user.name.clone());
-        let key: ConnectionOptions =
+        let mut key: ConnectionOptions =
             CONNECTION_OPTIONS.iter().map(|option| given.get(option.name).cloned()).chain([user]).collect();
+        for (name, value) in given.iter().filter(|(name, _)| name.starts_with(HEADER_PREFIX)) {
+            key.extend([Some(name.clone()), Some(value.clone())]);
+        }
         let mut clients = CLIENTS.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(client) = clients.get(&key) {
             return Ok(Arc::clone(client));
@@ -86,7 +97,16 @@ impl Client {
             _ => Transport::new(&[&catalog])?,
         };
         let warehouse = given.text("warehouse").map(str::to_owned);
-        Ok(Self { catalog, warehouse, transport, auth, paths: OnceCell::new() })
+        let prefix = given.text("prefix").map(str::to_owned);
+        Ok(Self {
+            catalog,
+            warehouse,
+            prefix,
+            headers: headers(given)?,
+            transport,
+            auth,
+            paths: OnceCell::new(),
+        })
     }
 
     /// Returns the URL of a resource, whose path is escaped already. The first call asks the server for its
@@ -102,8 +122,11 @@ impl Client {
         let ConfigResponse { defaults, overrides } = self.get(url).await?;
         let setting =
             |name: &str| overrides[name].as_str().or(defaults[name].as_str()).filter(|text| !text.is_empty());
+        let given_prefix =
+            self.prefix.as_deref().filter(|text| !text.is_empty() && overrides["prefix"].is_null());
         Ok(PathSettings {
-            prefix: setting("prefix")
+            prefix: given_prefix
+                .or(setting("prefix"))
                 .map(|prefix| format!("{}/", prefix.trim_matches('/')))
                 .unwrap_or_default(),
             separator: setting("namespace-separator").unwrap_or(SEPARATOR).to_owned(),
@@ -159,6 +182,7 @@ impl Client {
         body: Option<&Value>,
     ) -> Result<ResponseBody, RestError> {
         let mut request = Request::new(method, url.clone());
+        request.headers_mut().clone_from(&self.headers);
         if let Some(body) = body {
             request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
             *request.body_mut() = Some(body.to_string().into());
@@ -168,7 +192,47 @@ impl Client {
     }
 }
 
+/// Parses the options `header.*`.
+fn headers(given: TableOptions<'_>) -> Result<HeaderMap> {
+    let mut headers = HeaderMap::new();
+    for (option, value) in given.iter() {
+        let Some(name) = option.strip_prefix(HEADER_PREFIX) else { continue };
+        let refusal = |why: &str| Error::InvalidOption(format!("option `{}` {why}", option.escape_debug()));
+        let name = HeaderName::try_from(name).map_err(|_| refusal("names no valid HTTP header"))?;
+        // These would change which request the server sees, perhaps under the cluster's signature.
+        if matches!(name.as_str(), "host" | "content-length" | "transfer-encoding")
+            || name.as_str().starts_with("x-amz-")
+        {
+            return Err(refusal("names a header that cannot be set; remove it"));
+        }
+        let mut value =
+            HeaderValue::try_from(value.as_str()).map_err(|_| refusal("has a control character"))?;
+        value.set_sensitive(true);
+        if headers.len() == HEADERS_MAX {
+            return Err(refusal(&format!("exceeds the limit of {HEADERS_MAX} headers")));
+        }
+        headers.insert(name, value);
+    }
+    Ok(headers)
+}
+
 /// Escapes text for a path or a query. Servers differ on whether `+` is a space, so it is never used.
 pub fn escaped(text: &str) -> String {
     byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_cannot_change_the_request() {
+        let parse = |name: &str, value: &str| {
+            headers(TableOptions(&BTreeMap::from([(name.to_owned(), value.to_owned())])))
+        };
+        assert_eq!(parse("header.Polaris-Realm", "a").unwrap()["polaris-realm"], "a");
+        for (name, value) in [("header.Host", "a"), ("header.a b", "c"), ("header.a", "b\r\nc: d")] {
+            assert!(parse(name, value).is_err(), "{name}");
+        }
+    }
 }

@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, cast, expr_rewriter::NamePreserver, lit},
 };
 
-use super::{calls::TypedCall, infer::DeclaredTypes};
+use super::{calls::TypedCall, infer::DeclaredTypes, uuids};
 use crate::{
     functions::conversion::{cast_call, cast_parts},
     sql_type::SqlType,
@@ -40,7 +40,9 @@ impl DeclaredTypes {
             plan.rewrite_expressions(|expr| {
                 let name = names.save(&expr);
                 let expr = expr.transform_up(|expr| {
-                    let rewritten = rewrite(&expr, |operand| scope.type_of(operand));
+                    let type_of = |operand: &Expr| scope.type_of(operand);
+                    let compared = self.uuids.get().and_then(|()| uuids::rewrite(&expr, &type_of));
+                    let rewritten = compared.or_else(|| rewrite(&expr, type_of));
                     Ok(rewritten.map_or(Transformed::no(expr), Transformed::yes))
                 })?;
                 Ok(expr.update_data(|expr| name.restore(expr)))

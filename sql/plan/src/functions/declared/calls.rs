@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use arrow::{
-    array::{Array, ArrayRef, AsArray, BooleanArray},
+    array::{Array, ArrayRef, AsArray, BinaryArray, BooleanArray},
     buffer::BooleanBuffer,
     datatypes::{DataType, Field, FieldRef, Int32Type, Int64Type},
     util::display::array_value_to_string,
@@ -47,6 +47,8 @@ pub enum TypedCall {
     /// Casts BIGINT to INT where the third argument's type has one, and fails for a number that does not fit.
     /// The fourth names the column or parameter.
     Narrow,
+    /// Replaces bytes that are the text of a UUID by its 16 bytes.
+    UuidBytes,
     /// Returns the value. Fails if a cast to the type would make a number NULL, and warns if it would cut a
     /// string. The third argument names the column or parameter.
     RefuseLoss,
@@ -55,7 +57,7 @@ pub enum TypedCall {
 }
 
 impl TypedCall {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Fit,
         Self::Declare,
         Self::Format,
@@ -63,6 +65,7 @@ impl TypedCall {
         Self::CheckOverflow,
         Self::IsComplete,
         Self::Narrow,
+        Self::UuidBytes,
         Self::RefuseLoss,
         Self::WarnOfLoss,
     ];
@@ -116,6 +119,7 @@ impl ScalarUDFImpl for TypedCall {
             Self::CheckOverflow => "check_overflow",
             Self::IsComplete => "is_complete",
             Self::Narrow => "narrow_bigint",
+            Self::UuidBytes => "uuid_bytes",
             Self::RefuseLoss => "refuse_loss",
             Self::WarnOfLoss => "warn_of_loss",
         }
@@ -161,6 +165,7 @@ impl ScalarUDFImpl for TypedCall {
         Ok(ColumnarValue::Array(match self {
             Self::Fit => fit(&column, &sql_type)?,
             Self::Declare => column,
+            Self::UuidBytes => uuid_bytes(&column)?,
             Self::RefuseLoss | Self::WarnOfLoss => {
                 lossy_casts::check(&column, &sql_type, constant(2), *self == Self::RefuseLoss)?;
                 column
@@ -230,6 +235,16 @@ fn to_int(column: &ArrayRef, target: &DataType, place: &ScalarValue) -> Result<A
         }
         _ => Ok(arrow::compute::cast(column, target)?),
     }
+}
+
+fn uuid_bytes(column: &ArrayRef) -> Result<ArrayRef> {
+    let parse = |text: &[u8]| match uuid::Uuid::try_parse_ascii(text) {
+        Ok(parsed) => parsed.as_bytes().to_vec(),
+        Err(_) => text.to_vec(),
+    };
+    let texts = arrow::compute::cast(column, &DataType::Binary)?;
+    let bytes: BinaryArray = texts.as_binary::<i32>().iter().map(|text| text.map(parse)).collect();
+    Ok(arrow::compute::cast(&bytes, column.data_type())?)
 }
 
 fn parse_type(text: &ScalarValue) -> Option<SqlType> {

@@ -4,7 +4,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
 use arrow::datatypes::DataType;
@@ -31,6 +31,8 @@ use crate::{
 #[derive(Debug, Default)]
 pub struct DeclaredTypes {
     tables: Mutex<Vec<DeclaredTable>>,
+    /// Set if a `BINARY(16)` may be a UUID.
+    pub(super) uuids: OnceLock<()>,
     read: Mutex<Vec<table::TableDescriptor>>,
 }
 
@@ -51,6 +53,11 @@ impl DeclaredTypes {
     pub fn add_table(&self, provider: &Arc<dyn TableProvider>, columns: Vec<table::Column>) {
         let table = DeclaredTable { provider: Arc::clone(provider), columns };
         self.tables.lock().unwrap_or_else(PoisonError::into_inner).push(table);
+    }
+
+    /// Records that the statement reads a table that has UUIDs as `BINARY(16)`.
+    pub fn expect_uuids(&self) {
+        self.uuids.get_or_init(|| ());
     }
 
     /// Records that the statement reads a table through its connector.

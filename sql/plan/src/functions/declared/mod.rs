@@ -7,6 +7,7 @@
 mod lossy_casts;
 mod calls;
 mod infer;
+mod uuids;
 mod apply;
 
 pub use calls::{TypedCall, checked_value, narrowed};

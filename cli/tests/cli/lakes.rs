@@ -1,0 +1,162 @@
+//! Tests Iceberg and Delta tables on a local disk, whose metadata is edited as other engines would write it.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::site::{Site, wait_until};
+
+const LAKE: &str =
+    "CREATE CATALOG l WITH ('type' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '$SITE/lake');
+    CREATE DATABASE IF NOT EXISTS l.d; USE l.d;";
+const ICEBERG: &str = "'connector' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '$SITE/lake',
+    'catalog-database' = 'd', 'catalog-table' = 't'";
+const DELTA: &str = "'connector' = 'delta', 'path' = '$SITE/t'";
+const FIRST_VERSION: &str = "t/_delta_log/00000000000000000000.json";
+const RUN: [&str; 5] = ["sql", "-o", "csv", "-f", "script.sql"];
+
+/// Returns the rows of the script's only query, joined by `|`.
+fn sql(site: &Site, script: &str) -> String {
+    site.write("script.sql", script);
+    Vec::from_iter(site.stdout(&RUN).lines().skip(1)).join("|")
+}
+
+fn assert_refused(site: &Site, script: &str, words: &str) {
+    site.write("script.sql", script);
+    let run = site.run(&RUN);
+    assert!(run.code == 1 && run.stderr.contains(words), "{}", run.stderr);
+}
+
+fn replace(site: &Site, file: &str, old: &str, new: &str) {
+    let text = fs::read_to_string(site.path(file)).unwrap();
+    assert!(text.contains(old), "{text}");
+    site.write(file, &text.replace(old, new));
+}
+
+/// Delivers twelve hours a day, each in its own file, and expects a window for all but the last two.
+fn assert_no_row_is_late(site: &Site, options: &str, deliver: impl Fn(u32)) {
+    let script = format!(
+        "CREATE TABLE s (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE) WITH ({options});
+         SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(ts), INTERVAL '1' HOUR))
+         GROUP BY window_start, window_end;"
+    );
+    site.write("stream.sql", &script);
+    deliver(1);
+    let job = site.start("job", &["sql", "-o", "csv", "-D", "parallelism.default=4", "-f", "stream.sql"]);
+    for day in 1..=3 {
+        let windows = 12 * day as usize - 2;
+        wait_until("the windows", || job.output(), |output| output.matches("2024-01-0").count() == windows);
+        deliver(day + 1);
+    }
+}
+
+#[test]
+fn subtasks_that_poll_an_iceberg_table_make_no_row_late() {
+    let site = Site::new();
+    sql(&site, &format!("{LAKE} CREATE TABLE t (ts TIMESTAMP(3), p INT) PARTITIONED BY (p)"));
+    let options = format!("{ICEBERG}, 'streaming' = 'true', 'monitor-interval' = '200 ms'");
+    assert_no_row_is_late(&site, &options, |day| {
+        let rows = (10..22).map(|hour| format!("(TIMESTAMP '2024-01-0{day} {hour}:00:00', {hour})"));
+        sql(&site, &format!("{LAKE} INSERT INTO t VALUES {}", Vec::from_iter(rows).join(", ")));
+    });
+}
+
+#[test]
+fn subtasks_that_watch_a_directory_make_no_row_late() {
+    let site = Site::new();
+    let options = "'connector' = 'filesystem', 'path' = '$SITE/in', 'format' = 'csv',
+        'source.monitor-interval' = '100 ms', 'scan.parallelism' = '4'";
+    assert_no_row_is_late(&site, options, |day| {
+        for hour in 10..22 {
+            site.write(&format!("in/.new/{hour}.csv"), &format!("2024-01-0{day} {hour}:00:00\n"));
+        }
+        fs::rename(site.path("in/.new"), site.path(&format!("in/{day}"))).unwrap();
+    });
+}
+
+#[test]
+fn a_row_may_have_none_of_its_old_fields() {
+    let site = Site::new();
+    sql(&site, &format!("{LAKE} CREATE TABLE t (i INT, o ROW<x INT>); INSERT INTO t SELECT 1, ROW(5)"));
+    let file = "lake/d/t/metadata/v2.metadata.json";
+    let mut metadata: Value = fs::read_to_string(site.path(file)).unwrap().parse().unwrap();
+    metadata["schemas"][0]["fields"][1]["type"]["fields"] =
+        json!([{"id": 4, "name": "y", "required": false, "type": "string"}]);
+    site.write(file, &metadata.to_string());
+    assert_eq!(sql(&site, &format!("{LAKE} SELECT i, o.y FROM t WHERE o IS NOT NULL")), "1,");
+}
+
+#[test]
+fn a_uuid_equals_its_text() {
+    let site = Site::new();
+    sql(&site, &format!("{LAKE} CREATE TABLE t (i INT, u BYTES, s STRING)"));
+    replace(&site, "lake/d/t/metadata/v1.metadata.json", "\"binary\"", "\"uuid\"");
+    let text = "'00112233-4455-6677-8899-aabbccddeeff'";
+    let bytes = text.replace('-', "");
+    let script = format!(
+        "{LAKE} INSERT INTO t VALUES (1, x{bytes}, {text});
+         SELECT i FROM t WHERE u = {text} AND s = u AND u IN ('other', {text})"
+    );
+    assert_eq!(sql(&site, &script), "1");
+}
+
+#[test]
+fn the_options_of_flink_are_accepted() {
+    let site = Site::new();
+    let script = LAKE.replace("'type'", "'hadoop-conf-dir' = '$SITE/hadoop', 'type'")
+        + "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, v STRING); INSERT INTO t VALUES (1, 'old');
+           INSERT INTO t /*+ OPTIONS('upsert-enabled' = 'true') */ VALUES (1, 'new'); SELECT v FROM t";
+    site.write("hadoop/core-site.xml", "<configuration/>");
+    assert_eq!(sql(&site, &script), "new");
+    let other = "<configuration><property name='dfs.ha.namenodes.other' value='a,b'/></configuration>";
+    site.write("hadoop/hdfs-site.xml", other);
+    assert_refused(&site, &script, "HADOOP_CONF_DIR");
+}
+
+#[test]
+fn a_file_of_another_size_is_named() {
+    let site = Site::new();
+    sql(&site, &format!("{LAKE} CREATE TABLE t AS SELECT 1 AS i"));
+    let file = fs::read_dir(site.path("lake/d/t/data")).unwrap().next().unwrap().unwrap();
+    fs::write(file.path(), "PAR1").unwrap();
+    assert_refused(&site, &format!("{LAKE} SELECT * FROM t"), "has 4 bytes, but the table lists it with");
+}
+
+#[test]
+fn a_delta_table_with_a_change_feed_takes_appends() {
+    let site = Site::new();
+    let table = format!("CREATE TABLE t (i INT) WITH ({DELTA});");
+    sql(&site, &format!("{table} INSERT INTO t VALUES (1)"));
+    let properties = r#""configuration":{"delta.enableChangeDataFeed":"true","delta.appendOnly":"TRUE"}"#;
+    replace(&site, FIRST_VERSION, r#""configuration":{}"#, properties);
+    replace(&site, FIRST_VERSION, r#""minWriterVersion":2"#, r#""minWriterVersion":4"#);
+    assert_eq!(sql(&site, &format!("{table} INSERT INTO t VALUES (2); SELECT i FROM t ORDER BY i")), "1|2");
+    assert_refused(&site, &format!("{table} INSERT OVERWRITE t VALUES (3)"), "`delta.appendOnly`");
+}
+
+#[test]
+fn an_overwrite_replaces_the_delta_partition_of_the_empty_string() {
+    let site = Site::new();
+    let table = format!("CREATE TABLE t (i INT, p STRING) PARTITIONED BY (p) WITH ({DELTA});");
+    sql(&site, &format!("{table} INSERT INTO t VALUES (1, ''), (2, 'a')"));
+    replace(&site, FIRST_VERSION, r#""p":null"#, r#""p":"""#);
+    let script = format!("{table} INSERT OVERWRITE t SELECT * FROM t; SELECT i FROM t ORDER BY i");
+    assert_eq!(sql(&site, &script), "1|2");
+}
+
+#[test]
+fn an_overwrite_does_not_erase_a_column_that_the_data_has_gained() {
+    let catalog = "CREATE CATALOG c WITH ('type' = 'thalweg', 'path' = '$SITE/catalog'); USE CATALOG c;";
+    let parquet = "'connector' = 'filesystem', 'path' = '$SITE/t', 'format' = 'parquet'";
+    for (options, folder) in [(DELTA, "t"), (parquet, "t"), (ICEBERG, "lake/d/t")] {
+        let site = Site::new();
+        sql(&site, &format!("CREATE TABLE a (i INT) WITH ({options}); INSERT INTO a VALUES (1)"));
+        sql(&site, &format!("{catalog} CREATE TABLE t WITH ({options})"));
+        fs::remove_dir_all(site.path(folder)).unwrap();
+        let wider = format!("CREATE TABLE a (i INT, note STRING) WITH ({options});");
+        sql(&site, &format!("{wider} INSERT INTO a VALUES (2, 'paid')"));
+        let rewrite = "INSERT OVERWRITE t SELECT * FROM t; SELECT * FROM t";
+        assert_refused(&site, &format!("{catalog} {rewrite}"), "has the column `note`");
+        assert_eq!(sql(&site, &format!("{catalog} ALTER TABLE t ADD note STRING; {rewrite}")), "2,paid");
+    }
+}
