@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use thalweg_connector_core::{
     connector::UndoableCommit,
     error::{Error, Result},
+    guarantees::warn,
     storage::{Location, concurrently, file_name},
     writer::CommitOutcome,
 };
@@ -202,19 +203,18 @@ async fn finish_or_undo(
         _ if even_if_confirmed => decision::decide(table, job, Step::Finish, Decision::Abort).await?,
         commit => decision::decide(table, job, Step::Finish, commit).await?,
     };
-    if is_held && matches!(decision, Decision::Abort) {
-        thalweg_plan::guarantees::warn(&format!(
-            "the commit of job {job} to `{}` is undone, but a copy that the store has begun may still add its \
-             file; check the table for rows of that job",
-            table.url()
-        ));
-    }
     match &decision {
         Decision::Commit { replaced } if is_held => finish(table, job, replaced).await?,
         Decision::Commit { .. } => {}
         Decision::Abort => {
             for (of_sink, manifest) in manifests(table, job).await? {
                 restore(table, &of_sink, &manifest).await?;
+                warn(&format!(
+                    "a commit to `{}` was undone, but a request that was under way may still add a file or \
+                     remove a success file; delete any file named `{}*` that appears",
+                    table.url(),
+                    staging::file_prefix(job)
+                ));
             }
         }
     }
