@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
-    options,
+    hadoop_conf_dir, options,
     storage::listing::list_files,
 };
 use thalweg_graph::{
@@ -39,6 +39,7 @@ pub struct HiveCatalog {
 impl HiveCatalog {
     pub fn new(env: &Environment, given: &Options) -> Result<Self> {
         options::check(CONNECTOR, given, &[ADDRESS_OPTIONS, CATALOG_OPTIONS].concat())?;
+        hadoop_conf_dir::check(env, options::TableOptions(given))?;
         let mut address = given.clone();
         let default_database =
             address.remove("default-database").unwrap_or_else(|| "default".to_owned()).to_lowercase();

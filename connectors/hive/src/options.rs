@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, time::Duration};
 use thalweg_connector_core::{
     Connector as _, Environment,
     error::{Error, Result},
-    options::{self, DeclaredOptions, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
+    hadoop_conf_dir,
+    options::{self, DeclaredOptions, NO_EFFECT, OptionSpec, TableOptions, ValueType, option},
 };
 use thalweg_files::FilesystemConnector;
 use thalweg_graph::table::TableDescriptor;
@@ -34,7 +35,7 @@ pub const CATALOG_OPTIONS: &[OptionSpec] = &[
     option("type", ValueType::Text, "The kind of catalog"),
     option("default-database", ValueType::Text, "The database that `USE CATALOG` selects"),
     option("hive-version", ValueType::Text, NO_EFFECT),
-    refused("hadoop-conf-dir", "set HADOOP_CONF_DIR for the process"),
+    hadoop_conf_dir::OPTION,
 ];
 
 const TABLE_OPTIONS: &[OptionSpec] = &[
