@@ -363,11 +363,11 @@ class Writes(HiveTest):
         self.assert_rows(self.sql("SELECT * FROM t"), expected)
         self.assertEqual(self.partitions(), ["land=de/h=1", "land=de/h=2", "land=fr/h=1", "land=it/h=1"])
 
-    def test_a_timestamp_that_hive_spells_differently_is_refused(self):
+    def test_a_timestamp_is_spelled_as_in_hive(self):
         self.sql("""CREATE TABLE t (id INT, ts TIMESTAMP) PARTITIONED BY (ts);
                     INSERT INTO t VALUES (1, TIMESTAMP '2026-01-01 10:00:00')""")
-        self.assert_refused("INSERT INTO t VALUES (2, TIMESTAMP '2026-01-01 10:00:00.5')", "whole seconds")
-        self.assertEqual(self.partitions(), ["ts=2026-01-01 10%3A00%3A00"])
+        self.sql("INSERT INTO t VALUES (2, TIMESTAMP '2026-01-01 10:00:00.5')")
+        self.assertEqual(self.partitions(), ["ts=2026-01-01 10%3A00%3A00", "ts=2026-01-01 10%3A00%3A00.5"])
 
     def test_an_overwrite_of_another_spelling_is_refused(self):
         self.sql("CREATE TABLE t (id INT, h INT) PARTITIONED BY (h) WITH ('format' = 'orc')")
@@ -539,6 +539,27 @@ class Streams(HiveTest):
         self.wait_for(2, 3, 4, 5)
         job.stop_with_savepoint(str(self.folder / "savepoints"))
         self.assert_rows(self.spark(f"SELECT id FROM {self.db}.seen"), [(2,), (3,), (4,), (5,)])
+
+    def test_compactions_neither_lose_nor_repeat_rows(self) -> None:
+        self.create("'format' = 'hive-text'")
+        self.sql("INSERT INTO t VALUES (1, 'a'); INSERT INTO t VALUES (2, 'a')")
+        job = self.follow(FOLLOW)
+        self.wait_for(1, 2)
+
+        def rewrite(**files: str) -> None:
+            for file in (self.directory / "p=a").iterdir():
+                file.unlink()
+            for name, rows in files.items():
+                (self.directory / "p=a/.new").write_text(rows)
+                (self.directory / "p=a/.new").rename(self.directory / "p=a" / name)
+
+        rewrite(added="3\n4\n", compacted="2\n1\n")
+        self.wait_for(1, 2, 3, 4)
+        rewrite(concatenated="3\n4\n2\n1\n5\n")
+        self.wait_for(1, 2, 3, 4, 5)
+        rewrite(overwritten="9\n")
+        with self.assertRaisesRegex(ThalwegError, "`p=a` was rewritten with other rows"):
+            job.wait(TIMEOUT_S)
 
     def test_a_table_without_partitions(self):
         self.sql(

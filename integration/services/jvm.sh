@@ -1,4 +1,4 @@
-# What the scripts of `hive-metastore`, `iceberg-rest` and `spark` share. Each of these services is one JVM.
+# What the scripts of `hive`, `hive-metastore`, `iceberg-rest` and `spark` share. Each is one JVM.
 # Source it with the service's folder in $here.
 # shellcheck shell=bash disable=SC2034,SC2154
 service=${here##*/}
@@ -63,6 +63,16 @@ choose_port() {
 }
 
 listens() { grep -qs "0100007F:$(printf %04X "$port") 00000000:0000 0A" /proc/net/tcp; }
+
+# Turns the lines "key value" on standard input into a configuration file.
+site() {
+  local key value
+  echo '<configuration>'
+  while read -r key value; do
+    [[ -z $key || $key == \#* ]] || echo "  <property><name>$key</name><value>$value</value></property>"
+  done
+  echo '</configuration>'
+}
 
 # Prints the options of a JVM that `alive` recognises, and that keeps its temporary files in the data directory.
 jvm_options() {

@@ -41,7 +41,11 @@ use crate::{
     options::{FilesystemOptions, OPTIONS},
     reader,
     sink::{
-        checkpoint_commit, commit, committable::StagedFiles, leftovers, target::Target, undo,
+        checkpoint_commit, commit,
+        committable::StagedFiles,
+        leftovers,
+        target::{TableConventions, Target},
+        undo,
         writer::FilesystemWriter,
     },
     table::{self, FilesystemTable},
@@ -52,6 +56,23 @@ use crate::{
 /// The `filesystem` connector.
 #[derive(Debug)]
 pub struct FilesystemConnector;
+
+impl FilesystemConnector {
+    /// Opens a writer for the table of another system.
+    pub async fn open_writer_with(
+        env: &Environment,
+        request: OpenWriter<'_>,
+        conventions: Option<Box<dyn TableConventions>>,
+    ) -> Result<Box<dyn SinkWriter>> {
+        let OpenWriter { sink, schema, attempt, partition, stream } = request;
+        let target = Target { conventions, ..Target::of(&env.file_systems, sink, &schema)? };
+        let mut writer = FilesystemWriter::open(target, attempt, partition, Arc::clone(&env.runtime)).await?;
+        if let Some(stream) = stream {
+            writer.resume(&env.file_systems, stream).await?;
+        }
+        Ok(Box::new(writer))
+    }
+}
 
 impl Connector for FilesystemConnector {
     fn capabilities(&self) -> Capabilities<'_> {
@@ -209,13 +230,7 @@ impl TableSink for FilesystemConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        let OpenWriter { sink, schema, attempt, partition, stream } = request;
-        let target = Target::of(&env.file_systems, sink, &schema)?;
-        let mut writer = FilesystemWriter::open(target, attempt, partition, Arc::clone(&env.runtime)).await?;
-        if let Some(stream) = stream {
-            writer.resume(&env.file_systems, stream).await?;
-        }
-        Ok(Box::new(writer))
+        Self::open_writer_with(env, request, None).await
     }
 
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {

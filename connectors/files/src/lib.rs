@@ -52,5 +52,6 @@ pub use sink::{
     checkpoint_commit::commit_checkpoint,
     committable::{StagedFile, StagedFiles},
     job_files::count_files,
+    target::TableConventions,
     undo::undo_and_abort,
 };

@@ -21,7 +21,7 @@ use thalweg_connector_core::{
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
-use thalweg_files::{FilesystemConnector, file_list};
+use thalweg_files::{FilesystemConnector, TableConventions, file_list};
 use thalweg_graph::{
     Attempt, JobId,
     table::{Committable, SinkDescriptor, TableDescriptor},
@@ -36,6 +36,7 @@ use thalweg_plan::{
 use crate::{
     awaited,
     catalog::{self, HiveCatalog},
+    conventions::HiveConventions,
     definition::TableDefinition,
     error::of_metastore,
     options::{self, DATABASE, Options, PARALLELISM, client, monitor_interval},
@@ -187,7 +188,9 @@ impl TableSink for HiveConnector {
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         let sink = &filesystem_sink(request.sink);
-        FilesystemConnector.open_writer(env, OpenWriter { sink, ..request }).await
+        let conventions = HiveConventions::of(env, &sink.table).await?;
+        let conventions = conventions.map(|own| Box::new(own) as Box<dyn TableConventions>);
+        FilesystemConnector::open_writer_with(env, OpenWriter { sink, ..request }, conventions).await
     }
 
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {

@@ -263,7 +263,10 @@ impl SinkWriter for FilesystemWriter {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let batch = self.cast(&batch)?;
+        let mut batch = self.cast(&batch)?;
+        if let Some(conventions) = &self.target.conventions {
+            batch = conventions.stored_rows(batch)?;
+        }
         self.route(&batch).await?;
         if self.backlog.is_full() {
             self.roll(Due::Nothing).await?;
