@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
@@ -48,11 +48,12 @@ struct PartitionReader {
     queue: VecDeque<(String, DataFile, u64)>,
     events: VecDeque<SourceEvent>,
     state: ReaderState,
+    poll_started: Instant,
 }
 
 /// Owns the pending future, which makes `next` cancel safe.
 enum ReaderState {
-    Polling(BoxFuture<'static, Result<(PartitionFiles, Progress)>>),
+    Polling(BoxFuture<'static, Result<(Instant, PartitionFiles, Progress)>>),
     Reading(String, FileVersion, BoxStream<'static, Result<FileRows>>),
 }
 
@@ -92,6 +93,7 @@ pub async fn open_reader(
         progress,
         queue: VecDeque::new(),
         events: VecDeque::from([begin]),
+        poll_started: Instant::now(),
     }))
 }
 
@@ -106,6 +108,7 @@ fn poll_after(
     let check = Arc::clone(check);
     ReaderState::Polling(Box::pin(async move {
         sleep(pause).await;
+        let started = Instant::now();
         let mut listing = monitor.poll().await?;
         if has_rewrite(&progress, &listing) {
             sleep(REWRITE_WAIT).await;
@@ -116,7 +119,7 @@ fn poll_after(
                 }
             }
         }
-        Ok((listing, progress))
+        Ok((started, listing, progress))
     }))
 }
 
@@ -171,7 +174,8 @@ impl SourceReader for PartitionReader {
         while self.events.is_empty() {
             match &mut self.state {
                 ReaderState::Polling(poll) => {
-                    let (listing, progress) = poll.await?;
+                    let (started, listing, progress) = poll.await?;
+                    self.poll_started = started;
                     self.enqueue(listing, progress)?;
                 }
                 ReaderState::Reading(partition, file, rows) => {
@@ -188,6 +192,10 @@ impl SourceReader for PartitionReader {
             self.advance();
         }
         Ok(self.events.pop_front())
+    }
+
+    fn poll_started(&self) -> Option<Instant> {
+        (self.monitor.subtask.parallelism > 1).then_some(self.poll_started)
     }
 
     fn positions(&self) -> Result<Vec<SplitPosition>> {
