@@ -128,7 +128,7 @@ fn the_options_of_a_format_follow_its_prefix() {
         vocabulary(&[("connector", "upsert-kafka"), ("key.format", "raw"), ("value.format", "json")]);
     assert_eq!(upsert["value.json.ignore-parse-errors"], ["true", "false"]);
     assert!(upsert.contains_key("key.raw.endianness") && upsert["key.format"].contains(&"debezium-json"));
-    for absent in ["format", "key.json.compression", "sink.buffer-flush.interval", SESSION_ZONE.name] {
+    for absent in ["format", "key.json.compression", "properties.transactional.id", SESSION_ZONE.name] {
         assert!(!upsert.contains_key(absent), "{absent}");
     }
 }

@@ -23,12 +23,11 @@ pub(super) fn keep_newest_checkpoint(
         return Ok(());
     }
     if !options.get(&RECOVERY_PATH)?.is_empty() {
-        tracing::warn!(
+        thalweg_plan::guarantees::warn(&format!(
             "table `{}` cannot read its rows again: if a job has read from it after the state in `{}` was taken, \
              this job lacks those rows; resume from the newest checkpoint, or from the savepoint of `thalweg stop`",
-            table.path,
-            RECOVERY_PATH.name
-        );
+            table.path, RECOVERY_PATH.name
+        ));
     }
     options.0.entry(CHECKPOINT_RETENTION.name.to_owned()).or_insert_with(|| RETAIN.to_owned());
     let (risk, option, value) = if options.choice::<CheckpointRetention>()? != CheckpointRetention::Always {

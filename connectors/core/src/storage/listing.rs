@@ -5,7 +5,9 @@
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
-    Contents, FileStatus, FileSystem, Location, file_name,
+    Contents, FileStatus, FileSystem, Location,
+    abandoned::warn_if_abandoned,
+    file_name,
     flat_listing::FlatListing,
     glob::{Glob, expand_braces, is_glob},
 };
@@ -91,8 +93,12 @@ impl Root {
 
     /// Returns whether a file below the root belongs to the table.
     pub fn includes(&self, file: &FileStatus) -> bool {
-        self.glob.as_ref().is_none_or(|glob| glob.matches(&file.path))
-            && (self.wants_in_use || !is_in_use(file.name()))
+        let matches = self.glob.as_ref().is_none_or(|glob| glob.matches(&file.path));
+        if matches && !self.wants_in_use && is_in_use(file.name()) {
+            warn_if_abandoned(file);
+            return false;
+        }
+        matches
     }
 
     /// Returns whether an entry whose name is not UTF-8 could be a directory with files of the table.

@@ -9,6 +9,7 @@ mod durable;
 pub mod flat_listing;
 pub mod glob;
 pub mod hdfs;
+mod abandoned;
 pub mod listing;
 mod local_writer;
 pub mod local;
