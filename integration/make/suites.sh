@@ -42,6 +42,7 @@ mapreduce        | services |  3 | services 2 mapreduce::         | hadoop mapre
 object-stores    | services |  3 | services 3 object_stores::     | minio azurite curl openssl faketime | $harness
 zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $harness deploy/mesos
 kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
+kafka-old        | services |  3 | services 2 kafka_old::         | java kafka-old | $harness
 schema-registry  | services |  2 | services 3 schema_registry::   | kafka schema-registry python-tools | $harness $python
 flume            | services |  3 | services 3 flume::             | flume hadoop openssl | $harness
 postgres         | services |  3 | services 2 postgres::          | postgres openssl | $harness
@@ -72,7 +73,7 @@ python           | all      |  5 | python_package                 | thalweg pyth
 web              | all      |  3 | web                            | thalweg web-tools chromium openssl | $engine integration/web
 onnx             | all      |  1 | onnx                           | thalweg onnx-tools | $engine integration/onnx
 gateway          | all      |  2 | gateway                        | thalweg gateway-tools javac mvn node openssl | $engine python/thalweg integration/gateway integration/services/gateway
-lakes            | all      | 12 | lakes                          | thalweg python-tools hive-metastore iceberg-rest spark minio hadoop curl openssl strip $kerberos | $engine deploy/yarn $python python/thalweg integration/lakes integration/services examples/hive_to_iceberg.sql
+lakes            | all      | 12 | lakes                          | thalweg python-tools hive hive-metastore iceberg-rest spark minio hadoop curl openssl strip $kerberos | $engine deploy/yarn $python python/thalweg integration/lakes integration/services examples/hive_to_iceberg.sql
 packages         | all      |  2 | packages                       | thalweg python3 strip | $engine $packages
 dist             | all      | 10 | dist                           | root thalweg strip jq debootstrap systemd-nspawn | $engine $packages deploy/clouds
 cpu-check        | all      |  1 | integration/dist/old_cpu.sh    | | cli/cpu_check.c integration/dist

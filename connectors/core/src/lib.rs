@@ -28,6 +28,7 @@ pub mod last_rows;
 pub mod lease;
 pub mod condition;
 mod environment;
+pub mod hadoop_conf_dir;
 pub mod metastore;
 pub mod connector;
 pub mod custom;

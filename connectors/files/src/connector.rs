@@ -17,7 +17,7 @@ use thalweg_connector_core::{
         Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit,
     },
     error::{Error, Result},
-    guarantees::{SinkGuarantees, SourceGuarantees},
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -41,7 +41,11 @@ use crate::{
     options::{FilesystemOptions, OPTIONS},
     reader,
     sink::{
-        checkpoint_commit, commit, committable::StagedFiles, leftovers, target::Target, undo,
+        checkpoint_commit, commit,
+        committable::StagedFiles,
+        leftovers,
+        target::{TableConventions, Target},
+        undo,
         writer::FilesystemWriter,
     },
     table::{self, FilesystemTable},
@@ -52,6 +56,23 @@ use crate::{
 /// The `filesystem` connector.
 #[derive(Debug)]
 pub struct FilesystemConnector;
+
+impl FilesystemConnector {
+    /// Opens a writer for the table of another system.
+    pub async fn open_writer_with(
+        env: &Environment,
+        request: OpenWriter<'_>,
+        conventions: Option<Box<dyn TableConventions>>,
+    ) -> Result<Box<dyn SinkWriter>> {
+        let OpenWriter { sink, schema, attempt, partition, stream } = request;
+        let target = Target { conventions, ..Target::of(&env.file_systems, sink, &schema)? };
+        let mut writer = FilesystemWriter::open(target, attempt, partition, Arc::clone(&env.runtime)).await?;
+        if let Some(stream) = stream {
+            writer.resume(&env.file_systems, stream).await?;
+        }
+        Ok(Box::new(writer))
+    }
+}
 
 impl Connector for FilesystemConnector {
     fn capabilities(&self) -> Capabilities<'_> {
@@ -119,8 +140,10 @@ impl TableCatalog for FilesystemConnector {
 
 #[async_trait]
 impl TableSource for FilesystemConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::EXACT
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        // Only a watched directory compares the rows that a restore skips.
+        let resume = if is_watched(table) { Resume::Exact } else { Resume::ByCount };
+        SourceGuarantees { resume, ..SourceGuarantees::EXACT }
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -128,7 +151,7 @@ impl TableSource for FilesystemConnector {
     }
 
     fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
-        // Subtasks without a new file cannot know how far the directory's event time has come.
+        // With several subtasks, the watermark waits for one more listing.
         if is_watched(table) {
             table.options.entry("scan.parallelism".to_owned()).or_insert_with(|| "1".to_owned());
         }
@@ -207,13 +230,7 @@ impl TableSink for FilesystemConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        let OpenWriter { sink, schema, attempt, partition, stream } = request;
-        let target = Target::of(&env.file_systems, sink, &schema)?;
-        let mut writer = FilesystemWriter::open(target, attempt, partition, Arc::clone(&env.runtime)).await?;
-        if let Some(stream) = stream {
-            writer.resume(&env.file_systems, stream).await?;
-        }
-        Ok(Box::new(writer))
+        Self::open_writer_with(env, request, None).await
     }
 
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {

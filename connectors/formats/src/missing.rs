@@ -13,6 +13,7 @@ use crate::{
     blocks::HEAD_BYTES,
     csv::CsvDecoder,
     json::{JsonOptions, JsonSample},
+    options::HIVE_SERDE,
     orc, sample, schema,
     text::{self, TextRange},
 };
@@ -87,7 +88,9 @@ async fn in_file(
     wanted: &SchemaRef,
 ) -> Result<Vec<String>> {
     match format {
-        FileFormat::Orc => orc::missing_columns(file.into(), table, wanted).await,
+        FileFormat::Orc => {
+            orc::missing_columns(file.into(), table, wanted, options.is_set(HIVE_SERDE.name)).await
+        }
         FileFormat::Avro => avro::missing_columns(file, table, Arc::clone(wanted)).await,
         FileFormat::Csv if options.is_set("csv.header") => {
             let is_wanted = |index: &usize| wanted.fields().find(table.field(*index).name()).is_some();

@@ -17,6 +17,7 @@ mod padding;
 mod filter;
 mod partitions;
 mod listing;
+mod conventions;
 mod statistics;
 mod registration;
 mod sink;

@@ -14,7 +14,8 @@ use thalweg_connector_core::{
     storage::concurrently,
     writer::CommitOutcome,
 };
-use thalweg_files::{FilesystemConnector, StagedFiles, partition};
+use thalweg_files::{FilesystemConnector, StagedFiles, TableConventions as _, partition};
+use thalweg_formats::options::{HIVE_ROW_TYPE, HIVE_SERDE};
 use thalweg_graph::{
     JobId,
     table::{Committable, SinkDescriptor, TableDescriptor},
@@ -22,6 +23,7 @@ use thalweg_graph::{
 use thalweg_metastore::Metastore;
 
 use crate::{
+    conventions::HiveConventions,
     options::{ADDRESS_OPTIONS, DATABASE, READ_ONLY, TABLE, client, owned},
     partitions::DEFAULT_NAME,
     registration::PartitionRegistration,
@@ -44,6 +46,14 @@ pub fn filesystem_table(table: &TableDescriptor) -> TableDescriptor {
     files.options.extend(owned([("connector", "filesystem"), ("partition.default-name", DEFAULT_NAME)]));
     if table.options.get("format").is_some_and(|format| format == "parquet") {
         files.options.extend(owned(PARQUET_FOR_HIVE));
+    }
+    let given = TableOptions(&table.options);
+    if given.is_set(HIVE_SERDE.name) && given.text("format") == Some("avro") {
+        let fields =
+            table.columns.iter().enumerate().map(|(index, column)| format!("c{index} {}", column.data_type));
+        files
+            .options
+            .insert(HIVE_ROW_TYPE.name.to_owned(), format!("ROW<{}>", Vec::from_iter(fields).join(", ")));
     }
     // The sink tracks the completion of partitions by their success files.
     if policies(table).any(|policy| policy == "success-file") || is_delayed(table) {
@@ -151,9 +161,16 @@ pub async fn begin_commit(
     );
     // As in Hive, a static partition exists afterwards even if the query had no rows.
     let keys = &sink.table.partition_keys;
+    let mut files_sink = filesystem_sink(sink);
     let values: Option<Vec<_>> = keys.iter().map(|key| sink.static_partition.get(key).cloned()).collect();
     if let Some(values) = values.filter(|_| folders.is_empty()) {
-        folders.insert(partition::folder(keys, &values, DEFAULT_NAME));
+        let mut folder = partition::folder(keys, &values, DEFAULT_NAME);
+        if let Some(conventions) = HiveConventions::of(env, &sink.table).await? {
+            folder = conventions.folder(&folder);
+            let spelled = partition::values_in_path(&format!("{folder}/"), keys, DEFAULT_NAME)?;
+            files_sink.static_partition = keys.iter().cloned().zip(spelled).collect();
+        }
+        folders.insert(folder);
     }
     let root = PartitionRegistration::check(env, &metastore, sink, &folders).await?.root;
     if !root.file_system.is_object_store() {
@@ -166,9 +183,7 @@ pub async fn begin_commit(
         );
         concurrently(paths.iter().map(|path| root.file_system.create_dirs(path)).collect()).await?;
     }
-    let Some(files) =
-        FilesystemConnector.begin_commit(env, job, &filesystem_sink(sink), committables).await?
-    else {
+    let Some(files) = FilesystemConnector.begin_commit(env, job, &files_sink, committables).await? else {
         return Ok(None);
     };
     Ok(Some(Box::new(HiveCommit { env: env.clone(), metastore, sink: sink.clone(), folders, files })))

@@ -31,11 +31,13 @@ use thalweg_formats::{
     parquet::{self, single_file::SingleFile, time::ReadTime},
     schema::{self, StoredField},
     text::{DamagePolicy, TextRange},
+    version::FileVersion,
 };
 
 use super::{
     deletes::{Deletes, LoadDeletes},
     description::{DataFile, ScanColumns, project},
+    size::explain_size,
 };
 use crate::{decoding::SplitDecoder, reader::sliced, skipping::Skipping};
 
@@ -119,10 +121,18 @@ impl FileReader {
         range: Range<u64>,
         from: u64,
     ) -> BoxStream<'static, Result<FileRows>> {
+        let listed = Arc::new((Arc::clone(&self.env.file_systems), file.clone()));
         let opened = (!range.is_empty()).then(|| self.clone().open(file, range, from));
         stream::iter(opened)
             .then(|opened| opened)
             .try_flatten()
+            .or_else(move |error| {
+                let listed = Arc::clone(&listed);
+                async move {
+                    let (file_systems, file) = &*listed;
+                    Err::<FileRows, _>(explain_size(file_systems, vec![file], error).await)
+                }
+            })
             .map_err(Error::without_advice_to_skip)
             .boxed()
     }
@@ -169,7 +179,8 @@ impl FileReader {
             &file_system.object_store(),
             file_system.root(),
             partitioned.object_meta.clone(),
-        );
+        )
+        .pinned(FileVersion::unpack(&partitioned.object_meta), file.layout.format);
         let deciding = deletes.filters.iter().flat_map(|filter| filter.columns());
         let needed: BTreeSet<&usize> = self.projection.iter().chain(deciding).collect();
         let stored = self.columns.stored(&file.layout);

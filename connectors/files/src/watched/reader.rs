@@ -13,15 +13,17 @@ use datafusion::{execution::runtime_env::RuntimeEnv, physical_plan::metrics::Cou
 use futures::{StreamExt as _, future::BoxFuture};
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
     storage::{FileStatus, registry::FileSystems},
 };
+use thalweg_formats::version::FileChanged;
 use thalweg_graph::FailureKind;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::{
     file_rows::{FileRows, Rows},
-    reading::{NextStep, Reading},
+    reading::{NextStep, Reading, is_unread},
     tree::ListingOutcome,
 };
 use crate::{
@@ -45,6 +47,7 @@ pub struct WatchedDirectoryReader {
     table: String,
     files: Arc<FileRows>,
     digester: Digester,
+    policy: LossPolicy,
     subtask: Subtask,
     interval: Duration,
     /// How long the next listing may wait, if that is more than `interval`.
@@ -61,8 +64,9 @@ pub struct WatchedDirectoryReader {
     /// Whether `SourceEvent::Begin` was emitted for the split with the rows.
     started: bool,
     has_backlog: bool,
-    /// Whether `SourceEvent::Idle` was emitted since the last rows.
+    /// Whether `SourceEvent::Idle` was emitted for the latest listing.
     idle: bool,
+    listing_started: Instant,
     failing_since: Option<Instant>,
 }
 
@@ -70,7 +74,7 @@ pub struct WatchedDirectoryReader {
 enum Step {
     Waiting(Pin<Box<Sleep>>),
     Listing(BoxFuture<'static, Result<ListingOutcome>>),
-    Opening(TableFile, BoxFuture<'static, Result<Rows>>),
+    Opening(TableFile, BoxFuture<'static, Result<(FileStatus, Rows)>>),
     Reading(TableFile, Reading, Rows),
 }
 
@@ -95,6 +99,7 @@ pub async fn open_reader(
         table: request.scan.table.path.table.clone(),
         files: Arc::new(FileRows::new(file_systems, runtime, &request)?),
         digester: Digester::new(&request.schema, &metadata::constant_columns(&request.scan.table))?,
+        policy: LossPolicy::of(&request.scan.table),
         subtask: request.subtask,
         interval,
         pause: Duration::ZERO,
@@ -106,6 +111,7 @@ pub async fn open_reader(
         started: false,
         has_backlog: false,
         idle: false,
+        listing_started: Instant::now(),
         failing_since: None,
     };
     // List at once, so that existing files hold back the watermark from the start in every subtask.
@@ -130,8 +136,9 @@ impl WatchedDirectoryReader {
         let mut new = Vec::new();
         for status in found {
             let id = FileId::of(&status.path);
-            let is_done = self.buckets.get(&id.bucket()).is_some_and(|bucket| bucket.is_done(id));
-            if is_own(id.bucket(), self.subtask) && !is_done {
+            if is_own(id.bucket(), self.subtask)
+                && is_unread(&status, self.buckets.entry(id.bucket()).or_default(), &self.policy)
+            {
                 new.push(self.files.describe(status)?);
             }
         }
@@ -141,9 +148,9 @@ impl WatchedDirectoryReader {
                 bucket.partly_read().filter(|file| !existing.contains(&FileId::of(&file.path)))
             {
                 let PartlyReadFile { path, rows, .. } = file;
-                tracing::warn!(
+                self.policy.possible(format!(
                     "`{path}` was removed after {rows} of its rows were read; going on without the rest"
-                );
+                ));
                 bucket.given(PartlyReadFile { was_removed: true, ..file.clone() });
             }
         }
@@ -169,6 +176,18 @@ impl WatchedDirectoryReader {
         };
         let (files, opened) = (Arc::clone(&self.files), file.clone());
         self.step = Step::Opening(file, Box::pin(async move { files.open(opened).await }));
+    }
+
+    /// Leaves a file that has changed while it was read. The next listing queues its new version.
+    fn list_again(&mut self, url: &str) {
+        tracing::info!("`{url}` has changed while it was read; listing the directory again");
+        let files = Arc::clone(&self.files);
+        let pause = self.interval.min(Duration::from_secs(1));
+        self.step = Step::Listing(Box::pin(async move {
+            sleep(pause).await;
+            files.forget_listing().await;
+            files.look().await
+        }));
     }
 
     fn listed(&mut self, look: Result<ListingOutcome>) -> Result<()> {
@@ -203,12 +222,11 @@ impl WatchedDirectoryReader {
         match verdict {
             NextStep::Emit(batch) => {
                 bucket.given(reading.progress());
-                self.idle = false;
                 return Ok(Some(batch));
             }
             NextStep::Skip => return Ok(None),
             NextStep::Finish => {
-                bucket.finish(id);
+                reading.finish(bucket);
                 self.unfinished_bytes -= file.status.bytes;
                 self.finished = (self.finished.0 + reading.rows(), self.finished.1 + file.status.bytes);
             }
@@ -226,7 +244,7 @@ impl WatchedDirectoryReader {
         let waits = matches!(self.step, Step::Waiting(_));
         // A sole reader is never idle: other tables' event time would pass the rows of its next file.
         let is_alone = self.subtask.parallelism == 1;
-        if (is_alone || !waits) && !std::mem::replace(&mut self.started, true) {
+        if !std::mem::replace(&mut self.started, true) {
             return Some(SourceEvent::Begin { split: 0, name: self.table.clone() });
         }
         if !self.queue.is_empty() && !std::mem::replace(&mut self.has_backlog, true) {
@@ -238,7 +256,7 @@ impl WatchedDirectoryReader {
         if waits && std::mem::take(&mut self.has_backlog) {
             return Some(SourceEvent::End { split: BACKLOG });
         }
-        let is_caught_up = !is_alone && waits && self.started && self.failing_since.is_none();
+        let is_caught_up = !is_alone && waits && self.failing_since.is_none();
         (is_caught_up && !std::mem::replace(&mut self.idle, true)).then_some(SourceEvent::Idle { split: 0 })
     }
 }
@@ -270,6 +288,8 @@ impl SourceReader for WatchedDirectoryReader {
             match &mut self.step {
                 Step::Waiting(sleep) => {
                     sleep.await;
+                    self.idle = false;
+                    self.listing_started = Instant::now();
                     let files = Arc::clone(&self.files);
                     self.step = Step::Listing(Box::pin(async move { files.look().await }));
                 }
@@ -278,14 +298,21 @@ impl SourceReader for WatchedDirectoryReader {
                     self.listed(listed)?;
                 }
                 Step::Opening(file, opening) => {
-                    let rows = opening.await?;
+                    let (status, rows) = opening.await?;
                     let file = file.clone();
-                    let earlier = self.progress_of(&file).cloned();
-                    let reading = Reading::new(file.status.clone(), earlier, &self.digester);
+                    let bucket = self.buckets.entry(FileId::of(&file.status.path).bucket()).or_default();
+                    let reading = Reading::new(status, bucket, &self.digester, self.policy.clone());
                     self.step = Step::Reading(file, reading, rows);
                 }
                 Step::Reading(_, _, rows) => {
-                    let batch = rows.next().await.transpose()?;
+                    let batch = match rows.next().await.transpose() {
+                        Ok(batch) => batch,
+                        Err(error) => {
+                            let changed = FileChanged::behind(&error).ok_or(error)?;
+                            self.list_again(&changed.url);
+                            continue;
+                        }
+                    };
                     if let Some(batch) = self.read(batch)? {
                         return Ok(Some(SourceEvent::Rows { split: 0, batch }));
                     }
@@ -297,6 +324,10 @@ impl SourceReader for WatchedDirectoryReader {
     fn positions(&self) -> Result<Vec<SplitPosition>> {
         let positions = self.buckets.iter().map(|(number, bucket)| bucket.position(&self.table, *number));
         positions.filter_map(Result::transpose).collect()
+    }
+
+    fn poll_started(&self) -> Option<std::time::Instant> {
+        (self.subtask.parallelism > 1).then(|| self.listing_started.into_std())
     }
 
     fn skipped(&self) -> Option<Count> {
