@@ -143,6 +143,39 @@ pub trait Dialect: Send + Sync {
         self.clear(table)
     }
 
+    /// Returns the statement that makes other writers of the table wait until the transaction ends.
+    fn lock(&self, table: &str) -> String;
+
+    /// Returns what to append to a staging table's columns, so that `id` numbers its rows as they arrive.
+    /// Returns `None` if the order of rows within a statement does not matter.
+    fn row_number_column(&self) -> Option<&'static str> {
+        None
+    }
+
+    // Constraints
+
+    /// Returns the query for the columns of the foreign keys that refer to the table, sorted by key. A row has
+    /// the key's schema, table and name, the referring and the referred column, 1 if a delete may cascade, and
+    /// 1 if the key is the table's own. With `only_own`, other keys may be missing.
+    fn find_references(&self, table: &Table, name: &TableName, only_own: bool) -> String;
+
+    /// Returns whether foreign keys are checked after each row instead of each statement.
+    fn checks_references_by_row(&self) -> bool {
+        false
+    }
+
+    /// Returns the query for the columns of the unique indexes that `Table::unique_keys` lacks. A row has the
+    /// name, or NULL for an expression or a condition, and 1 for a deferrable primary key.
+    fn find_unique_columns(&self, _table: &Table) -> Option<String> {
+        None
+    }
+
+    /// Returns a query for the rows that row security may keep from a `DELETE`. It gives `visible` if the user
+    /// can count them, `hidden` if the user can neither see nor delete any, and else NULL or no row.
+    fn find_row_security(&self, _table: &Table) -> Option<String> {
+        None
+    }
+
     // Catalogs
 
     /// Returns the query for the names of the databases that a catalog shows. With `None` it shows only its

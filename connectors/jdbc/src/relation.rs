@@ -170,7 +170,7 @@ pub fn check_types(table: &TableDescriptor, dialect: &dyn Dialect) -> Result<()>
 
 /// Parses `table` or `schema.table`, and folds the parts without quotes. Also returns the parts before the
 /// schema.
-fn table_name(dialect: &dyn Dialect, written: &str) -> (TableName, Vec<String>) {
+pub fn table_name(dialect: &dyn Dialect, written: &str) -> (TableName, Vec<String>) {
     let mark = dialect.quote_mark();
     let (mut parts, mut is_quoted) = (vec![(String::new(), false)], false);
     let mut characters = written.chars().peekable();

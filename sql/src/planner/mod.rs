@@ -18,6 +18,7 @@ mod match_recognize;
 mod moving_aggregates;
 mod anti_joins;
 mod name;
+mod overwrites;
 mod percentiles;
 mod read_fields;
 mod recursion;
@@ -137,6 +138,15 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
         growth::check(plan)?;
         joins::check(plan)?;
     }
+    let sinks: Vec<&SinkDescriptor> = request
+        .roots
+        .iter()
+        .filter_map(|root| match &root.output {
+            RootOutput::Sink(sink) => Some(&**sink),
+            RootOutput::Result { .. } | RootOutput::Check(..) => None,
+        })
+        .collect();
+    overwrites::check(&sinks, request.connectors)?;
     let (mut job_options, mut adaptivity) = (request.options.clone(), Vec::new());
     let (vertices, edges, meanings) = match request.mode {
         RuntimeMode::Batch => {

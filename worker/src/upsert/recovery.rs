@@ -69,7 +69,7 @@ impl Recovery {
         schema: &SchemaRef,
         restored: Option<&Manifest>,
         connectors: &ConnectorRegistry,
-        context: &Arc<TaskContext>,
+        context: &TaskContext,
     ) -> Result<Option<Box<Self>>> {
         let (VertexOutput::Sink(sink), Some(uid)) = (task.output.as_ref(), &fragment.sink) else {
             return Ok(None);

@@ -14,7 +14,7 @@ use thalweg_plan::{
 };
 
 /// Returns the output columns that no update changes, or `None` if the fragment may delete rows.
-pub fn stable_columns(fragment: &StreamFragment, context: &Arc<TaskContext>) -> Option<Vec<usize>> {
+pub fn stable_columns(fragment: &StreamFragment, context: &TaskContext) -> Option<Vec<usize>> {
     let mut only_inserts = match &fragment.input {
         ChainInput::Source { updating, .. } => !*updating,
         ChainInput::Edges { columns, .. } => !is_updating(&codec::decode(columns, context).ok()?.schema()),

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     dialect::{Dialect, Test},
     driver::{ConnectOptions, Driver},
-    schema::{Column, Mapped, Table, Target, names},
+    schema::{Column, Mapped, Table, TableName, Target, names},
 };
 
 /// The dialect, with the name of the product that the URL names.
@@ -104,6 +104,34 @@ impl Dialect for MySql {
     fn clear(&self, table: &str) -> Vec<String> {
         // `TRUNCATE` would commit the transaction.
         vec![format!("DELETE FROM {table}")]
+    }
+
+    fn lock(&self, table: &str) -> String {
+        // `LOCK TABLES` would commit the transaction, and `DO` would hide a deadlock.
+        format!("SELECT COUNT(*) INTO @thalweg_locked FROM {table} FOR UPDATE")
+    }
+
+    fn row_number_column(&self) -> Option<&'static str> {
+        // Every staging table has `id`.
+        Some("")
+    }
+
+    fn find_references(&self, _table: &Table, name: &TableName, only_own: bool) -> String {
+        let schema = name.schema.as_deref().map_or_else(|| "DATABASE()".to_owned(), string);
+        let name = string(&name.name);
+        let is_own = format!("k.TABLE_SCHEMA = {schema} AND k.TABLE_NAME = {name}");
+        let filter = if only_own { is_own.as_str() } else { "TRUE" };
+        // Each key counts as cascading, since MariaDB shows its rule only to some users. Others fail anyway.
+        format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME, 1, {is_own} \
+             FROM information_schema.KEY_COLUMN_USAGE AS k \
+             WHERE REFERENCED_TABLE_SCHEMA = {schema} AND REFERENCED_TABLE_NAME = {name} AND {filter} \
+             ORDER BY 1, 2, 3"
+        )
+    }
+
+    fn checks_references_by_row(&self) -> bool {
+        true
     }
 
     fn find_databases(&self) -> Option<&'static str> {

@@ -9,7 +9,7 @@ use super::{condition::condition, statements, types::Kind, url::OracleUrl};
 use crate::{
     dialect::{Dialect, Test},
     driver::{ConnectOptions, Driver},
-    schema::{Column, Mapped, Target, names},
+    schema::{Column, Mapped, Table, TableName, Target, names},
 };
 
 /// The dialect of Oracle 12.2 and later.
@@ -74,7 +74,27 @@ impl Dialect for Oracle {
     }
 
     fn clear(&self, table: &str) -> Vec<String> {
-        vec![format!("LOCK TABLE {table} IN EXCLUSIVE MODE"), format!("DELETE FROM {table}")]
+        vec![self.lock(table), format!("DELETE FROM {table}")]
+    }
+
+    fn lock(&self, table: &str) -> String {
+        format!("LOCK TABLE {table} IN EXCLUSIVE MODE")
+    }
+
+    fn find_references(&self, table: &Table, _name: &TableName, _only_own: bool) -> String {
+        // Unlike the declared name, this one is no synonym.
+        let escaped = table.sql.replace('\'', "''");
+        let (owner, name) = escaped.trim_matches('"').split_once("\".\"").unwrap_or_default();
+        format!(
+            "SELECT c.owner, c.table_name, c.constraint_name, f.column_name, p.column_name referred, \
+             CASE WHEN c.delete_rule = 'NO ACTION' THEN 0 ELSE 1 END cascades, \
+             CASE WHEN c.owner = p.owner AND c.table_name = p.table_name THEN 1 ELSE 0 END is_own \
+             FROM all_constraints c \
+             JOIN all_cons_columns f ON f.owner = c.owner AND f.constraint_name = c.constraint_name \
+             JOIN all_cons_columns p ON p.owner = c.r_owner AND p.constraint_name = c.r_constraint_name \
+             AND p.position = f.position \
+             WHERE c.constraint_type = 'R' AND p.owner = '{owner}' AND p.table_name = '{name}' ORDER BY 1, 2, 3"
+        )
     }
 }
 

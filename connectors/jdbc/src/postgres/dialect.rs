@@ -9,7 +9,7 @@ use super::{client::Server, condition, types, url::JdbcUrl, write};
 use crate::{
     dialect::{Dialect, Test},
     driver::{ConnectOptions, Driver},
-    schema::{Column, Mapped, Table, Target},
+    schema::{Column, Mapped, Table, TableName, Target},
 };
 
 /// Identifies one version of a row, with or without a primary key: its table or partition, its place there,
@@ -76,7 +76,7 @@ impl Dialect for Postgres {
     fn find_staging(&self, prefix: &str) -> String {
         format!(
             "SELECT tablename FROM pg_catalog.pg_tables \
-             WHERE schemaname = current_schema() AND starts_with(tablename, '{prefix}')"
+             WHERE schemaname = current_schema() AND strpos(tablename, '{prefix}') = 1"
         )
     }
 
@@ -97,11 +97,58 @@ impl Dialect for Postgres {
 
     /// `TRUNCATE` would block readers, and then look empty to those with an older snapshot.
     fn clear(&self, table: &str) -> Vec<String> {
-        vec![format!("LOCK TABLE {table} IN SHARE ROW EXCLUSIVE MODE"), format!("DELETE FROM {table}")]
+        vec![self.lock(table), format!("DELETE FROM {table}")]
     }
 
     fn truncate(&self, table: &str) -> Vec<String> {
         vec![format!("TRUNCATE {table}")]
+    }
+
+    fn lock(&self, table: &str) -> String {
+        format!("LOCK TABLE {table} IN SHARE ROW EXCLUSIVE MODE")
+    }
+
+    fn row_number_column(&self) -> Option<&'static str> {
+        Some(", id bigserial")
+    }
+
+    fn find_references(&self, table: &Table, _name: &TableName, _only_own: bool) -> String {
+        // A partition's copy of its table's key is not local.
+        format!(
+            "SELECT nspname, relname, conname, f.attname, p.attname, (confdeltype IN ('c', 'n', 'd'))::int,
+               (conrelid = confrelid)::int
+             FROM pg_catalog.pg_constraint, unnest(conkey, confkey) AS k (referring, referred),
+               pg_catalog.pg_class AS c, pg_catalog.pg_namespace AS n,
+               pg_catalog.pg_attribute AS f, pg_catalog.pg_attribute AS p
+             WHERE confrelid = {}::regclass AND c.oid = conrelid AND n.oid = relnamespace
+               AND (conislocal OR conrelid NOT IN (SELECT inhrelid FROM pg_catalog.pg_inherits))
+               AND f.attrelid = conrelid AND f.attnum = referring
+               AND p.attrelid = confrelid AND p.attnum = referred
+             ORDER BY 1, 2, 3",
+            condition::string(&table.sql)
+        )
+    }
+
+    fn find_unique_columns(&self, table: &Table) -> Option<String> {
+        Some(format!(
+            "SELECT attname, (indisprimary AND NOT indimmediate)::int
+             FROM pg_catalog.pg_index LEFT JOIN pg_catalog.pg_attribute
+               ON attrelid = indrelid AND attnum = ANY(indkey) AND indexprs IS NULL AND indpred IS NULL
+             WHERE indrelid = {}::regclass AND (indisunique OR indisexclusion)",
+            condition::string(&table.sql)
+        ))
+    }
+
+    fn find_row_security(&self, table: &Table) -> Option<String> {
+        Some(format!(
+            "SELECT CASE WHEN commands && '{{r,*}}' AND has_table_privilege(c.oid, 'SELECT') THEN 'visible'
+               WHEN NOT commands && '{{d,*}}' AND pg_relation_size(c.oid) > 0 THEN 'hidden' END
+             FROM pg_catalog.pg_class AS c, LATERAL (SELECT ARRAY(
+               SELECT polcmd::text FROM pg_catalog.pg_policy, unnest(polroles) AS r WHERE polrelid = c.oid
+                 AND CASE r WHEN 0 THEN true ELSE pg_has_role(r, 'USAGE') END) AS commands) AS p
+             WHERE c.oid = {}::regclass AND row_security_active(c.oid)",
+            condition::string(&table.sql)
+        ))
     }
 
     fn find_databases(&self) -> Option<&'static str> {

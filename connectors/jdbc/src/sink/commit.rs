@@ -2,6 +2,7 @@
 //! the transaction back.
 
 use arrow::datatypes::Schema;
+use futures::future::BoxFuture;
 use thalweg_connector_core::{
     committable,
     error::{Error, Result},
@@ -15,7 +16,8 @@ use thalweg_plan::mutation::Mutation;
 
 use super::{
     commit_log,
-    staging::{self, Staged},
+    overwrite::Overwrite,
+    staging::{self, Staged, Survivors},
 };
 use crate::{
     driver::{Connection, DriverError, DriverResult, ErrorKind},
@@ -50,7 +52,7 @@ pub async fn checkpoint(
         if let Some(incomplete) = commit.find_incomplete().await? {
             require_record(options, &*commit.connection, &commit.relation, incomplete).await?;
         }
-        commit.insert(&sink.table).await.map_err(|error| stuck(error, &commit.staged))?;
+        commit.write(sink).await.map_err(|error| stuck(error, &commit.staged))?;
         commit.run(commit.staged.iter().flat_map(|staged| staged.removals()).collect()).await?;
         commit.end().await?;
     }
@@ -91,9 +93,8 @@ pub async fn last(
         }
         if sink.overwrite {
             commit.check_complete(&all)?;
-            commit.run(commit.relation.dialect.clear(&commit.relation.table.sql)).await?;
         }
-        commit.insert(&sink.table).await?;
+        commit.write(sink).await?;
         commit.end().await?;
     }
     Ok(outcome(&all))
@@ -113,6 +114,7 @@ pub async fn mutation(
         commit.check_complete(&all)?;
         match mutation {
             Mutation::Truncate => {
+                commit.overwrite().await?.refuse_cascade().await.map_err(options.failed(ACTION))?;
                 commit.run(commit.relation.dialect.truncate(&commit.relation.table.sql)).await?
             }
             Mutation::Delete | Mutation::Update => commit.mutate(table, outcome(&all).rows).await?,
@@ -237,10 +239,80 @@ impl<'a> Commit<'a> {
         Ok(None)
     }
 
-    async fn insert(&self, table: &TableDescriptor) -> Result<()> {
-        for staged in &self.staged {
-            let target = self.target(table, &staged.columns, &table.primary_key)?;
-            self.run(staged.statements(self.relation.dialect, &target)).await?;
+    /// Writes the staged rows. Keys that survive are deleted only if the table refuses to update them, and
+    /// no other table would change.
+    async fn write(&self, sink: &SinkDescriptor) -> Result<()> {
+        let failed = self.options.failed(ACTION);
+        let mut target = self.target(&sink.table, &self.staged[0].columns, &sink.table.primary_key)?;
+        if !sink.overwrite {
+            return self.insert(&target).await.map_err(failed);
+        }
+        let overwrite = self.overwrite().await?;
+        if overwrite.constraints.has_deferrable_key {
+            target.key.clear();
+        }
+        let replace = async {
+            overwrite.delete_all().await?;
+            self.insert(&target).await
+        };
+        let Some(keyed) = overwrite.merge_target(&target) else { return replace.await.map_err(failed) };
+        let merge = async {
+            self.connection.execute(&self.relation.dialect.lock(&keyed.table)).await?;
+            // Deleting first frees unique values, but rows that stay may still refer to those that go.
+            if overwrite.constraints.is_self_referencing() {
+                self.apply(&keyed, Survivors::Update).await?;
+                overwrite.delete_others(&keyed, &self.staged).await?;
+            } else {
+                overwrite.delete_others(&keyed, &self.staged).await?;
+                self.apply(&keyed, Survivors::Update).await?;
+            }
+            if target.key.is_empty() { overwrite.refuse_merged_rows(&self.staged).await } else { Ok(()) }
+        };
+        self.with_fallback(Box::pin(merge), Box::pin(replace)).await.map_err(failed)
+    }
+
+    async fn overwrite(&self) -> Result<Overwrite<'_>> {
+        Overwrite::new(&*self.connection, &self.relation).await.map_err(self.options.failed(ACTION))
+    }
+
+    async fn insert(&self, target: &Target) -> DriverResult<()> {
+        let has_deletes = self.staged.iter().any(|staged| staged.has_deletes);
+        let is_ordered = self.staged.iter().any(|staged| staged.is_ordered);
+        let update = self.apply(target, Survivors::Update);
+        if !has_deletes && !is_ordered {
+            return update.await;
+        }
+        let reinsert = async {
+            if has_deletes {
+                Overwrite::new(&*self.connection, &self.relation).await?.refuse_cascade().await?;
+            }
+            self.apply(target, Survivors::Reinsert).await
+        };
+        self.with_fallback(Box::pin(update), Box::pin(reinsert)).await
+    }
+
+    /// Runs `fallback` if the table refuses `first`. If it refuses both, returns the first error.
+    async fn with_fallback(
+        &self,
+        first: BoxFuture<'_, DriverResult<()>>,
+        fallback: BoxFuture<'_, DriverResult<()>>,
+    ) -> DriverResult<()> {
+        self.connection.execute("SAVEPOINT thalweg_rows").await?;
+        let refusal = match first.await {
+            Err(error) if error.kind != ErrorKind::Transient => error,
+            outcome => return outcome,
+        };
+        if self.connection.execute("ROLLBACK TO SAVEPOINT thalweg_rows").await.is_err() {
+            return Err(refusal);
+        }
+        fallback.await.map_err(|error| if error.kind == ErrorKind::Transient { error } else { refusal })
+    }
+
+    async fn apply(&self, target: &Target, survivors: Survivors) -> DriverResult<()> {
+        for staged in Staged::joined(&self.staged) {
+            for statement in staged.statements(self.relation.dialect, target, survivors) {
+                self.connection.execute(&statement).await?;
+            }
         }
         Ok(())
     }

@@ -3,7 +3,9 @@
 //! At least once, the `writer` flushes into the table. Exactly once, for an overwrite and for a mutation, it
 //! flushes into a `staging` table, and the JobManager's `commit` moves the rows in one transaction.
 
+mod constraints;
 mod staging;
+mod overwrite;
 mod writer;
 mod commit_log;
 pub mod commit;

@@ -30,6 +30,17 @@ use crate::{
 /// Earlier releases numbered their flushes below this.
 const PART_MIN: i64 = 1 << 62;
 
+/// While a commit runs, the keys that stay deleted have the number of their last flush, less this.
+const DELETED_OFFSET: i64 = 1 << 61;
+
+/// How a commit treats a key that it deletes and writes again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Survivors {
+    Update,
+    /// For a table that refuses the updates, as when rows swap unique values.
+    Reinsert,
+}
+
 /// The committable of a staging table. Checkpoints store it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Staged {
@@ -42,6 +53,9 @@ pub struct Staged {
     pub parts: Vec<(i64, i64)>,
     pub has_deletes: bool,
     pub rows: u64,
+    /// Whether the column `id` has the order of the rows within a flush.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ordered: bool,
 }
 
 impl Staged {
@@ -52,25 +66,70 @@ impl Staged {
     }
 
     /// Returns the statements that write the rows into `target`.
-    pub fn statements(&self, dialect: &dyn Dialect, target: &Target) -> Vec<String> {
+    pub fn statements(&self, dialect: &dyn Dialect, target: &Target, survivors: Survivors) -> Vec<String> {
         if target.key.is_empty() {
             let (table, columns) = (&target.table, names(&target.columns));
             let insert =
                 |parts: &(i64, i64)| format!("INSERT INTO {table} ({columns}) {}", self.rows(*parts));
             return self.parts.iter().map(insert).collect();
         }
-        let key = target.key.iter().enumerate().map(|(number, position)| format!("c{position} AS c{number}"));
-        let key = key.collect::<Vec<_>>().join(", ");
+        let table = &self.table;
+        let key = Self::key(target);
+        let renamed =
+            target.key.iter().enumerate().map(|(number, position)| format!("c{position} AS c{number}"));
+        let renamed = renamed.collect::<Vec<_>>().join(", ");
+        let order = match (self.is_ordered, survivors) {
+            (false, _) => String::new(),
+            (true, Survivors::Update) => " ORDER BY id".to_owned(),
+            (true, Survivors::Reinsert) => format!(" ORDER BY {key}"),
+        };
+        let skips_deletes = self.has_deletes && survivors == Survivors::Update;
         let mut statements = Vec::new();
+        if skips_deletes {
+            let changes = Vec::from_iter(self.ranges().map(|range| format!("SELECT part, {key} {range}")));
+            statements.push(format!(
+                "INSERT INTO {table} (part, {key}) SELECT MAX(ABS(part)) - {DELETED_OFFSET}, {key} FROM ({}) k \
+                 GROUP BY {key} HAVING MAX(part) < MAX(ABS(part))",
+                changes.join(" UNION ALL ")
+            ));
+        }
         // Only within one flush are the keys distinct.
         for part in self.parts.iter().flat_map(|(first, last)| *first..=*last) {
             if self.has_deletes {
-                let keys = format!("SELECT {key} FROM {} WHERE part = {}", self.table, -part);
+                let deleted = if skips_deletes { part - DELETED_OFFSET } else { -part };
+                let keys = format!("SELECT {renamed} FROM {table} WHERE part = {deleted}");
                 statements.push(dialect.delete_staged(target, &keys));
             }
-            statements.push(dialect.upsert_staged(target, &self.rows((part, part))));
+            statements.push(dialect.upsert_staged(target, &(self.rows((part, part)) + &order)));
         }
+        statements.extend(self.parts.iter().filter(|_| skips_deletes).map(|(first, last)| {
+            format!(
+                "DELETE FROM {table} WHERE part BETWEEN {} AND {}",
+                first - DELETED_OFFSET,
+                last - DELETED_OFFSET
+            )
+        }));
         statements
+    }
+
+    /// Returns the staging columns of the target's key, with commas between them.
+    pub fn key(target: &Target) -> String {
+        Vec::from_iter(target.key.iter().map(|position| format!("c{position}"))).join(", ")
+    }
+
+    /// Joins the flushes of each staging table, which has several committables after an aborted checkpoint.
+    pub fn joined(all: &[&Self]) -> Vec<Self> {
+        let mut joined: Vec<Self> = Vec::new();
+        for &staged in all {
+            match joined.iter_mut().find(|earlier| earlier.table == staged.table) {
+                Some(earlier) => {
+                    earlier.parts.extend_from_slice(&staged.parts);
+                    earlier.has_deletes |= staged.has_deletes;
+                }
+                None => joined.push(staged.clone()),
+            }
+        }
+        joined
     }
 
     /// Returns the statements that delete the rows from the staging table.
@@ -93,7 +152,8 @@ impl Staged {
         format!("{}_", self.table)
     }
 
-    fn ranges(&self) -> impl Iterator<Item = String> {
+    /// Returns `FROM` and `WHERE` for each range of rows or of deleted keys.
+    pub fn ranges(&self) -> impl Iterator<Item = String> {
         let deletes = self.parts.iter().filter(|_| self.has_deletes).map(|(first, last)| (-last, -first));
         let range = |(first, last)| format!("FROM {} WHERE part BETWEEN {first} AND {last}", self.table);
         self.parts.iter().copied().chain(deletes).map(range)
@@ -108,6 +168,7 @@ pub struct Staging {
     /// The column `part` and the key.
     keys: Target,
     last_part: i64,
+    is_ordered: bool,
     /// What has been written since the last committable.
     pending: Option<Staged>,
 }
@@ -121,6 +182,7 @@ impl Staging {
         name: String,
         target: &Target,
         is_unlogged: bool,
+        is_ordered: bool,
     ) -> DriverResult<Self> {
         let renamed = |name: &str, field, column: Column| {
             let name = dialect.fold(name);
@@ -134,10 +196,14 @@ impl Staging {
             values.push(renamed(&format!("c{position}"), Arc::clone(field), column.clone()));
         }
         // A job that is submitted again with a fixed id numbers its attempts from the start.
-        drop_table(connection, dialect, &name).await?;
+        if find(connection, dialect, &name).await?.contains(&name) {
+            drop_table(connection, dialect, &name).await?;
+        }
+        let row_number = dialect.row_number_column().filter(|_| is_ordered);
+        let definitions = definitions.join(", ") + row_number.unwrap_or_default();
         let statements = match is_unlogged {
-            true => vec![format!("CREATE UNLOGGED TABLE {name} ({})", definitions.join(", "))],
-            false => dialect.create_staging(&name, &definitions.join(", ")),
+            true => vec![format!("CREATE UNLOGGED TABLE {name} ({definitions})")],
+            false => dialect.create_staging(&name, &definitions),
         };
         for statement in statements {
             connection.execute(&statement).await?;
@@ -151,7 +217,14 @@ impl Staging {
         let keys = with_part(target.key.iter().map(|position| values[*position].clone()).collect());
         // With a random start, the committables of an earlier table of this name match no row.
         let last_part = PART_MIN + (Uuid::new_v4().as_u64_pair().0 >> 3) as i64;
-        Ok(Self { name, rows: with_part(values), keys, last_part, pending: None })
+        Ok(Self {
+            name,
+            rows: with_part(values),
+            keys,
+            last_part,
+            is_ordered: row_number.is_some(),
+            pending: None,
+        })
     }
 
     /// Returns a committable that names no row, to check its statements.
@@ -228,7 +301,15 @@ impl Staging {
 
     fn empty(&self, marker: i64) -> Staged {
         let columns = self.rows.columns[1..].iter().map(|mapped| mapped.field.name().clone()).collect();
-        Staged { table: self.name.clone(), columns, marker, parts: Vec::new(), has_deletes: false, rows: 0 }
+        Staged {
+            table: self.name.clone(),
+            columns,
+            marker,
+            parts: Vec::new(),
+            has_deletes: false,
+            rows: 0,
+            is_ordered: self.is_ordered,
+        }
     }
 }
 
@@ -303,6 +384,15 @@ async fn remove_where(options: &JdbcOptions, prefix: &str, is_obsolete: impl Fn(
 
 async fn drop_table(connection: &dyn Connection, dialect: &dyn Dialect, name: &str) -> DriverResult<()> {
     match connection.execute(&dialect.drop_staging(name)).await {
+        // In MySQL, creating a table gives no right to drop it.
+        Err(error) if error.kind == ErrorKind::Denied => {
+            connection.execute(&format!("DELETE FROM {name}")).await.map_err(|_| error)?;
+            tracing::warn!(
+                table = name,
+                "a staging table is left empty; grant the privilege DROP, or drop it yourself"
+            );
+            Ok(())
+        }
         Err(error) if error.kind != ErrorKind::NoTable => Err(error),
         _ => Ok(()),
     }

@@ -15,6 +15,7 @@ use thalweg_connector_core::{
 use thalweg_database::{
     buffer::{BufferedWriter, FlushOptions, FlushTarget, written_columns},
     changes::Changes,
+    write_order::WriteOrder,
 };
 use thalweg_graph::{
     CheckpointId, JobId,
@@ -25,8 +26,10 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{
-    commit_log, is_staged,
-    staging::{self, Staging},
+    commit_log,
+    constraints::Constraints,
+    is_staged,
+    staging::{self, Staging, Survivors},
 };
 use crate::{
     driver::{Connection, DriverResult, ErrorKind},
@@ -49,6 +52,20 @@ pub async fn open(options: JdbcOptions, request: OpenWriter<'_>) -> Result<Box<d
     let (connection, relation) = Relation::open(&options, ACTION).await?;
     let target = relation.target(&columns, key.clone())?;
     let mut writer = Writer::new(options, &relation, target);
+    if !key.is_empty() {
+        let constraints = Constraints::find(&*connection, &relation, true).await;
+        let constraints = constraints.map_err(writer.options.failed(ACTION))?;
+        let separates_deletes = relation.dialect.checks_references_by_row();
+        let is_staged = is_staged(sink);
+        writer.order = match constraints.write_order(&writer.target) {
+            Some(order) => Some(WriteOrder { separates_deletes, is_staged, ..order }),
+            // A trigger, or the table behind a view, may still refuse the order of the keys.
+            None => (!is_staged).then(WriteOrder::default),
+        };
+        if sink.overwrite && constraints.has_deferrable_key {
+            writer.target.key.clear();
+        }
+    }
     if is_staged(sink) {
         if stream.is_some() && attempt.number > 0 {
             // Tasks restart only after the last checkpoint's commit, so nothing in those tables is needed.
@@ -94,13 +111,14 @@ struct Writer {
     connection: Option<Box<dyn Connection>>,
     target: Target,
     is_transactional: bool,
+    order: Option<WriteOrder>,
     staging: Option<Staging>,
 }
 
 impl Writer {
     fn new(options: JdbcOptions, relation: &Relation, target: Target) -> Self {
         let is_transactional = relation.table.is_transactional;
-        Self { options, connection: None, target, is_transactional, staging: None }
+        Self { options, connection: None, target, is_transactional, order: None, staging: None }
     }
 
     async fn stage(
@@ -119,7 +137,15 @@ impl Writer {
         }
         let failed = self.options.failed("create a staging table for");
         let check = relation.dialect.find_publications(&name).filter(|_| !self.options.may_publish_staging);
-        let created = Staging::create(connection, relation.dialect, name, &self.target, is_unlogged).await;
+        let created = Staging::create(
+            connection,
+            relation.dialect,
+            name,
+            &self.target,
+            is_unlogged,
+            self.order.is_some(),
+        )
+        .await;
         let staging = created.map_err(failed)?;
         if let Some(query) = check
             && let Some(publication) =
@@ -142,7 +168,7 @@ impl Writer {
     async fn check_commit(&self, connection: &dyn Connection, is_stream: bool) -> Result<()> {
         let Some(staging) = &self.staging else { return Ok(()) };
         let database = &self.options.database;
-        let statements = staging.sample().statements(database.dialect, &self.target);
+        let statements = staging.sample().statements(database.dialect, &self.target, Survivors::Update);
         run_and_roll_back(connection, &statements).await.map_err(self.options.failed(ACTION))?;
         if is_stream {
             let failed = |error| {
@@ -222,6 +248,10 @@ impl Writer {
 impl FlushTarget for Writer {
     async fn write(&mut self, changes: &Changes) -> Result<u64> {
         self.flush(Some(changes)).await
+    }
+
+    fn write_order(&self) -> Option<WriteOrder> {
+        self.order.clone()
     }
 
     async fn rejects(&mut self, rows: &RecordBatch) -> bool {

@@ -1,0 +1,148 @@
+//! Deletes the old rows of an overwrite or a `TRUNCATE TABLE` within its commit. It fails instead of changing
+//! another table, or leaving old rows.
+
+use super::{
+    constraints::{Constraints, Reference},
+    staging::Staged,
+};
+use crate::{
+    driver::{Connection, DriverError, DriverResult, ErrorKind},
+    relation::Relation,
+    schema::{Target, names},
+};
+
+pub struct Overwrite<'a> {
+    connection: &'a dyn Connection,
+    relation: &'a Relation,
+    pub constraints: Constraints,
+}
+
+impl<'a> Overwrite<'a> {
+    pub async fn new(connection: &'a dyn Connection, relation: &'a Relation) -> DriverResult<Self> {
+        let constraints = Constraints::find(connection, relation, false).await?;
+        Ok(Self { connection, relation, constraints })
+    }
+
+    /// Returns `target` with the key to merge by, if deleting and inserting a row differs from updating it.
+    pub fn merge_target(&self, target: &Target) -> Option<Target> {
+        let table = &self.relation.table;
+        let is_referred_to = self.constraints.references.iter().any(|reference| !reference.is_from_itself);
+        let mut target = target.clone();
+        if target.key.is_empty() && is_referred_to {
+            let position = |name: &String| target.columns.iter().position(|it| it.column.name == *name);
+            target.key = table.primary_key.iter().map(position).collect::<Option<_>>()?;
+        }
+        let has_key = !target.key.is_empty() && target.key_columns().all(|key| !key.column.is_nullable);
+        let differs = is_referred_to || target.columns.len() < table.columns.len();
+        (has_key && differs && !self.constraints.has_deferrable_key).then_some(target)
+    }
+
+    /// Deletes the rows whose keys are not staged.
+    pub async fn delete_others(&self, target: &Target, staged: &[&Staged]) -> DriverResult<()> {
+        let dialect = self.relation.dialect;
+        let table = &target.table;
+        let key = names(target.key_columns());
+        let removed = removed_keys(target, staged);
+        for reference in &self.constraints.references {
+            if !reference.cascades {
+                continue;
+            }
+            let referring =
+                Vec::from_iter(reference.columns.iter().map(|(name, _)| dialect.quote(name))).join(", ");
+            let referred =
+                Vec::from_iter(reference.columns.iter().map(|(_, name)| dialect.quote(name))).join(", ");
+            let mut condition =
+                format!("({referring}) IN (SELECT {referred} FROM {table} WHERE ({key}) IN ({removed}))");
+            if reference.is_from_itself {
+                condition = format!("{condition} AND ({key}) NOT IN ({removed})");
+            }
+            self.refuse_referring_rows(reference, &condition).await?;
+        }
+        self.connection.execute(&dialect.delete_staged(target, &removed)).await?;
+        self.refuse_rows_left(&format!("({removed}) r")).await
+    }
+
+    /// Fails if rows were merged although the declared table has no key, so that they were to be inserted.
+    pub async fn refuse_merged_rows(&self, staged: &[&Staged]) -> DriverResult<()> {
+        if self.count(&self.relation.table.sql).await? < staged.iter().map(|staged| staged.rows).sum::<u64>()
+        {
+            return Err(refusal("the query gives a duplicate key; make its rows unique in the primary key"));
+        }
+        Ok(())
+    }
+
+    pub async fn delete_all(&self) -> DriverResult<()> {
+        let table = &self.relation.table.sql;
+        self.refuse_cascade().await?;
+        for statement in self.relation.dialect.clear(table) {
+            self.connection.execute(&statement).await?;
+        }
+        self.refuse_rows_left(table).await
+    }
+
+    /// Fails if deleting all rows would change another table.
+    pub async fn refuse_cascade(&self) -> DriverResult<()> {
+        for reference in &self.constraints.references {
+            if !reference.cascades || reference.is_from_itself {
+                continue;
+            }
+            let is_set =
+                |(name, _): &(String, String)| format!("{} IS NOT NULL", self.relation.dialect.quote(name));
+            let condition = Vec::from_iter(reference.columns.iter().map(is_set)).join(" AND ");
+            self.refuse_referring_rows(reference, &condition).await?;
+        }
+        Ok(())
+    }
+
+    async fn refuse_referring_rows(&self, reference: &Reference, condition: &str) -> DriverResult<()> {
+        match self.count(&format!("{} WHERE {condition}", reference.table)).await? {
+            0 => Ok(()),
+            rows => Err(refusal(&format!(
+                "table {} refers by a foreign key to rows that would be deleted, in {rows} of its rows; delete or \
+                 change those first",
+                reference.table
+            ))),
+        }
+    }
+
+    /// Row security makes a `DELETE` skip rows without an error. `rows` are those that it was meant for.
+    async fn refuse_rows_left(&self, rows: &str) -> DriverResult<()> {
+        let Some(query) = self.relation.dialect.find_row_security(&self.relation.table) else {
+            return Ok(());
+        };
+        let found = self.connection.query(&query).await?.concat().pop().flatten();
+        let are_left = match found.as_deref() {
+            Some("visible") => self.count(rows).await? > 0,
+            other => other.is_some(),
+        };
+        if are_left {
+            return Err(refusal(
+                "row security keeps this user from deleting the old rows; add a policy FOR DELETE, or use INSERT INTO",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn count(&self, rows: &str) -> DriverResult<u64> {
+        let found = self.connection.query(&format!("SELECT COUNT(*) FROM {rows}")).await?.concat();
+        Ok(found.iter().flatten().filter_map(|count| count.parse::<u64>().ok()).sum())
+    }
+}
+
+/// Returns the query for the table's keys that are not staged, as `c0`, `c1` and so on. It has no join, which
+/// could become a nested loop over staging tables without statistics.
+fn removed_keys(target: &Target, staged: &[&Staged]) -> String {
+    let old = target.key_columns().enumerate().map(|(number, key)| format!("{} AS c{number}", key.sql));
+    let mut keys =
+        vec![format!("SELECT {}, 0 AS is_new FROM {}", Vec::from_iter(old).join(", "), target.table)];
+    let new = Staged::key(target);
+    keys.extend(
+        staged.iter().flat_map(|staged| staged.ranges()).map(|range| format!("SELECT {new}, 1 {range}")),
+    );
+    let key = Vec::from_iter((0..target.key.len()).map(|number| format!("c{number}"))).join(", ");
+    format!("SELECT {key} FROM ({}) k GROUP BY {key} HAVING MAX(is_new) = 0", keys.join(" UNION ALL "))
+}
+
+fn refusal(message: &str) -> DriverError {
+    DriverError::new(ErrorKind::Permanent, message)
+}
