@@ -1,0 +1,44 @@
+//! Tests writes under constraints and row security.
+
+use thalweg_integration::{
+    deployment::Deployment,
+    expect::{assert_contains, failure},
+    postgres::Postgres,
+};
+
+use super::table;
+
+thalweg_integration::jdbc_constraint_tests!(Postgres::shared());
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_that_may_not_delete_does_not_append() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE USER reloader PASSWORD 'alice-secret'; CREATE SCHEMA AUTHORIZATION reloader;
+        CREATE TABLE row_secured (a int); INSERT INTO row_secured VALUES (1); GRANT ALL ON row_secured TO reloader;
+        ALTER TABLE row_secured ENABLE ROW LEVEL SECURITY";
+    postgres.sql(ddl).await.unwrap();
+    let script = table("row_secured", "a INT", "").replace("'alice'", "'reloader'")
+        + "INSERT OVERWRITE row_secured VALUES (2)";
+    for policy in ["adds ON row_secured FOR INSERT WITH CHECK", "reads ON row_secured FOR SELECT USING"] {
+        postgres.sql(&format!("CREATE POLICY {policy} (true)")).await.unwrap();
+        let error = failure(&mut Deployment::Embedded(1).client().await, &script).await;
+        assert_contains(&error, &["row security"]);
+        assert_eq!(postgres.sql("SELECT a FROM row_secured").await.unwrap(), "1");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_takes_a_deferrable_key_and_swapped_unique_values() {
+    let postgres = Postgres::shared();
+    for (name, key) in [("deferred_key", "DEFERRABLE"), ("swapped_values", "")] {
+        let ddl = format!(
+            "CREATE TABLE {name} (k int PRIMARY KEY {key}, v int UNIQUE, note text);
+             INSERT INTO {name} VALUES (1, 1), (2, 2)"
+        );
+        postgres.sql(&ddl).await.unwrap();
+        let ddl = table(name, "k INT, v INT, PRIMARY KEY (k) NOT ENFORCED", "");
+        let mut client = Deployment::Embedded(1).client().await;
+        client.sql(&format!("{ddl} INSERT OVERWRITE {name} VALUES (1, 2), (2, 1)")).await.unwrap();
+        assert_eq!(postgres.sql(&format!("SELECT v FROM {name} ORDER BY k")).await.unwrap(), "2\n1");
+    }
+}

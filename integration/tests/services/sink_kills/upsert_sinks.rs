@@ -1,0 +1,79 @@
+//! Runs the drill of updating queries against each upsert sink.
+
+use thalweg_integration::{
+    hbase::HBase,
+    jdbc::Database,
+    kafka::Kafka,
+    mongodb::MongoDb,
+    mysql::{MySql, Product},
+    oracle_db::OracleStandIn,
+    postgres::Postgres,
+    upsert_drill::{QUERIES, Tables, run},
+};
+
+async fn jdbc(database: &dyn Database) {
+    for (name, _) in QUERIES {
+        database.sql(&format!("CREATE TABLE {name} (k BIGINT PRIMARY KEY, v BIGINT)")).await.unwrap();
+    }
+    let tables = Tables::flat(|name| {
+        format!(
+            "'connector' = 'jdbc', 'url' = '{}/shop', 'table-name' = '{name}', 'username' = 'alice',
+             'password' = 'alice-secret'",
+            database.base_url()
+        )
+    });
+    run(tables).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn postgres_ends_with_the_batch_answer() {
+    jdbc(&Postgres::start().unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mysql_ends_with_the_batch_answer() {
+    jdbc(&MySql::start(Product::MySql, &[]).unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn oracle_ends_with_the_batch_answer() {
+    jdbc(&OracleStandIn::start().unwrap()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mongodb_ends_with_the_batch_answer() {
+    let server = MongoDb::start().unwrap();
+    // A scan needs the collection. The job replaces this document.
+    let first = mongodb::bson::doc! { "_id": 0_i64, "k": 0_i64, "v": 0_i64 };
+    server.insert("upsert_totals", std::iter::once(first)).await.unwrap();
+    run(Tables::flat(|name| server.options(name))).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hbase_ends_with_the_batch_answer() {
+    let hbase = HBase::shared().await;
+    let mut ddl = String::new();
+    for (name, _) in QUERIES {
+        hbase.run(&format!("create {name} f")).await.unwrap();
+        let columns = "k BIGINT, f ROW<v BIGINT>, PRIMARY KEY (k) NOT ENFORCED";
+        ddl += &format!("CREATE TABLE {name} ({columns}) WITH ({});", hbase.options(name));
+    }
+    run(Tables { ddl, written: "ROW(v)", read: "f.v" }).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upsert_kafka_ends_with_the_batch_answer() {
+    let kafka = Kafka::start(&[]).unwrap();
+    let topics = kafka.topics().await.unwrap();
+    for (name, _) in QUERIES {
+        topics.create(name, 2).await.unwrap();
+    }
+    let tables = Tables::flat(|name| {
+        format!(
+            "'connector' = 'upsert-kafka', 'topic' = '{name}', 'properties.bootstrap.servers' = '{}',
+             'key.format' = 'json', 'value.format' = 'json', 'scan.bounded.mode' = 'latest-offset'",
+            kafka.bootstrap
+        )
+    });
+    run(tables).await.unwrap();
+}
