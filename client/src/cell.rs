@@ -12,6 +12,7 @@ use chrono::DateTime;
 use thalweg_plan::{
     functions::{conversion::Writer, zone::Zone},
     sql_type::{SqlType, result_types},
+    time_range,
 };
 
 /// Formats the values of one column.
@@ -37,6 +38,7 @@ enum Kind<'a> {
 impl<'a> Column<'a> {
     /// Creates a formatter that shows `TIMESTAMP_LTZ` values in `time_zone`.
     pub fn new(array: &'a dyn Array, time_zone: Zone) -> Result<Self, ArrowError> {
+        time_range::check(array)?;
         let kind = match array.data_type() {
             DataType::Boolean => Kind::Boolean,
             DataType::Float32 => Kind::Float,

@@ -150,6 +150,7 @@ impl<'a> PartitionText<'a> {
     /// Creates a formatter over the partition columns of a batch.
     pub fn new(columns: &'a [ArrayRef]) -> Result<Self> {
         let formatter = |column: &'a ArrayRef| {
+            thalweg_plan::time_range::check(column.as_ref()).map_err(|error| Error::Rows(error.into()))?;
             let formatter = ArrayFormatter::try_new(column.as_ref(), &TEXT_FORMAT);
             formatter.map(|formatter| (formatter, column)).map_err(|error| Error::Rows(error.into()))
         };

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
+use datafusion::{catalog::TableProvider, config::ConfigOptions, execution::SendableRecordBatchStream};
 use thalweg_connector_core::{
     Connector, Environment,
     connector::{Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource},
@@ -12,7 +12,7 @@ use thalweg_connector_core::{
     guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::{KEYED_OPTIONS, KeyedSource, by_key_or_whole},
     options::{DeclaredOptions, TableOptions},
-    source::OpenScan,
+    source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
 use thalweg_database::table::provider;
@@ -30,11 +30,13 @@ use thalweg_plan::{
 use crate::{
     catalog::JdbcCatalog,
     lookup::JdbcLookup,
-    options::{CONNECTION_OPTIONS, JdbcOptions, OPTIONS},
+    options::{CONNECTION_OPTIONS, HAS_WATERMARK, JdbcOptions, OPTIONS},
     reader,
     relation::{self, Relation},
+    session::TIME_ZONE,
     sink::{self, commit},
     splits::JdbcPlanner,
+    stream::JdbcReader,
 };
 
 /// The `jdbc` connector.
@@ -89,8 +91,28 @@ impl TableCatalog for JdbcConnector {
 
 #[async_trait]
 impl TableSource for JdbcConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::changing(Resume::ByCount)
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        let options = JdbcOptions::of(table).ok();
+        let is_sorted = options.as_ref().is_none_or(|options| options.may_sort_by_key);
+        let resume = if is_sorted && !table.primary_key.is_empty() { Resume::ByKey } else { Resume::ByCount };
+        // With bounds, a stream has several splits in any database.
+        let has_splits = options.is_some_and(|options| {
+            let shares = options.database.dialect.shares_snapshots();
+            options.partitions.is_some_and(|ranges| ranges.count > 1 && (!shares || ranges.bounds.is_some()))
+        });
+        SourceGuarantees { reads_one_version: !has_splits, ..SourceGuarantees::changing(resume) }
+    }
+
+    fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
+        table.options.insert(HAS_WATERMARK.to_owned(), true.to_string());
+    }
+
+    async fn open_reader(
+        &self,
+        env: &Environment,
+        request: OpenReader<'_>,
+    ) -> Result<Option<Box<dyn SourceReader>>> {
+        Ok(Some(Box::new(JdbcReader::new(JdbcOptions::revealed(env, &request.scan.table)?, &request)?)))
     }
 
     async fn table_provider(
@@ -141,6 +163,10 @@ impl TableSink for JdbcConnector {
 
     fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         Ok(if table.primary_key.is_empty() { ChangelogMode::Append } else { ChangelogMode::Upsert })
+    }
+
+    fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
+        table.options.extend(session.execution.time_zone.clone().map(|zone| (TIME_ZONE.to_owned(), zone)));
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {

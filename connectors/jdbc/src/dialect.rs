@@ -97,6 +97,25 @@ pub trait Dialect: Send + Sync {
         false
     }
 
+    // Scans
+
+    /// Returns whether a scan reads `Select::ranges` in parallel and in one snapshot.
+    fn shares_snapshots(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a resumable scan is sorted by the primary key even without `Select::order`.
+    fn always_sorts_streams(&self) -> bool {
+        true
+    }
+
+    /// Returns the select item and its type that, read as a string, give the exact value of a key column.
+    /// Checkpoints store that string. Returns `None` if a scan cannot resume by this column.
+    fn key_text(&self, key: &Column) -> Option<(String, Column)>;
+
+    /// Returns the expressions of the column and of such a string, which compare as `ORDER BY` sorts.
+    fn key_operands(&self, key: &Column, text: &str) -> (String, String);
+
     // Staging tables
 
     /// Returns the statements that create a durable, transactional table in the current schema, with an index
@@ -165,6 +184,11 @@ pub trait Dialect: Send + Sync {
     fn mutate_staged(&self, _table: &Table, _assigned: &[Mapped], _rows: &str) -> Result<String> {
         Err(no_mutations(self.name()))
     }
+}
+
+/// Returns the literal of a number from a checkpoint, without the characters that could begin other SQL.
+pub fn number_literal(text: &str) -> String {
+    text.replace(|character: char| !"0123456789.-+eE".contains(character), "")
 }
 
 fn no_mutations(database: &str) -> Error {

@@ -11,6 +11,7 @@ use arrow::{
 };
 use async_trait::async_trait;
 use futures::stream::BoxStream;
+use thalweg_plan::functions::zone::Zone;
 
 use crate::schema::{Mapped, Table, TableName, Target};
 
@@ -56,6 +57,8 @@ pub struct ConnectOptions<'a> {
     pub password: Option<&'a str>,
     /// `connection.max-retry-timeout`. A driver may take it as the time after which a silent peer is dead.
     pub timeout: Duration,
+    /// The job's time zone, in which a writer converts between instants and local times.
+    pub zone: Zone,
 }
 
 /// The address of one database, with the credentials and settings to connect to it.
@@ -93,12 +96,21 @@ pub struct Select {
     pub limit: Option<usize>,
     /// The most rows in a batch. A batch also ends once it holds [`BATCH_BYTES`].
     pub batch_rows: usize,
-    /// Whether an unchanged table must yield its rows in the same order again. A restored stream skips as
-    /// many rows as it had emitted.
+    /// Whether an unchanged table must yield its rows in the same order again.
     pub is_resumable: bool,
     /// The driver may read through this many connections, but only if they share one snapshot.
     pub connections: usize,
+    /// Conditions of which each row meets exactly one. The driver may read each through its own connection.
+    pub ranges: Vec<String>,
+    /// The quoted columns of the primary key, if the rows must be sorted by it.
+    pub order: Vec<String>,
+    /// Whether the values are copied to another table, and must not be rounded.
+    pub is_copy: bool,
 }
+
+/// What an error says about a column that a copy would round.
+pub const ROUNDED: &str = "has a number with more decimals than the inferred type, which a copy would lose; \
+                           declare the column STRING to keep them, or DECIMAL to round";
 
 /// The size at which a scan ends a batch, so that large cells do not fill the memory.
 pub const BATCH_BYTES: usize = 8 << 20;

@@ -22,6 +22,8 @@ mod relation;
 mod filter;
 mod splits;
 mod reader;
+mod position;
+mod stream;
 mod lookup;
 mod sink;
 mod catalog;

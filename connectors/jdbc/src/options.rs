@@ -8,8 +8,12 @@ use thalweg_connector_core::{
 };
 use thalweg_database::buffer::FlushOptions;
 use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::inferred_columns::{IS_COPIED, UNLISTED};
 
-use crate::{driver::DriverError, session::Database};
+use crate::{
+    driver::DriverError,
+    session::{Database, TIME_ZONE},
+};
 
 /// The value of the option `connector`, and of a catalog's `type`.
 pub const CONNECTOR: &str = "jdbc";
@@ -60,6 +64,8 @@ pub const OPTIONS: &[OptionSpec] = &[
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
 ];
 
+/// The internal option of a table that a stream reads with a watermark.
+pub const HAS_WATERMARK: &str = "$has-watermark";
 pub const MAY_PUBLISH_STAGING: &str = "sink.staging.allow-publication";
 const COLUMN: &str = "scan.partition.column";
 const COUNT: &str = "scan.partition.num";
@@ -82,6 +88,9 @@ pub struct JdbcOptions {
     pub partitions: Option<Partitions>,
     /// The most connections of a scan that has a single split.
     pub connections: usize,
+    /// False if sorting a stream by its key would change the order of rows, which could make some late.
+    pub may_sort_by_key: bool,
+    pub is_copied: bool,
     pub pushes_filters: bool,
     /// The most rows in a batch of a scan.
     pub fetch_rows: usize,
@@ -103,13 +112,18 @@ pub struct Partitions {
 impl JdbcOptions {
     /// Validates and parses the table's options. Secrets stay as they are.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
-        options::check(CONNECTOR, &table.options, &[OPTIONS, CONNECTION_OPTIONS, KEYED_OPTIONS].concat())?;
+        let mut written = table.options.clone();
+        written.retain(|name, _| ![TIME_ZONE, HAS_WATERMARK, IS_COPIED, UNLISTED].contains(&name.as_str()));
+        options::check(CONNECTOR, &written, &[OPTIONS, CONNECTION_OPTIONS, KEYED_OPTIONS].concat())?;
         let given = TableOptions(&table.options);
         let rows = |name: &str| given.value::<u64>(name).filter(|rows| *rows > 0).map(|rows| rows as usize);
         let default = FlushOptions::default();
         let interval = given.value("sink.buffer-flush.interval").or(default.interval);
+        let database = Database::of(given.required(CONNECTOR, "url")?, &table.options)?;
         Ok(Self {
-            database: Database::of(given.required(CONNECTOR, "url")?, &table.options)?,
+            may_sort_by_key: database.dialect.always_sorts_streams() || !given.is_set(HAS_WATERMARK),
+            is_copied: given.is_set(IS_COPIED),
+            database,
             table: given.required(CONNECTOR, "table-name")?.to_owned(),
             partitions: partitions(given)?,
             connections: given.value::<u64>("scan.connections").map_or(1, |count| count.max(1) as usize),

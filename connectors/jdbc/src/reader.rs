@@ -6,23 +6,43 @@ use arrow::{array::RecordBatch, datatypes::SchemaRef};
 use bytes::Bytes;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::{Stream, TryStreamExt as _, stream};
-use thalweg_connector_core::{
-    error::{Error, Result},
-    source::OpenScan,
-};
+use thalweg_connector_core::{error::Result, source::OpenScan};
 use thalweg_database::table::read_splits;
 use thalweg_graph::RuntimeMode;
+use thalweg_plan::exec::ConnectorScan;
 
-use crate::{driver::Select, options::JdbcOptions, relation::Relation};
+use crate::{
+    driver::{Connection, Select},
+    options::JdbcOptions,
+    relation::Relation,
+    splits::SEPARATOR,
+};
 
 /// What the splits of one scan have in common.
-struct Scan {
-    options: JdbcOptions,
-    schema: SchemaRef,
+pub struct Scan {
+    pub options: JdbcOptions,
+    pub schema: SchemaRef,
     filter: Bytes,
     limit: Option<usize>,
-    is_resumable: bool,
-    connections: usize,
+}
+
+impl Scan {
+    pub fn new(options: JdbcOptions, scan: &ConnectorScan, schema: &SchemaRef) -> Self {
+        Self { options, schema: Arc::clone(schema), filter: scan.taken.clone(), limit: scan.limit }
+    }
+
+    /// Connects, and returns the query of the split with this descriptor.
+    pub async fn connect(&self, split: &[u8]) -> Result<(Box<dyn Connection>, Select)> {
+        let (connection, relation) = Relation::open(&self.options, "read table").await?;
+        let mut select = relation.select(&self.schema, self.options.fetch_rows)?;
+        let split = String::from_utf8_lossy(split);
+        let mut conditions = split.split(SEPARATOR).map(str::to_owned);
+        select.conditions.extend(conditions.next());
+        select.conditions.push(String::from_utf8_lossy(&self.filter).into_owned());
+        select.conditions.retain(|condition| !condition.is_empty());
+        select.ranges.extend(conditions.filter(|_| self.limit.is_none()));
+        Ok((connection, Select { limit: self.limit, is_copy: self.options.is_copied, ..select }))
+    }
 }
 
 /// Reads the request's splits. Each split sees its own snapshot.
@@ -30,25 +50,24 @@ pub fn open(options: JdbcOptions, request: &OpenScan<'_>) -> SendableRecordBatch
     let session = request.context.session_config();
     let is_resumable =
         session.get_extension::<RuntimeMode>().is_some_and(|mode| *mode == RuntimeMode::Streaming);
-    let (filter, limit) = (request.scan.taken.clone(), request.scan.limit);
-    let connections = match is_resumable || limit.is_some() || options.partitions.is_some() {
+    let connections = match is_resumable || request.scan.limit.is_some() || options.partitions.is_some() {
         true => 1,
         false => session.target_partitions().min(options.connections),
     };
-    let scan =
-        Arc::new(Scan { options, schema: request.schema.clone(), filter, limit, is_resumable, connections });
-    read_splits(request, move |split| stream::once(read(Arc::clone(&scan), split.descriptor)).try_flatten())
+    let scan = Arc::new(Scan::new(options, request.scan, &request.schema));
+    read_splits(request, move |split| {
+        stream::once(read(Arc::clone(&scan), split.descriptor, is_resumable, connections)).try_flatten()
+    })
 }
 
-async fn read(scan: Arc<Scan>, range: Bytes) -> Result<impl Stream<Item = Result<RecordBatch>>> {
-    let text =
-        |bytes: &Bytes| String::from_utf8(bytes.to_vec()).map_err(|error| Error::Internal(error.to_string()));
-    let mut conditions = vec![text(&range)?, text(&scan.filter)?];
-    conditions.retain(|condition| !condition.is_empty());
-    let (connection, relation) = Relation::open(&scan.options, "read table").await?;
-    let Scan { limit, is_resumable, connections, .. } = *scan;
-    let all = relation.select(&scan.schema, scan.options.fetch_rows)?;
-    let batches = connection.scan(Select { conditions, limit, is_resumable, connections, ..all }).await;
+async fn read(
+    scan: Arc<Scan>,
+    split: Bytes,
+    is_resumable: bool,
+    connections: usize,
+) -> Result<impl Stream<Item = Result<RecordBatch>>> {
+    let (connection, select) = scan.connect(&split).await?;
+    let batches = connection.scan(Select { is_resumable, connections, ..select }).await;
     let batches = batches.map_err(scan.options.failed("read table"))?;
     Ok(batches.map_err(move |error| scan.options.failed("read table")(error)))
 }

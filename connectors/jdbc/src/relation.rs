@@ -107,6 +107,9 @@ impl Relation {
             batch_rows,
             is_resumable: false,
             connections: 1,
+            ranges: Vec::new(),
+            order: Vec::new(),
+            is_copy: false,
         })
     }
 

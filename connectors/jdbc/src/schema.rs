@@ -20,6 +20,8 @@ pub struct Table {
     pub columns: Vec<Column>,
     /// The names of the primary key's columns, in the key's order. Empty if there is no primary key.
     pub primary_key: Vec<String>,
+    /// Whether a scan includes tables that inherit from this one, whose rows may repeat a key.
+    pub has_children: bool,
     /// The columns of each unique index. `None` if the database itself refuses an upsert without one.
     pub unique_keys: Option<Vec<Vec<String>>>,
     /// True for views, and for other tables whose rows the database does not store itself.

@@ -12,6 +12,7 @@ use thalweg_connector_core::{
     options::TableOptions,
     outage,
 };
+use thalweg_plan::functions::zone::Zone;
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -20,6 +21,9 @@ use crate::{
     driver::{ConnectOptions, Connection, Driver, DriverError, ErrorKind},
     error::JdbcError,
 };
+
+/// The internal option with a writer's `table.local-time-zone`.
+pub const TIME_ZONE: &str = "$time-zone";
 
 /// The default value of `connection.max-retry-timeout`.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,8 +45,9 @@ impl Database {
     pub fn of(url: &str, options: &BTreeMap<String, String>) -> Result<Self> {
         let (dialect, given) = (dialects::of("url", url)?, TableOptions(options));
         let timeout = given.value("connection.max-retry-timeout").unwrap_or(RETRY_TIMEOUT);
+        let zone = given.text(TIME_ZONE).and_then(Zone::named).unwrap_or(Zone::UTC);
         let options =
-            ConnectOptions { user: given.text("username"), password: given.text("password"), timeout };
+            ConnectOptions { user: given.text("username"), password: given.text("password"), timeout, zone };
         Ok(Self { dialect, driver: dialect.driver(url, options)?, retry_timeout: timeout })
     }
 

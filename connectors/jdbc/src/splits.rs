@@ -1,5 +1,6 @@
 //! Plans scans of `jdbc` tables. Planning connects to the database, to check the columns, to estimate the row
-//! count and to find the ends of a column that is split. A split's descriptor is its SQL condition.
+//! count and to find the ends of a column that is split. A split's descriptor is its SQL condition,
+//! followed by those of the ranges that share its snapshot.
 
 use std::fmt;
 
@@ -7,6 +8,7 @@ use arrow::datatypes::{DataType, Schema, SchemaRef};
 use async_trait::async_trait;
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     keyring::Keyring,
 };
 use thalweg_database::{
@@ -21,6 +23,9 @@ use crate::{
     options::{JdbcOptions, Partitions},
     relation::Relation,
 };
+
+/// Separates the conditions in a split's descriptor.
+pub const SEPARATOR: &str = "\0";
 
 /// Plans the scans of one table.
 pub struct JdbcPlanner {
@@ -54,6 +59,17 @@ impl ScanPlanner for JdbcPlanner {
             Some(partitions) if partitions.count > 1 || partitions.bounds.is_some() => {
                 let (column, is_integer) = split_column(&relation, request.schema, partitions)?;
                 match partitions.bounds {
+                    bounds if relation.dialect.shares_snapshots() && !request.is_streaming => {
+                        let ends = match bounds {
+                            Some(bounds) => bounds,
+                            None => ends(&*connection, &options, &relation, &column).await?,
+                        };
+                        let count = partitions.count.min(request.parallelism.max(1) as u64);
+                        let within =
+                            bounds.map(|(lower, upper)| format!("{column} BETWEEN {lower} AND {upper}"));
+                        let ranges = covering(&options.table, &column, ends, count);
+                        vec![in_one_snapshot(&options.table, within.unwrap_or_default(), &ranges)]
+                    }
                     Some(bounds) => within(&options.table, &column, is_integer, bounds, partitions.count),
                     // A restored job would find other ends, and apply its positions to other rows.
                     None if request.is_streaming => vec![split(options.table.clone(), String::new())],
@@ -65,6 +81,12 @@ impl ScanPlanner for JdbcPlanner {
             }
             _ => vec![split(options.table.clone(), String::new())],
         };
+        if splits.len() > 1 {
+            LossPolicy::of(request.table).possible(
+                "each split sees its own snapshot, so rows that change during the scan may be missed or repeated; \
+                 to read one snapshot, set `scan.partition.num` to 1",
+            );
+        }
         let filter = filter.filter(|_| options.pushes_filters).unwrap_or_default().into();
         Ok(ScanPlan { splits, filter, rows: relation.table.estimated_rows.map(|rows| rows as usize) })
     }
@@ -135,6 +157,16 @@ fn covering(table: &str, column: &str, ends: (i64, i64), count: u64) -> Vec<Spli
         split(format!("{table}[{} of {count}]", position + 1), condition)
     };
     ranges.iter().enumerate().map(of_range).collect()
+}
+
+/// Joins ranges into one split. A snapshot ends with its transaction, so it could not serve tasks that start
+/// later or are retried.
+fn in_one_snapshot(table: &str, mut condition: String, ranges: &[Split]) -> Split {
+    for range in ranges {
+        condition.push_str(SEPARATOR);
+        condition.push_str(&String::from_utf8_lossy(&range.descriptor));
+    }
+    split(table.to_owned(), condition)
 }
 
 /// Returns the inclusive bounds of each range. There are never more ranges than values.

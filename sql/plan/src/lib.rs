@@ -9,6 +9,8 @@ pub mod target;
 pub mod panes;
 pub mod memory;
 pub mod lanes;
+pub mod time_range;
+pub mod inferred_columns;
 pub mod unchecked;
 pub mod words;
 pub mod walk;

@@ -66,6 +66,8 @@ pub(super) struct NameScope<'a> {
     pub target: Option<&'a Arc<dyn TableProvider>>,
     /// The table that an `INSERT` writes. Its directory need not exist before the first insert.
     pub written: Option<&'a TablePath>,
+    /// Whether an `INSERT` copies the values that are read.
+    pub is_copy: bool,
     /// The table whose computed columns are being planned.
     pub table: Option<&'a TablePath>,
 }
@@ -164,6 +166,9 @@ impl Binder<'_> {
             descriptor.options.entry("scan.ignore-missing-path".to_owned()).or_insert(true.to_string());
         }
         self.connectors.validate(&descriptor)?;
+        if self.name_scope.is_copy && self.has_database_columns(path, table) {
+            descriptor.options.insert(thalweg_plan::inferred_columns::IS_COPIED.to_owned(), true.to_string());
+        }
         let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
         if watermark.is_some() {
             self.connectors.adapt_to_watermark(&mut descriptor);
@@ -285,6 +290,7 @@ impl Binder<'_> {
             ..self.catalogs.clone()
         };
         let mut inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
+        inner.name_scope.is_copy = false;
         inner.name_scope.known_columns = self.name_scope.view_inputs.and_then(|inputs| inputs.of(view));
         if self.catalogs.is_external_path(path) {
             return Box::pin(inner.bind_hive_view(&query, view)).await;

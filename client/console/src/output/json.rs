@@ -120,6 +120,14 @@ mod tests {
     }
 
     #[test]
+    fn a_far_timestamp_is_an_error_and_not_a_value() {
+        let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![i64::MAX]));
+        assert!(Column::new(times.as_ref(), Zone::UTC).is_err());
+        let error = write(&RecordBatch::try_from_iter([("t", times)]).unwrap(), &mut Vec::new()).unwrap_err();
+        assert!(error.to_string().contains("`t` has a year that is out of range"), "{error}");
+    }
+
+    #[test]
     fn one_object_a_line() {
         let names: ArrayRef = Arc::new(StringArray::from(vec![Some("a\"b"), None]));
         let prices: ArrayRef =

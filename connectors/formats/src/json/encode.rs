@@ -88,6 +88,7 @@ impl EncoderFactory for JsonWriter {
         array: &'a dyn Array,
         options: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
+        thalweg_plan::time_range::check(array)?;
         let encoder = match array.data_type() {
             DataType::Binary => binaries(array.as_binary(), self.bytes),
             DataType::Float32 | DataType::Float64 => floats(field, array)?,

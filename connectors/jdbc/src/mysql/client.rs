@@ -51,6 +51,13 @@ pub struct Client {
 impl Client {
     /// Applies the settings to a new connection.
     pub async fn start(connection: Conn, url: &Url) -> DriverResult<Self> {
+        let (major, minor, patch) = connection.server_version();
+        // Older servers lack `utf8mb4`. A version that cannot be parsed is 0.
+        if major > 0 && (major, minor) < (5, 5) {
+            return Err(permanent(format!(
+                "the server has version {major}.{minor}.{patch}, and 5.5 or later is needed: upgrade it"
+            )));
+        }
         let (connection, timeout) = (Some(connection), url.socket_timeout);
         let mut client = Self {
             connection,

@@ -17,7 +17,7 @@ use super::{
     types::{DAY_US, EPOCH_DAYS, from_micros},
     url::ZeroDates,
 };
-use crate::schema::sql_name;
+use crate::schema::{Mapped, sql_name};
 
 /// Why a value cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +28,7 @@ pub enum Unreadable {
     InvalidDate,
     NoTimeOfDay,
     NotUtf8,
+    NoBoolean,
     OtherType,
 }
 
@@ -45,6 +46,11 @@ impl Unreadable {
             }
             Self::InvalidDate => format!("{value} is no valid date; declare the column STRING"),
             Self::NoTimeOfDay => format!("{value} is no time of day; declare the column STRING"),
+            Self::NoBoolean => {
+                format!(
+                    "{value} is neither 0 nor 1; add `tinyInt1isBit=false` to `url`, or declare the column TINYINT"
+                )
+            }
             Self::NotUtf8 => "it is not UTF-8; declare the column BYTES".to_owned(),
             Self::OtherType => format!("{value} is no {declared}; the table was altered while it was read"),
         }
@@ -65,10 +71,14 @@ pub trait Decoder: Send {
 }
 
 /// Returns the decoder for values of `types::selected`, or `None` if the type is not supported.
-pub fn decoder(declared: &DataType, zero_dates: ZeroDates, rows: usize) -> Option<Box<dyn Decoder>> {
+pub fn decoder(mapped: &Mapped, zero_dates: ZeroDates, rows: usize) -> Option<Box<dyn Decoder>> {
     use TimeUnit::{Microsecond, Millisecond, Nanosecond};
+    let declared = mapped.field.data_type();
     let new = New { declared, rows };
     Some(match *declared {
+        DataType::Boolean if mapped.column.inferred == Some(DataType::Boolean) => {
+            Box::new(ZeroOrOne(BooleanBuilder::with_capacity(rows)))
+        }
         DataType::Boolean => Box::new(BooleanBuilder::with_capacity(rows)),
         DataType::Utf8View => Box::new(StringViewBuilder::with_capacity(rows)),
         DataType::Utf8 => Box::new(StringBuilder::with_capacity(rows, 0)),
@@ -173,6 +183,22 @@ macro_rules! decode_into {
 }
 
 decode_into!(BooleanBuilder: boolean, StringViewBuilder: text, StringBuilder: text, BinaryBuilder: bytes);
+
+/// Reads a `tinyint(1)`, which can hold any number from -128 to 127.
+struct ZeroOrOne(BooleanBuilder);
+
+impl Decoder for ZeroOrOne {
+    fn push(&mut self, value: &Value) -> Result<bool, Unreadable> {
+        match value {
+            Value::Int(..0 | 2..) => Err(Unreadable::NoBoolean),
+            _ => self.0.push(value),
+        }
+    }
+
+    fn finish(&mut self) -> ArrayRef {
+        Arc::new(self.0.finish())
+    }
+}
 
 fn boolean(value: &Value) -> Result<bool, Unreadable> {
     integer::<i128>(value).map(|number| number != 0)

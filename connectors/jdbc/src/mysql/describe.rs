@@ -42,6 +42,7 @@ pub async fn table(client: &mut Client, url: &Url, name: &TableName) -> DriverRe
         sql,
         columns,
         primary_key: primary_key.unwrap_or_default(),
+        has_children: false,
         unique_keys: (!is_view).then(|| indexes.map(names).collect()),
         is_view,
         is_transactional: cell(&storage, 1) != "NO",

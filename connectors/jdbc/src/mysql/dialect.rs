@@ -15,7 +15,7 @@ use super::{
     write::on_duplicate_key,
 };
 use crate::{
-    dialect::{Dialect, Test},
+    dialect::{Dialect, Test, number_literal},
     driver::{ConnectOptions, Driver},
     schema::{Column, Mapped, Table, Target, names},
 };
@@ -54,6 +54,38 @@ impl Dialect for MySql {
 
     fn condition(&self, column: &Mapped, test: Test<'_>) -> Option<String> {
         condition(column, test)
+    }
+
+    fn key_text(&self, key: &Column) -> Option<(String, Column)> {
+        let name = self.quote(&key.name);
+        let text = match Type::of(key) {
+            Type::Float | Type::Double | Type::Json | Type::Geometry | Type::Vector | Type::Unknown => {
+                return None;
+            }
+            // Converting to UTF-8 and back may give other bytes.
+            Type::Text | Type::Binary => format!("HEX({name})"),
+            _ => self.key_operands(key, "").0,
+        };
+        Some((text, Column::default()))
+    }
+
+    fn key_operands(&self, key: &Column, text: &str) -> (String, String) {
+        let name = self.quote(&key.name);
+        match (Type::of(key), &key.collation) {
+            (Type::Text, Some(collation)) => {
+                let set = collation.split('_').next().unwrap_or_default();
+                (name, format!("CONVERT(UNHEX({}) USING {set}) COLLATE {collation}", string(text)))
+            }
+            (Type::Text | Type::Binary, _) => (name, format!("UNHEX({})", string(text))),
+            (Type::Integer(_) | Type::Decimal(..), _) => (name, number_literal(text)),
+            // An `ENUM` is sorted by its number, but compared by its text.
+            (Type::Enum | Type::Bit(_) | Type::Year, _) => {
+                (format!("CAST({name} AS UNSIGNED)"), number_literal(text))
+            }
+            // The session's clock may show two instants alike.
+            (Type::Timestamp(_), _) => (format!("UNIX_TIMESTAMP({name})"), number_literal(text)),
+            _ => (name, string(text)),
+        }
     }
 
     fn create_staging(&self, table: &str, columns: &str) -> Vec<String> {

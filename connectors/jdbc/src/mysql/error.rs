@@ -27,6 +27,17 @@ impl From<Error> for DriverError {
                         "the server's certificate is not trusted: {cause}; check `sslMode` in `url`, and name \
                          the server's CA with `serverSslCert`"
                     )),
+                    Some(
+                        cause @ (rustls::Error::InvalidMessage(_)
+                        | rustls::Error::PeerIncompatible(_)
+                        | rustls::Error::AlertReceived(
+                            rustls::AlertDescription::HandshakeFailure
+                            | rustls::AlertDescription::ProtocolVersion,
+                        )),
+                    ) => permanent(format!(
+                        "TLS has failed ({cause}); an old server such as MySQL 5.7 may lack TLS 1.2: upgrade it, or \
+                         add `useSSL=false` to `url` to connect without encryption"
+                    )),
                     _ => permanent(error.to_string()),
                 }
             }

@@ -102,7 +102,14 @@ fn stored(kind: Kind, value: &ScalarValue) -> Option<Stored> {
             let DataType::Timestamp(unit, _) = value.data_type() else { return None };
             let tick = i128::from(nanoseconds(unit));
             // The session's time zone is UTC.
-            let literal = |ticks: i128| time("TIMESTAMP", "%Y-%m-%d %H:%M:%S%.f", ticks * tick);
+            let literal = |ticks: i128| match ticks * tick {
+                // Compared with a `TIMESTAMP`, a `DATE` column could not use its index.
+                ns if kind == (Kind::Timestamp { digits: 0 }) && ns % 1_000_000_000 == 0 => {
+                    let day = time("DATE", "%Y-%m-%d", ns)?;
+                    Some(format!("{day} + {} HOUR TO SECOND", time("INTERVAL", "%H:%M:%S", ns)?))
+                }
+                ns => time("TIMESTAMP", "%Y-%m-%d %H:%M:%S%.f", ns),
+            };
             Some(match tick * 10i128.pow(digits.min(9).into()) <= 1_000_000_000 {
                 true => Stored::Exactly(literal((*ticks).into())?),
                 false => Stored::Within(literal((*ticks).into())?, literal(i128::from(*ticks) + 1)?),
@@ -157,7 +164,13 @@ mod tests {
             ("DATE", "DATE", Eq, "2024-02-29", "(C >= DATE '2024-02-29' AND C < DATE '2024-03-01')"),
             ("DATE", "DATE", LtEq, "2024-02-29", "C < DATE '2024-03-01'"),
             ("DATE", "DATE", Gt, "1582-10-10", ""),
-            ("DATE", "TIMESTAMP(3)", Gt, "2024-01-02 03:04:05", "C > TIMESTAMP '2024-01-02 03:04:05'"),
+            (
+                "DATE",
+                "TIMESTAMP(3)",
+                Gt,
+                "2024-01-02 03:04:05",
+                "C > DATE '2024-01-02' + INTERVAL '03:04:05' HOUR TO SECOND",
+            ),
             (
                 "TIMESTAMP(6)",
                 "TIMESTAMP(3)",

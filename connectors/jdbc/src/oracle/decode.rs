@@ -20,7 +20,7 @@ use super::{
     types::{Kind, nanoseconds},
 };
 use crate::{
-    driver::{BATCH_BYTES, DriverResult, Select},
+    driver::{BATCH_BYTES, DriverResult, ROUNDED, Select},
     schema::{Mapped, sql_name},
 };
 
@@ -44,7 +44,7 @@ pub fn next_batch(session: &mut Session, select: &Select) -> DriverResult<Option
         for (at, column) in columns.iter_mut().enumerate() {
             let named =
                 |problem| permanent(format!("column `{}` {problem}", select.columns[at].field.name()));
-            bytes += column.push(&row, at, &mut digits).map_err(named)?;
+            bytes += column.push(&row, at, &mut digits, select.is_copy).map_err(named)?;
         }
         rows += 1;
     }
@@ -91,7 +91,7 @@ impl<'a> Column<'a> {
     }
 
     /// Appends a value and returns about its size. An error is the rest of a sentence about the column.
-    fn push(&mut self, row: &Row, at: usize, digits: &mut String) -> Result<usize, String> {
+    fn push(&mut self, row: &Row, at: usize, digits: &mut String, is_copy: bool) -> Result<usize, String> {
         let declared = self.mapped.field.data_type();
         let altered = |error: oracledb::Error| format!("cannot be read; was the table altered? {error}");
         let unfit = |value: &dyn std::fmt::Display| {
@@ -140,6 +140,13 @@ impl<'a> Column<'a> {
                 value.map(|_| 8)
             }
             Values::Decimal(builder) => {
+                if is_copy
+                    && let DataType::Decimal128(_, scale) = declared
+                    && let Some((_, fraction)) = number.and_then(|digits| digits.split_once('.'))
+                    && fraction.trim_end_matches('0').len() > usize::from(scale.unsigned_abs())
+                {
+                    return Err(ROUNDED.to_owned());
+                }
                 let value = number
                     .map(|digits| decimal(digits, declared).ok_or_else(|| unfit(&digits)))
                     .transpose()?;

@@ -40,6 +40,7 @@ pub fn table(session: &mut Session, table: &TableName) -> DriverResult<Table> {
                 sql: format!("\"{owner}\".\"{name}\""),
                 columns: columns.iter().map(|row| column(row)).collect(),
                 primary_key,
+                has_children: false,
                 unique_keys: None,
                 is_view: rows.is_empty(),
                 is_transactional: true,

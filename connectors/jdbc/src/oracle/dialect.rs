@@ -7,7 +7,7 @@ use thalweg_connector_core::error::Result;
 
 use super::{condition::condition, statements, types::Kind, url::OracleUrl};
 use crate::{
-    dialect::{Dialect, Test},
+    dialect::{Dialect, Test, number_literal},
     driver::{ConnectOptions, Driver},
     schema::{Column, Mapped, Target, names},
 };
@@ -38,6 +38,17 @@ impl Dialect for Oracle {
 
     fn condition(&self, column: &Mapped, test: Test<'_>) -> Option<String> {
         condition(column, test)
+    }
+
+    /// Strings are left out, because `NLS_SORT` may sort them otherwise than `>` compares them.
+    fn key_text(&self, key: &Column) -> Option<(String, Column)> {
+        // A name that is selected twice would be ambiguous in `ORDER BY`.
+        let item = format!("{} AS thalweg_key", self.quote(&key.name));
+        Kind::of(key).is_decimal().then(|| (item, key.clone()))
+    }
+
+    fn key_operands(&self, key: &Column, text: &str) -> (String, String) {
+        (self.quote(&key.name), number_literal(text))
     }
 
     fn create_staging(&self, table: &str, columns: &str) -> Vec<String> {

@@ -136,6 +136,9 @@ mod tests {
             batch_rows: 1,
             is_resumable: false,
             connections: 1,
+            ranges: Vec::new(),
+            order: Vec::new(),
+            is_copy: false,
         }
     }
 

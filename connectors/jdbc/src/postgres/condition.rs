@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use arrow::datatypes::DataType;
 use datafusion::{common::ScalarValue, logical_expr::Operator};
 
-use super::types::has_text_form;
+use super::types::{has_text_form, text_form};
 use crate::{dialect::Test, schema::Mapped};
 
 /// The years 1 to 9999, in days since 1970. PostgreSQL writes other years differently.
@@ -16,7 +16,7 @@ const PLAIN_DATES: RangeInclusive<i32> = -719_162..=2_932_896;
 
 /// Returns the condition, or `None` if PostgreSQL might decide otherwise than the engine.
 pub fn of(mapped: &Mapped, test: Test<'_>) -> Option<String> {
-    let column = format!("{}{}", mapped.sql, if has_text_form(&mapped.column) { "::text" } else { "" });
+    let column = if has_text_form(mapped) { text_form(mapped) } else { mapped.sql.clone() };
     let is_string = *mapped.field.data_type() == DataType::Utf8View;
     let is_equality = matches!(test, Test::Compare(Operator::Eq, _) | Test::In(_));
     let is_comparable = match mapped.field.data_type() {
@@ -48,10 +48,15 @@ fn literal(value: &ScalarValue) -> Option<String> {
         }
         ScalarValue::Date32(Some(days)) if PLAIN_DATES.contains(days) => Some(format!("'{value}'::date")),
         ScalarValue::Utf8(Some(text)) | ScalarValue::Utf8View(Some(text)) if !text.contains('\0') => {
-            // An `E` string reads backslashes alike under any `standard_conforming_strings`.
-            let prefix = if text.contains('\\') { "E" } else { "" };
-            Some(format!("{prefix}'{}'", text.replace('\\', r"\\").replace('\'', "''")))
+            Some(string(text))
         }
         _ => None,
     }
+}
+
+/// Returns a string literal.
+pub fn string(text: &str) -> String {
+    // An `E` string reads backslashes alike under any `standard_conforming_strings`.
+    let prefix = if text.contains('\\') { "E" } else { "" };
+    format!("{prefix}'{}'", text.replace('\\', r"\\").replace('\'', "''"))
 }

@@ -30,7 +30,10 @@ impl Driver for Server {
     }
 
     fn files(&self) -> Vec<&Path> {
-        self.url.authorities.as_deref().into_iter().collect()
+        [&self.url.authorities, &self.url.certificate, &self.url.key]
+            .into_iter()
+            .filter_map(|file| file.as_deref())
+            .collect()
     }
 
     async fn connect(self: Arc<Self>) -> DriverResult<Box<dyn Connection>> {
@@ -41,24 +44,19 @@ impl Driver for Server {
 #[async_trait]
 impl Connection for Session {
     async fn execute(&self, sql: &str) -> DriverResult<u64> {
-        match self.client.simple_query(sql).await?.pop() {
+        match self.run(sql).await?.pop() {
             Some(SimpleQueryMessage::CommandComplete(rows)) => Ok(rows),
             _ => Ok(0),
         }
     }
 
     async fn query(&self, sql: &str) -> DriverResult<Vec<Vec<Option<String>>>> {
-        let row = |message| match message {
-            SimpleQueryMessage::Row(row) => {
-                Some((0..row.len()).map(|column| row.get(column).map(str::to_owned)).collect())
-            }
-            _ => None,
-        };
-        Ok(self.client.simple_query(sql).await?.into_iter().filter_map(row).collect())
+        self.rows(sql).await
     }
 
     async fn begin(&self) -> DriverResult<()> {
-        Ok(self.client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?)
+        let access = if self.server.url.is_read_only { ", READ ONLY" } else { "" };
+        self.run(&format!("BEGIN ISOLATION LEVEL READ COMMITTED{access}")).await.map(drop)
     }
 
     async fn commit(&self) -> DriverResult<()> {
@@ -70,11 +68,11 @@ impl Connection for Session {
     }
 
     async fn describe(&self, table: &TableName) -> DriverResult<Table> {
-        describe::table(&self.client, Postgres.quote_table(table)).await
+        describe::table(self, Postgres.quote_table(table)).await
     }
 
     async fn tables(&self) -> DriverResult<Vec<TableName>> {
-        describe::tables(&self.client).await
+        describe::tables(self).await
     }
 
     async fn scan(

@@ -23,7 +23,7 @@ use super::{
     numeric,
     types::{EPOCH_DAYS, EPOCH_US, unsupported},
 };
-use crate::driver::{BATCH_BYTES, DriverError, DriverResult, ErrorKind};
+use crate::driver::{BATCH_BYTES, DriverError, DriverResult, ErrorKind, ROUNDED};
 
 /// The last microsecond of a day. It stands for `24:00`, which `TIME` lacks, and keeps the order of times.
 const END_OF_DAY_US: i64 = 86_400_000_000 - 1;
@@ -43,8 +43,9 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    pub fn new(schema: &SchemaRef) -> DriverResult<Self> {
-        let columns = schema.fields().iter().map(|field| Builder::of(field.data_type()));
+    /// With `is_copy`, rounding a number or renumbering an array is an error.
+    pub fn new(schema: &SchemaRef, is_copy: bool) -> DriverResult<Self> {
+        let columns = schema.fields().iter().map(|field| Builder::of(field.data_type(), is_copy));
         Ok(Self {
             schema: Arc::clone(schema),
             columns: columns.collect::<DriverResult<_>>()?,
@@ -135,18 +136,29 @@ enum Builder {
     Int64(Int64Builder),
     Float32(Float32Builder),
     Float64(Float64Builder),
-    Decimal(Decimal128Builder, u8, i8),
+    Decimal {
+        values: Decimal128Builder,
+        precision: u8,
+        scale: i8,
+        is_copy: bool,
+    },
     Text(StringViewBuilder),
     Binary(BinaryBuilder),
     Date(Int32Builder),
     Time32(Int32Builder),
     Time64(Int64Builder, TimeUnit),
     Timestamp(Int64Builder, TimeUnit),
-    List { element: FieldRef, items: Box<Builder>, lengths: Vec<usize>, nulls: NullBufferBuilder },
+    List {
+        element: FieldRef,
+        items: Box<Builder>,
+        lengths: Vec<usize>,
+        nulls: NullBufferBuilder,
+        is_copy: bool,
+    },
 }
 
 impl Builder {
-    fn of(data_type: &DataType) -> DriverResult<Self> {
+    fn of(data_type: &DataType, is_copy: bool) -> DriverResult<Self> {
         Ok(match data_type {
             DataType::Boolean => Self::Boolean(BooleanBuilder::new()),
             DataType::Int16 => Self::Int16(Int16Builder::new()),
@@ -155,7 +167,8 @@ impl Builder {
             DataType::Float32 => Self::Float32(Float32Builder::new()),
             DataType::Float64 => Self::Float64(Float64Builder::new()),
             DataType::Decimal128(precision, scale) => {
-                Self::Decimal(Decimal128Builder::new().with_data_type(data_type.clone()), *precision, *scale)
+                let values = Decimal128Builder::new().with_data_type(data_type.clone());
+                Self::Decimal { values, precision: *precision, scale: *scale, is_copy }
             }
             DataType::Utf8 | DataType::Utf8View => Self::Text(StringViewBuilder::new()),
             DataType::Binary => Self::Binary(BinaryBuilder::new()),
@@ -165,9 +178,10 @@ impl Builder {
             DataType::Timestamp(unit, _) => Self::Timestamp(Int64Builder::new(), *unit),
             DataType::List(element) => Self::List {
                 element: Arc::clone(element),
-                items: Box::new(Self::of(element.data_type())?),
+                items: Box::new(Self::of(element.data_type(), is_copy)?),
                 lengths: Vec::new(),
                 nulls: NullBufferBuilder::new(0),
+                is_copy,
             },
             other => return Err(unsupported(other)),
         })
@@ -182,7 +196,10 @@ impl Builder {
             Self::Int64(values) => values.append_option(fixed(value)?.map(i64::from_be_bytes)),
             Self::Float32(values) => values.append_option(fixed(value)?.map(f32::from_be_bytes)),
             Self::Float64(values) => values.append_option(fixed(value)?.map(f64::from_be_bytes)),
-            Self::Decimal(values, precision, scale) => {
+            Self::Decimal { values, precision, scale, is_copy } => {
+                if *is_copy && value.is_some_and(|bytes| numeric::is_rounded(bytes, *scale)) {
+                    return Err(format!("it {ROUNDED}"));
+                }
                 values.append_option(
                     value.map(|bytes| numeric::decode(bytes, *precision, *scale)).transpose()?,
                 );
@@ -202,9 +219,9 @@ impl Builder {
             Self::Timestamp(values, unit) => {
                 values.append_option(fixed(value)?.map(|bytes| timestamp(bytes, *unit)).transpose()?);
             }
-            Self::List { items, lengths, nulls, .. } => {
+            Self::List { items, lengths, nulls, is_copy, .. } => {
                 nulls.append(value.is_some());
-                lengths.push(value.map_or(Ok(0), |bytes| items.push_array(bytes))?);
+                lengths.push(value.map_or(Ok(0), |bytes| items.push_array(bytes, *is_copy))?);
             }
         }
         Ok(())
@@ -212,13 +229,20 @@ impl Builder {
 
     /// Adds the elements of a one-dimensional array, and returns their number. The layout is: dimension
     /// count, NULL flag, element type, length, lower bound, and then the elements.
-    fn push_array(&mut self, mut rest: &[u8]) -> Result<usize, String> {
+    fn push_array(&mut self, mut rest: &[u8], is_copy: bool) -> Result<usize, String> {
         let (dimensions, _has_nulls, _type) = (int4(&mut rest)?, int4(&mut rest)?, int4(&mut rest)?);
-        let (count, _first) = match dimensions {
-            0 => (0, 0),
+        let (count, first) = match dimensions {
+            0 => (0, 1),
             1 => (int4(&mut rest)?.max(0), int4(&mut rest)?),
-            more => return Err(format!("an array has {more} dimensions and not one")),
+            more => {
+                return Err(format!("an array has {more} dimensions and not one; declare the column STRING"));
+            }
         };
+        if is_copy && first != 1 {
+            return Err(format!(
+                "a copy would renumber an array that begins at {first}; declare the column STRING"
+            ));
+        }
         (0..count).try_for_each(|_| self.push(value(&mut rest)?))?;
         Ok(count as usize)
     }
@@ -233,10 +257,10 @@ impl Builder {
             }
             Self::Float32(values) => Arc::new(values.finish()),
             Self::Float64(values) => Arc::new(values.finish()),
-            Self::Decimal(values, ..) => Arc::new(values.finish()),
+            Self::Decimal { values, .. } => Arc::new(values.finish()),
             Self::Text(values) => Arc::new(values.finish()),
             Self::Binary(values) => Arc::new(values.finish()),
-            Self::List { element, items, lengths, nulls } => {
+            Self::List { element, items, lengths, nulls, .. } => {
                 let (offsets, items) =
                     (OffsetBuffer::from_lengths(lengths.drain(..)), items.finish(element.data_type())?);
                 Arc::new(ListArray::try_new(Arc::clone(element), offsets, items, nulls.finish())?)
@@ -279,7 +303,7 @@ fn in_unit(micros: i64, unit: TimeUnit) -> Option<i64> {
 }
 
 fn infinite() -> String {
-    "`infinity` is not a supported date or timestamp; filter such rows out in a database view".to_owned()
+    "`infinity` is not a supported date or timestamp; declare the column STRING".to_owned()
 }
 
 /// Takes a value that is prefixed with its length, which is -1 for NULL.
@@ -306,7 +330,7 @@ mod tests {
     /// Decodes a `COPY` of NULL and the value.
     fn shown(data_type: &DataType, value: &[u8]) -> Result<String, String> {
         let schema = Arc::new(Schema::new(vec![Field::new("c", data_type.clone(), true)]));
-        let mut decoder = Decoder::new(&schema).unwrap();
+        let mut decoder = Decoder::new(&schema, false).unwrap();
         let row = [&[0, 1], &(value.len() as i32).to_be_bytes()[..], value].concat();
         for message in [&[COPY_HEADER, &[0, 1, 255, 255, 255, 255]].concat(), &row, COPY_TRAILER] {
             decoder.push_copied(message).map_err(|error| error.message)?;

@@ -1,70 +1,92 @@
-//! Describes and lists tables. PostgreSQL shows its catalog to every user, and preparing a query checks no
-//! privilege on the table.
+//! Describes and lists tables from PostgreSQL's catalog, which every user may read. To describe a query,
+//! `tokio-postgres` would keep prepared statements.
 
-use tokio_postgres::Client;
+use tokio_postgres::types::{Kind, Type};
 
-use super::types::{inferred, type_name};
+use super::{
+    client::{Session, lock_columns},
+    condition::string,
+    types::{inferred, type_name},
+};
 use crate::{
     driver::DriverResult,
     schema::{Column, Table, TableName},
 };
 
 const TABLE: &str = "
-    SELECT relkind NOT IN ('r', 'p'), reltuples::float8, ARRAY(
-      SELECT attname::text FROM pg_catalog.pg_constraint, unnest(conkey) WITH ORDINALITY AS k (number, place),
-        pg_catalog.pg_attribute
-      WHERE conrelid = c.oid AND contype = 'p' AND attrelid = c.oid AND attnum = number ORDER BY place)
-    FROM pg_catalog.pg_class AS c WHERE oid = $1::text::regclass";
+    SELECT relkind NOT IN ('r', 'p'), reltuples::int8, relkind = 'r' AND relhassubclass
+    FROM pg_catalog.pg_class WHERE oid = $1::regclass";
 
+const PRIMARY_KEY: &str = "
+    SELECT attname FROM pg_catalog.pg_constraint, unnest(conkey) WITH ORDINALITY AS k (number, place),
+      pg_catalog.pg_attribute
+    WHERE conrelid = $1::regclass AND contype = 'p' AND attrelid = conrelid AND attnum = number ORDER BY place";
+
+/// Replaces domains by their base types. The last two values name the type, or an array's element type.
 const COLUMNS: &str = "
-    SELECT format_type(type, modifier), attnotnull IS NOT TRUE
-    FROM unnest($2::text[], $3::oid[], $4::int4[]) WITH ORDINALITY AS c (name, type, modifier, place)
-      LEFT JOIN pg_catalog.pg_attribute ON attrelid = $1::text::regclass AND attname = name
+    WITH RECURSIVE c (place, name, is_required, type, modifier) AS (
+      SELECT attnum, attname, attnotnull, atttypid, atttypmod FROM pg_catalog.pg_attribute
+      WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped
+      UNION ALL SELECT place, name, is_required, typbasetype, typtypmod
+      FROM c JOIN pg_catalog.pg_type AS t ON t.oid = type AND typtype = 'd')
+    SELECT name, format_type(type, modifier), is_required, type, modifier, t.typelem, e.typname, nspname
+    FROM c JOIN pg_catalog.pg_type AS t ON t.oid = type AND t.typtype <> 'd'
+      JOIN pg_catalog.pg_type AS e ON e.oid = COALESCE(NULLIF(t.typelem, 0), t.oid)
+      JOIN pg_catalog.pg_namespace AS n ON n.oid = e.typnamespace
     ORDER BY place";
 
+/// Versions before 10 have no column `relispartition`.
 const TABLES: &str = "
     SELECT CASE WHEN NOT pg_table_is_visible(c.oid) THEN nspname::text END, relname::text
     FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = relnamespace
-    WHERE relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT relispartition
+    WHERE relkind IN ('r', 'p', 'v', 'm', 'f') AND to_json(c) ->> 'relispartition' IS DISTINCT FROM 'true'
       AND nspname !~ '^pg_' AND nspname <> 'information_schema' AND has_schema_privilege(n.oid, 'USAGE')";
 
 /// Describes the table with the quoted name `sql`.
-pub async fn table(client: &Client, sql: String) -> DriverResult<Table> {
-    // A query's description has the base types of domains, which the catalog does not.
-    let query = client.prepare(&format!("SELECT * FROM {sql}")).await?;
-    let names: Vec<&str> = query.columns().iter().map(|column| column.name()).collect();
-    let types: Vec<u32> = query.columns().iter().map(|column| column.type_().oid()).collect();
-    let modifiers: Vec<i32> = query.columns().iter().map(|column| column.type_modifier()).collect();
-    let table = client.query_one(TABLE, &[&sql]).await?;
-    let details = client.query(COLUMNS, &[&sql, &names, &types, &modifiers]).await?;
-    let mut columns = Vec::new();
-    for (column, details) in query.columns().iter().zip(details) {
-        columns.push(Column {
-            name: column.name().to_owned(),
-            type_name: type_name(column.type_()),
-            definition: details.try_get(0)?,
-            collation: None,
-            is_nullable: details.try_get(1)?,
-            inferred: Some(inferred(column.type_(), column.type_modifier()).to_arrow()),
-        });
-    }
-    // The count is negative until the table is analyzed.
-    let estimated_rows =
-        Some(table.try_get::<_, f64>(1)?).filter(|rows| *rows >= 0.0).map(|rows| rows as u64);
-    let (is_view, primary_key) = (table.try_get(0)?, table.try_get(2)?);
+pub async fn table(session: &Session, sql: String) -> DriverResult<Table> {
+    let query = |text: &str| text.replace("$1", &string(&sql));
+    let columns = session.rows(&format!("{}; {}", lock_columns(&sql), query(COLUMNS))).await?;
+    let primary_key = session.rows(&query(PRIMARY_KEY)).await?.into_iter().flatten().flatten().collect();
+    let table = session.rows(&query(TABLE)).await?.concat();
+    let [is_view, rows, has_children] = cells(&table);
     Ok(Table {
         sql,
-        columns,
+        columns: columns.iter().map(|row| column(row)).collect(),
         primary_key,
+        has_children: has_children == "t",
         unique_keys: None,
-        is_view,
+        is_view: is_view == "t",
         is_transactional: true,
-        estimated_rows,
+        // The count is negative until the table is analyzed.
+        estimated_rows: rows.parse().ok(),
     })
 }
 
 /// Lists the tables and views of all schemas that the user may use, but not the partitions of tables.
-pub async fn tables(client: &Client) -> DriverResult<Vec<TableName>> {
-    let rows = client.query(TABLES, &[]).await?;
-    rows.iter().map(|row| Ok(TableName { schema: row.try_get(0)?, name: row.try_get(1)? })).collect()
+pub async fn tables(session: &Session) -> DriverResult<Vec<TableName>> {
+    let name = |mut row: Vec<Option<String>>| Some(TableName { name: row.pop()??, schema: row.pop()? });
+    Ok(session.rows(TABLES).await?.into_iter().filter_map(name).collect())
+}
+
+/// Converts a row of [`COLUMNS`].
+fn column(row: &[Option<String>]) -> Column {
+    let [name, definition, is_required, oid, modifier, element, own_name, schema] = cells(row);
+    let own = |kind| Type::new(own_name.to_owned(), 0, kind, schema.to_owned());
+    let stored = match oid.parse().ok().and_then(Type::from_oid) {
+        Some(built_in) => built_in,
+        None if element == "0" => own(Kind::Simple),
+        None => own(Kind::Array(own(Kind::Simple))),
+    };
+    Column {
+        name: name.to_owned(),
+        type_name: type_name(&stored),
+        definition: definition.to_owned(),
+        collation: None,
+        is_nullable: is_required != "t",
+        inferred: Some(inferred(&stored, modifier.parse().unwrap_or(-1)).to_arrow()),
+    }
+}
+
+fn cells<const N: usize>(row: &[Option<String>]) -> [&str; N] {
+    std::array::from_fn(|position| row.get(position).and_then(Option::as_deref).unwrap_or_default())
 }

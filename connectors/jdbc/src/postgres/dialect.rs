@@ -28,7 +28,7 @@ impl Dialect for Postgres {
         let mut url: JdbcUrl = url.parse()?;
         url.user = options.user.map(str::to_owned).or(url.user);
         url.password = options.password.map(str::to_owned).or(url.password);
-        Ok(Arc::new(Server { url, timeout: options.timeout }))
+        Ok(Arc::new(Server { url, timeout: options.timeout, zone: options.zone }))
     }
 
     fn fold(&self, name: &str) -> String {
@@ -54,6 +54,30 @@ impl Dialect for Postgres {
 
     fn decides_padded_strings(&self) -> bool {
         true
+    }
+
+    fn shares_snapshots(&self) -> bool {
+        true
+    }
+
+    fn always_sorts_streams(&self) -> bool {
+        false
+    }
+
+    fn key_text(&self, key: &Column) -> Option<(String, Column)> {
+        let name = self.quote(&key.name);
+        let text = match key.type_name.as_str() {
+            // Their texts depend on settings, and may lack digits.
+            "float4" | "float8" | "money" => return None,
+            // JSON has ISO 8601 under any `DateStyle`.
+            "date" | "timestamp" | "timestamptz" => format!("(to_json({name}) #>> '{{}}')"),
+            _ => name,
+        };
+        Some((text, column("text", DataType::Utf8View)))
+    }
+
+    fn key_operands(&self, key: &Column, text: &str) -> (String, String) {
+        (self.quote(&key.name), format!("{}::{}", condition::string(text), types::qualified_type(key)))
     }
 
     fn create_staging(&self, table: &str, columns: &str) -> Vec<String> {

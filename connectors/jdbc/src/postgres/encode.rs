@@ -1,17 +1,21 @@
 //! Encodes Arrow columns in PostgreSQL's binary format: row by row for `COPY`, or each column as one array
-//! parameter, so that one prepared statement handles any number of rows.
+//! parameter, so that one statement handles any number of rows.
+
+use std::sync::Arc;
 
 use arrow::{
-    array::{Array, ArrayRef, ArrowPrimitiveType, AsArray as _, RecordBatch},
+    array::{Array, ArrayRef, ArrowPrimitiveType, AsArray as _, ListArray, RecordBatch, StringViewBuilder},
     compute::{CastOptions, cast_with_options},
     datatypes::{
         DataType, Date32Type, Decimal128Type, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
         Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
     },
+    error::ArrowError,
+    util::display::{ArrayFormatter, FormatOptions},
 };
 use bytes::BytesMut;
 use thalweg_connector_core::error::Cause;
-use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
+use tokio_postgres::types::{IsNull, Kind, ToSql, Type, to_sql_checked};
 
 use super::{
     decode::{COPY_HEADER, COPY_TRAILER},
@@ -44,7 +48,18 @@ pub fn copied(rows: &RecordBatch) -> DriverResult<Vec<u8>> {
 pub struct ArrayParameter(pub Vec<u8>);
 
 impl ArrayParameter {
-    pub fn of(values: &ArrayRef) -> DriverResult<Self> {
+    /// Encodes the parameters of an unnamed statement. The server infers their types from the casts.
+    pub fn all(columns: &[ArrayRef]) -> DriverResult<Vec<(Self, Type)>> {
+        let unspecified = Type::new(String::new(), 0, Kind::Pseudo, String::new());
+        columns.iter().map(|values| Ok((Self::of(values)?, unspecified.clone()))).collect()
+    }
+
+    fn of(values: &ArrayRef) -> DriverResult<Self> {
+        if let Some(lists) = values.as_list_opt::<i32>() {
+            let texts =
+                array_texts(lists).map_err(|error| DriverError::new(ErrorKind::Permanent, error.to_string()));
+            return Self::of(&texts?);
+        }
         let element = wire_type(values.data_type()).ok_or_else(|| unsupported(values.data_type()))?;
         // One dimension, the NULL flag, the element type, the length, and a lower bound of 1.
         let mut out = [1, 1, element.oid(), values.len() as u32, 1].map(u32::to_be_bytes).concat();
@@ -65,6 +80,27 @@ impl ToSql for ArrayParameter {
     }
 
     to_sql_checked!();
+}
+
+/// Writes each list as PostgreSQL's text of an array, such as `{"a",NULL}`.
+fn array_texts(lists: &ListArray) -> Result<ArrayRef, ArrowError> {
+    let items = lists.values();
+    let options = FormatOptions::new();
+    let formatter = ArrayFormatter::try_new(items.as_ref(), &options)?;
+    let prefix = if *items.data_type() == DataType::Binary { r"\\x" } else { "" };
+    let element = |item: i32| -> Result<String, ArrowError> {
+        if items.is_null(item as usize) {
+            return Ok("NULL".to_owned());
+        }
+        let text = formatter.value(item as usize).try_to_string()?;
+        Ok(format!("\"{prefix}{}\"", text.replace('\\', r"\\").replace('"', "\\\"")))
+    };
+    let mut texts = StringViewBuilder::with_capacity(lists.len());
+    for (row, ends) in lists.value_offsets().windows(2).enumerate() {
+        let elements = (ends[0]..ends[1]).map(element).collect::<Result<Vec<_>, _>>()?;
+        texts.append_option(lists.is_valid(row).then(|| format!("{{{}}}", elements.join(","))));
+    }
+    Ok(Arc::new(texts.finish()))
 }
 
 fn encoder(values: &ArrayRef) -> DriverResult<Encoder> {
@@ -143,8 +179,6 @@ fn varying<A: Array + Clone + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arrow::array::StringViewArray;
 
     use super::*;

@@ -21,7 +21,7 @@ pub fn decode(bytes: &[u8], precision: u8, scale: i8) -> Result<i128, String> {
     let sign = u16::from_be_bytes(*sign);
     if sign > NEGATIVE {
         let value = if sign == 0xC000 { "NaN" } else { "Infinity" };
-        return Err(format!("DECIMAL has no `{value}`; cast the column to `float8` in a database view"));
+        return Err(format!("DECIMAL has no `{value}`; declare the column STRING"));
     }
     let too_large = || format!("a value is too large for DECIMAL({precision}, {scale}); declare more digits");
     let (mut value, mut exponent) = (0u128, 4 * i32::from(i16::from_be_bytes(*weight)) + i32::from(scale));
@@ -41,6 +41,16 @@ pub fn decode(bytes: &[u8], precision: u8, scale: i8) -> Result<i128, String> {
         Some(limit) if value < *limit => Ok(if sign == NEGATIVE { -(value as i128) } else { value as i128 }),
         _ => Err(too_large()),
     }
+}
+
+/// Returns whether the number has more than `scale` decimals, without its trailing zeros.
+pub fn is_rounded(bytes: &[u8], scale: i8) -> bool {
+    let [_, weight, _, _, digits @ ..] = bytes.as_chunks::<2>().0 else { return false };
+    let weight = i32::from(i16::from_be_bytes(*weight));
+    digits.iter().zip(0i32..).any(|(digit, position)| {
+        let dropped = (4 * (position - weight) - i32::from(scale)).clamp(0, 4);
+        !u16::from_be_bytes(*digit).is_multiple_of(10u16.pow(dropped.unsigned_abs()))
+    })
 }
 
 /// Appends the number with this unscaled value.
@@ -89,6 +99,7 @@ mod tests {
     fn a_number_is_rounded_or_refused() {
         assert_eq!(decode(&encoded(-1_234_565, 3), 6, 2), Ok(-123_457));
         assert_eq!(decode(&encoded(149_999_999, 8), 1, 0), Ok(1));
+        assert!(is_rounded(&encoded(15, 19), 18) && !is_rounded(&encoded(1_500, 20), 18));
         assert_eq!(decode(&encoded(15, 1), 1, 0), Ok(2));
         assert!(decode(&encoded(99_995, 3), 4, 2).unwrap_err().contains("too large"));
         assert!(decode(&encoded(POWERS[37] as i128, 0), 38, 18).unwrap_err().contains("too large"));

@@ -1,6 +1,7 @@
 //! Scans a table: by binary `COPY` in a batch job, and through a cursor in a stream.
 //!
-//! A large table is read in ranges of pages, through several connections that share one snapshot.
+//! Ranges of a column, or of the pages of a large table, are read through
+//! several connections that share one snapshot.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -11,9 +12,14 @@ use futures::{
     stream::{self, BoxStream},
 };
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
-use tokio_postgres::{CopyOutStream, RowStream, Statement};
+use tokio_postgres::{CopyOutStream, RowStream, types::Type};
 
-use super::{client::Session, decode::Decoder, types::select_list};
+use super::{
+    client::{HAS_FREE_NAMES, Session, lock_columns},
+    condition::string,
+    decode::Decoder,
+    types::select_list,
+};
 use crate::driver::{DriverResult, Select};
 
 type Batches = BoxStream<'static, DriverResult<RecordBatch>>;
@@ -29,41 +35,52 @@ const BEGIN_COPY: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SET 
 
 /// Versions before 14 would read the whole table for each range of pages.
 const PAGES: &str = "
-    SELECT pg_relation_size($1::text::regclass) / current_setting('block_size')::int8
+    SELECT pg_relation_size($1::regclass) / current_setting('block_size')::int8
     WHERE current_setting('server_version_num')::int >= 140000";
 
 pub async fn open(session: Session, select: Select) -> DriverResult<Batches> {
     if select.is_resumable {
+        // Without a key, a restored stream skips the rows that it had emitted, so their order must stay as it
+        // is in every release. A synchronized scan could start in the middle of the table.
+        session.run("BEGIN READ ONLY; SET LOCAL synchronize_seqscans = off").await?;
         return cursor(session, &select).await;
     }
-    session.client.batch_execute(BEGIN_COPY).await?;
+    session.run(&format!("{BEGIN_COPY}; {}", lock_columns(&select.table.sql))).await?;
     let pages = divisible_pages(&session, &select).await?;
-    let wanted = select.connections.min((pages / RANGE_PAGES_MIN) as usize);
+    let wanted = select.connections.min((pages / RANGE_PAGES_MIN) as usize).max(select.ranges.len());
     let mut sessions =
         if wanted > 1 { share_snapshot(&session, &select, wanted - 1).await? } else { Vec::new() };
     if sessions.is_empty() {
         return copy(session, &select).await;
     }
     sessions.push(session);
-    let count = sessions.len() as i64;
+    let count = sessions.len();
     let mut ranges = Vec::new();
-    for (range, session) in (0..).zip(sessions) {
+    for (range, session) in sessions.into_iter().enumerate() {
+        let page = |range: usize| format!("'({},0)'::tid", pages * range as i64 / count as i64);
+        let condition = match select.ranges.len() {
+            0 if range + 1 == count => format!("ctid >= {}", page(range)),
+            0 => format!("ctid >= {} AND ctid < {}", page(range), page(range + 1)),
+            all => {
+                format!("({})", select.ranges[all * range / count..all * (range + 1) / count].join(" OR "))
+            }
+        };
         let mut select = select.clone();
-        select.conditions.push(format!("ctid >= '({},0)'::tid", pages * range / count));
-        if range + 1 < count {
-            select.conditions.push(format!("ctid < '({},0)'::tid", pages * (range + 1) / count));
-        }
+        select.conditions.push(condition);
         ranges.push(copy(session, &select).await?);
     }
     Ok(merged(ranges))
 }
 
 fn query(select: &Select) -> DriverResult<String> {
+    let table = &select.table.sql;
+    // Without its table, a name would mean the converted value in the select list.
+    let key: Vec<String> = select.order.iter().map(|column| format!("{table}.{column}")).collect();
+    let order = if key.is_empty() { String::new() } else { format!(" ORDER BY {}", key.join(", ")) };
     let limit = select.limit.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default();
     Ok(format!(
-        "SELECT {} FROM {}{}{limit}",
+        "SELECT {} FROM {table}{}{order}{limit}",
         select_list(&select.columns)?,
-        select.table.sql,
         select.where_clause()
     ))
 }
@@ -73,20 +90,19 @@ async fn divisible_pages(session: &Session, select: &Select) -> DriverResult<i64
     if select.connections < 2 || select.table.is_view {
         return Ok(0);
     }
-    let pages = session.client.query_opt(PAGES, &[&select.table.sql]).await?;
-    let pages = pages.map_or(Ok(0), |row| row.try_get(0))?;
+    let pages = session.text(&PAGES.replace("$1", &string(&select.table.sql))).await?;
+    let pages: i64 = pages.and_then(|pages| pages.parse().ok()).unwrap_or(0);
     if pages < 2 * RANGE_PAGES_MIN {
         return Ok(0);
     }
     session.client.batch_execute("SET LOCAL max_parallel_workers_per_gather = 0").await?;
-    let plan = session.client.query(&format!("EXPLAIN {}", query(select)?), &[]).await?;
-    let first_step = plan.first().map_or(Ok(""), |row| row.try_get(0))?;
+    let first_step = session.text(&format!("EXPLAIN {}", query(select)?)).await?.unwrap_or_default();
     Ok(if first_step.starts_with("Seq Scan") { pages } else { 0 })
 }
 
 /// Opens up to `count` sessions in the snapshot of `first`. The scan does without those that fail.
 async fn share_snapshot(first: &Session, select: &Select, count: usize) -> DriverResult<Vec<Session>> {
-    let snapshot: String = first.client.query_one("SELECT pg_export_snapshot()", &[]).await?.try_get(0)?;
+    let snapshot = first.text("SELECT pg_export_snapshot()").await?.unwrap_or_default();
     // Without `NOWAIT`, a session could queue behind an `ALTER TABLE` that waits for the first session.
     let begin = format!(
         "{BEGIN_COPY}; SET TRANSACTION SNAPSHOT '{snapshot}'; LOCK TABLE {} IN ACCESS SHARE MODE NOWAIT;
@@ -95,7 +111,8 @@ async fn share_snapshot(first: &Session, select: &Select, count: usize) -> Drive
     );
     let join = || async {
         let session = Session::open(Arc::clone(&first.server)).await.ok()?;
-        session.client.batch_execute(&begin).await.ok().map(|()| session)
+        session.run(&begin).await.ok()?;
+        Some(session)
     };
     let joined = join_all((0..count).map(|_| timeout(JOIN_TIMEOUT, join()))).await;
     Ok(joined.into_iter().flatten().flatten().collect())
@@ -125,21 +142,18 @@ fn merged(ranges: Vec<Batches>) -> Batches {
 }
 
 async fn copy(session: Session, select: &Select) -> DriverResult<Batches> {
+    if session.text(&format!("SELECT 1 WHERE {HAS_FREE_NAMES}")).await?.is_none() {
+        return cursor(session, select).await;
+    }
     let messages =
         session.client.copy_out(&format!("COPY ({}) TO STDOUT (FORMAT binary)", query(select)?)).await?;
     batches(session, Source::Copy(Box::pin(messages)), select)
 }
 
-/// A restored stream skips the rows that it had emitted, so their order must stay as it is in every release.
-/// A cursor's plan has no parallel workers, and a synchronized scan could start in the middle of the table.
+/// A cursor's plan has no parallel workers, which would return rows in any order.
 async fn cursor(session: Session, select: &Select) -> DriverResult<Batches> {
-    let begin = format!(
-        "BEGIN READ ONLY; SET LOCAL synchronize_seqscans = off; DECLARE thalweg NO SCROLL CURSOR FOR {}",
-        query(select)?
-    );
-    session.client.batch_execute(&begin).await?;
-    let count = select.batch_rows.min(i32::MAX as usize);
-    let fetch = session.client.prepare(&format!("FETCH {count} FROM thalweg")).await?;
+    session.run(&format!("DECLARE thalweg NO SCROLL CURSOR FOR {}", query(select)?)).await?;
+    let fetch = format!("FETCH {} FROM thalweg", select.batch_rows.min(i32::MAX as usize));
     batches(session, Source::Cursor { fetch, rows: None }, select)
 }
 
@@ -147,7 +161,7 @@ enum Source {
     Copy(Pin<Box<CopyOutStream>>),
     /// `rows` is the rest of the current fetch.
     Cursor {
-        fetch: Statement,
+        fetch: String,
         rows: Option<Pin<Box<RowStream>>>,
     },
     Ended,
@@ -170,7 +184,10 @@ impl Source {
                 Self::Cursor { fetch, rows } => {
                     let fetched = match rows {
                         Some(fetched) => fetched,
-                        None => rows.insert(Box::pin(session.client.query_raw(&*fetch, [0i32; 0]).await?)),
+                        None => {
+                            let request = session.client.query_typed_raw(fetch, Vec::<(i32, Type)>::new());
+                            rows.insert(Box::pin(request.await?))
+                        }
                     };
                     match fetched.try_next().await? {
                         Some(row) => decoder.push_row(&row)?,
@@ -186,7 +203,8 @@ impl Source {
 }
 
 fn batches(session: Session, source: Source, select: &Select) -> DriverResult<Batches> {
-    let (state, batch_rows) = ((session, source, Decoder::new(&select.schema)?), select.batch_rows);
+    let (state, batch_rows) =
+        ((session, source, Decoder::new(&select.schema, select.is_copy)?), select.batch_rows);
     let batches = stream::try_unfold(state, move |(session, mut source, mut decoder)| async move {
         source.fill(&session, &mut decoder, batch_rows).await?;
         Ok(decoder.finish()?.map(|batch| (batch, (session, source, decoder))))

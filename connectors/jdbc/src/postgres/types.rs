@@ -104,6 +104,8 @@ pub fn can_read(declared: &DataType, inferred: &DataType) -> bool {
     use DataType::*;
     match (declared, inferred) {
         (Int32, Int16) | (Int64, Int16 | Int32) | (Float64, Float32) | (Utf8, Utf8View) => true,
+        // These have values that the engine's types lack, such as `infinity`.
+        (Utf8 | Utf8View, Decimal128(..) | Date32 | Time32(_) | Time64(_) | Timestamp(..) | List(_)) => true,
         (Decimal128(..), Decimal128(..) | Int16 | Int32 | Int64) => true,
         (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,
         (Timestamp(_, declared), Timestamp(_, inferred)) => declared.is_some() == inferred.is_some(),
@@ -112,32 +114,53 @@ pub fn can_read(declared: &DataType, inferred: &DataType) -> bool {
     }
 }
 
-/// Returns whether `column` takes the binary format of `wire`.
-pub fn has_format(column: &Type, wire: &Type) -> bool {
-    column == wire || *wire == Type::TEXT && [Type::VARCHAR, Type::BPCHAR].contains(column)
+/// Returns whether the column is no string, but is read and written in its text form, as `uuid` is.
+pub fn has_text_form(Mapped { field, column, .. }: &Mapped) -> bool {
+    let is_string = field.data_type().is_string() || column.inferred == Some(DataType::Utf8View);
+    is_string && !TEXT_TYPES.contains(&column.type_name.as_str())
 }
 
-/// Returns whether the column is no string, but is read and written in its text form, as `uuid` is.
-pub fn has_text_form(column: &Column) -> bool {
-    column.inferred == Some(DataType::Utf8View) && !TEXT_TYPES.contains(&column.type_name.as_str())
+/// Returns the expression of a column's text as `psql` shows it.
+pub fn text_form(Mapped { column, sql, .. }: &Mapped) -> String {
+    // The cast would add `/32` to an address.
+    if column.type_name == "inet" { format!("abbrev({sql})") } else { format!("{sql}::text") }
 }
 
 /// Returns the select list. The casts remove the padding of `char(n)`, and keep the binary format the same if
 /// a column is altered.
 pub fn select_list(columns: &[Mapped]) -> DriverResult<String> {
-    let cast = |mapped: &Mapped| Ok(format!("{}::{}", mapped.sql, wire_name(mapped.field.data_type())?));
+    let cast = |mapped: &Mapped| {
+        let has_addresses = matches!(mapped.column.type_name.as_str(), "inet" | "inet[]");
+        let value = if has_addresses { text_form(mapped) } else { mapped.sql.clone() };
+        Ok(format!("{value}::{}", wire_name(mapped.field.data_type())?))
+    };
     Ok(columns.iter().map(cast).collect::<DriverResult<Vec<_>>>()?.join(", "))
 }
 
 /// Returns the cast that a value of the wire type needs to be stored in the column or compared with it. The
 /// cast has no length, because a cast to a length truncates.
-pub fn cast_to(column: &Column) -> String {
-    match column.type_name.as_str() {
-        // Compared with `text`, a `char(n)` column could not use its index.
-        name if !has_text_form(column) && name != "bpchar" => String::new(),
-        name if name.starts_with('"') => format!("::{name}"),
-        name => format!("::pg_catalog.\"{name}\""),
+pub fn cast_to(mapped: &Mapped) -> String {
+    // Compared with `text`, a `char(n)` column could not use its index.
+    let needs_cast =
+        has_text_form(mapped) || mapped.field.data_type().is_nested() || mapped.column.type_name == "bpchar";
+    if needs_cast { format!("::{}", qualified_type(&mapped.column)) } else { String::new() }
+}
+
+/// Returns the column's type for a cast. Without quotes, `bit` would mean `bit(1)`.
+pub fn qualified_type(column: &Column) -> String {
+    let name = &column.type_name;
+    match name.strip_suffix("[]") {
+        _ if name.starts_with('"') => name.clone(),
+        Some(element) => format!("pg_catalog.\"{element}\"[]"),
+        None => format!("pg_catalog.\"{name}\""),
     }
+}
+
+/// Returns the expression of parameter `number`, which holds the values of a column. PostgreSQL has no arrays
+/// of arrays, so lists travel as text.
+pub fn parameter(number: usize, data_type: &DataType) -> DriverResult<String> {
+    let element = if data_type.is_nested() { "text".to_owned() } else { wire_name(data_type)? };
+    Ok(format!("${number}::{element}[]"))
 }
 
 #[cfg(test)]

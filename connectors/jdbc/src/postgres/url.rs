@@ -4,11 +4,25 @@ use std::{path::PathBuf, str::FromStr, time::Duration};
 
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::secret::has_password;
+use tokio_postgres::config::TargetSessionAttrs;
 use url::form_urlencoded;
 
 const PORT: u16 = 5432;
 
 const FORM: &str = "`jdbc:postgresql://host:port/database`";
+
+/// Parameters that tune the Java driver, its API or its logging, or that ask for what is always done. The last
+/// line has those of MySQL's driver that users copy, and that PostgreSQL's driver ignores too.
+const IGNORED: &str = "\
+    adaptiveFetch adaptiveFetchMaximum adaptiveFetchMinimum allowEncodingChanges assumeMinServerVersion autosave \
+    binaryTransfer binaryTransferDisable binaryTransferEnable cancelSignalTimeout charSet cleanupSavepoints \
+    databaseMetadataCacheFields databaseMetadataCacheFieldsMiB defaultRowFetchSize disableColumnSanitiser \
+    escapeSyntaxCallMode hideUnprivilegedObjects hostRecheckSeconds loadBalanceHosts loggerFile loggerLevel \
+    loginTimeout loglevel logServerErrorDetail logUnclosedConnections maxResultBuffer preferQueryMode \
+    preparedStatementCacheQueries preparedStatementCacheSizeMiB prepareThreshold protocolVersion \
+    quoteReturningIdentifiers readOnlyMode receiveBufferSize reWriteBatchedInserts sendBufferSize socketTimeout \
+    sslResponseTimeout stringtype tcpKeepAlive tcpNoDelay unknownLength \
+    allowMultiQueries autoReconnect characterEncoding rewriteBatchedStatements serverTimezone useUnicode";
 
 /// The address and connection settings from a JDBC URL.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -21,6 +35,15 @@ pub struct JdbcUrl {
     pub encryption: Encryption,
     /// `sslrootcert`: a PEM file of trusted CA certificates.
     pub authorities: Option<PathBuf>,
+    /// `sslcert` and `sslkey`: the client's identity, in PEM files.
+    pub certificate: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+    /// `targetServerType`: the kind of host to connect to.
+    pub server_type: Option<TargetSessionAttrs>,
+    /// Whether that kind is only preferred.
+    pub accepts_any_server: bool,
+    /// `readOnly`: transactions must not write.
+    pub is_read_only: bool,
     pub connect_timeout: Option<Duration>,
     /// `currentSchema`: the session's search path.
     pub schema: Option<String>,
@@ -73,6 +96,32 @@ impl JdbcUrl {
             "currentSchema" => self.schema = Some(value),
             "ApplicationName" => self.application_name = Some(value),
             "options" => self.options = Some(value),
+            "sslcert" => self.certificate = Some(value.into()),
+            "sslkey" => self.key = Some(value.into()),
+            "readOnly" => self.is_read_only = value.eq_ignore_ascii_case("true"),
+            "targetServerType" => {
+                self.accepts_any_server = value.starts_with("prefer");
+                self.server_type = match value.as_str() {
+                    "any" => None,
+                    "primary" | "master" | "preferPrimary" => Some(TargetSessionAttrs::ReadWrite),
+                    "secondary" | "slave" | "preferSecondary" | "preferSlave" => {
+                        Some(TargetSessionAttrs::ReadOnly)
+                    }
+                    _ => {
+                        let expected = "`any`, `primary`, `secondary`, `preferPrimary` or `preferSecondary`";
+                        return Err(invalid(name, &value, expected));
+                    }
+                };
+            }
+            "sslfactory" if value == "org.postgresql.ssl.NonValidatingFactory" => {
+                if self.encryption == Encryption::Verified {
+                    self.encryption = Encryption::Required;
+                }
+            }
+            "sslfactory" if value.ends_with(".LibPQFactory") || value.ends_with(".DefaultJavaSSLFactory") => {
+            }
+            "channelBinding" | "gssEncMode" if !value.eq_ignore_ascii_case("require") => {}
+            _ if IGNORED.split_whitespace().any(|ignored| ignored.eq_ignore_ascii_case(name)) => {}
             other => {
                 // It may be the end of a password with an `&`.
                 let parameter = match self.password {
@@ -80,9 +129,7 @@ impl JdbcUrl {
                     None => format!("the parameter `{other}`"),
                 };
                 return Err(Error::Unsupported(format!(
-                    "{parameter} in `url` is not supported; expected one of `user`, \
-                     `password`, `ssl`, `sslmode`, `sslrootcert`, `connectTimeout`, `currentSchema`, \
-                     `ApplicationName` and `options`"
+                    "{parameter} in `url` is not supported: remove it, or check its spelling"
                 )));
             }
         }
@@ -131,9 +178,14 @@ impl FromStr for JdbcUrl {
         let mut url = Self { hosts, database: decoded(database), ..Self::default() };
         let mut parameters: Vec<_> = form_urlencoded::parse(parameters.as_bytes()).collect();
         // As in the Java driver, `sslmode` overrides `ssl` wherever it stands.
-        parameters.sort_by_key(|(name, _)| name == "sslmode");
+        parameters.sort_by_key(|(name, _)| (name == "sslmode", name == "sslfactory"));
         for (name, value) in parameters {
             url.parameter(&name, value.into_owned())?;
+        }
+        if url.certificate.is_some() != url.key.is_some() {
+            return Err(Error::InvalidOption(
+                "`url` has only one of `sslcert` and `sslkey`: set both".to_owned(),
+            ));
         }
         Ok(url)
     }
@@ -186,7 +238,7 @@ mod tests {
     fn invalid_urls_are_rejected() {
         assert!(parse_error("jdbc:postgresql://h").contains("no database"));
         assert!(parse_error("jdbc:postgresql://h:port/db").contains("`port`"));
-        assert!(parse_error("jdbc:postgresql://h/db?loglevel=1").contains("`loglevel`"));
+        assert!(parse_error("jdbc:postgresql://h/db?channelBinding=require").contains("`channelBinding`"));
     }
 
     #[test]
@@ -202,6 +254,7 @@ mod tests {
     fn ssl_means_verify_full_unless_there_is_an_sslmode() {
         for (parameters, expected) in [
             ("ssl=true", Encryption::Verified),
+            ("sslfactory=org.postgresql.ssl.NonValidatingFactory&ssl=true", Encryption::Required),
             ("ssl", Encryption::Verified),
             ("sslmode=verify-full&ssl=true", Encryption::Verified),
             ("sslmode=verify-full&ssl=false", Encryption::Verified),

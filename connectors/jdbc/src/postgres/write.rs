@@ -3,36 +3,34 @@
 
 use std::pin::pin;
 
-use arrow::array::RecordBatch;
+use arrow::{array::RecordBatch, datatypes::DataType};
 use bytes::Bytes;
-use futures::SinkExt as _;
+use futures::{SinkExt as _, TryStreamExt as _};
+use thalweg_plan::functions::zone::Zone;
+use tokio_postgres::types::Type;
 
 use super::{
-    client::{Session, copied_column},
+    client::{HAS_FREE_NAMES, Session, copied_column, lock_columns},
+    condition::string,
     encode::{self, ArrayParameter},
-    types::{cast_to, has_format, wire_name, wire_type},
+    types::{can_read, cast_to, parameter, wire_type},
 };
 use crate::{
-    driver::{DriverError, DriverResult},
-    schema::{Mapped, Target, names},
+    driver::{DriverError, DriverResult, ErrorKind},
+    schema::{Mapped, Target, names, sql_name},
 };
-
-/// `COPY` refuses views and row security, ignores rules, and overrides `GENERATED ALWAYS`.
-const TAKES_COPY: &str = "
-    SELECT FROM pg_catalog.pg_class AS c
-    WHERE oid = $1::text::regclass AND relkind IN ('r', 'p') AND NOT relhasrules AND NOT relrowsecurity
-      AND NOT EXISTS (SELECT FROM pg_catalog.pg_attribute
-                      WHERE attrelid = c.oid AND attidentity = 'a' AND attname = ANY($2::text[]))";
 
 /// Inserts rows within a transaction, and returns the number of bytes sent.
 pub async fn insert(session: &Session, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {
     let table = format!("{} ({})", target.table, names(&target.columns));
     if !takes_copy(session, target, rows).await? {
-        return run(session, &format!("INSERT INTO {table} {}", unnested(&target.columns)?), rows).await;
+        return run(session, &format!("INSERT INTO {table} {}", unnested(session, &target.columns)?), rows)
+            .await;
     }
     let data = Bytes::from(encode::copied(rows)?);
     let bytes = data.len() as u64;
-    let statement = session.prepared(&format!("COPY {table} FROM STDIN (FORMAT binary)")).await?;
+    // The client closes the prepared statement right after the data, and so within the transaction.
+    let statement = format!("COPY {table} FROM STDIN (FORMAT binary)");
     let mut copy = pin!(session.client.copy_in(&statement).await?);
     copy.send(data).await?;
     match copy.finish().await {
@@ -48,11 +46,11 @@ pub async fn insert(session: &Session, target: &Target, rows: &RecordBatch) -> D
 }
 
 pub async fn upsert(session: &Session, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {
-    run(session, &upsert_from(target, &unnested(&target.columns)?), rows).await
+    run(session, &upsert_from(target, &unnested(session, &target.columns)?), rows).await
 }
 
 pub async fn delete(session: &Session, target: &Target, keys: &RecordBatch) -> DriverResult<u64> {
-    run(session, &delete_from(target, &unnested(target.key_columns())?), keys).await
+    run(session, &delete_from(target, &unnested(session, target.key_columns())?), keys).await
 }
 
 /// Returns the statement that upserts the rows of a query.
@@ -71,36 +69,76 @@ pub fn delete_from(target: &Target, rows: &str) -> String {
     format!("DELETE FROM {} AS t USING ({rows}) AS r WHERE {equal}", target.table)
 }
 
-/// Binary `COPY` names no types, so the bytes must be in the format that each column has now. Preparing the
-/// query locks the table against `ALTER TABLE` until the transaction ends.
+/// Binary `COPY` names no types, so the bytes must be in the format that each column has now. It also refuses
+/// views and row security, ignores rules, and overrides `GENERATED ALWAYS`.
 async fn takes_copy(session: &Session, target: &Target, rows: &RecordBatch) -> DriverResult<bool> {
-    let query =
-        session.client.prepare(&format!("SELECT {} FROM {}", names(&target.columns), target.table)).await?;
-    let mut columns = query.columns().iter().zip(rows.columns());
-    if !columns.all(|(column, values)| {
-        wire_type(values.data_type()).is_some_and(|wire| has_format(column.type_(), &wire))
-    }) {
-        return Ok(false);
+    let mut formats = Vec::new();
+    for (mapped, values) in target.columns.iter().zip(rows.columns()) {
+        let Some(wire) = wire_type(values.data_type()) else { return Ok(false) };
+        let types = if wire == Type::TEXT { vec![wire, Type::VARCHAR, Type::BPCHAR] } else { vec![wire] };
+        formats.extend(types.iter().map(|one| string(&format!("{} {}", one.oid(), mapped.column.name))));
     }
-    let columns: Vec<&str> = target.columns.iter().map(|mapped| mapped.column.name.as_str()).collect();
-    let statement = session.prepared(TAKES_COPY).await?;
-    Ok(session.client.query_opt(&statement, &[&target.table, &columns]).await?.is_some())
+    // Versions before 10 lack the columns that are read through JSON.
+    let query = format!(
+        "{}; SELECT count(*) FROM pg_catalog.pg_attribute AS a
+         WHERE attrelid = (
+             SELECT oid FROM pg_catalog.pg_class AS c WHERE oid = {}::regclass AND relkind IN ('r', 'p')
+               AND NOT relhasrules AND to_json(c) ->> 'relrowsecurity' IS DISTINCT FROM 'true')
+           AND (SELECT COALESCE(NULLIF(typbasetype, 0), oid) FROM pg_catalog.pg_type WHERE oid = atttypid)
+             || ' ' || attname IN ({})
+           AND to_json(a) ->> 'attidentity' IS DISTINCT FROM 'a' AND {HAS_FREE_NAMES}",
+        lock_columns(&target.table),
+        string(&target.table),
+        formats.join(", ")
+    );
+    Ok(session.text(&query).await? == Some(target.columns.len().to_string()))
 }
 
 /// Returns the query that turns one array parameter for each column into rows.
-fn unnested<'a>(columns: impl IntoIterator<Item = &'a Mapped>) -> DriverResult<String> {
+fn unnested<'a>(session: &Session, columns: impl IntoIterator<Item = &'a Mapped>) -> DriverResult<String> {
     let (mut values, mut arrays, mut names) = (Vec::new(), Vec::new(), Vec::new());
-    for (number, Mapped { field, column, .. }) in columns.into_iter().enumerate() {
-        values.push(format!("c{number}{} AS c{number}", cast_to(column)));
-        arrays.push(format!("${}::{}[]", number + 1, wire_name(field.data_type())?));
+    for (number, mapped) in columns.into_iter().enumerate() {
+        values.push(format!("c{number}{} AS c{number}", conversion(mapped, session.server.zone)?));
+        arrays.push(parameter(number + 1, mapped.field.data_type())?);
         names.push(format!("c{number}"));
     }
     Ok(format!("SELECT {} FROM unnest({}) AS u ({})", values.join(", "), arrays.join(", "), names.join(", ")))
 }
 
+/// Returns the text after a value that converts it for its column. By itself, the server would convert between
+/// instants and local times in its own time zone.
+fn conversion(mapped: &Mapped, zone: Zone) -> DriverResult<String> {
+    let at_zone = || match zone {
+        // Without the colon, `CET` would be the abbreviation, which has no daylight saving time.
+        Zone::Region(region) => format!(" AT TIME ZONE ':{}'", region.name()),
+        Zone::Fixed(offset) => format!(" AT TIME ZONE INTERVAL '{} seconds'", offset.local_minus_utc()),
+    };
+    let Mapped { field, column, .. } = mapped;
+    let fits = |own: &DataType| can_read(field.data_type(), own) || can_read(own, field.data_type());
+    Ok(match (field.data_type(), column.type_name.as_str()) {
+        (DataType::Timestamp(_, None) | DataType::Date32, "timestamptz") => {
+            format!("::timestamp{}", at_zone())
+        }
+        (DataType::Timestamp(_, Some(_)), "timestamp" | "date" | "time") => at_zone(),
+        (DataType::List(_), stored)
+            if !(stored.ends_with("[]") && column.inferred.as_ref().is_some_and(fits)) =>
+        {
+            let message = format!(
+                "column `{}` is {stored} and cannot be written as {}: declare it with the type that the database has",
+                field.name(),
+                sql_name(field.data_type())
+            );
+            return Err(DriverError::new(ErrorKind::Permanent, message));
+        }
+        _ => cast_to(mapped),
+    })
+}
+
 async fn run(session: &Session, sql: &str, rows: &RecordBatch) -> DriverResult<u64> {
-    let parameters = rows.columns().iter().map(ArrayParameter::of).collect::<DriverResult<Vec<_>>>()?;
-    let bytes = parameters.iter().map(|parameter| parameter.0.len() as u64).sum();
-    session.client.execute_raw(&session.prepared(sql).await?, parameters).await?;
+    let parameters = ArrayParameter::all(rows.columns())?;
+    let bytes = parameters.iter().map(|(parameter, _)| parameter.0.len() as u64).sum();
+    // The statement's error arrives with its result.
+    let mut result = pin!(session.client.query_typed_raw(sql, parameters).await?);
+    while result.try_next().await?.is_some() {}
     Ok(bytes)
 }

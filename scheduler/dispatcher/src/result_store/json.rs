@@ -5,12 +5,14 @@ use std::sync::LazyLock;
 use arrow::{
     array::{Array, AsArray as _, MapArray},
     compute::cast,
+    compute::{CastOptions, cast_with_options},
     datatypes::{DataType, FieldRef, Float64Type},
     error::ArrowError,
     json::{
         Encoder, EncoderFactory, EncoderOptions,
         writer::{NullableEncoder, make_encoder},
     },
+    util::display::FormatOptions,
 };
 
 /// Writes NaN and the infinities as strings instead of `null`, and the keys of any map as strings.
@@ -27,9 +29,30 @@ impl EncoderFactory for ResultEncoders {
         Ok(match array.data_type() {
             DataType::Float32 | DataType::Float64 => Some(floats(field, array)?),
             DataType::Map(..) => Some(maps(field, array.as_map(), options)?),
+            DataType::Date32 | DataType::Timestamp(..) => Some(times(field, array, options)?),
             _ => None,
         })
     }
+}
+
+/// Formats the values in advance, because Arrow's encoder would write the text of an error as the value.
+fn times<'a>(
+    field: &FieldRef,
+    array: &dyn Array,
+    options: &EncoderOptions,
+) -> Result<NullableEncoder<'a>, ArrowError> {
+    let format_options = FormatOptions::new()
+        .with_timestamp_format(options.timestamp_format())
+        .with_timestamp_tz_format(options.timestamp_tz_format());
+    let texts = cast_with_options(array, &DataType::Utf8, &CastOptions { safe: false, format_options });
+    let texts = texts.map_err(|_| {
+        let name = field.name();
+        ArrowError::JsonError(format!(
+            "`{name}` has a year that is out of range for text; filter such rows out"
+        ))
+    })?;
+    let texts = texts.as_string::<i32>().clone();
+    Ok(encoder(array, move |row, out| push_string(texts.value(row), out)))
 }
 
 /// Makes the encoder of `array` from a function that appends the value of a row that is not NULL.

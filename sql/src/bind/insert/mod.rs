@@ -2,6 +2,7 @@
 //! columns with static partition values or NULL.
 
 mod assignment;
+mod inferred;
 
 use std::collections::BTreeMap;
 
@@ -71,13 +72,17 @@ impl Binder<'_> {
         }
         let mut reader = *self;
         reader.name_scope.written = Some(&path).filter(|_| !insert.hint.contains_key("path"));
+        let is_inferred = self.has_database_columns(&path, &table);
+        reader.name_scope.is_copy = is_inferred && inferred::is_copy(&insert.query.ast, &table);
         let plan = reader.bind_query(&insert.query).await?;
         let partition = static_partition(&path, &table, &insert.partition)?;
         let given = match &insert.columns {
             Some(columns) => by_name(&table, columns, &partition)?,
             None => by_position(&table, &partition),
         };
-        let plan = project_to_table(self, &path, &table, plan, &given).map_err(at)?;
+        let marked = is_inferred.then(|| inferred::mark_unlisted(&table, &given, &mut descriptor));
+        let plan =
+            project_to_table(self, &path, marked.as_ref().unwrap_or(&table), plan, &given).map_err(at)?;
         self.sink(
             plan,
             SinkDescriptor { table: descriptor, overwrite: insert.overwrite, static_partition: partition },
