@@ -44,7 +44,7 @@ zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $ha
 kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
 schema-registry  | services |  2 | services 3 schema_registry::   | kafka schema-registry python-tools | $harness $python
 flume            | services |  3 | services 3 flume::             | flume hadoop openssl | $harness
-postgres         | services |  3 | services 2 postgres::          | postgres openssl | $harness
+postgres         | services |  3 | services 2 postgres::          | postgres pgbouncer openssl | $harness
 hbase            | services |  3 | services 3 hbase::             | hbase javac openssl | $harness
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
 mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector ; all_drivers services 3 mongodb:: | mongodb openssl | $harness
@@ -53,7 +53,7 @@ event-driven     | services |  6 | services 1 event_driven::      | kafka postgr
 smtp             | services |  1 | services 4 smtp::              | python-tools | $harness $python
 webhooks         | services |  1 | services 4 webhooks::          | python-tools | $harness $python
 python-functions | services |  6 | services 2 python_functions:: ; python_results | python-tools | $harness $python python integration/python_functions examples/functions
-tools            | services |  1 | services 4 tools::             | curl openssl strace | $harness deploy/mesos
+tools            | services |  1 | services 4 tools::             | curl keytool openssl strace | $harness core/net deploy/mesos
 
 drivers          | all      |  8 | drivers                        | | $engine $platforms
 sql-matrix       | all      | 12 | sql_matrix                     | | $engine $queries integration/src integration/tests/integration

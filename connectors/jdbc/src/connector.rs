@@ -37,6 +37,7 @@ use crate::{
     sink::{self, commit},
     splits::JdbcPlanner,
     stream::JdbcReader,
+    unlisted,
 };
 
 /// The `jdbc` connector.
@@ -157,8 +158,12 @@ impl TableSink for JdbcConnector {
         }
     }
 
-    fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
-        sink::validate(sink, schema)
+    fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
+        sink::validate(sink)
+    }
+
+    fn refuses_overflow(&self) -> bool {
+        true
     }
 
     fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
@@ -170,7 +175,7 @@ impl TableSink for JdbcConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        sink::open(JdbcOptions::revealed(env, &request.sink.table)?, request).await
+        unlisted::open(JdbcOptions::revealed(env, &request.sink.table)?, request).await
     }
 }
 

@@ -26,6 +26,7 @@ mod position;
 mod stream;
 mod lookup;
 mod sink;
+mod unlisted;
 mod catalog;
 mod connector;
 

@@ -19,6 +19,22 @@ pub async fn columns_and_the_primary_key_are_inferred(database: &dyn Database) {
     assert_eq!(database.run("SELECT * FROM shared_inferred").await, "new,1,2");
 }
 
+/// Upserts one column of an existing row, directly and through a staging table.
+pub async fn only_declared_tables_write_null_to_unlisted_columns(database: &dyn Database) {
+    database.run("CREATE TABLE shared_unlisted (kept INT, id INT PRIMARY KEY, v INT)").await;
+    database.run("INSERT INTO shared_unlisted VALUES (7, 1, 0)").await;
+    let declared = "kept INT, id INT, v INT, PRIMARY KEY (id) NOT ENFORCED";
+    for (v, columns, more, kept) in [(1, "", "", 7), (2, "", EXACTLY_ONCE, 7), (3, declared, "", 0)] {
+        let table = database.declare("t", columns, "shared_unlisted", more);
+        let script = format!("{table} INSERT INTO t (v, id) VALUES ({v}, 1)");
+        rows(&mut Deployment::Embedded(1).client().await, &script).await;
+        assert_eq!(
+            database.run("SELECT COALESCE(kept, 0), v FROM shared_unlisted").await,
+            format!("{kept},{v}")
+        );
+    }
+}
+
 /// Reads and writes through a catalog, also after a table has gained a column.
 pub async fn a_catalog_shows_the_tables_as_they_are_now(database: &dyn Database) {
     database.run("CREATE TABLE shared_listed (id INT PRIMARY KEY, v VARCHAR(9))").await;

@@ -9,6 +9,8 @@ mod lookup;
 mod restarted;
 mod errors;
 mod catalog;
+mod values;
+mod pool;
 mod shared;
 
 use thalweg_integration::postgres::Postgres;

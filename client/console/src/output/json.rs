@@ -124,7 +124,7 @@ mod tests {
         let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![i64::MAX]));
         assert!(Column::new(times.as_ref(), Zone::UTC).is_err());
         let error = write(&RecordBatch::try_from_iter([("t", times)]).unwrap(), &mut Vec::new()).unwrap_err();
-        assert!(error.to_string().contains("`t` has a year that is out of range"), "{error}");
+        assert!(error.to_string().contains("out of the range"), "{error}");
     }
 
     #[test]

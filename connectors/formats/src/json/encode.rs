@@ -88,7 +88,6 @@ impl EncoderFactory for JsonWriter {
         array: &'a dyn Array,
         options: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
-        thalweg_plan::time_range::check(array)?;
         let encoder = match array.data_type() {
             DataType::Binary => binaries(array.as_binary(), self.bytes),
             DataType::Float32 | DataType::Float64 => floats(field, array)?,
@@ -112,6 +111,7 @@ fn numbers<'a>(
         .with_timestamp_format(options.timestamp_format())
         .with_timestamp_tz_format(options.timestamp_tz_format());
     let formatter = ArrayFormatter::try_new(array, &formats)?;
+    thalweg_plan::time_range::check(array)?;
     let write = move |row, out: &mut Vec<u8>| {
         if !values.write(row, out) {
             out.extend_from_slice(formatter.value(row).to_string().as_bytes());

@@ -29,7 +29,8 @@ const IGNORED: &str = "\
     useJDBCCompliantTimezoneShift useLegacyDatetimeCode useLocalSessionState useLocalTransactionState \
     useMysqlMetadata useOldAliasMetadataBehavior useOnlyServerErrorMessages useReadAheadInput \
     useServerPrepStmts useStreamLengthsInPrepStmts useTimezone useUnbufferedInput useUnicode useUsageAdvisor \
-    yearIsDateType";
+    yearIsDateType \
+    clientCertificateKeyStoreType keyStoreType trustCertificateKeyStoreType trustStoreType";
 
 /// Returns whether a parameter has no bearing on which rows are read or written, or on security.
 pub fn is_ignored(name: &str) -> bool {
@@ -39,11 +40,7 @@ pub fn is_ignored(name: &str) -> bool {
 /// Returns what to do instead of setting a parameter that is refused. `name` is in lower case.
 pub fn advice(name: &str) -> &'static str {
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
-    if begins(&["trustcertificatekeystore", "truststore"]) {
-        "export the CA as PEM (`keytool -exportcert -rfc`), and name that file with `serverSslCert`"
-    } else if begins(&["clientcertificatekeystore", "keystore", "keypassword"]) {
-        "name the client's certificate and key, both in PEM, with `sslCert` and `sslKey`"
-    } else if begins(&["tls", "enabledtls", "enabledssl"]) {
+    if begins(&["tls", "enabledtls", "enabledssl"]) {
         "remove it; TLS 1.2 and 1.3 are used, with ciphers that have forward secrecy"
     } else if begins(&["serverrsapublickeyfile"]) {
         "set `sslMode=VERIFY_IDENTITY`, so that the server's RSA key is not needed"

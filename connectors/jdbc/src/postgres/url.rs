@@ -35,9 +35,11 @@ pub struct JdbcUrl {
     pub encryption: Encryption,
     /// `sslrootcert`: a PEM file of trusted CA certificates.
     pub authorities: Option<PathBuf>,
-    /// `sslcert` and `sslkey`: the client's identity, in PEM files.
+    /// `sslcert` and `sslkey`: the client's identity. A key store holds both.
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
+    /// `sslpassword`.
+    pub key_password: Option<String>,
     /// `targetServerType`: the kind of host to connect to.
     pub server_type: Option<TargetSessionAttrs>,
     /// Whether that kind is only preferred.
@@ -98,6 +100,7 @@ impl JdbcUrl {
             "options" => self.options = Some(value),
             "sslcert" => self.certificate = Some(value.into()),
             "sslkey" => self.key = Some(value.into()),
+            "sslpassword" => self.key_password = Some(value),
             "readOnly" => self.is_read_only = value.eq_ignore_ascii_case("true"),
             "targetServerType" => {
                 self.accepts_any_server = value.starts_with("prefer");
@@ -124,7 +127,7 @@ impl JdbcUrl {
             _ if IGNORED.split_whitespace().any(|ignored| ignored.eq_ignore_ascii_case(name)) => {}
             other => {
                 // It may be the end of a password with an `&`.
-                let parameter = match self.password {
+                let parameter = match self.password.as_ref().or(self.key_password.as_ref()) {
                     Some(_) => "a parameter after `password` (in which `&` is written `%26`)".to_owned(),
                     None => format!("the parameter `{other}`"),
                 };
@@ -182,10 +185,8 @@ impl FromStr for JdbcUrl {
         for (name, value) in parameters {
             url.parameter(&name, value.into_owned())?;
         }
-        if url.certificate.is_some() != url.key.is_some() {
-            return Err(Error::InvalidOption(
-                "`url` has only one of `sslcert` and `sslkey`: set both".to_owned(),
-            ));
+        if url.certificate.is_some() && url.key.is_none() {
+            return Err(Error::InvalidOption("`url` has `sslcert` without `sslkey`: set both".to_owned()));
         }
         Ok(url)
     }

@@ -110,7 +110,10 @@ fn unnested<'a>(session: &Session, columns: impl IntoIterator<Item = &'a Mapped>
 fn conversion(mapped: &Mapped, zone: Zone) -> DriverResult<String> {
     let at_zone = || match zone {
         // Without the colon, `CET` would be the abbreviation, which has no daylight saving time.
-        Zone::Region(region) => format!(" AT TIME ZONE ':{}'", region.name()),
+        Zone::Region(region) if region.name().ends_with("ET") => {
+            format!(" AT TIME ZONE ':{}'", region.name())
+        }
+        Zone::Region(region) => format!(" AT TIME ZONE '{}'", region.name()),
         Zone::Fixed(offset) => format!(" AT TIME ZONE INTERVAL '{} seconds'", offset.local_minus_utc()),
     };
     let Mapped { field, column, .. } = mapped;

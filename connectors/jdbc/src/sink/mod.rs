@@ -8,7 +8,6 @@ mod writer;
 mod commit_log;
 pub mod commit;
 
-use arrow::datatypes::{DataType, Schema};
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::SinkDescriptor;
 
@@ -16,15 +15,15 @@ pub use self::{
     staging::{attempt_prefix, job_prefix, remove},
     writer::{open, open_mutation},
 };
-use crate::{options::is_exactly_once, schema::sql_name};
+use crate::options::is_exactly_once;
 
 /// Returns whether the sink's rows pass through staging tables.
 pub fn is_staged(sink: &SinkDescriptor) -> bool {
     sink.overwrite || is_exactly_once(&sink.table)
 }
 
-/// Checks that rows of `schema` can be written to the table.
-pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
+/// Checks that the statement can write to the table.
+pub fn validate(sink: &SinkDescriptor) -> Result<()> {
     if sink.overwrite && !sink.table.partition_keys.is_empty() {
         return Err(Error::Unsupported(
             "connector `jdbc` overwrites whole tables, not partitions: declare the table without PARTITIONED \
@@ -32,13 +31,5 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
                 .to_owned(),
         ));
     }
-    let list = schema.fields().iter().find(|field| matches!(field.data_type(), DataType::List(_)));
-    match list {
-        None => Ok(()),
-        Some(field) => Err(Error::Unsupported(format!(
-            "column `{}` is {}, which connector `jdbc` can read but not write",
-            field.name(),
-            sql_name(field.data_type())
-        ))),
-    }
+    Ok(())
 }
