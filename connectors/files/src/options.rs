@@ -7,7 +7,10 @@ use thalweg_connector_core::{
     lookup::FULL_CACHE_OPTIONS,
     options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
 };
-use thalweg_formats::{FileFormat, csv, malformed};
+use thalweg_formats::{
+    FileFormat, csv, malformed,
+    options::{HIVE_ROW_TYPE, HIVE_SERDE},
+};
 use thalweg_graph::{options::MemorySize, table::TableDescriptor};
 use thalweg_plan::connect::INFERRED_COLUMNS;
 
@@ -39,6 +42,8 @@ pub const OPTIONS: &[OptionSpec] = &[
         "The clock by which a partition is complete",
     ),
     option("sink.partition-commit.delay", ValueType::Duration, "Added to the trigger's time"),
+    HIVE_SERDE,
+    HIVE_ROW_TYPE,
     option("sink.shuffle-by-partition.enable", ValueType::Bool, NO_EFFECT),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
     option("auto-compaction", ValueType::Bool, NO_EFFECT),

@@ -21,7 +21,7 @@ use thalweg_connector_core::{
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
-use thalweg_files::{FilesystemConnector, file_list};
+use thalweg_files::{FilesystemConnector, TableConventions, file_list};
 use thalweg_graph::{
     Attempt, JobId,
     table::{Committable, SinkDescriptor, TableDescriptor},
@@ -36,6 +36,7 @@ use thalweg_plan::{
 use crate::{
     awaited,
     catalog::{self, HiveCatalog},
+    conventions::HiveConventions,
     definition::TableDefinition,
     error::of_metastore,
     options::{self, DATABASE, Options, PARALLELISM, client, monitor_interval},
@@ -122,7 +123,7 @@ impl TableSource for HiveConnector {
     }
 
     fn adapt_to_watermark(&self, table: &mut TableDescriptor) {
-        // Subtasks without a new partition cannot know how far the table's event time has come.
+        // With several subtasks, the watermark waits for one more poll.
         if !self.is_bounded(table) {
             table.options.entry(PARALLELISM.to_owned()).or_insert_with(|| "1".to_owned());
         }
@@ -187,7 +188,9 @@ impl TableSink for HiveConnector {
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
         let sink = &filesystem_sink(request.sink);
-        FilesystemConnector.open_writer(env, OpenWriter { sink, ..request }).await
+        let conventions = HiveConventions::of(env, &sink.table).await?;
+        let conventions = conventions.map(|own| Box::new(own) as Box<dyn TableConventions>);
+        FilesystemConnector::open_writer_with(env, OpenWriter { sink, ..request }, conventions).await
     }
 
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {

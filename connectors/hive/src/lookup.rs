@@ -4,6 +4,7 @@ use thalweg_connector_core::{
     error::Result,
     options::{self, TableOptions},
 };
+use thalweg_formats::options::HIVE_SERDE;
 use thalweg_graph::table::{TableDescriptor, TablePath};
 use thalweg_metastore::{Metastore, Table};
 use thalweg_plan::external_catalog::{ExternalEntry, ExternalTable, ExternalView};
@@ -59,6 +60,7 @@ fn options_of(definition: &TableDefinition) -> Options {
         all.insert("format".to_owned(), format.name().to_owned());
         all.extend(options);
     }
+    all.extend(owned((!definition.is_spark_table()).then_some((HIVE_SERDE.name, "true"))));
     all.extend(definition.writable_encoding().err().map(|reason| (READ_ONLY.to_owned(), reason)));
     // Other tools' properties may have the same names with other values, such as a codec that we lack.
     let known = declared(TableOptions(&all)).0;

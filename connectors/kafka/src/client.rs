@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use krafka::{Kafka, KrafkaError, admin::AdminClient, error::ErrorCode};
+use krafka::{Kafka, KrafkaError, ProtocolErrorKind, admin::AdminClient, error::ErrorCode};
 use thalweg_connector_core::{
     error::{Error, Result},
     outage,
@@ -11,9 +11,11 @@ use thalweg_net::Backoff;
 
 use crate::{
     error::KafkaError,
-    kerberos::{self, Failure, Relay},
     options::KafkaOptions,
     properties::Properties,
+    relay::{self, Failure, Relay},
+    tls,
+    versions::Release,
 };
 
 /// The delay between retries of a failed request.
@@ -50,11 +52,23 @@ impl Client {
     async fn open(servers: &str, properties: &Properties, creates_topics: bool) -> Result<Self> {
         let api_timeout = properties.api_timeout();
         let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(api_timeout);
-        let relay = start_relay(servers, properties).await?;
+        let mut relay = None;
+        let mut security = None;
+        if properties.kerberos()?.is_some() || tls::skips_host_check(properties) {
+            relay = Some(start_relay(servers, properties).await?);
+        } else {
+            security = properties
+                .security(properties.has_tls().then(|| tls::for_library(properties)).transpose()?)?;
+        }
         let mut cause = None;
+        let mut answers = false;
         loop {
-            let builder =
-                properties.connection(servers, relay.as_ref())?.allow_auto_create_topics(creates_topics);
+            let builder = properties.connection(servers).allow_auto_create_topics(creates_topics);
+            let builder = match (&relay, &security) {
+                (Some(relay), _) => relay.configure(builder),
+                (None, Some(security)) => builder.security(security.clone()),
+                (None, None) => builder,
+            };
             let error = match tokio::time::timeout(api_timeout, builder.connect()).await {
                 Ok(Ok(kafka)) => {
                     if let Some(relay) = relay {
@@ -68,6 +82,17 @@ impl Client {
             if !error.is_retriable() {
                 return Err(failed("connect to", servers, error));
             }
+            // A broker gives no reason when it closes the connection of a client that fails to log in.
+            if relay.is_none()
+                && let Ok(Some(broker)) =
+                    tokio::time::timeout(backoff.time_left(), relay::probe(servers, properties)).await
+            {
+                answers = true;
+                if broker.sasl_version < Some(1) && properties.login()?.is_some() {
+                    relay = Some(start_relay(servers, properties).await?);
+                    continue;
+                }
+            }
             cause = relay.as_ref().and_then(Relay::take_failure).or(cause);
             if !backoff.has_time() {
                 let (servers, seconds) = (servers.to_owned(), api_timeout.as_secs());
@@ -76,6 +101,7 @@ impl Client {
                         KafkaError::NoKdc { servers, seconds, source: error.into() }
                     }
                     Some(failure) => KafkaError::NoBroker { servers, seconds, source: failure.into() },
+                    None if answers => KafkaError::NoSession { servers, seconds, source: error.into() },
                     None => KafkaError::NoBroker { servers, seconds, source: error.into() },
                 }));
             }
@@ -88,27 +114,33 @@ impl Client {
         }
     }
 
+    /// Returns whether the brokers have this release or a later one.
+    pub async fn has(&self, release: Release) -> Result<bool> {
+        release.is_on_all(&self.kafka).await.map_err(|error| failed("connect to", &self.servers, error))
+    }
+
     /// Returns an admin client. Its calls retry by themselves until they time out.
     pub fn admin(&self) -> AdminClient {
         self.kafka.admin()
     }
 }
 
-/// Starts a relay if the table authenticates with Kerberos.
-async fn start_relay(servers: &str, properties: &Properties) -> Result<Option<Relay>> {
-    let Some(settings) = properties.kerberos()? else { return Ok(None) };
-    let relay = Relay::start(settings, properties.tls()).await.map_err(|error| KafkaError::Request {
-        action: "open a loopback port to authenticate with Kerberos to",
-        subject: servers.to_owned(),
-        source: error.into(),
-    })?;
-    Ok(Some(relay))
+async fn start_relay(servers: &str, properties: &Properties) -> Result<Relay> {
+    let login = properties.login()?;
+    let started = Relay::start(properties.clone(), login).await;
+    let action = "open a loopback port to connect to";
+    started.map_err(|error| {
+        KafkaError::Request { action, subject: servers.to_owned(), source: error.into() }.into()
+    })
 }
 
 /// Converts a client error, distinguishing authorization and configuration errors from other failures.
 pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error {
-    if let Some(refusal) = kerberos::refusal(&error) {
-        return KafkaError::Kerberos(refusal).into();
+    if let Some(refusal) = relay::refusal(&error) {
+        return KafkaError::Login(refusal).into();
+    }
+    if let Some(reason) = too_old(&error) {
+        return Error::Unsupported(format!("cannot {action} `{subject}`: {reason}"));
     }
     let subject = subject.to_owned();
     let is_denied = match &error {
@@ -138,11 +170,57 @@ pub fn failed(action: &'static str, subject: &str, error: KrafkaError) -> Error 
     }
 }
 
+/// Explains an error that comes from an old broker or an old message format.
+fn too_old(error: &KrafkaError) -> Option<String> {
+    match error {
+        KrafkaError::Protocol { kind: ProtocolErrorKind::UnknownApiVersion, .. }
+        | KrafkaError::Broker { code: ErrorCode::UnsupportedVersion, .. } => {
+            Some(format!("the broker is too old ({error}); Kafka 2.0 or later is needed"))
+        }
+        KrafkaError::Broker { code: ErrorCode::UnsupportedForMessageFormat, .. } => Some(
+            "the topic has the message format of Kafka 0.10 or earlier, which has no idempotence, transactions \
+             or timestamp search; set its `message.format.version` to 0.11 or later"
+                .to_owned(),
+        ),
+        // A small record of the old format is shorter than the header of a batch.
+        KrafkaError::Protocol { kind, message }
+            if *kind == ProtocolErrorKind::UnsupportedMagic || message.contains("invalid record batch length") =>
+        {
+            Some(
+                "the topic has records in the message format of Kafka 0.10 or earlier, which cannot be read; set \
+                 its `message.format.version` to 0.11 or later, and start after those records with \
+                 `scan.startup.mode`"
+                    .to_owned(),
+            )
+        }
+        _ => None,
+    }
+}
+
 /// Returns whether the error means that the topic or partition does not exist.
 pub fn is_missing(error: &KrafkaError) -> bool {
     match error {
         KrafkaError::UnknownTopic { .. } => true,
         KrafkaError::Broker { code, .. } => *code == ErrorCode::UnknownTopicOrPartition,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use krafka::__private::protocol::RecordBatchHeader;
+
+    use super::*;
+
+    #[test]
+    fn records_of_an_old_format_are_not_called_corrupt() {
+        for length in [30_u8, 100] {
+            let mut record = vec![0; 12 + usize::from(length)];
+            record[11] = length;
+            // The magic byte of Kafka 0.10.
+            record[16] = 1;
+            let error = failed("read from", "t", RecordBatchHeader::peek(&record).unwrap_err());
+            assert!(error.to_string().contains("`message.format.version`"), "{error}");
+        }
     }
 }

@@ -23,9 +23,15 @@ pub enum KafkaError {
         seconds: u64,
         source: Cause,
     },
-    /// The Kerberos login or a broker's refusal of it. The text names the broker and what to do.
+    /// The relay's login or a broker's refusal of it. The text names the broker and what to do.
     #[error("{0}")]
-    Kerberos(String),
+    Login(String),
+    /// A broker answers the requests that need no login, and closes the connection at the others.
+    #[error(
+        "Kafka at `{servers}` answers, but accepted no session within {seconds} s; check that \
+         `properties.security.protocol` and `properties.sasl.*` match the listener on that port"
+    )]
+    NoSession { servers: String, seconds: u64, source: Cause },
     /// No KDC responded before the timeout.
     #[error("cannot get a Kerberos ticket for Kafka at `{servers}`: gave up after {seconds} s")]
     NoKdc { servers: String, seconds: u64, source: Cause },
@@ -53,30 +59,23 @@ pub enum KafkaError {
         source: Cause,
     },
     /// Kafka aborted a transaction that belongs to a completed checkpoint, so its rows are lost.
-    #[error(
-        "{rows} rows of transaction `{transaction}` are lost: Kafka has aborted it before it could be committed, because it was \
-         open for longer than `properties.transaction.timeout.ms`, or because another job uses the same \
-         `sink.transactional-id-prefix`"
-    )]
-    LostTransaction {
-        /// The Kafka transactional id.
-        transaction: String,
-        rows: u64,
-    },
+    #[error("{0}")]
+    LostTransaction(String),
 }
 
 impl From<KafkaError> for Error {
     fn from(error: KafkaError) -> Self {
         let kind = match error {
             KafkaError::MalformedRecord { .. }
-            | KafkaError::Kerberos(_)
+            | KafkaError::Login(_)
             | KafkaError::RegistryTls { .. }
             | KafkaError::RegistryRefused { .. } => FailureKind::Deterministic,
-            KafkaError::NoBroker { .. } | KafkaError::NoKdc { .. } | KafkaError::NoRegistry { .. } => {
-                FailureKind::Unreachable
-            }
+            KafkaError::NoBroker { .. }
+            | KafkaError::NoKdc { .. }
+            | KafkaError::NoSession { .. }
+            | KafkaError::NoRegistry { .. } => FailureKind::Unreachable,
             KafkaError::Request { .. } => FailureKind::Io,
-            KafkaError::LostTransaction { .. } => FailureKind::CommitFailed,
+            KafkaError::LostTransaction(_) => FailureKind::CommitFailed,
         };
         Error::external(kind, error)
     }

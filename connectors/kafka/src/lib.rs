@@ -5,9 +5,13 @@
 #![forbid(unsafe_code)]
 
 mod error;
+mod versions;
 mod jaas;
 mod kerberos;
+mod known_properties;
 mod properties;
+mod tls;
+mod relay;
 mod confluent;
 mod access;
 mod format;

@@ -1,10 +1,13 @@
 //! What a stream has read of one partition. Checkpoints store it as JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::error::{Error, Result};
+use thalweg_files::file_list::DataFile;
 use xxhash_rust::xxh3::xxh3_64;
+
+use super::digest::RowDigest;
 
 /// The hash of a [`FileVersion`]. The URL would not do, because an overwrite by Hive uses the same names again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,18 +27,29 @@ pub struct FileVersion {
     pub modified_ms: i64,
 }
 
+impl FileVersion {
+    pub fn of(file: &DataFile) -> Self {
+        Self { url: file.url.clone(), bytes: file.bytes, modified_ms: file.modified_ms }
+    }
+}
+
 /// The files of a partition that were read, or skipped.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct PartitionProgress {
     done: BTreeSet<FileId>,
     /// The partly read file, and the position of its next row.
     current: Option<(FileVersion, u64)>,
+    /// The rows that were read of each file. Earlier releases have not stored them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    digests: BTreeMap<FileId, RowDigest>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    digest_version: Option<u64>,
 }
 
 impl PartitionProgress {
     /// Takes a listing of the partition. Returns the index and the next position of each unread file, starting with
     /// the partly read one.
-    pub fn unread(&mut self, partition: &str, listed: &[FileVersion]) -> Result<Vec<(usize, u64)>> {
+    pub fn unread(&self, listed: &[FileVersion]) -> Result<Vec<(usize, u64)>> {
         let ids = Vec::from_iter(listed.iter().map(FileId::of));
         let mut unread = Vec::new();
         if let Some((current, position)) = &self.current {
@@ -49,29 +63,80 @@ impl PartitionProgress {
             unread.push((index, *position));
         }
         let current = unread.first().map(|(index, _)| *index);
-        let existing = BTreeSet::from_iter(ids.iter().copied());
-        // After an overwrite or a compaction, new files have rows that were read. Hive deletes the old files first.
-        if !self.done.is_subset(&existing) && !existing.is_empty() {
-            if !existing.is_subset(&self.done) {
-                tracing::warn!(
-                    partition,
-                    "a partition was rewritten after it was read; its new files are skipped"
-                );
-            }
-            self.done = existing;
-        }
         let new = (0..ids.len()).filter(|index| !self.done.contains(&ids[*index]) && current != Some(*index));
         unread.extend(new.map(|index| (index, 0)));
         Ok(unread)
     }
 
-    pub fn advance(&mut self, file: &FileVersion, next_position: u64) {
+    /// Records a batch of a file. A file whose earlier rows have no digest gets none.
+    pub fn advance(&mut self, file: &FileVersion, next_position: u64, batch: RowDigest) {
+        let id = FileId::of(file);
+        let digest = self.digests.remove(&id).unwrap_or_default().plus(batch);
+        self.digests.extend((digest.rows == next_position).then_some((id, digest)));
         self.current = Some((file.clone(), next_position));
     }
 
     pub fn finish(&mut self, file: &FileVersion) {
         self.done.insert(FileId::of(file));
-        self.current = None;
+        if self.current.take().is_none() {
+            self.digests.insert(FileId::of(file), RowDigest::default());
+        }
+    }
+
+    /// Forgets the digests unless they are of this [version](super::digest::version).
+    pub fn with_digest_version(mut self, version: u64) -> Self {
+        if self.digest_version.replace(version) != Some(version) {
+            self.digests.clear();
+        }
+        self
+    }
+
+    /// Returns whether any of the file was read.
+    pub fn knows(&self, file: &FileVersion) -> bool {
+        self.done.contains(&FileId::of(file))
+            || self.current.as_ref().is_some_and(|(current, _)| current == file)
+    }
+
+    /// Returns whether a file that was read is gone. An empty partition does not count, because Hive deletes the
+    /// old files before it moves the new ones in.
+    pub fn is_rewritten(&self, listed: &[FileVersion]) -> bool {
+        !listed.is_empty() && !self.replaced(listed).is_empty()
+    }
+
+    fn replaced(&self, listed: &[FileVersion]) -> Vec<FileId> {
+        let existing = BTreeSet::from_iter(listed.iter().map(FileId::of));
+        let current = self.current.as_ref().map(|(file, _)| FileId::of(file));
+        self.done.iter().copied().chain(current).filter(|id| !existing.contains(id)).collect()
+    }
+
+    /// Forgets the files that are gone. Returns the digest of the rows that were read of them, if it is known.
+    pub fn forget_replaced(&mut self, listed: &[FileVersion]) -> Option<RowDigest> {
+        let mut all = Some(RowDigest::default());
+        for id in self.replaced(listed) {
+            self.done.remove(&id);
+            all = all.zip(self.digests.remove(&id)).map(|(all, digest)| all.plus(digest));
+        }
+        all
+    }
+
+    /// Counts a whole file as read.
+    pub fn skip(&mut self, file: &FileVersion, digest: RowDigest) {
+        self.done.insert(FileId::of(file));
+        self.digests.insert(FileId::of(file), digest);
+    }
+
+    /// Counts the rows of the replaced files as read in the files that now have them. Returns `false` if two files
+    /// would then be partly read.
+    pub fn skip_moved(&mut self, listed: &[FileVersion], moved: &[(FileVersion, RowDigest, bool)]) -> bool {
+        self.current.take_if(|(file, _)| !listed.contains(file));
+        for (file, digest, is_whole) in moved {
+            match is_whole {
+                true => self.skip(file, *digest),
+                false if self.current.is_some() => return false,
+                false => self.advance(file, digest.rows, *digest),
+            }
+        }
+        true
     }
 }
 
@@ -89,30 +154,29 @@ mod tests {
             r#"{{"done":[{}],"current":[{{"url":"c","bytes":1,"modified_ms":0}},7]}}"#,
             xxh3_64(b"a 1 0")
         );
-        let mut progress: PartitionProgress = serde_json::from_str(&stored).unwrap();
-        assert_eq!(progress.unread("p", &files(&["a", "b", "c"])).unwrap(), [(2, 7), (1, 0)]);
-        let error = progress.unread("p", &files(&["a", "b"])).unwrap_err().to_string();
+        let progress: PartitionProgress = serde_json::from_str(&stored).unwrap();
+        assert_eq!(progress.unread(&files(&["a", "b", "c"])).unwrap(), [(2, 7), (1, 0)]);
+        let error = progress.unread(&files(&["a", "b"])).unwrap_err().to_string();
         assert!(error.contains("`c` was replaced or deleted"), "{error}");
     }
 
     #[test]
-    fn added_files_are_read_but_an_overwrite_is_not() {
+    fn a_replaced_file_is_noticed_once_the_partition_has_files() {
         let mut progress = PartitionProgress::default();
         progress.finish(&files(&["a"])[0]);
-        assert_eq!(progress.unread("p", &files(&["a", "b"])).unwrap(), [(1, 0)]);
-        // Hive deletes the old files before it moves the new ones in.
-        assert_eq!(progress.unread("p", &[]).unwrap(), []);
-        assert_eq!(progress.unread("p", &files(&["c"])).unwrap(), []);
-        assert_eq!(progress.unread("p", &files(&["c", "d"])).unwrap(), [(1, 0)]);
+        assert!(!progress.is_rewritten(&files(&["a", "b"])));
+        assert!(!progress.is_rewritten(&[]));
+        assert!(progress.is_rewritten(&[FileVersion { modified_ms: 1, ..files(&["a"]).remove(0) }]));
     }
 
     #[test]
-    fn a_rewrite_that_keeps_some_names_is_not_read() {
-        let replaced = FileVersion { modified_ms: 1, ..files(&["b"]).remove(0) };
-        for listed in [files(&["a", "merged"]), [files(&["a", "c"]), vec![replaced]].concat()] {
-            let mut progress = PartitionProgress::default();
-            files(&["a", "b"]).iter().for_each(|file| progress.finish(file));
-            assert_eq!(progress.unread("p", &listed).unwrap(), []);
+    fn digests_are_restored_only_for_the_same_columns() {
+        let mut progress = PartitionProgress::default().with_digest_version(1);
+        progress.finish(&files(&["a"])[0]);
+        let stored = serde_json::to_string(&progress).unwrap();
+        for (version, expected) in [(1, Some(RowDigest::default())), (2, None)] {
+            let restored: PartitionProgress = serde_json::from_str(&stored).unwrap();
+            assert_eq!(restored.with_digest_version(version).forget_replaced(&files(&["b"])), expected);
         }
     }
 }

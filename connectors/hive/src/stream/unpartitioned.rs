@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_connector_core::{Environment, error::Result};
+use thalweg_connector_core::{Environment, error::Result, guarantees::LossPolicy};
 use thalweg_graph::table::TableDescriptor;
 use thalweg_metastore::Metastore;
 
@@ -31,6 +31,9 @@ pub async fn watched_directory(
     if definition.is_positional() {
         return refuse("it matches columns by position; remove that property in Hive");
     }
+    LossPolicy::of(table).possible(
+        "the stream reads every new file, so a compaction would repeat rows; partition the table if it is compacted",
+    );
     let mut directory = filesystem_table(table);
     let interval = format!("{} ms", interval.as_millis().max(1));
     directory.options.insert("source.monitor-interval".to_owned(), interval);

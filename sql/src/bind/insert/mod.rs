@@ -3,6 +3,7 @@
 
 mod assignment;
 mod inferred;
+mod stale_columns;
 
 use std::collections::BTreeMap;
 
@@ -75,6 +76,9 @@ impl Binder<'_> {
         let is_inferred = self.has_database_columns(&path, &table);
         reader.name_scope.is_copy = is_inferred && inferred::is_copy(&insert.query.ast, &table);
         let plan = reader.bind_query(&insert.query).await?;
+        if insert.overwrite {
+            Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
+        }
         let partition = static_partition(&path, &table, &insert.partition)?;
         let given = match &insert.columns {
             Some(columns) => by_name(&table, columns, &partition)?,

@@ -111,6 +111,10 @@ impl FilesystemWriter {
         let file_schema = row_schema.project(&file_positions).map_err(|error| Error::Rows(error.into()))?;
         let folder = staging::of_writer(&target.location.path, attempt, partition);
         target.location.file_system.create_dirs(&folder).await?;
+        if partition == 0 && target.location.file_system.is_object_store() {
+            // A policy may allow adding objects but not deleting them, which the commit needs.
+            target.location.file_system.delete_files(&[format!("{folder}/.probe")]).await?;
+        }
         Ok(Self {
             partitioner: Partitioner::new(&target, partition_positions)?,
             backlog: Backlog::new(Arc::clone(&runtime), &file_schema),
@@ -259,7 +263,10 @@ impl SinkWriter for FilesystemWriter {
         if batch.num_rows() == 0 {
             return Ok(());
         }
-        let batch = self.cast(&batch)?;
+        let mut batch = self.cast(&batch)?;
+        if let Some(conventions) = &self.target.conventions {
+            batch = conventions.stored_rows(batch)?;
+        }
         self.route(&batch).await?;
         if self.backlog.is_full() {
             self.roll(Due::Nothing).await?;
