@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, FieldRef, Schema};
-use thalweg_connector_core::error::{Error, Result};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    guarantees::LossPolicy,
+};
 use thalweg_graph::table::{TableDescriptor, nearest};
 use thalweg_plan::{mutation::ID_COLUMN, sql_type};
 
@@ -128,6 +131,20 @@ impl Relation {
             )));
         }
         Ok(target)
+    }
+
+    /// Warns if the database takes keys for equal that the engine tells apart.
+    pub fn warn_of_merged_keys(&self, table: &TableDescriptor) {
+        for name in &table.primary_key {
+            if let Ok(Column { collation: Some(collation), .. }) = self.column(name)
+                && collation.ends_with("_ci")
+            {
+                LossPolicy::of(table).possible(format!(
+                    "key column `{name}` has the collation `{collation}`, so keys such as `Ada` and `ada` overwrite \
+                     each other; to keep both, give it a binary collation"
+                ));
+            }
+        }
     }
 
     /// Returns the columns of a table that is declared without any.

@@ -91,9 +91,11 @@ impl Session {
         Ok(Self { client, server, local_settings: String::new(), lookups: Mutex::default(), _socket: socket })
     }
 
-    /// Runs statements in one request. `ROLLBACK` must bypass this, as a failed transaction takes no setting.
+    /// Runs statements in one request.
     pub async fn run(&self, sql: &str) -> DriverResult<Vec<SimpleQueryMessage>> {
-        Ok(self.client.simple_query(&format!("{}{sql}", self.local_settings)).await?)
+        // A failed transaction takes no setting.
+        let settings = if sql.starts_with("ROLLBACK") { "" } else { self.local_settings.as_str() };
+        Ok(self.client.simple_query(&format!("{settings}{sql}")).await?)
     }
 
     /// Runs statements, and returns the rows of all as text.

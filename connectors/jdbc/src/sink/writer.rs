@@ -47,6 +47,9 @@ pub async fn open(options: JdbcOptions, request: OpenWriter<'_>) -> Result<Box<d
     let OpenWriter { sink, schema, attempt, partition, stream } = request;
     let (columns, key) = written_columns(&sink.table, &schema)?;
     let (connection, relation) = Relation::open(&options, ACTION).await?;
+    if attempt.subtask.index == 0 {
+        relation.warn_of_merged_keys(&sink.table);
+    }
     let target = relation.target(&columns, key.clone())?;
     let mut writer = Writer::new(options, &relation, target);
     if is_staged(sink) {
