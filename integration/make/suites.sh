@@ -45,7 +45,7 @@ kafka            | services |  5 | services 4 kafka::             | kafka ss | $
 kafka-old        | services |  3 | services 2 kafka_old::         | java kafka-old | $harness
 schema-registry  | services |  2 | services 3 schema_registry::   | kafka schema-registry python-tools | $harness $python
 flume            | services |  3 | services 3 flume::             | flume hadoop openssl | $harness
-postgres         | services |  3 | services 2 postgres::          | postgres openssl | $harness
+postgres         | services |  3 | services 2 postgres::          | postgres pgbouncer openssl | $harness
 hbase            | services |  3 | services 3 hbase::             | hbase javac openssl | $harness
 mysql            | services |  3 | services 3 mysql::             | mysql openssl | $harness
 mongodb          | services | 20 | all_drivers unit_tests mongodb ; all_drivers test_with_drivers --test cli -- drivers::every_connector ; all_drivers services 3 mongodb:: | mongodb openssl | $harness

@@ -29,6 +29,7 @@ krb5kdc kdb5_util        | krb5-kdc                   | krb5
 mvn                      | maven                      | openjdk=17 maven
 npm node                 | npm                        | nodejs=22
 openssl                  | openssl                    | openssl
+pgbouncer                | pgbouncer                  |
 postgres                 | postgresql                 | postgresql=15
 protoc                   | protobuf-compiler          |
 python3                  | python3-venv               | python=3.11
@@ -101,6 +102,15 @@ fetch() {
       [ "${commands[0]}" = java8 ] || [ ! -x "$prefix/bin/keytool" ] || trust_local_authorities "$prefix/bin/keytool"
       touch "$prefix/complete"
     fi
+  elif [ "$debian" = pgbouncer ] && command -v apt-get >/dev/null; then
+    # conda-forge lacks it, so Debian's is unpacked with its libraries.
+    prefix=$programs/$debian
+    mkdir -p "$prefix/bin"
+    (cd "$prefix" && apt-get -qq download pgbouncer libevent-2.1-7 libc-ares2) || return
+    for file in "$prefix"/*.deb; do dpkg -x "$file" "$prefix"; done
+    printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q exec %q "$@"\n' "$prefix/usr/lib/$(uname -m)-linux-gnu" \
+      "$prefix/usr/sbin/pgbouncer" >"$prefix/bin/pgbouncer"
+    chmod +x "$prefix/bin/pgbouncer"
   elif [ "$debian" = shellcheck ] && command -v apt-get >/dev/null; then
     # One file that runs wherever it is unpacked, so `make lint` does without micromamba.
     prefix=$programs/$debian

@@ -22,8 +22,11 @@ mod relation;
 mod filter;
 mod splits;
 mod reader;
+mod position;
+mod stream;
 mod lookup;
 mod sink;
+mod unlisted;
 mod catalog;
 mod connector;
 

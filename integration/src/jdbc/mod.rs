@@ -3,6 +3,7 @@
 
 mod database;
 pub mod tables;
+pub mod restores;
 pub mod writes;
 pub mod commits;
 pub mod drill;
@@ -17,6 +18,8 @@ macro_rules! jdbc_tests {
             tables::columns_and_the_primary_key_are_inferred
             tables::a_catalog_shows_the_tables_as_they_are_now
             tables::splits_without_bounds_read_each_row_once
+            tables::only_declared_tables_write_null_to_unlisted_columns
+            restores::a_scan_resumes_after_its_last_key
             tables::names_that_need_quotes_stay_names
             writes::a_value_that_is_too_long_is_shown_with_its_row
             writes::a_number_that_is_too_large_is_not_stored_as_null

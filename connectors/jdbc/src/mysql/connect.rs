@@ -121,7 +121,9 @@ fn tls_options(url: &Url) -> Result<Option<SslOpts>> {
     let mut tls = SslOpts::default().with_danger_accept_invalid_certs(trust == Trust::Any);
     if trust != Trust::Any {
         let roots = match &url.authorities {
-            Some(path) => KeyStore::new(path, "`serverSslCert` in `url`").certificates()?,
+            Some(path) => KeyStore::new(path, "the trust store or `serverSslCert` in `url`")
+                .with_password(url.trust_store_password.as_deref())
+                .certificates()?,
             None => system_authorities(),
         };
         // On a system without certificates, those built into the client remain.
@@ -132,8 +134,16 @@ fn tls_options(url: &Url) -> Result<Option<SslOpts>> {
         tls = tls.with_danger_skip_domain_validation(true).with_danger_tls_hostname_override(Some(ANY_HOST));
     }
     if let Some((certificate, key)) = &url.identity {
-        let chain = KeyStore::new(certificate, "`sslCert` in `url`").chain_pem()?.into_bytes();
-        let key = KeyStore::new(key, "`sslKey` in `url`").private_key_pem()?.into_bytes();
+        let chain = KeyStore::new(certificate, "the key store or `sslCert` in `url`")
+            .with_password(url.key_store_password.as_deref())
+            .with_key_password(url.key_password.as_deref())
+            .chain_pem()?
+            .into_bytes();
+        let key = KeyStore::new(key, "the key store or `sslKey` in `url`")
+            .with_password(url.key_store_password.as_deref())
+            .with_key_password(url.key_password.as_deref())
+            .private_key_pem()?
+            .into_bytes();
         tls = tls.with_client_identity(Some(ClientIdentity::new(chain.into(), key.into())));
     }
     Ok(Some(tls))

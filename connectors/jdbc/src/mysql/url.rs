@@ -21,9 +21,12 @@ pub struct Url {
     pub user: Option<String>,
     pub password: Option<String>,
     pub encryption: Encryption,
-    /// `serverSslCert`: a PEM file of trusted CA certificates.
+    /// `serverSslCert` or a trust store: the trusted CA certificates.
     pub authorities: Option<PathBuf>,
-    /// `sslCert` and `sslKey`.
+    pub trust_store_password: Option<String>,
+    pub key_store_password: Option<String>,
+    pub key_password: Option<String>,
+    /// `sslCert` and `sslKey`, or twice the same key store.
     pub identity: Option<(PathBuf, PathBuf)>,
     pub connect_timeout: Option<Duration>,
     /// The longest wait for an answer, or for the next row.
@@ -73,7 +76,10 @@ impl Url {
         };
         let (hosts, database) = address.split_once('/').unwrap_or((address, ""));
         let mut given = Parameters::parse(query, is_mariadb);
-        let authorities = given.take("serverSslCert").map(PathBuf::from);
+        let authorities = given
+            .take("serverSslCert")
+            .map(PathBuf::from)
+            .or(given.store("trustCertificateKeyStoreUrl", "trustStore"));
         let zero_dates = [
             ("EXCEPTION", ZeroDates::Fail),
             ("CONVERT_TO_NULL", ZeroDates::Null),
@@ -88,6 +94,13 @@ impl Url {
             password: given.take("password"),
             encryption: given.encryption(is_mariadb, authorities.is_some())?,
             authorities,
+            trust_store_password: given
+                .take("trustCertificateKeyStorePassword")
+                .or(given.take("trustStorePassword")),
+            key_store_password: given
+                .take("clientCertificateKeyStorePassword")
+                .or(given.take("keyStorePassword")),
+            key_password: given.take("keyPassword"),
             identity: given.identity()?,
             connect_timeout: given.number("connectTimeout")?.map(Duration::from_millis),
             socket_timeout: given.number("socketTimeout")?.map(Duration::from_millis),
@@ -113,14 +126,15 @@ struct Parameter {
 impl Parameters {
     fn parse(query: &str, is_mariadb: bool) -> Self {
         let mut all = BTreeMap::new();
+        let mut follows_password = false;
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let value = if is_mariadb { value.to_owned() } else { decoded(value) };
-            let follows_password = all.contains_key("password");
             all.insert(
                 name.to_ascii_lowercase(),
                 Parameter { name: name.to_owned(), value, follows_password },
             );
+            follows_password |= name.to_ascii_lowercase().ends_with("password");
         }
         Self(all)
     }
@@ -196,10 +210,18 @@ impl Parameters {
         }
     }
 
+    /// Takes the path or the `file:` URL of a key store, under the name that either driver has for it.
+    fn store(&mut self, mysql: &str, mariadb: &str) -> Option<PathBuf> {
+        let location = self.take(mysql).or(self.take(mariadb))?;
+        Some(location.trim_start_matches("file://").trim_start_matches("file:").into())
+    }
+
     fn identity(&mut self) -> Result<Option<(PathBuf, PathBuf)>> {
         match (self.take("sslCert"), self.take("sslKey")) {
             (Some(certificate), Some(key)) => Ok(Some((certificate.into(), key.into()))),
-            (None, None) => Ok(None),
+            (None, None) => {
+                Ok(self.store("clientCertificateKeyStoreUrl", "keyStore").map(|path| (path.clone(), path)))
+            }
             _ => Err(Error::InvalidOption("`sslCert` and `sslKey` in `url` must be set together".to_owned())),
         }
     }
@@ -328,6 +350,11 @@ mod tests {
             ("mysql", "sslMode=verify_identity&useSSL=false", Required(Trust::AuthorityAndHost)),
             ("mysql", "sslMode=REQUIRED&serverSslCert=/ca.pem", Required(Trust::Authority)),
             ("mysql", "allowPublicKeyRetrieval=false", Required(Trust::Any)),
+            (
+                "mysql",
+                "trustCertificateKeyStoreUrl=file:/a&trustCertificateKeyStoreType=JKS",
+                Required(Trust::Authority),
+            ),
             ("mariadb", "", Disabled),
             ("mariadb", "useSsl=true", Required(Trust::AuthorityAndHost)),
             ("mariadb", "useSSL=true&trustServerCertificate=true", Required(Trust::Any)),
@@ -354,7 +381,6 @@ mod tests {
             ("loadbalance://a,b/db", "`jdbc:mysql://host:port/database`"),
             ("//h:port/db", "`port`"),
             ("//h/db?sslMode=on", "`VERIFY_CA`"),
-            ("//h/db?trustCertificateKeyStoreUrl=file:x", "`serverSslCert`"),
             ("//h/db?socksProxyHost=x", "`socksProxyHost`"),
             ("//h/db?sslCert=x", "together"),
             ("//h/db?useSSL=false&allowPublicKeyRetrieval=false", "needs TLS"),
@@ -370,7 +396,7 @@ mod tests {
             "//(host=h,password=hunter2)/db",
             "//h/db;password=hunter2",
             "//h/db?password=a&hunter2",
-            "//h/db?trustStorePassword=hunter2",
+            "//h/db?trustStorePassword=a&hunter2",
         ] {
             assert!(!parse_error(rest).contains("hunter2"), "{}", parse_error(rest));
         }

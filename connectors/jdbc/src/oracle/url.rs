@@ -190,7 +190,12 @@ mod tests {
     use super::*;
 
     fn parse(rest: &str) -> Result<OracleUrl> {
-        let options = ConnectOptions { user: None, password: None, timeout: Duration::from_secs(1) };
+        let options = ConnectOptions {
+            user: None,
+            password: None,
+            timeout: Duration::from_secs(1),
+            zone: thalweg_plan::functions::zone::Zone::UTC,
+        };
         OracleUrl::parse(&format!("{PREFIX}{rest}"), options)
     }
 

@@ -48,7 +48,11 @@ impl Tls {
             _ => Trust::Any,
         };
         let authorities = file.as_deref().map(|path| KeyStore::new(path, "`sslrootcert` in `url`"));
-        Ok(Self(Arc::new(client_config(trust, authorities, None)?)))
+        let identity = url.key.as_deref().map(|path| {
+            let key = KeyStore::new(path, "`sslkey` in `url`").with_password(url.key_password.as_deref());
+            (url.certificate.as_deref().map_or(key, |path| KeyStore::new(path, "`sslcert` in `url`")), key)
+        });
+        Ok(Self(Arc::new(client_config(trust, authorities, identity)?)))
     }
 }
 

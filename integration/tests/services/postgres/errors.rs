@@ -102,8 +102,9 @@ async fn a_column_that_is_altered_between_two_splits_is_named() {
     other.batch_execute("SELECT pg_advisory_lock(3)").await.unwrap();
     let splits = ", 'scan.partition.column' = 'id', 'scan.partition.num' = '2',
         'scan.partition.lower-bound' = '1', 'scan.partition.upper-bound' = '2'";
-    let script =
-        table("shifting", "n INT", splits).replace("'alice'", "'held_back'") + "SELECT n FROM shifting";
+    let script = table("shifting", "n INT", splits).replace("'alice'", "'held_back'")
+        + STREAMING
+        + "SELECT n FROM shifting";
     let waits = async |condition: &str| {
         let query =
             format!("SELECT pid FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND {condition}");
