@@ -30,7 +30,7 @@ fn row(name: &str, connector: &dyn Connector) -> String {
     let source = capabilities.source.map(|source| source.source_guarantees(&table(name, "")).to_string());
     let sink = |table| {
         let descriptor = SinkDescriptor { table, overwrite: false, static_partition: BTreeMap::new() };
-        capabilities.sink.map(|sink| sink.sink_guarantees(&descriptor).to_string())
+        capabilities.sink.map(|sink| sink.effective_guarantees(&descriptor).to_string())
     };
     let default = sink(table(name, ""));
     let prefix = if name.ends_with("kafka") { "sink.transactional-id-prefix=p" } else { "" };

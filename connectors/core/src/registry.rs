@@ -362,13 +362,7 @@ impl Connectors for ConnectorRegistry {
     }
 
     fn sink_guarantees(&self, sink: &SinkDescriptor) -> Option<SinkGuarantees> {
-        let mut guarantees = self.sink(&sink.table).ok()?.sink_guarantees(sink);
-        // The worker gives a lease to every sink whose old rows could replace newer ones.
-        if guarantees == SinkGuarantees::IMMEDIATE
-            && matches!(self.sink_changes(sink), Ok(ChangelogMode::Upsert))
-        {
-            guarantees = SinkGuarantees::LEASED;
-        }
+        let mut guarantees = self.sink(&sink.table).ok()?.effective_guarantees(sink);
         // The writer of a mutation does not know its attempt.
         guarantees.allows_concurrent_attempts &= Mutation::of(sink).is_none();
         Some(guarantees)

@@ -5,6 +5,7 @@ mod database;
 pub mod tables;
 pub mod restores;
 pub mod writes;
+pub mod constraints;
 pub mod commits;
 pub mod drill;
 

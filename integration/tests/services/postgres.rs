@@ -3,6 +3,8 @@
 
 mod scan;
 mod sink;
+mod constraints;
+mod lease;
 mod mutation;
 mod failover;
 mod lookup;

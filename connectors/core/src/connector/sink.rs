@@ -22,6 +22,13 @@ pub trait TableSink: Send + Sync {
     /// Declares what a job gets that writes to the sink. The sink may be that of a mutation.
     fn sink_guarantees(&self, sink: &SinkDescriptor) -> SinkGuarantees;
 
+    /// Adds the lease, which the worker gives to every sink whose old rows could replace newer ones.
+    fn effective_guarantees(&self, sink: &SinkDescriptor) -> SinkGuarantees {
+        let declared = self.sink_guarantees(sink);
+        let upserts = || matches!(self.sink_changes(&sink.table), Ok(ChangelogMode::Upsert));
+        if declared == SinkGuarantees::IMMEDIATE && upserts() { SinkGuarantees::LEASED } else { declared }
+    }
+
     /// Checks that a valid table supports the requested write for rows of `schema`.
     fn validate_sink(&self, env: &Environment, sink: &SinkDescriptor, schema: &Schema) -> Result<()>;
 

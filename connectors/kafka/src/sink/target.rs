@@ -61,7 +61,6 @@ pub async fn open(
     let destination =
         Arc::new(Destination { kafka: client.kafka.clone(), topic, settings, lease: Lease::current() });
     let encoder = RecordEncoder::new(sink, schema, &options).await?;
-    let destination = Arc::new(Destination { kafka: client.kafka.clone(), topic, settings });
     if options.guarantee == Guarantee::ExactlyOnce {
         // A batch task may write several plan partitions, so each gets ids as if it were a subtask.
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };

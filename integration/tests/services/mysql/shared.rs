@@ -51,6 +51,7 @@ mod on_mysql {
 
     thalweg_integration::conformance_tests!(Tables(Product::MySql));
     thalweg_integration::jdbc_tests!(MySql::shared(Product::MySql));
+    thalweg_integration::jdbc_constraint_tests!(MySql::shared(Product::MySql));
 }
 
 mod on_mariadb {
@@ -58,4 +59,5 @@ mod on_mariadb {
 
     thalweg_integration::conformance_tests!(Tables(Product::MariaDb));
     thalweg_integration::jdbc_tests!(MySql::shared(Product::MariaDb));
+    thalweg_integration::jdbc_constraint_tests!(MySql::shared(Product::MariaDb));
 }
