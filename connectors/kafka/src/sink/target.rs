@@ -57,10 +57,9 @@ pub async fn open(
     let partitioner = Partitioner::new(options.partitioner, partition, &settings);
     let client = Client::connect(&options).await?;
     ensure_topic(&client, &topic).await?;
-    let encoder = RecordEncoder::new(sink, &options).await?;
+    let encoder = RecordEncoder::new(sink, schema, &options).await?;
     let destination =
         Arc::new(Destination { kafka: client.kafka.clone(), topic, settings, lease: Lease::current() });
-    let encoder = RecordEncoder::new(sink, schema, &options).await?;
     if options.guarantee == Guarantee::ExactlyOnce {
         // A batch task may write several plan partitions, so each gets ids as if it were a subtask.
         let subtask = SubtaskId { vertex: attempt.subtask.vertex, index: partition };
