@@ -2,11 +2,18 @@
 
 use std::time::Duration;
 
-use bson::{Bson, Document, RawDocument, doc};
-use mongodb::{Client, Database, options::ClientOptions};
+use arrow::datatypes::Fields;
+use bson::{Bson, Document, RawDocument, Timestamp, doc};
+use futures::TryStreamExt as _;
+use mongodb::{
+    Client, Database,
+    options::{ClientOptions, FindOptions, ReadPreference, SelectionCriteria},
+    raw_batch_cursor::RawBatchCursor,
+};
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    guarantees::LossPolicy,
     outage,
 };
 use thalweg_graph::table::TableDescriptor;
@@ -17,6 +24,7 @@ use tokio::{
 
 use crate::{
     error::{BadValue, Failure, FailureClass, UNAUTHORIZED},
+    loss_check::LossCheck,
     options::MongoDbOptions,
     text::shown,
 };
@@ -28,6 +36,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A table's collection. The first request connects.
 pub struct Collection {
     pub options: MongoDbOptions,
+    pub loss: LossPolicy,
+    pub loss_check: LossCheck,
     database: OnceCell<Database>,
 }
 
@@ -40,6 +50,8 @@ pub struct Description {
     pub has_id_index: bool,
     /// Whether strings may be compared otherwise than by their bytes.
     pub may_have_collation: bool,
+    /// The primary's cluster time, which follows every acknowledged write. A standalone server has none.
+    pub time: Option<Timestamp>,
 }
 
 impl Collection {
@@ -47,7 +59,12 @@ impl Collection {
     pub fn of(env: &Environment, table: &TableDescriptor) -> Result<Self> {
         let options = MongoDbOptions::of(&*env.keyring.revealed(table)?)?;
         check_access(env, &options)?;
-        Ok(Self { options, database: OnceCell::new() })
+        Ok(Self {
+            options,
+            loss: LossPolicy::of(table),
+            loss_check: LossCheck::of(table),
+            database: OnceCell::new(),
+        })
     }
 
     /// Returns `database.collection`.
@@ -165,7 +182,44 @@ impl Collection {
             has_id_index: found.get_str("type").is_ok_and(|kind| kind == "collection")
                 && (is_brief || has(&["idIndex"]) || has(&["options", "clusteredIndex"])),
             may_have_collation: is_brief || has(&["options", "collation"]),
+            time: reply.get_timestamp("operationTime").ok(),
         })
+    }
+
+    /// Returns the matching documents of the collection `name`, with every acknowledged write.
+    pub async fn find_on_primary(
+        &self,
+        name: &str,
+        filter: Document,
+        options: &FindOptions,
+    ) -> Result<Vec<Document>, Failure> {
+        let find = |database: Database| {
+            let handle = database.collection::<Document>(name);
+            let filter = filter.clone();
+            let mut options = options.clone();
+            options.selection_criteria = Some(SelectionCriteria::ReadPreference(ReadPreference::Primary));
+            async move { documents(handle.find(filter).with_options(options).batch().await?).await }
+        };
+        self.repeatable(find).await
+    }
+
+    /// Reports the first of these documents of which `columns` lose something.
+    pub fn check_loss(&self, columns: &Fields, documents: &[&RawDocument]) -> Result<()> {
+        if !self.loss_check.is_needed(columns) {
+            return Ok(());
+        }
+        for document in documents {
+            if let Err(error) = self.loss_check.check(columns, &self.options.stored_types, document) {
+                let what = self.bad_document(document, &error);
+                match self.loss_check.is_certain {
+                    true => self.loss.found(what)?,
+                    false => self.loss.possible(what),
+                }
+                self.loss_check.stop();
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Converts a failure. `verb` is `read` or `write`.
@@ -190,6 +244,19 @@ pub fn check_access(env: &Environment, options: &MongoDbOptions) -> Result<()> {
 /// Runs a command on the primary.
 pub async fn run(database: Database, command: Document) -> mongodb::error::Result<Document> {
     database.run_command(command).await
+}
+
+/// Reads a cursor to its end. Serde would take a document with a name such as `$date` for another type.
+pub async fn documents(mut cursor: RawBatchCursor) -> mongodb::error::Result<Vec<Document>> {
+    let mut documents = Vec::new();
+    while let Some(batch) = cursor.try_next().await? {
+        for document in batch.doc_slices()? {
+            if let Bson::Document(document) = Bson::try_from(document?)? {
+                documents.push(document);
+            }
+        }
+    }
+    Ok(documents)
 }
 
 /// Returns the first collection in a reply to `listCollections`.

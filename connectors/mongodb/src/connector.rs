@@ -75,6 +75,13 @@ impl TableCatalog for MongoDbConnector {
         infer::schema(&Collection::of(env, table)?).await
     }
 
+    async fn discover(&self, env: &Environment, table: &mut TableDescriptor) -> Result<Schema> {
+        let collection = Collection::of(env, table)?;
+        let schema = infer::schema(&collection).await?;
+        infer::stored_types(&collection, &schema).await?.add_to(&mut table.options);
+        Ok(schema)
+    }
+
     async fn infer_primary_key(&self, env: &Environment, table: &TableDescriptor) -> Result<Vec<String>> {
         let description = Collection::of(env, table)?.describe().await?;
         Ok(description.has_id_index.then(|| "_id".to_owned()).into_iter().collect())
@@ -83,8 +90,10 @@ impl TableCatalog for MongoDbConnector {
 
 #[async_trait]
 impl TableSource for MongoDbConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::changing(Resume::ByKey)
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        let is_single = MongoDbOptions::of(table).is_ok_and(|options| options.splitting.is_none());
+        // Only the server knows whether it has snapshots, and for how long.
+        SourceGuarantees::changing(if is_single { Resume::ByCount } else { Resume::ByKey })
     }
 
     async fn table_provider(

@@ -9,7 +9,7 @@ use arrow::{
     array::RecordBatch,
     datatypes::{Schema, SchemaRef},
 };
-use bson::{Bson, Document, RawDocument, doc};
+use bson::{Bson, Document, RawDocument, Timestamp, doc};
 use futures::{Stream, TryStreamExt as _, stream};
 use mongodb::{
     options::FindOptions,
@@ -21,6 +21,7 @@ use crate::{
     collection::{Collection, malformed},
     decode::Decoder,
     error::{Failure, FailureClass},
+    snapshot,
     types::is_plain_name,
 };
 
@@ -34,6 +35,8 @@ pub struct Query {
     pub keeps_idle_cursor: bool,
     /// The collection's UUID when the scan was planned.
     pub uuid: Option<Bson>,
+    /// The cluster time at which an ordered query reads.
+    pub snapshot: Option<Timestamp>,
 }
 
 impl Query {
@@ -42,6 +45,7 @@ impl Query {
         let mut encoded =
             doc! { "filter": self.filter, "ordered": self.is_ordered, "kept": self.keeps_idle_cursor };
         encoded.extend(self.uuid.map(|uuid| ("uuid".to_owned(), uuid)));
+        encoded.extend(self.snapshot.map(|time| ("snapshot".to_owned(), Bson::Timestamp(time))));
         encoded.to_vec().map_err(malformed)
     }
 
@@ -53,6 +57,7 @@ impl Query {
             is_ordered: encoded.get_bool("ordered").map_err(malformed)?,
             keeps_idle_cursor: encoded.get_bool("kept").map_err(malformed)?,
             uuid: encoded.remove("uuid"),
+            snapshot: encoded.get_timestamp("snapshot").ok(),
         })
     }
 }
@@ -106,7 +111,8 @@ impl Cursor {
     /// Creates a cursor that returns the columns of `schema`. It sends nothing yet.
     pub fn new(collection: &Arc<Collection>, query: &Arc<Query>, range: IdRange, schema: &SchemaRef) -> Self {
         let mut options = FindOptions::default();
-        options.projection = projection(schema);
+        options.projection =
+            projection(schema).filter(|_| !collection.loss_check.needs_all_fields(schema.fields()));
         options.batch_size = Some(collection.options.fetch_rows);
         if query.is_ordered {
             options.sort = Some(doc! { "_id": 1 });
@@ -142,6 +148,7 @@ impl Cursor {
                 }
                 // A new cursor comes with its first batch, so this loop always advances.
                 Err(failure) if self.query.is_ordered && failure.class != FailureClass::Refused => {}
+                Err(failure) if self.query.snapshot.is_some() && snapshot::is_missing(&failure) => {}
                 Err(failure) => return Err(self.collection.error("read", failure)),
             }
         }
@@ -159,7 +166,24 @@ impl Cursor {
                 (collection.handle(&database), doc! { "$and": &conditions }, options.clone());
             async move { handle.find(filter).with_options(options).batch().await }
         };
-        let open = collection.repeatable(find).await.map_err(|failure| collection.error("read", failure))?;
+        let mut open = None;
+        if let Some(time) = query.snapshot {
+            let filter = doc! { "$and": &conditions };
+            match snapshot::find(collection, filter, options, time).await {
+                Err(failure) if snapshot::is_missing(&failure) => {
+                    snapshot::warn(
+                        collection,
+                        "the server does not have it; check `minSnapshotHistoryWindowInSeconds`",
+                    );
+                }
+                found => open = Some(found),
+            }
+        }
+        let open = match open {
+            Some(open) => open,
+            None => collection.repeatable(find).await,
+        };
+        let open = open.map_err(|failure| collection.error("read", failure))?;
         // A dropped collection would look like the end of the range.
         if query.uuid.is_some() && collection.describe().await?.uuid != query.uuid {
             let reason = "it was replaced since the query was planned; run the query again";
@@ -178,6 +202,7 @@ impl Cursor {
         for document in &documents {
             decoder.push(document).map_err(|error| self.collection.bad_document(document, &error))?;
         }
+        self.collection.check_loss(self.schema.fields(), &documents)?;
         if self.query.is_ordered {
             let id = last.get("_id").map_err(malformed)?.ok_or_else(|| malformed("no `_id`"))?;
             self.range.after = Some(id.try_into().map_err(malformed)?);

@@ -10,11 +10,12 @@ use arrow::{
     },
     error::ArrowError,
 };
-use bson::{doc, oid::ObjectId, spec::ElementType};
+use bson::{Bson, RawDocument, doc, spec::ElementType};
 
 use crate::{
     decimal::Finite,
     error::BadValue,
+    stored_types::{ANY_KEY, StoredType, StoredTypes, object_id},
     text::MixedTypes,
     types::{DAY_MS, units_per_ms},
 };
@@ -37,10 +38,12 @@ pub struct Encoder {
     nulls: Option<NullBuffer>,
     values: Values,
     role: Role,
+    stored: Option<StoredType>,
 }
 
 enum Values {
     Null,
+    Bson(Vec<Bson>),
     Boolean(BooleanBuffer),
     Int32(ScalarBuffer<i32>),
     Int64(ScalarBuffer<i64>),
@@ -110,7 +113,37 @@ impl Encoder {
             }
             other => return Err(ArrowError::NotYetImplemented(format!("BSON has no type for {other}"))),
         };
-        Ok(Self { nulls: array.nulls().cloned(), values, role })
+        Ok(Self { nulls: array.nulls().cloned(), values, role, stored: None })
+    }
+
+    /// Writes these values as they are.
+    pub fn of_values(values: Vec<Bson>) -> Self {
+        Self { nulls: None, values: Values::Bson(values), role: Role::Value, stored: None }
+    }
+
+    /// Applies the options `bson.*` to the field at `path`, and to those within it.
+    pub fn set_types(&mut self, types: &StoredTypes, path: &[&str]) {
+        match &mut self.values {
+            Values::Row(fields) => {
+                for (name, values) in fields {
+                    values.set_types(types, &[path, &[name.as_str()][..]].concat());
+                }
+            }
+            Values::Array(_, elements) => elements.set_types(types, path),
+            Values::Map(_, _, values) => values.set_types(types, &[path, &[ANY_KEY][..]].concat()),
+            _ => self.stored = types.get(path),
+        }
+    }
+
+    /// Returns the values that the first `rows` are written as.
+    pub fn to_bson(&self, rows: usize) -> Encoded<Vec<Bson>> {
+        let mut bytes = Vec::new();
+        document(&mut bytes, |out| (0..rows).try_for_each(|row| self.field("", row, out)))?;
+        let mut values = Vec::with_capacity(rows);
+        for field in RawDocument::from_bytes(&bytes)? {
+            values.push(Bson::try_from(field?.1)?);
+        }
+        Ok(values)
     }
 
     /// Appends the value of `row` as a field. `name` has no NUL.
@@ -130,8 +163,15 @@ impl Encoder {
         };
         match &self.values {
             Values::Null => Ok(ElementType::Null),
+            Values::Bson(values) => any_value(values[row].clone(), out),
             Values::Boolean(values) => put(ElementType::Boolean, &[values.value(row).into()]),
             Values::Int32(values) => put(ElementType::Int32, &values[row].to_le_bytes()),
+            Values::Int64(values)
+                if self.stored == Some(StoredType::Int32)
+                    && let Ok(small) = i32::try_from(values[row]) =>
+            {
+                put(ElementType::Int32, &small.to_le_bytes())
+            }
             Values::Int64(values) => put(ElementType::Int64, &values[row].to_le_bytes()),
             Values::Double(values) => put(ElementType::Double, &values[row].to_le_bytes()),
             Values::Decimal { values, scale } => {
@@ -151,8 +191,11 @@ impl Encoder {
             Values::Bytes(values) => {
                 let bytes = values.value(row);
                 out.extend((bytes.len() as u32).to_le_bytes());
-                // The generic subtype.
-                out.push(0);
+                out.push(match self.stored {
+                    // UUIDs and MD5 digests have 16 bytes.
+                    Some(StoredType::Binary(subtype)) if bytes.len() == 16 => u8::from(subtype),
+                    _ => 0,
+                });
                 out.extend_from_slice(bytes);
                 Ok(ElementType::Binary)
             }
@@ -180,25 +223,31 @@ impl Encoder {
     }
 
     fn text(&self, text: &str, mixed: MixedTypes, out: &mut Vec<u8>) -> Encoded<ElementType> {
-        if self.role == Role::Key
-            && text.len() == 24
-            && let Ok(id) = ObjectId::parse_str(text)
-        {
+        let may_be_id = match self.stored {
+            Some(StoredType::String) => false,
+            Some(StoredType::ObjectId) => true,
+            _ => self.role == Role::Key,
+        };
+        if may_be_id && let Some(id) = object_id(text) {
             out.extend(id.bytes());
             return Ok(ElementType::ObjectId);
         }
         if let Some(value) = mixed.unwrapped(text) {
-            let element_type = value.element_type();
-            let bytes = doc! { "": value }.to_vec()?;
-            // The value lies between the length, the type and the name's NUL, and the document's NUL.
-            out.extend_from_slice(&bytes[6..bytes.len() - 1]);
-            return Ok(element_type);
+            return any_value(value, out);
         }
         out.extend((text.len() as u32 + 1).to_le_bytes());
         out.extend_from_slice(text.as_bytes());
         out.push(0);
         Ok(ElementType::String)
     }
+}
+
+fn any_value(value: Bson, out: &mut Vec<u8>) -> Encoded<ElementType> {
+    let element_type = value.element_type();
+    let bytes = doc! { "": value }.to_vec()?;
+    // The value lies between the length, the type and the name's NUL, and the document's NUL.
+    out.extend_from_slice(&bytes[6..bytes.len() - 1]);
+    Ok(element_type)
 }
 
 /// Appends the values of `row` as fields.

@@ -10,8 +10,11 @@ use thalweg_graph::FailureKind;
 use crate::text::shortened;
 
 pub const UNAUTHORIZED: i32 = 13;
+pub const VALIDATION_FAILED: i32 = 121;
 const QUERY_PLAN_KILLED: i32 = 175;
 const COLLECTION_UUID_MISMATCH: i32 = 361;
+pub const DUPLICATE_KEY: i32 = 11000;
+const UNKNOWN_FIELD: i32 = 40415;
 
 /// The server's codes for a lost connection or cursor, an election, a shutdown, a conflict and overload. A server
 /// that has just started answers 94, or 211 until it has loaded the keys that sign the cluster time.
@@ -60,6 +63,10 @@ impl Failure {
                              `readWrite` on the database"
                 .to_owned(),
             COLLECTION_UUID_MISMATCH => "its staging collection was dropped; run the job again".to_owned(),
+            UNKNOWN_FIELD if message.contains("collectionUUID") => {
+                "`exactly-once` needs MongoDB 6.0; upgrade the server, or use a primary key instead"
+                    .to_owned()
+            }
             QUERY_PLAN_KILLED => {
                 "the collection or an index was dropped or renamed meanwhile; run the query again".to_owned()
             }
@@ -91,6 +98,9 @@ impl From<mongodb::error::Error> for Failure {
     fn from(error: mongodb::error::Error) -> Self {
         let failure = match &*error.kind {
             ErrorKind::Command(command) => Self::of_server(command.code, &command.message),
+            ErrorKind::ServerSelection { message, .. } if message.contains("reports wire version") => {
+                Self::new(FailureClass::Refused, "the server is older than MongoDB 4.4; upgrade it")
+            }
             ErrorKind::ServerSelection { message, .. } => match quoted_cause(message) {
                 Some(cause) if cause.contains("certificate") => Self::new(
                     FailureClass::Refused,

@@ -13,6 +13,7 @@ use crate::{
     collection::{Collection, malformed},
     decimal::Finite,
     error::BadValue,
+    stored_types::{StoredTypes, Visited},
     text::MixedTypes,
     types::{BYTES_SUBTYPES, NESTING_MAX, sql_name},
 };
@@ -25,12 +26,34 @@ const DECIMAL_SCALE: i32 = 18;
 
 /// Infers the columns of a collection.
 pub async fn schema(collection: &Collection) -> Result<Schema> {
+    let inference = Inference(collection.options.mixed_types);
+    let mut columns = Vec::new();
+    sample(collection, &mut |document| inference.add_document(&mut columns, document)).await?;
+    if columns.is_empty() {
+        let name = collection.name();
+        return Err(Error::Invalid(format!(
+            "collection `{name}` is empty, so the table must declare its columns"
+        )));
+    }
+    Ok(Schema::new(fields(&columns)))
+}
+
+/// Infers the BSON types of the columns' fields. It samples again, because paths depend on what became a map.
+pub async fn stored_types(collection: &Collection, schema: &Schema) -> Result<StoredTypes> {
+    let mut types = StoredTypes::default();
+    sample(collection, &mut |document| types.observe(schema.fields(), document)).await?;
+    Ok(types)
+}
+
+async fn sample(
+    collection: &Collection,
+    add: &mut (dyn FnMut(&RawDocument) -> Visited + Send),
+) -> Result<()> {
     let size = collection.options.inferred_documents as i64;
     let ends = match collection.describe().await?.has_id_index {
         true => vec![(Some(doc! { "_id": 1 }), size - size / 2), (Some(doc! { "_id": -1 }), size / 2)],
         false => vec![(None, size)],
     };
-    let (inference, mut columns) = (Inference(collection.options.mixed_types), Vec::new());
     let failed = |failure| collection.error("read", failure);
     // MongoDB reads the limit 0 as none.
     for (sort, limit) in ends.into_iter().filter(|(_, limit)| *limit > 0) {
@@ -44,18 +67,11 @@ pub async fn schema(collection: &Collection) -> Result<Schema> {
             for document in batch.doc_slices().map_err(|error| failed(error.into()))? {
                 let document =
                     document.map_err(malformed)?.as_document().ok_or_else(|| malformed("no document"))?;
-                let added = inference.add_document(&mut columns, document);
-                added.map_err(|error| collection.bad_document(document, &error))?;
+                add(document).map_err(|error| collection.bad_document(document, &error))?;
             }
         }
     }
-    if columns.is_empty() {
-        let name = collection.name();
-        return Err(Error::Invalid(format!(
-            "collection `{name}` is empty, so the table must declare its columns"
-        )));
-    }
-    Ok(Schema::new(fields(&columns)))
+    Ok(())
 }
 
 /// What the values of a field have in common so far.

@@ -9,11 +9,14 @@
 
 mod uri;
 mod text;
-mod options;
 mod error;
-mod collection;
 mod decimal;
 mod types;
+mod stored_types;
+mod loss_check;
+mod options;
+mod collection;
+mod snapshot;
 mod decode;
 mod encode;
 mod infer;

@@ -9,8 +9,12 @@ use thalweg_connector_core::{
 };
 use thalweg_database::buffer::FlushOptions;
 use thalweg_graph::{options::MemorySize, table::TableDescriptor};
+use thalweg_plan::{
+    connect::INFERRED_COLUMNS,
+    inferred_columns::{IS_COPIED, IS_WRITTEN_BACK, UNLISTED},
+};
 
-use crate::{text::MixedTypes, uri::Uri};
+use crate::{stored_types::StoredTypes, text::MixedTypes, uri::Uri};
 
 const CONNECTOR: &str = "mongodb";
 
@@ -28,6 +32,13 @@ pub const OPTIONS: &[OptionSpec] = &[
         "What a STRING column makes of values of other types",
     ),
     option("infer.sample-size", ValueType::Number, "Documents from which columns are inferred"),
+    option(INFERRED_COLUMNS, ValueType::Bool, "Reports what inferred columns lose of a document"),
+    option("bson.object-id-fields", ValueType::Text, "STRING fields that are written as ObjectIds"),
+    option("bson.string-fields", ValueType::Text, "Key fields that are written as strings"),
+    option("bson.int32-fields", ValueType::Text, "BIGINT fields that are written as Int32 if they fit"),
+    option("bson.uuid-fields", ValueType::Text, "BYTES fields that are written as subtype 4"),
+    option("bson.legacy-uuid-fields", ValueType::Text, "BYTES fields that are written as subtype 3"),
+    option("bson.md5-fields", ValueType::Text, "BYTES fields that are written as subtype 5"),
     option("filter.handling.policy", ValueType::OneOf(&["always", "never"]), "Whether to push filters down"),
     option("scan.fetch-size", ValueType::Number, "Documents fetched and held in memory at a time"),
     option("scan.cursor.no-timeout", ValueType::Bool, "Keeps an idle cursor that could not be resumed"),
@@ -72,6 +83,7 @@ pub struct MongoDbOptions {
     pub collection: String,
     pub retry_timeout: Duration,
     pub mixed_types: MixedTypes,
+    pub stored_types: StoredTypes,
     pub inferred_documents: u64,
     pub pushes_filters: bool,
     pub fetch_rows: u32,
@@ -96,7 +108,9 @@ pub struct Splitting {
 impl MongoDbOptions {
     /// Validates and parses the table's options.
     pub fn of(table: &TableDescriptor) -> Result<Self> {
-        options::check(CONNECTOR, &table.options, &[OPTIONS, KEYED_OPTIONS].concat())?;
+        let mut written = table.options.clone();
+        written.retain(|name, _| ![IS_COPIED, IS_WRITTEN_BACK, UNLISTED].contains(&name.as_str()));
+        options::check(CONNECTOR, &written, &[OPTIONS, KEYED_OPTIONS].concat())?;
         let given = TableOptions(&table.options);
         let is =
             |name: &str, word: &str| given.text(name).is_some_and(|text| text.eq_ignore_ascii_case(word));
@@ -133,6 +147,7 @@ impl MongoDbOptions {
             } else {
                 MixedTypes::Fail
             },
+            stored_types: StoredTypes::of(&table.options),
             inferred_documents: count("infer.sample-size").unwrap_or(INFERRED_DOCUMENTS),
             pushes_filters: !is("filter.handling.policy", "never"),
             fetch_rows: count("scan.fetch-size").unwrap_or(FETCH_ROWS) as u32,

@@ -2,16 +2,16 @@
 
 use async_trait::async_trait;
 use bson::{Bson, Document, doc};
-use futures::TryStreamExt as _;
 use thalweg_connector_core::{Environment, error::Result};
 use thalweg_database::table::{ScanPlan, ScanPlanner, ScanRequest};
 use thalweg_graph::source::Split;
 
 use crate::{
-    collection::{Collection, field, run},
+    collection::{Collection, documents, field, run},
     cursor::{IdRange, Query},
     filter::Translator,
     options::Splitting,
+    snapshot,
 };
 
 /// Larger collections get larger splits, because the job graph holds them all.
@@ -43,14 +43,34 @@ impl ScanPlanner for Planner {
         let mut bounds = Vec::new();
         if let Some((splitting, rows)) = splitting.filter(|_| request.limit.is_none()) {
             let splits = split_count(&collection, splitting, rows, request.parallelism as u64).await?;
-            if splits > 1 && !has_index_for(&collection, &filter).await {
+            if splits > 1
+                && !has_index_for(&collection, &filter).await
+                && has_indexed_ranges(&collection).await
+            {
                 bounds = sampled_bounds(&collection, splits, splitting.samples).await?;
             }
         }
         let is_ordered = splitting.is_some();
         // An ordered scan needs no such cursor, and views refuse it.
         let keeps_idle_cursor = options.keeps_idle_cursors && !is_ordered && description.has_id_index;
-        let query = Query { filter, is_ordered, keeps_idle_cursor, uuid: description.uuid };
+        let time = match description.time {
+            // Only an ordered scan can go on when its snapshot has expired.
+            _ if request.is_streaming || !is_ordered => Err("it is part of a streaming job".to_owned()),
+            _ if options.uri.parsed.read_concern.is_some() => {
+                Err("the `uri` has a `readConcernLevel`".to_owned())
+            }
+            Some(time) => {
+                snapshot::check(&collection, time).await.map(|()| time).map_err(|failure| failure.reason)
+            }
+            None => Err("the server is in no replica set".to_owned()),
+        };
+        if let Err(reason) = &time
+            && !bounds.is_empty()
+        {
+            snapshot::warn(&collection, reason);
+        }
+        let query =
+            Query { snapshot: time.ok(), filter, is_ordered, keeps_idle_cursor, uuid: description.uuid };
         let splits = splits(&collection.name(), bounds)?;
         Ok(ScanPlan { splits, filter: query.encode()?.into(), rows: rows.map(|rows| rows as usize) })
     }
@@ -111,6 +131,14 @@ async fn has_index_for(collection: &Collection, filter: &Document) -> bool {
         .is_some_and(|plan| !plan.to_string().contains("\"COLLSCAN\""))
 }
 
+/// Before MongoDB 5.0, no index serves the `$expr` of a range, so each split would scan the whole collection.
+async fn has_indexed_ranges(collection: &Collection) -> bool {
+    const WIRE_VERSION_OF_5_0: i32 = 13;
+    let reply = collection.once(|database| run(database, doc! { "isMaster": 1 })).await;
+    let version = reply.ok().and_then(|reply| reply.get_i32("maxWireVersion").ok());
+    version.is_none_or(|version| version >= WIRE_VERSION_OF_5_0)
+}
+
 /// Returns ascending `_id`s that divide the collection into about `splits` equal parts.
 async fn sampled_bounds(collection: &Collection, splits: u64, samples_per_split: u64) -> Result<Vec<Bson>> {
     let pipeline = vec![
@@ -130,19 +158,7 @@ async fn sampled_bounds(collection: &Collection, splits: u64, samples_per_split:
 async fn aggregate(collection: &Collection, pipeline: Vec<Document>) -> Result<Vec<Document>> {
     let aggregate = |database| {
         let (handle, pipeline) = (collection.handle(&database), pipeline.clone());
-        async move {
-            let (mut cursor, mut documents) =
-                (handle.aggregate(pipeline).allow_disk_use(true).batch().await?, Vec::new());
-            // Serde would take a document with a name such as `$date` for a value of another type.
-            while let Some(batch) = cursor.try_next().await? {
-                for document in batch.doc_slices()? {
-                    if let Bson::Document(document) = Bson::try_from(document?)? {
-                        documents.push(document);
-                    }
-                }
-            }
-            Ok(documents)
-        }
+        async move { documents(handle.aggregate(pipeline).allow_disk_use(true).batch().await?).await }
     };
     collection.repeatable(aggregate).await.map_err(|failure| collection.error("read", failure))
 }

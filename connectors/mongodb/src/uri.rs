@@ -8,6 +8,26 @@ use mongodb::{
 };
 use thalweg_connector_core::error::{Error, Result};
 
+/// Parameters of other drivers that change no result. UUIDs are read and written as their bytes.
+const IGNORED: &[&str] = &[
+    "compressors",
+    "zlibcompressionlevel",
+    "uuidrepresentation",
+    "maxlifetimems",
+    "waitqueuemultiple",
+    "streamtype",
+    "safe",
+    "serverselectiontryonce",
+    "socketcheckintervalms",
+    "usenewurlparser",
+    "useunifiedtopology",
+    "tlsdisableocspendpointcheck",
+    "tlsdisablecertificaterevocationcheck",
+    // The host's name is checked regardless, and a wrong one gets its own error.
+    "tlsallowinvalidhostnames",
+    "sslinvalidhostnameallowed",
+];
+
 /// A connection string, with the options `username` and `password` applied.
 #[derive(Clone)]
 pub struct Uri {
@@ -29,7 +49,7 @@ impl Uri {
         let (login, address) = login_end.map_or(("", rest), |at| (&rest[..at], &rest[at + 1..]));
         // The driver drops `authSource` unless the user is in the text.
         let login = merged_login(login, username, password)?;
-        let parsed = ConnectionString::parse(format!("{scheme}://{login}{address}"));
+        let parsed = ConnectionString::parse(format!("{scheme}://{login}{}", for_driver(address)));
         let mut parsed = parsed.map_err(|error| match &*error.kind {
             _ if address.contains('@') => invalid("write a `?` in a password as `%3F`"),
             ErrorKind::InvalidArgument { message, .. } => invalid(message),
@@ -79,6 +99,26 @@ impl Uri {
     }
 }
 
+/// Drops the parameters that are ignored, and gives others the names that the driver knows.
+fn for_driver(address: &str) -> String {
+    let Some((hosts, parameters)) = address.split_once('?') else { return address.to_owned() };
+    let has_socket_timeout = parameters.to_ascii_lowercase().contains("sockettimeoutms=");
+    let mut kept = Vec::new();
+    for parameter in parameters.split('&') {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        match name.to_ascii_lowercase().as_str() {
+            // The `@` may end a password with a `?`, which the driver must refuse.
+            name if (name.is_empty() || IGNORED.contains(&name)) && !value.contains('@') => {}
+            "timeoutms" if has_socket_timeout => {}
+            "timeoutms" => kept.push(format!("socketTimeoutMS={value}")),
+            "wtimeout" => kept.push(format!("wTimeoutMS={value}")),
+            "j" => kept.push(format!("journal={value}")),
+            _ => kept.push(parameter.to_owned()),
+        }
+    }
+    if kept.is_empty() { hosts.to_owned() } else { format!("{hosts}?{}", kept.join("&")) }
+}
+
 /// Returns `user:password@` or a part of it. The options override what is `written` in the URI.
 fn merged_login(written: &str, username: Option<&str>, password: Option<&str>) -> Result<String> {
     let (user, secret) = written.split_once(':').map_or((written, None), |(user, rest)| (user, Some(rest)));
@@ -113,6 +153,16 @@ mod tests {
             assert_eq!(parts, ["a@b", "p:?/%é", "shop"]);
             assert_eq!(uri.hosts, "h:1,i");
         }
+    }
+
+    #[test]
+    fn the_parameters_of_other_drivers_are_accepted() {
+        let parse = |parameters: &str| Uri::parse(&format!("mongodb://h/?{parameters}"), None, None);
+        assert!(parse("compressors=zlib,snappy&zlibCompressionLevel=3").is_ok());
+        let uri = parse("uuidRepresentation=standard&replicaSet=a&timeoutMS=5&j=true&").unwrap();
+        assert_eq!(uri.parsed.replica_set.as_deref(), Some("a"));
+        assert_eq!(uri.request_timeout, Some(Duration::from_millis(5)));
+        assert!(parse("replicaSets=a").is_err());
     }
 
     #[test]

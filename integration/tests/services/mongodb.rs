@@ -5,6 +5,7 @@ mod shared;
 mod scan;
 mod filters;
 mod sink;
+mod write_back;
 mod logins;
 mod interruptions;
 pub mod kills;

@@ -68,6 +68,8 @@ pub(super) struct NameScope<'a> {
     pub written: Option<&'a TablePath>,
     /// Whether an `INSERT` copies the values that are read.
     pub is_copy: bool,
+    /// The `mongodb` table whose documents are copied, and whether all of them are.
+    pub copied: Option<(&'a TablePath, bool)>,
     /// The table whose computed columns are being planned.
     pub table: Option<&'a TablePath>,
 }
@@ -166,6 +168,7 @@ impl Binder<'_> {
             descriptor.options.entry("scan.ignore-missing-path".to_owned()).or_insert(true.to_string());
         }
         self.connectors.validate(&descriptor)?;
+        self.mark_document_source(path, &mut descriptor.options);
         if self.name_scope.is_copy && self.has_database_columns(path, table) {
             descriptor.options.insert(thalweg_plan::inferred_columns::IS_COPIED.to_owned(), true.to_string());
         }

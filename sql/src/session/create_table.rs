@@ -14,6 +14,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     connect::INFERRED_COLUMNS,
+    inferred_columns::is_schemaless,
     table_as::{self, PendingDefinition},
 };
 
@@ -147,7 +148,15 @@ impl Session {
             return Ok(None);
         }
         let may_be_base = descriptor.connector() == "jdbc";
-        let inferred = match self.connectors.infer_columns(&descriptor).await {
+        let inferred = match is_schemaless(&descriptor) {
+            true => self.connectors.discover(descriptor.clone()).await.map(|mut found| {
+                found.options.retain(|name, _| !descriptor.options.contains_key(name));
+                table.options.append(&mut found.options);
+                found.columns
+            }),
+            false => self.connectors.infer_columns(&descriptor).await,
+        };
+        let inferred = match inferred {
             Err(SqlError { message, .. }) if may_be_base => {
                 return Ok(Some(format!(
                     "{message}; so `{path}` has no columns, and can only be a base for LIKE"
@@ -163,8 +172,9 @@ impl Session {
             descriptor.options.get("format").is_some_and(|format| format == "csv" || format == "json");
         // Files may gain a column while a lasting table keeps its own.
         let is_lasting = descriptor.connector() == "filesystem" && self.catalogs.is_lasting(&path.catalog);
+        let is_sampled = is_text || is_schemaless(&descriptor);
         if let Some(mark) =
-            (is_text || is_lasting).then_some(INFERRED_COLUMNS).or(may_be_base.then_some(INFERRED_BASE))
+            (is_sampled || is_lasting).then_some(INFERRED_COLUMNS).or(may_be_base.then_some(INFERRED_BASE))
         {
             table.options.entry(mark.to_owned()).or_insert_with(|| true.to_string());
         }
@@ -206,10 +216,11 @@ impl Session {
             return Err(create.name.error(SqlErrorCode::Internal, "this table has no query").into());
         };
         let mode = self.mode(&[query], state)?;
-        let plan = self.binder(state, mode).bind_query(query).await?;
+        let mut options = create.table.options.clone();
+        let plan = self.binder(state, mode).bind_written_query(query, None, &mut options).await?;
         let plan = reordered(plan, &create.column_names)?;
         let columns = self.binder(state, mode).declared_columns(&plan)?;
-        let table = Table { columns: merged(&create.table, &columns)?, ..create.table.clone() };
+        let table = Table { columns: merged(&create.table, &columns)?, options, ..create.table.clone() };
         self.check(&table)?;
         let plan = in_table_order(plan, &table)?;
         Ok((table, plan, mode))

@@ -5,10 +5,8 @@ use mongodb::options::Acknowledgment;
 
 use crate::{
     collection::Collection,
-    error::{Failure, FailureClass},
+    error::{DUPLICATE_KEY, Failure, FailureClass},
 };
-
-const DUPLICATE_KEY: i32 = 11000;
 
 /// Returns the URI's write concern. Its `w` defaults to `majority`, because a checkpoint counts on rows that
 /// survive a crash or an election.

@@ -5,7 +5,9 @@
 
 mod command;
 mod ids;
+mod merge;
 mod statements;
+mod keys;
 pub mod staging;
 mod target;
 
@@ -16,6 +18,7 @@ use thalweg_connector_core::{
 };
 use thalweg_database::buffer::{BufferedWriter, written_columns};
 use thalweg_graph::table::SinkDescriptor;
+use thalweg_plan::inferred_columns::is_listed;
 
 use self::{staging::Staging, target::Target};
 use crate::{collection::Collection, options::MongoDbOptions};
@@ -28,7 +31,13 @@ pub fn validate(sink: &SinkDescriptor, schema: &Schema) -> Result<()> {
     };
     let problem = if sink.overwrite {
         "cannot be overwritten: use INSERT INTO, which upserts by the primary key as Flink's INSERT OVERWRITE does"
-    } else if table.columns.iter().any(|column| column.name == "_id") && table.primary_key != ["_id"] {
+    } else if table
+        .columns
+        .iter()
+        .position(|column| column.name == "_id")
+        .is_some_and(|at| is_listed(table, at))
+        && table.primary_key != ["_id"]
+    {
         "has a column `_id` that is not its primary key: declare PRIMARY KEY (_id) NOT ENFORCED, or rename the column"
     } else if table.primary_key.iter().any(is_array) {
         "has an ARRAY in its primary key, which MongoDB does not allow in `_id`"
@@ -51,6 +60,10 @@ pub async fn open(collection: Collection, request: &OpenWriter<'_>) -> Result<Bo
         }
         staging = Some(Staging::create(&collection, request.attempt, request.partition).await?);
     }
-    let target = Target::open(collection, key.clone(), table.partition_keys.clone(), staging).await?;
+    let listed = (0..columns.fields().len()).filter(|position| is_listed(table, *position)).collect();
+    let target = Target::open(collection, key.clone(), table.partition_keys.clone(), listed, staging).await?;
+    if key.iter().any(|column| columns.field(*column).data_type().is_string()) {
+        target.warn_of_collation().await;
+    }
     Ok(BufferedWriter::start(table, (columns, key), flush, target))
 }

@@ -6,6 +6,7 @@
 
 use async_trait::async_trait;
 use bson::{Bson, Document, doc, oid::ObjectId};
+use mongodb::options::FindOptions;
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{committable, connector::UndoableCommit, error::Result, writer::CommitOutcome};
 use thalweg_graph::{Attempt, JobId, table::Committable};
@@ -13,12 +14,14 @@ use thalweg_graph::{Attempt, JobId, table::Committable};
 use super::command::{first_failure, write_concern};
 use crate::{
     collection::{Collection, field, first_listed, run},
-    error::{Failure, FailureClass},
+    error::{DUPLICATE_KEY, Failure, FailureClass, VALIDATION_FAILED},
 };
 
 /// Servers before 7.0 answer this to a repeated `drop`, and the next to a repeated `create`.
 const NAMESPACE_NOT_FOUND: i32 = 26;
 const NAMESPACE_EXISTS: i32 = 48;
+/// The documents that one request of an undo deletes.
+const UNDO_ROWS: i64 = 10_000;
 
 /// What a writer hands over. Checkpoints store it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -61,7 +64,7 @@ impl Staging {
 pub async fn commit_checkpoint(table: &Collection, committables: &[Committable]) -> Result<CommitOutcome> {
     let all = decoded(committables)?;
     for staged in &all {
-        staged.merge(table).await?;
+        staged.merge(table).await.map_err(|failure| table.error("write", failure))?;
         let command =
             doc! { "delete": &staged.collection, "deletes": [{ "q": staged.filter(), "limit": 0 }] };
         write(table, command).await.map_err(|failure| table.error("write", failure))?;
@@ -103,7 +106,7 @@ async fn drop_collection(table: &Collection, name: &str) -> Result<()> {
     }
 }
 
-/// The commit at the end of a job. A merge cannot be undone, so it waits for the last step that may fail. The
+/// The commit at the end of a job. Readers see a merge at once, so it waits for the last step that may fail. The
 /// clean-up follows the commits of all sinks, and may therefore drop all of the job's staging collections.
 pub struct FinalCommit {
     table: Collection,
@@ -126,7 +129,18 @@ impl UndoableCommit for FinalCommit {
 
     async fn confirm(&self) -> Result<()> {
         for staged in &self.staged {
-            staged.merge(&self.table).await?;
+            let Err(mut failure) = staged.merge(&self.table).await else { continue };
+            // A retry would be rejected too, so the job fails, and must leave no part of its rows.
+            if matches!(failure.code, Some(DUPLICATE_KEY | VALIDATION_FAILED)) {
+                for merged in &self.staged {
+                    if let Err(undo) = merged.undo(&self.table).await {
+                        failure.reason =
+                            format!("{}; a part of the rows stays: {}", failure.reason, undo.reason);
+                        break;
+                    }
+                }
+            }
+            return Err(self.table.error("write", failure));
         }
         Ok(())
     }
@@ -141,7 +155,22 @@ impl Staged {
         doc! { "_id": { "$lte": ObjectId::from_bytes(self.last_id) } }
     }
 
-    async fn merge(&self, table: &Collection) -> Result<()> {
+    /// Deletes the staged documents from the table. Their `_id`s were generated, so no other document has one.
+    async fn undo(&self, table: &Collection) -> Result<(), Failure> {
+        let by_id = doc! { "_id": 1 };
+        let options = FindOptions::builder().sort(by_id.clone()).projection(by_id).limit(UNDO_ROWS).build();
+        let mut filter = self.filter();
+        loop {
+            let found = table.find_on_primary(&self.collection, filter, &options).await?;
+            let ids: Vec<Bson> = found.into_iter().filter_map(|mut found| found.remove("_id")).collect();
+            let Some(last) = ids.last().cloned() else { return Ok(()) };
+            filter = doc! { "$and": [self.filter(), { "_id": { "$gt": last } }] };
+            let delete = doc! { "q": { "_id": { "$in": ids } }, "limit": 0 };
+            write(table, doc! { "delete": &table.options.collection, "deletes": [delete] }).await?;
+        }
+    }
+
+    async fn merge(&self, table: &Collection) -> Result<(), Failure> {
         let merge = doc! { "into": &table.options.collection, "whenMatched": "keepExisting" };
         let command = doc! {
             "aggregate": &self.collection,
@@ -149,14 +178,13 @@ impl Staged {
             "cursor": {},
             "bypassDocumentValidation": table.options.bypasses_validation,
         };
-        let failed = |failure| table.error("write", failure);
-        write(table, command).await.map_err(failed)?;
+        write(table, command).await?;
         // A missing collection is merged like an empty one.
-        if uuid_of(table, &self.collection).await.map_err(failed)?.is_some() {
+        if uuid_of(table, &self.collection).await?.is_some() {
             return Ok(());
         }
         let last = doc! { "find": &table.options.collection, "filter": { "_id": ObjectId::from_bytes(self.last_id) } };
-        let reply = table.repeatable(|database| run(database, last.clone())).await.map_err(failed)?;
+        let reply = table.repeatable(|database| run(database, last.clone())).await?;
         if first_listed(&reply).is_some() {
             return Ok(());
         }
@@ -166,7 +194,7 @@ impl Staged {
              the job again, and otherwise restore an earlier checkpoint or savepoint",
             self.collection, self.rows
         );
-        Err(failed(Failure::new(FailureClass::Refused, reason)))
+        Err(Failure::new(FailureClass::Refused, reason))
     }
 }
 

@@ -1,19 +1,16 @@
 //! Encodes rows as the statements of `insert`, `update` and `delete` commands.
 
-use std::sync::Arc;
-
 use arrow::{
-    array::{ArrayRef, RecordBatch, StructArray},
+    array::{ArrayRef, RecordBatch},
     error::ArrowError,
 };
 use bson::{Document, RawDocumentBuf, spec::ElementType};
 
-use super::ids::Ids;
+use super::{ids::Ids, merge};
 use crate::{
     encode::{Encoded, Encoder, Role, all_fields, document, field_start, subdocument},
     error::BadValue,
-    text::MixedTypes,
-    types::is_plain_name,
+    options::MongoDbOptions,
 };
 
 /// A command is ended before it exceeds this size, unless it has only one statement.
@@ -33,7 +30,8 @@ pub enum Statements {
     Upsert {
         filter: Vec<(String, Encoder)>,
         fields: Vec<(String, Encoder)>,
-        has_plain_names: bool,
+        /// The encoded expression that takes the place of `$set`.
+        merging: Option<Vec<u8>>,
     },
     Delete {
         filter: Vec<(String, Encoder)>,
@@ -42,31 +40,30 @@ pub enum Statements {
 
 impl Statements {
     /// Inserts the rows under `ids`.
-    pub fn insert(rows: &RecordBatch, ids: Ids, mixed: MixedTypes) -> Result<Self, ArrowError> {
-        Ok(Self::Insert { ids, fields: fields(rows, &[], mixed)? })
+    pub fn insert(rows: &RecordBatch, ids: Ids, options: &MongoDbOptions) -> Result<Self, ArrowError> {
+        Ok(Self::Insert { ids, fields: fields(rows, &[], options)? })
     }
 
-    /// Upserts the rows by the `key` columns. A sharded collection needs the `shard_key` in the filter too.
+    /// Upserts the rows by their `ids`. A sharded collection needs the `shard_key` in the filter too.
     pub fn upsert(
         rows: &RecordBatch,
-        key: &[usize],
+        ids: Encoder,
         shard_key: &[String],
-        mixed: MixedTypes,
+        options: &MongoDbOptions,
     ) -> Result<Self, ArrowError> {
-        let mut filter = vec![id(&rows.project(key)?, mixed)?];
-        filter
-            .extend(fields(rows, shard_key, mixed)?.into_iter().filter(|(name, _)| shard_key.contains(name)));
-        let fields = fields(rows, shard_key, mixed)?;
-        Ok(Self::Upsert {
-            filter,
-            has_plain_names: fields.iter().all(|(name, _)| is_plain_name(name)),
-            fields,
-        })
+        let mut filter = vec![("_id".to_owned(), ids)];
+        filter.extend(
+            fields(rows, shard_key, options)?.into_iter().filter(|(name, _)| shard_key.contains(name)),
+        );
+        let merging =
+            merge::expression(rows.schema_ref().fields()).map(|merging| merging.to_vec()).transpose();
+        let merging = merging.map_err(|error| ArrowError::InvalidArgumentError(error.to_string()))?;
+        Ok(Self::Upsert { filter, fields: fields(rows, shard_key, options)?, merging })
     }
 
-    /// Deletes the rows whose key columns are `keys`.
-    pub fn delete(keys: &RecordBatch, mixed: MixedTypes) -> Result<Self, ArrowError> {
-        Ok(Self::Delete { filter: vec![id(keys, mixed)?] })
+    /// Deletes the documents with these `ids`.
+    pub fn delete(ids: Encoder) -> Self {
+        Self::Delete { filter: vec![("_id".to_owned(), ids)] }
     }
 
     /// Returns the name of the command, and that of its array of statements.
@@ -115,14 +112,14 @@ impl Statements {
                 out.extend(ids.get(row).bytes());
                 all_fields(fields, row, out)
             }
-            Self::Upsert { filter, fields, has_plain_names } => {
+            Self::Upsert { filter, fields, merging } => {
                 query(filter, row, out)?;
                 field_start(ElementType::Boolean, "upsert", out);
                 out.push(1);
                 let values = |out: &mut Vec<u8>| all_fields(fields, row, out);
-                match has_plain_names {
-                    true => subdocument("u", out, |out| subdocument("$set", out, values)),
-                    false => merging_pipeline(out, values),
+                match merging {
+                    None => subdocument("u", out, |out| subdocument("$set", out, values)),
+                    Some(expression) => merge::pipeline(expression, out, values),
                 }
             }
             Self::Delete { filter } => {
@@ -134,25 +131,18 @@ impl Statements {
     }
 }
 
-/// Returns the encoder of `_id`: the key's only column, or a document of its columns.
-fn id(keys: &RecordBatch, mixed: MixedTypes) -> Result<(String, Encoder), ArrowError> {
-    let values: ArrayRef = match keys.columns() {
-        [only] => Arc::clone(only),
-        _ => Arc::new(StructArray::from(keys.clone())),
-    };
-    Ok(("_id".to_owned(), Encoder::new(&values, Role::Key, mixed)?))
-}
-
 /// Returns the encoders of all columns but `_id`, which cannot be set.
-fn fields(
+pub fn fields(
     rows: &RecordBatch,
     shard_key: &[String],
-    mixed: MixedTypes,
+    options: &MongoDbOptions,
 ) -> Result<Vec<(String, Encoder)>, ArrowError> {
     let columns = rows.schema_ref().fields().iter().map(|field| field.name()).zip(rows.columns());
     let encoder = |(name, values): (&String, &ArrayRef)| {
         let role = if shard_key.contains(name) { Role::Key } else { Role::Value };
-        Ok((name.clone(), Encoder::new(values, role, mixed)?))
+        let mut encoder = Encoder::new(values, role, options.mixed_types)?;
+        encoder.set_types(&options.stored_types, &[name.as_str()]);
+        Ok((name.clone(), encoder))
     };
     columns.filter(|(name, _)| *name != "_id").map(encoder).collect()
 }
@@ -164,22 +154,4 @@ fn query(filter: &[(String, Encoder)], row: usize, out: &mut Vec<u8>) -> Encoded
             subdocument(name, out, |out| values.field("$eq", row, out)).map_err(|error| error.within(name))
         })
     })
-}
-
-/// Appends `u: [{$replaceWith: {$mergeObjects: ["$$ROOT", {$literal: values}]}}]`. Unlike `$set`, it takes no
-/// name for a path or an operator.
-fn merging_pipeline(out: &mut Vec<u8>, values: impl FnOnce(&mut Vec<u8>) -> Encoded) -> Encoded {
-    let objects = |out: &mut Vec<u8>| {
-        field_start(ElementType::String, "0", out);
-        out.extend(b"\x07\0\0\0$$ROOT\0");
-        subdocument("1", out, |out| subdocument("$literal", out, values))
-    };
-    let stage = |out: &mut Vec<u8>| {
-        subdocument("$replaceWith", out, |out| {
-            field_start(ElementType::Array, "$mergeObjects", out);
-            document(out, objects)
-        })
-    };
-    field_start(ElementType::Array, "u", out);
-    document(out, |out| subdocument("0", out, stage))
 }

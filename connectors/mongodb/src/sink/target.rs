@@ -18,6 +18,7 @@ use thalweg_graph::{CheckpointId, table::Committable};
 use super::{
     command::{WriteFailure, first_failure, write_concern},
     ids::Ids,
+    keys::KeyLookup,
     staging::Staging,
     statements::Statements,
 };
@@ -32,6 +33,9 @@ pub struct Target {
     /// The indices of the primary key's columns.
     key: Vec<usize>,
     shard_key: Vec<String>,
+    /// The indices of the columns that are written.
+    listed: Vec<usize>,
+    lookup: KeyLookup,
     ids: Ids,
     /// The ids of an insert that was sent and not acknowledged.
     unacknowledged: Option<Ids>,
@@ -45,17 +49,42 @@ impl Target {
         collection: Collection,
         key: Vec<usize>,
         shard_key: Vec<String>,
+        listed: Vec<usize>,
         staging: Option<Staging>,
     ) -> Result<Self> {
         let answer = collection.repeatable(|database| run(database, doc! { "ping": 1 })).await;
         answer.map_err(|failure| collection.error("write", failure))?;
-        Ok(Self { collection, key, shard_key, ids: Ids::new(), unacknowledged: None, staging })
+        Ok(Self {
+            collection,
+            key,
+            shard_key,
+            listed,
+            lookup: KeyLookup::default(),
+            ids: Ids::new(),
+            unacknowledged: None,
+            staging,
+        })
+    }
+
+    /// Warns if the collection may take different strings for one `_id`.
+    pub async fn warn_of_collation(&self) {
+        // The collection need not exist yet. Without a UUID, the user may not see its options.
+        if self
+            .collection
+            .describe()
+            .await
+            .is_ok_and(|found| found.may_have_collation && found.uuid.is_some())
+        {
+            self.collection
+                .loss
+                .possible("keys that are equal under the collection's collation share one document");
+        }
     }
 
     async fn insert(&mut self, rows: &RecordBatch) -> Result<u64> {
         let is_repeated = self.unacknowledged.is_some();
         let ids = *self.unacknowledged.get_or_insert_with(|| self.ids.reserve(rows.num_rows()));
-        let statements = Statements::insert(rows, ids, self.collection.options.mixed_types);
+        let statements = Statements::insert(rows, ids, &self.collection.options);
         let bytes = self.send(statements, rows, is_repeated).await?;
         self.unacknowledged = None;
         if let Some(Staging { staged, .. }) = &mut self.staging {
@@ -121,13 +150,17 @@ impl Target {
 impl FlushTarget for Target {
     async fn write(&mut self, changes: &Changes) -> Result<u64> {
         let Changes { upserts, deletes } = changes;
+        let project = |columns: &[usize]| upserts.project(columns).map_err(|error| Error::Rows(error.into()));
+        let rows = project(&self.listed)?;
         if self.key.is_empty() {
-            return self.insert(upserts).await;
+            return self.insert(&rows).await;
         }
-        let mixed = self.collection.options.mixed_types;
+        let keys = project(&self.key)?;
         // Deleting first may free a value that a new row needs in another unique index.
-        let deleted = self.send(Statements::delete(deletes, mixed), deletes, false).await?;
-        let upserting = Statements::upsert(upserts, &self.key, &self.shard_key, mixed);
+        let ids = self.lookup.ids(&self.collection, deletes, deletes, &[]).await?;
+        let deleted = self.send(Ok(Statements::delete(ids)), deletes, false).await?;
+        let ids = self.lookup.ids(&self.collection, &keys, &rows, &self.shard_key).await?;
+        let upserting = Statements::upsert(&rows, ids, &self.shard_key, &self.collection.options);
         Ok(deleted + self.send(upserting, upserts, false).await?)
     }
 

@@ -139,7 +139,7 @@ async fn filters_and_lookups_read_only_what_an_index_finds() {
         "SELECT COUNT(s) FROM numbers AS o JOIN indexed FOR SYSTEM_TIME AS OF o.pt AS t ON t.n = o.n";
     assert_eq!(rows(&mut client, &format!("{STREAMING} {lookup}")).await, "3");
     let profile = database.collection::<mongodb::bson::Document>("system.profile");
-    let finds = |more: Bson| doc! { "command.find": "indexed", "docsExamined": more };
+    let finds = |more: Bson| doc! { "command.find": "indexed", "command.filter": { "$exists": true }, "docsExamined": more };
     assert!((6..9).contains(&profile.count_documents(finds(bson!({ "$lte": 20 }))).await.unwrap()));
     assert_eq!(profile.find_one(finds(bson!({ "$gt": 20 }))).await.unwrap(), None);
 }

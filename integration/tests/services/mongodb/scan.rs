@@ -1,7 +1,7 @@
 //! Tests inference, nested documents, mixed types, splits and views.
 
 use mongodb::bson::{
-    Binary, Bson, DateTime, Regex, Timestamp, bson, doc, oid::ObjectId, spec::BinarySubtype,
+    Binary, Bson, DateTime, Document, Regex, Timestamp, bson, doc, oid::ObjectId, spec::BinarySubtype,
 };
 use thalweg_integration::{
     deployment::{Deployment, Exchange},
@@ -129,4 +129,18 @@ async fn a_view_is_read_and_a_missing_collection_is_not() {
     }
     let error = failure(&mut client, &format!("{} SELECT * FROM absent", table("absent", "n INT", ""))).await;
     assert_contains(&error, &["`shop.absent`", "does not exist"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn splits_read_at_one_cluster_time() {
+    let server = MongoDb::shared();
+    let accounts = server.database("bank").await.unwrap().collection::<Document>("accounts");
+    accounts.insert_many((0..100).map(|n| doc! { "n": n })).await.unwrap();
+    server.command("bank", doc! { "profile": 2 }).await.unwrap();
+    let ddl = table("accounts", "n INT", ", 'scan.partition.record-size' = '20'").replace("'shop'", "'bank'");
+    assert_eq!(rows(&mut session(&ddl).await, "SELECT SUM(n) FROM accounts").await, "4950");
+    let splits = doc! { "command.find": "accounts", "command.sort._id": 1 };
+    let times =
+        doc! { "distinct": "system.profile", "key": "command.readConcern.atClusterTime", "query": splits };
+    assert_eq!(server.command("bank", times).await.unwrap().get_array("values").unwrap().len(), 1);
 }

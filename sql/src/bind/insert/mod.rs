@@ -2,6 +2,7 @@
 //! columns with static partition values or NULL.
 
 mod assignment;
+mod documents;
 mod inferred;
 mod stale_columns;
 
@@ -75,7 +76,8 @@ impl Binder<'_> {
         reader.name_scope.written = Some(&path).filter(|_| !insert.hint.contains_key("path"));
         let is_inferred = self.has_database_columns(&path, &table);
         reader.name_scope.is_copy = is_inferred && inferred::is_copy(&insert.query.ast, &table);
-        let plan = reader.bind_query(&insert.query).await?;
+        let plan =
+            reader.bind_written_query(&insert.query, Some(table.as_ref()), &mut descriptor.options).await?;
         if insert.overwrite {
             Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
         }
@@ -84,7 +86,8 @@ impl Binder<'_> {
             Some(columns) => by_name(&table, columns, &partition)?,
             None => by_position(&table, &partition),
         };
-        let marked = is_inferred.then(|| inferred::mark_unlisted(&table, &given, &mut descriptor));
+        let marked = (is_inferred || documents::has_sampled_columns(&descriptor))
+            .then(|| inferred::mark_unlisted(&table, &given, &mut descriptor));
         let plan = project_to_table(self, &descriptor, marked.as_ref().unwrap_or(&table), plan, &given)
             .map_err(at)?;
         self.sink(
