@@ -40,6 +40,13 @@ pub async fn schema(table: &Table) -> Result<Schema> {
         }
         bytes += blocks.iter().map(|block| block.len()).sum::<usize>();
     }
+    if rows >= SAMPLED_ROWS || bytes >= SAMPLED_BYTES {
+        thalweg_plan::guarantees::warn(&format!(
+            "the columns of HBase table `{}` come from its first {rows} rows; declare them if later rows have \
+             other qualifiers",
+            table.name
+        ));
+    }
     let mut families = BTreeMap::<String, Vec<Field>>::new();
     for ((family, qualifier), values_are_text) in columns {
         if qualifier.is_empty() || !is_text(&qualifier) {

@@ -16,6 +16,7 @@ use thalweg_hbase_client::{
     Table,
     settings::{FILE_PROPERTIES, QUORUM, ZNODE_PARENT, is_secure},
 };
+use thalweg_plan::{connect::INFERRED_COLUMNS, inferred_columns::UNLISTED};
 
 const PROPERTIES: &str = "properties.";
 
@@ -24,6 +25,7 @@ const OPTIONS: &[OptionSpec] = &[
     option("table-name", ValueType::Text, "The table, as `name` or `namespace:name`"),
     option("zookeeper.quorum", ValueType::Text, "ZooKeeper's servers, as `host:port` with commas"),
     option("zookeeper.znode.parent", ValueType::Text, "HBase's node in ZooKeeper"),
+    option(INFERRED_COLUMNS, ValueType::Bool, "An INSERT writes only the families that it lists"),
     option("null-string-literal", ValueType::Text, "The text that stands for a NULL string"),
     option("sink.buffer-flush.max-rows", ValueType::Number, "The rows that start a flush"),
     option("sink.buffer-flush.max-size", ValueType::Size, "The memory of the rows that starts a flush"),
@@ -55,7 +57,7 @@ pub fn declared(given: TableOptions<'_>) -> DeclaredOptions {
 /// Checks all options, and returns the name of the table in HBase.
 pub fn checked_name(table: &TableDescriptor) -> Result<String> {
     let mut given = table.options.clone();
-    given.retain(|name, _| !name.starts_with(PROPERTIES));
+    given.retain(|name, _| !name.starts_with(PROPERTIES) && name != UNLISTED);
     options::check(table.connector(), &given, &[OPTIONS, KEYED_OPTIONS].concat())?;
     let name = TableOptions(&table.options).required(table.connector(), "table-name")?.to_owned();
     if !Table::is_valid_name(&name) {

@@ -16,6 +16,7 @@ use prost::Message;
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    guarantees::LossPolicy,
     source::OpenScan,
 };
 use thalweg_database::table::{ScanPlan, ScanPlanner, ScanRequest, read_splits};
@@ -59,7 +60,11 @@ impl ScanPlanner for Planner {
                 hosts: host.iter().map(ToString::to_string).collect(),
             })
         });
-        Ok(ScanPlan { splits: splits.collect(), ..ScanPlan::default() })
+        let splits: Vec<Split> = splits.collect();
+        if splits.len() > 1 {
+            LossPolicy::of(request.table).possible("its regions share no snapshot; if others write meanwhile, the scan may see a part of their changes");
+        }
+        Ok(ScanPlan { splits, ..ScanPlan::default() })
     }
 }
 

@@ -26,7 +26,7 @@ use thalweg_hbase_client::{
     self as client, Action,
     cell::{Cell, Kind, ROW_BYTES_MAX},
 };
-use thalweg_plan::stream::changelog::is_updating;
+use thalweg_plan::{inferred_columns::is_listed, stream::changelog::is_updating};
 use tokio::time::{Instant, sleep_until};
 
 use crate::{encoder::Encoder, options, rows::null_value, shape::Shape, table::Table};
@@ -53,9 +53,15 @@ pub fn validate(sink: &SinkDescriptor) -> Result<()> {
 /// Connects at once, so that a missing table is reported even if no row arrives.
 pub async fn open(env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
     let descriptor = &request.sink.table;
-    let (table, shape) = (Table::open(env, descriptor)?, Shape::of(descriptor)?);
+    let table = Table::open(env, descriptor)?;
+    let mut shape = Shape::of(descriptor)?;
     table.client.check().await.map_err(|error| table.failed("write", &error))?;
     let (columns, _) = written_columns(descriptor, &request.schema)?;
+    let is_written = |family: &str| columns.index_of(family).is_ok_and(|at| is_listed(descriptor, at));
+    // HBase stores no row without a cell, so a key alone is written with NULLs.
+    if shape.families.iter().any(|(family, _)| is_written(family)) {
+        shape.families.retain(|(family, _)| is_written(family));
+    }
     // `encode_puts` merges the inserts of a key itself, because it may have to do so cell by cell.
     let key =
         if is_updating(&request.schema) { vec![index_of(&columns, shape.key.name())?] } else { Vec::new() };

@@ -90,6 +90,7 @@ messages! {
         start_row: Bytes = (bytes = "bytes", tag = "3"),
         stop_row: Bytes = (bytes = "bytes", tag = "4"),
         filter: Option<NameBytesPair> = (message, optional, tag = "5"),
+        cache_blocks: Option<bool> = (bool, optional, tag = "8"),
         max_result_size: u64 = (uint64, tag = "10"),
         reversed: bool = (bool, tag = "15"),
         include_start_row: Option<bool> = (bool, optional, tag = "21"),

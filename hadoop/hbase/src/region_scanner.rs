@@ -39,7 +39,7 @@ impl RegionScanner {
         // Taking the empty answer for a closed scanner as the region's end would lose rows.
         let has_more = response.more_results_in_region.ok_or_else(|| Error::Unreachable {
             server: self.server.clone(),
-            reason: "it has closed the scanner".to_owned(),
+            reason: "it has closed the scanner, or is older than HBase 2".to_owned(),
         })?;
         let is_last = !has_more || response.more_results == Some(false) || self.request.close_scanner;
         let request = &mut self.request;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::{
     cell::Cells,
-    error::Result,
+    error::{Error, Result},
     key_range::KeyRange,
     meta::Region,
     proto::{RegionSpecifier, Scan, ScanRequest},
@@ -39,6 +39,10 @@ impl Scanner {
             start_row: first.start.clone(),
             stop_row: last.end.clone(),
             filter: selection.filter_within(ranges),
+            // A scan of ranges would evict the blocks that online reads need from the server's cache.
+            cache_blocks: Some(
+                ranges.iter().all(|range| range.end.strip_suffix(b"\0") == Some(&range.start[..])),
+            ),
             max_result_size: settings.scan_bytes,
             ..Scan::default()
         });
@@ -99,6 +103,10 @@ impl Scanner {
             }
         };
         let page = scanner.next().await?;
+        // A server before HBase 1.4 ignores `include_start_row`.
+        if Cells(&page.cells).next().transpose()?.is_some_and(|cell| *cell.row == self.last_row[..]) {
+            return Err(Error::Protocol("a resumed scanner repeats a row".to_owned()));
+        }
         let (blocks, last_row) = self.assembler.add(&page)?;
         if let Some(row) = last_row {
             (rest.start_row, rest.include_start_row) = (row.clone(), Some(false));

@@ -135,6 +135,8 @@ async fn inferred_columns_are_strings_or_bytes() {
         &declaration,
         &["`rowkey` STRING", "ROW<`name` STRING>", "ROW<`count` BYTES>", "PRIMARY KEY"],
     );
+    rows(&mut client, "INSERT INTO untyped (rowkey, g) SELECT 'a', ROW(X'01')").await;
+    assert_eq!(rows(&mut client, "SELECT f.name FROM untyped WHERE rowkey = 'a'").await, "Ada");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
