@@ -42,6 +42,8 @@ pub struct Column {
     pub definition: String,
     pub collation: Option<String>,
     pub is_nullable: bool,
+    /// True for PostgreSQL's `GENERATED ALWAYS AS IDENTITY`.
+    pub is_always_identity: bool,
     /// The type of the column if none is declared, from `SqlType::to_arrow`. `None` if no type can read it.
     pub inferred: Option<DataType>,
 }
@@ -67,6 +69,14 @@ pub struct Target {
 }
 
 impl Target {
+    /// Returns the statement that inserts the rows of a query.
+    pub fn insert_from(&self, rows: &str) -> String {
+        // PostgreSQL before 10 does not know the clause.
+        let has_identity = self.columns.iter().any(|mapped| mapped.column.is_always_identity);
+        let overriding = if has_identity { " OVERRIDING SYSTEM VALUE" } else { "" };
+        format!("INSERT INTO {} ({}){overriding} {rows}", self.table, names(&self.columns))
+    }
+
     /// Returns the columns of the primary key, in the key's order.
     pub fn key_columns(&self) -> impl Iterator<Item = &Mapped> {
         self.key.iter().map(|position| &self.columns[*position])

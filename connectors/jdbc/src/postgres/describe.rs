@@ -23,13 +23,15 @@ const PRIMARY_KEY: &str = "
     WHERE conrelid = $1::regclass AND contype = 'p' AND attrelid = conrelid AND attnum = number ORDER BY place";
 
 /// Replaces domains by their base types. The last two values name the type, or an array's element type.
+/// Versions before 10 have no column `attidentity`.
 const COLUMNS: &str = "
-    WITH RECURSIVE c (place, name, is_required, type, modifier) AS (
-      SELECT attnum, attname, attnotnull, atttypid, atttypmod FROM pg_catalog.pg_attribute
-      WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped
-      UNION ALL SELECT place, name, is_required, typbasetype, typtypmod
+    WITH RECURSIVE c (place, name, is_required, is_identity, type, modifier) AS (
+      SELECT attnum, attname, attnotnull, to_json(a) ->> 'attidentity' = 'a', atttypid, atttypmod
+      FROM pg_catalog.pg_attribute AS a WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped
+      UNION ALL SELECT place, name, is_required, is_identity, typbasetype, typtypmod
       FROM c JOIN pg_catalog.pg_type AS t ON t.oid = type AND typtype = 'd')
-    SELECT name, format_type(type, modifier), is_required, type, modifier, t.typelem, e.typname, nspname
+    SELECT name, format_type(type, modifier), is_required, is_identity, type, modifier, t.typelem,
+      e.typname, nspname
     FROM c JOIN pg_catalog.pg_type AS t ON t.oid = type AND t.typtype <> 'd'
       JOIN pg_catalog.pg_type AS e ON e.oid = COALESCE(NULLIF(t.typelem, 0), t.oid)
       JOIN pg_catalog.pg_namespace AS n ON n.oid = e.typnamespace
@@ -70,7 +72,7 @@ pub async fn tables(session: &Session) -> DriverResult<Vec<TableName>> {
 
 /// Converts a row of [`COLUMNS`].
 fn column(row: &[Option<String>]) -> Column {
-    let [name, definition, is_required, oid, modifier, element, own_name, schema] = cells(row);
+    let [name, definition, is_required, is_identity, oid, modifier, element, own_name, schema] = cells(row);
     let own = |kind| Type::new(own_name.to_owned(), 0, kind, schema.to_owned());
     let stored = match oid.parse().ok().and_then(Type::from_oid) {
         Some(built_in) => built_in,
@@ -83,6 +85,7 @@ fn column(row: &[Option<String>]) -> Column {
         definition: definition.to_owned(),
         collation: None,
         is_nullable: is_required != "t",
+        is_always_identity: is_identity == "t",
         inferred: Some(inferred(&stored, modifier.parse().unwrap_or(-1)).to_arrow()),
     }
 }

@@ -24,8 +24,7 @@ use crate::{
 pub async fn insert(session: &Session, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {
     let table = format!("{} ({})", target.table, names(&target.columns));
     if !takes_copy(session, target, rows).await? {
-        return run(session, &format!("INSERT INTO {table} {}", unnested(session, &target.columns)?), rows)
-            .await;
+        return run(session, &target.insert_from(&unnested(session, &target.columns)?), rows).await;
     }
     let data = Bytes::from(encode::copied(rows)?);
     let bytes = data.len() as u64;
@@ -58,8 +57,8 @@ pub fn upsert_from(target: &Target, rows: &str) -> String {
     let set: Vec<_> =
         target.value_columns().map(|(_, mapped)| format!("{0} = EXCLUDED.{0}", mapped.sql)).collect();
     let action = if set.is_empty() { "NOTHING".to_owned() } else { format!("UPDATE SET {}", set.join(", ")) };
-    let (columns, key) = (names(&target.columns), names(target.key_columns()));
-    format!("INSERT INTO {} ({columns}) {rows} ON CONFLICT ({key}) DO {action}", target.table)
+    let key = names(target.key_columns());
+    format!("{} ON CONFLICT ({key}) DO {action}", target.insert_from(rows))
 }
 
 /// Returns the statement that deletes the keys of a query, whose columns are `c0`, `c1` and so on.
@@ -70,7 +69,7 @@ pub fn delete_from(target: &Target, rows: &str) -> String {
 }
 
 /// Binary `COPY` names no types, so the bytes must be in the format that each column has now. It also refuses
-/// views and row security, ignores rules, and overrides `GENERATED ALWAYS`.
+/// views and row security, and ignores rules.
 async fn takes_copy(session: &Session, target: &Target, rows: &RecordBatch) -> DriverResult<bool> {
     let mut formats = Vec::new();
     for (mapped, values) in target.columns.iter().zip(rows.columns()) {
@@ -78,7 +77,7 @@ async fn takes_copy(session: &Session, target: &Target, rows: &RecordBatch) -> D
         let types = if wire == Type::TEXT { vec![wire, Type::VARCHAR, Type::BPCHAR] } else { vec![wire] };
         formats.extend(types.iter().map(|one| string(&format!("{} {}", one.oid(), mapped.column.name))));
     }
-    // Versions before 10 lack the columns that are read through JSON.
+    // Versions before 9.5 lack the column that is read through JSON.
     let query = format!(
         "{}; SELECT count(*) FROM pg_catalog.pg_attribute AS a
          WHERE attrelid = (
@@ -86,7 +85,7 @@ async fn takes_copy(session: &Session, target: &Target, rows: &RecordBatch) -> D
                AND NOT relhasrules AND to_json(c) ->> 'relrowsecurity' IS DISTINCT FROM 'true')
            AND (SELECT COALESCE(NULLIF(typbasetype, 0), oid) FROM pg_catalog.pg_type WHERE oid = atttypid)
              || ' ' || attname IN ({})
-           AND to_json(a) ->> 'attidentity' IS DISTINCT FROM 'a' AND {HAS_FREE_NAMES}",
+           AND {HAS_FREE_NAMES}",
         lock_columns(&target.table),
         string(&target.table),
         formats.join(", ")

@@ -248,7 +248,9 @@ impl<'a> Commit<'a> {
             return self.insert(&target).await.map_err(failed);
         }
         let overwrite = self.overwrite().await?;
-        if overwrite.constraints.has_deferrable_key {
+        // PostgreSQL refuses an upsert in both cases, even into an empty table.
+        let updates_identity = target.value_columns().any(|(_, mapped)| mapped.column.is_always_identity);
+        if overwrite.constraints.has_deferrable_key || updates_identity {
             target.key.clear();
         }
         let replace = async {

@@ -24,7 +24,7 @@ use crate::{
     dialect::Dialect,
     driver::{Connection, DriverError, DriverResult, ErrorKind},
     options::JdbcOptions,
-    schema::{Column, Mapped, Target, names},
+    schema::{Column, Mapped, Target},
 };
 
 /// Earlier releases numbered their flushes below this.
@@ -68,10 +68,7 @@ impl Staged {
     /// Returns the statements that write the rows into `target`.
     pub fn statements(&self, dialect: &dyn Dialect, target: &Target, survivors: Survivors) -> Vec<String> {
         if target.key.is_empty() {
-            let (table, columns) = (&target.table, names(&target.columns));
-            let insert =
-                |parts: &(i64, i64)| format!("INSERT INTO {table} ({columns}) {}", self.rows(*parts));
-            return self.parts.iter().map(insert).collect();
+            return self.parts.iter().map(|parts| target.insert_from(&self.rows(*parts))).collect();
         }
         let table = &self.table;
         let key = Self::key(target);

@@ -100,8 +100,7 @@ async fn a_user_who_may_only_insert_can_use_the_default_guarantee() {
 async fn copy_is_used_only_where_it_does_what_insert_does() {
     let ddl = "CREATE TABLE plain (n int, how text DEFAULT split_part(current_query(), ' ', 1));
         CREATE VIEW through AS SELECT n FROM plain; CREATE TABLE ruled (n int);
-        CREATE RULE moved AS ON INSERT TO ruled DO INSTEAD INSERT INTO plain VALUES (NEW.n);
-        CREATE TABLE generated (n int GENERATED ALWAYS AS IDENTITY)";
+        CREATE RULE moved AS ON INSERT TO ruled DO INSTEAD INSERT INTO plain VALUES (NEW.n)";
     Postgres::shared().sql(ddl).await.unwrap();
     for (n, name, columns) in
         [(1, "plain", "n INT"), (2, "plain", "n BIGINT"), (3, "through", "n INT"), (4, "ruled", "n INT")]
@@ -111,8 +110,24 @@ async fn copy_is_used_only_where_it_does_what_insert_does() {
     }
     let rows = Postgres::shared().sql("TABLE plain ORDER BY n").await.unwrap();
     assert_eq!(rows, "1,COPY\n2,INSERT\n3,INSERT\n4,INSERT");
-    let script = table("generated", "n INT", "") + "INSERT INTO generated VALUES (1)";
-    assert_contains(&failure(&mut Deployment::Embedded(1).client().await, &script).await, &["identity"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_identity_column_takes_the_written_values() {
+    let ddl = "CREATE TABLE generated (n int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v int UNIQUE)";
+    Postgres::shared().sql(ddl).await.unwrap();
+    let keyed = "n INT, v INT, PRIMARY KEY (n) NOT ENFORCED";
+    for (columns, verb, row, expected) in [
+        ("n INT, v INT", "INTO", "7, 1", "7,1"),
+        (keyed, "INTO", "7, 2", "7,2"),
+        ("n BIGINT, v INT", "INTO", "8, 3", "7,2\n8,3"),
+        (keyed, "OVERWRITE", "8, 4", "8,4"),
+        ("n INT, v INT, PRIMARY KEY (v) NOT ENFORCED", "OVERWRITE", "9, 4", "9,4"),
+    ] {
+        let script = format!("{} INSERT {verb} generated VALUES ({row})", table("generated", columns, ""));
+        Deployment::Embedded(1).client().await.sql(&script).await.unwrap();
+        assert_eq!(Postgres::shared().sql("TABLE generated ORDER BY n").await.unwrap(), expected);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
