@@ -4,13 +4,19 @@
 //! Expected rows come from the same query over literals, where nothing is pushed down, and from the system's
 //! own client.
 
+mod sinks;
+mod sources;
+
 use anyhow::Result;
 use async_trait::async_trait;
-use thalweg::Client;
+use tempfile::TempDir;
+use thalweg::{Client, Execution};
+use thalweg_graph::JobId;
 
+pub use self::{sinks::*, sources::*};
 use crate::{
     deployment::{Deployment, Exchange},
-    expect::{assert_contains, failure, text},
+    expect::{assert_contains, failure, text, unwrapped},
 };
 
 /// The columns after the key `id BIGINT`. Only `n` is never NULL. `txt` must hold 1 MB of any text.
@@ -68,6 +74,7 @@ pub trait Subject: Sync {
 }
 
 /// Declares the suite's tests for the [`Subject`] that the expression returns. The expression may await.
+/// To declare only some, list groups after `;` or tests after `=>`.
 #[macro_export]
 macro_rules! conformance_tests {
     ($subject:expr) => {
@@ -81,6 +88,30 @@ macro_rules! conformance_tests {
             columns_are_inferred
             mistakes_are_named_and_secrets_are_not
         );
+        $crate::conformance_tests!($subject; sources sinks copies);
+    };
+    ($subject:expr; sources) => {
+        $crate::conformance_tests!($subject =>
+            a_scan_of_a_changing_table_reads_as_declared
+            a_restored_scan_resumes_as_declared
+        );
+    };
+    ($subject:expr; sinks) => {
+        $crate::conformance_tests!($subject =>
+            a_failed_insert_is_visible_as_declared
+            a_restored_sink_ends_with_the_batch_answer
+            a_value_that_does_not_fit_is_refused
+        );
+    };
+    ($subject:expr; copies) => {
+        $crate::conformance_tests!($subject =>
+            a_copy_with_inferred_columns_keeps_every_value
+            a_write_back_keeps_the_columns_that_it_lacks
+        );
+    };
+    ($subject:expr; $first:ident $($group:ident)+) => {
+        $crate::conformance_tests!($subject; $first);
+        $crate::conformance_tests!($subject; $($group)+);
     };
     ($subject:expr => $($test:ident)+) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -93,6 +124,7 @@ macro_rules! conformance_tests {
 const EMBEDDED: Deployment = Deployment::Embedded(2);
 const CLUSTER: Deployment = Deployment::Cluster(3, Exchange::Pipelined);
 const STREAMING: &str = "SET 'execution.runtime-mode' = 'STREAMING';";
+const NO_RESTARTS: &str = "SET 'restart-strategy.type' = 'none';";
 const BATCH: &str = "SET 'execution.runtime-mode' = 'BATCH';";
 
 /// Texts that differ only in what a collation ignores, and texts that end a literal or a query.
@@ -124,6 +156,16 @@ struct Session<'a> {
 impl<'a> Session<'a> {
     async fn open(subject: &'a dyn Subject, name: &'a str, deployment: Deployment) -> Self {
         let options = subject.create(name).await.unwrap();
+        Self::connect(subject, name, options, deployment).await
+    }
+
+    /// Opens a session on a table that exists.
+    async fn connect(
+        subject: &'a dyn Subject,
+        name: &'a str,
+        options: String,
+        deployment: Deployment,
+    ) -> Self {
         let mut session = Self { subject, name, options, client: subject.client(deployment).await };
         let fields = COLUMNS.map(|(name, data_type)| format!("`{name}` {data_type}")).join(", ");
         let fields = subject.family().map_or(fields.clone(), |family| format!("{family} ROW<{fields}>"));
@@ -151,6 +193,42 @@ impl<'a> Session<'a> {
     async fn run(&mut self, script: &str) -> String {
         let shown: String = script.chars().take(400).collect();
         text(&self.client.sql(script).await.unwrap_or_else(|error| panic!("{shown}: {error:#}")))
+    }
+
+    async fn submit(&mut self, statement: &str) -> JobId {
+        let parsed = thalweg_sql::Session::parse(statement).unwrap();
+        match self.client.execute(&parsed[0]).await.unwrap() {
+            Execution::Job { job, .. } => job,
+            _ => panic!("`{statement}` started no job"),
+        }
+    }
+
+    /// Returns the section `Guarantees` of the statement's plan.
+    async fn guarantees(&mut self, statement: &str) -> String {
+        let plan = unwrapped(&self.run(&format!("EXPLAIN {statement}")).await);
+        plan.split_once("Guarantees").expect("the plan has guarantees").1.to_owned()
+    }
+
+    /// Makes later jobs slow streams. Returns the directory of their checkpoints and savepoints.
+    async fn throttle(&mut self, rows_per_second: u32) -> TempDir {
+        let folder = TempDir::new().unwrap();
+        let script = format!(
+            "{STREAMING} {NO_RESTARTS} SET 'table.exec.source.rows-per-second' = '{rows_per_second}';
+             SET 'execution.checkpointing.interval' = '200 ms';
+             SET 'execution.checkpointing.dir' = 'file://{0}/checkpoints';
+             SET 'execution.checkpointing.savepoint-dir' = 'file://{0}/savepoints'",
+            folder.path().display()
+        );
+        self.run(&script).await;
+        folder
+    }
+
+    /// Stops the job with a savepoint, from which the next job starts at full speed.
+    async fn stop(&mut self, job: JobId) {
+        let savepoint = self.client.jobs().stop_with_savepoint(job, false).await.unwrap();
+        self.client.wait(job).await.unwrap();
+        self.run(&format!("SET 'execution.state-recovery.path' = '{savepoint}'")).await;
+        self.run("SET 'table.exec.source.rows-per-second' = '0'").await;
     }
 
     async fn insert(&mut self, source: &str) {

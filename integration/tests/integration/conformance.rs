@@ -1,5 +1,7 @@
 //! Runs the suite of all connectors against local files.
 
+mod lakes;
+
 use std::fs;
 
 use anyhow::Result;

@@ -10,6 +10,7 @@ mod transactions;
 mod expiry;
 mod key_stores;
 mod sql;
+mod conformance;
 mod catalog;
 mod waiting;
 mod exactly_once;

@@ -19,8 +19,15 @@ use thalweg_integration::{
 
 use super::jobs::lines;
 
-const TABLES: [&str; 4] =
-    ["conformance_updates", "conformance_lookups", "conformance_overwrite", "conformance_mistakes"];
+const TABLES: [&str; 7] = [
+    "conformance_updates",
+    "conformance_lookups",
+    "conformance_overwrite",
+    "conformance_mistakes",
+    "conformance_failed",
+    "conformance_restored",
+    "conformance_overflow",
+];
 
 /// An agent with a flow into a directory for each table.
 struct Flume {
@@ -74,6 +81,7 @@ impl Subject for &'static Flume {
     }
 }
 
+conformance_tests!(shared(); sinks);
 conformance_tests!(shared() =>
     updates_and_deletions_are_applied_or_refused
     lookups_match_joins_or_are_refused

@@ -1,0 +1,99 @@
+//! Runs the tests of guarantees against local Iceberg and Delta tables. Other readers of these formats need a
+//! JVM, so stored rows are read by the connector. `integration/lakes` compares that with Spark.
+
+use std::fs;
+
+use anyhow::Result;
+use arrow::{
+    array::AsArray as _,
+    compute::cast,
+    datatypes::{DataType, Int64Type},
+};
+use async_trait::async_trait;
+use serde_json::json;
+use tempfile::TempDir;
+use thalweg_integration::{
+    conformance::{COLUMNS, Capability, Subject},
+    deployment::Deployment,
+};
+
+enum Lake {
+    Iceberg(TempDir),
+    Delta(TempDir),
+}
+
+impl Lake {
+    fn options(&self, name: &str) -> String {
+        match self {
+            Self::Iceberg(folder) => format!(
+                "'connector' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '{}',
+                 'catalog-database' = 'd', 'catalog-table' = '{name}'",
+                folder.path().display()
+            ),
+            Self::Delta(folder) => {
+                format!("'connector' = 'delta', 'path' = '{}/{name}'", folder.path().display())
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Subject for Lake {
+    async fn create(&self, name: &str) -> Result<String> {
+        let options = self.options(name);
+        if let Self::Delta(folder) = self {
+            let log = folder.path().join(name).join("_delta_log");
+            fs::create_dir_all(&log)?;
+            fs::write(log.join("00000000000000000000.json"), first_delta_version())?;
+        } else {
+            let columns = COLUMNS.map(|(name, data_type)| format!("`{name}` {data_type}")).join(", ");
+            let script = format!(
+                "CREATE TABLE t (id BIGINT NOT NULL, {columns}) WITH ({options});
+                 INSERT INTO t (id) SELECT 1 WHERE FALSE"
+            );
+            Deployment::Embedded(1).client().await.sql(&script).await?;
+        }
+        Ok(options)
+    }
+
+    async fn stored(&self, name: &str) -> Result<Vec<(i64, Option<String>)>> {
+        let script = format!("CREATE TABLE t WITH ({}); SELECT id, txt FROM t", self.options(name));
+        let mut rows = Vec::new();
+        for batch in Deployment::Embedded(1).client().await.sql(&script).await? {
+            let texts = cast(&batch["txt"], &DataType::Utf8)?;
+            let texts = texts.as_string::<i32>().iter().map(|text| text.map(str::to_owned));
+            rows.extend(batch["id"].as_primitive::<Int64Type>().values().iter().copied().zip(texts));
+        }
+        Ok(rows)
+    }
+
+    fn can(&self, capability: Capability) -> bool {
+        capability != Capability::Upsert
+    }
+}
+
+/// The connector creates no column with a space in its name.
+fn first_delta_version() -> String {
+    let types = "long integer string string double decimal(12,2) boolean date timestamp_ntz binary";
+    let columns = ["id"].into_iter().chain(COLUMNS.map(|(name, _)| name)).zip(types.split(' '));
+    let fields =
+        columns.map(|(name, of)| json!({"name": name, "type": of, "nullable": true, "metadata": {}}));
+    let schema = json!({"type": "struct", "fields": Vec::from_iter(fields)});
+    let protocol = json!({"protocol": {"minReaderVersion": 3, "minWriterVersion": 7,
+        "readerFeatures": ["timestampNtz"], "writerFeatures": ["timestampNtz"]}});
+    let metadata = json!({"metaData": {"id": "t", "format": {"provider": "parquet", "options": {}},
+        "schemaString": schema.to_string(), "partitionColumns": [], "configuration": {}}});
+    format!("{protocol}\n{metadata}\n")
+}
+
+mod iceberg {
+    use super::{Lake, TempDir};
+
+    thalweg_integration::conformance_tests!(Lake::Iceberg(TempDir::new().unwrap()); sources sinks copies);
+}
+
+mod delta {
+    use super::{Lake, TempDir};
+
+    thalweg_integration::conformance_tests!(Lake::Delta(TempDir::new().unwrap()); sources sinks copies);
+}
