@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator::{Divide, Minus, Multiply, Plus},
-    CastKind, CharacterLength, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Query,
-    SetExpr, TimezoneInfo, Value, Values, VisitMut, VisitorMut,
+    CastKind, CharacterLength, DataType, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr,
+    FunctionArguments, Query, SetExpr, TimezoneInfo, Value, Values, VisitMut, VisitorMut,
 };
 
 use super::{call, literal, text};
