@@ -96,10 +96,10 @@ impl Binder<'_> {
         }
         // A view was checked in the dialect in which it was created.
         if is(DIALECT, "hive") && self.view_depth == 0 {
-            if contains(query, is_index) && total(plan, array_indexes)? > 0 {
+            if contains(query, is_index) && total(plan, &mut array_indexes)? > 0 {
                 return refuse(DIALECT, "count this query's array indexes from 0");
             }
-            if contains(query, is_division) && total(plan, lost_fractions)? > 0 {
+            if contains(query, is_division) && loses_fractions(plan)? {
                 return refuse(DIALECT, "keep the fraction where this query divides or averages integers");
             }
         }
@@ -160,7 +160,7 @@ fn is_division(expr: &Expr) -> bool {
 }
 
 /// Sums `count` over all parts of the plan's expressions.
-fn total(plan: &LogicalPlan, count: fn(&PlanExpr, &DFSchema) -> i64) -> Result<i64, PlanError> {
+fn total(plan: &LogicalPlan, count: &mut dyn FnMut(&PlanExpr, &DFSchema) -> i64) -> Result<i64, PlanError> {
     let mut sum = 0;
     plan.visit_plans(|node| {
         let schema = merge_schema(&node.inputs());
@@ -178,14 +178,32 @@ fn array_indexes(expr: &PlanExpr, _: &DFSchema) -> i64 {
     i64::from(matches!(expr, PlanExpr::ScalarFunction(call) if call.name() == "array_item"))
 }
 
+fn loses_fractions(plan: &LogicalPlan) -> Result<bool, PlanError> {
+    // A cast of an average is in a later node, which reads the call's column.
+    let mut averages = Vec::new();
+    total(plan, &mut |expr, schema| {
+        averages.extend(is_integer_average(expr, schema).then(|| expr.schema_name().to_string()));
+        0
+    })?;
+    Ok(total(plan, &mut |expr, schema| lost_fractions(expr, schema, &averages))? > 0)
+}
+
+fn is_integer_average(expr: &PlanExpr, schema: &DFSchema) -> bool {
+    let args = match expr {
+        PlanExpr::AggregateFunction(call) if call.func.name() == "avg" => &call.params.args,
+        PlanExpr::WindowFunction(call) if call.fun.name() == "avg" => &call.params.args,
+        PlanExpr::Alias(alias) => return is_integer_average(&alias.expr, schema),
+        _ => return false,
+    };
+    args.iter().any(|arg| arg.get_type(schema).is_ok_and(|it| it.is_integer()))
+}
+
 /// Counts a division or an average of integers, and subtracts one whose fraction the query itself removes.
-fn lost_fractions(expr: &PlanExpr, schema: &DFSchema) -> i64 {
+fn lost_fractions(expr: &PlanExpr, schema: &DFSchema, averages: &[String]) -> i64 {
     let is_integer = |expr: &PlanExpr| expr.get_type(schema).is_ok_and(|it| it.is_integer());
-    let averages = |name: &str, args: &[PlanExpr]| name == "avg" && args.first().is_some_and(is_integer);
     let loses_fraction = |expr: &PlanExpr| match expr {
         PlanExpr::BinaryExpr(binary) => binary.op == Operator::Divide && is_integer(expr),
-        PlanExpr::AggregateFunction(call) => averages(call.func.name(), &call.params.args),
-        PlanExpr::WindowFunction(call) => averages(call.fun.name(), &call.params.args),
+        PlanExpr::Column(column) => averages.contains(&column.name),
         _ => false,
     };
     match expr {

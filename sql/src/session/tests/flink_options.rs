@@ -30,6 +30,7 @@ async fn an_unimplemented_option_refuses_only_the_queries_that_it_would_change()
         ("table.exec.emit.late-fire.enabled", "true", windows),
         ("table.sql-dialect", "hive", "SELECT n / 2 FROM clicks"),
         ("table.sql-dialect", "hive", "SELECT AVG(n) FROM clicks"),
+        ("table.sql-dialect", "hive", "SELECT CAST(AVG(n) AS BIGINT), AVG(n) FROM clicks"),
         ("table.sql-dialect", "hive", "SELECT SPLIT('a,b', ',')[1]"),
         ("table.sql-dialect", "hive", "SELECT SPLIT('a,b', ',')[n] FROM clicks"),
         ("table.sql-dialect", "hive", "SELECT AVG(n) OVER (ORDER BY ts) FROM clicks"),
@@ -38,6 +39,7 @@ async fn an_unimplemented_option_refuses_only_the_queries_that_it_would_change()
         let mut session = session_after(&format!("{CLICKS}; SET '{option}' = '{value}'")).await;
         job(&mut session, "SELECT CAST(n AS DOUBLE) / 2 FROM clicks").await;
         job(&mut session, "SELECT CAST(n / 2 AS BIGINT), FLOOR(n / 3), MAP[1, n][1] FROM clicks").await;
+        job(&mut session, "SELECT CAST(AVG(n) AS INT) FROM clicks").await;
         let error = error_of(&mut session, query).await;
         assert!(error.message.contains(option), "{error}");
     }
