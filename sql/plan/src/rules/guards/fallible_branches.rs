@@ -15,7 +15,10 @@ use datafusion::{
     },
 };
 
-use super::fallible_filters::is_plain;
+use super::{
+    fallible_filters::is_plain,
+    fallible_operands::{branch_on, may_be_key},
+};
 use crate::{
     fallible::is_fallible,
     tree::{LogicalTree as _, Tree as _},
@@ -54,29 +57,56 @@ fn rewrite_part(expr: Expr, schema: &DFSchema) -> Transformed<Expr> {
         Expr::Case(case) if case.expr.is_none() && may_test_too_early(case, schema) => {
             Some(Expr::Case(Case { expr: Some(Box::new(lit(true))), ..case.clone() }))
         }
-        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-            common_condition_last(left, right, schema)
-        }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => ordered_or(left, right, schema),
         _ => None,
     };
     rewritten.map_or(Transformed::no(expr), Transformed::yes)
 }
 
 /// The second `WHEN` becomes `second AND NOT first` in a `CASE` of booleans, or of constants that is compared
-/// with a constant. The simplifier leaves `CASE TRUE WHEN ...` alone.
+/// with a constant. A condition that two results share moves before every `WHEN`.
+/// The simplifier leaves `CASE TRUE WHEN ...` alone.
 fn may_test_too_early(case: &Case, schema: &DFSchema) -> bool {
     let is_simplified =
         |then: &Expr| !then.any_column_refs() || matches!(then.get_type(schema), Ok(DataType::Boolean));
+    let results = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
     case.when_then_expr.iter().all(|(_, then)| is_simplified(then))
-        && case.when_then_expr.iter().skip(1).any(|(when, _)| is_fallible(when, schema))
+        && (case.when_then_expr.iter().skip(1).any(|(when, _)| is_fallible(when, schema))
+            || results.filter(|result| is_fallible(result, schema)).count() > 1)
 }
 
-/// Turns `a AND x OR b AND x` into `(a OR b) AND x`. The simplifier would put `x` first.
+/// Rewrites an `OR` whose sides share a condition that may fail, which the simplifier would put first.
+fn ordered_or(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<Expr> {
+    common_condition_last(left, right, schema).or_else(|| common_conditions_in_place(left, right, schema))
+}
+
+/// Wraps the second `x` of `a AND x AND y OR b AND x AND z` in a `CASE`, so that the two differ.
+fn common_conditions_in_place(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let of_left = split_conjunction(left);
+    let of_right = split_conjunction(right);
+    // Conditions that precede every guard may move.
+    let unguarded = of_right.iter().position(|operand| !of_left.contains(operand))?;
+    let mut operands: Vec<Expr> = of_right.into_iter().cloned().collect();
+    let mut is_changed = false;
+    for operand in &mut operands[unguarded..] {
+        if of_left.contains(&&*operand)
+            && !may_be_key(operand)
+            && is_plain(operand)
+            && is_fallible(operand, schema)
+        {
+            *operand = branch_on(operand.clone(), vec![(true, lit(true)), (false, lit(false))], None);
+            is_changed = true;
+        }
+    }
+    conjunction(operands).filter(|_| is_changed).map(|right| left.clone().or(right))
+}
+
+/// Turns `a AND x OR b AND x` into `(a OR b) AND x`.
 fn common_condition_last(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<Expr> {
     let (left, common) = split_last_fallible(left, schema)?;
     let (right, _) =
         split_last_fallible(right, schema).filter(|(_, last)| *last == common && is_plain(last))?;
-    let guard = common_condition_last(&left, &right, schema).unwrap_or_else(|| left.or(right));
+    let guard = ordered_or(&left, &right, schema).unwrap_or_else(|| left.or(right));
     Some(guard.and(common.clone()))
 }
 

@@ -72,11 +72,7 @@ fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<
     let conditions = split_conjunction(&predicate);
     let mut copies = Vec::new();
     for &condition in &conditions {
-        let may_be_key = matches!(condition, Expr::BinaryExpr(test)
-            if matches!(test.op, Operator::Eq | Operator::IsNotDistinctFrom)
-                && test.left.any_column_refs()
-                && test.right.any_column_refs());
-        if may_be_key || !is_plain(condition) || !is_fallible(condition, schema) {
+        if may_be_key(condition) || !is_plain(condition) || !is_fallible(condition, schema) {
             continue;
         }
         let copy = condition.clone().transform_up(|part| lenient(part, schema).map(Transformed::yes));
@@ -87,6 +83,14 @@ fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<
     }
     let has_copies = !copies.is_empty();
     Ok(Transformed::new_transformed(copies.into_iter().fold(predicate, Expr::and), has_copies))
+}
+
+/// Returns whether a join could take the condition as a key.
+pub(super) fn may_be_key(condition: &Expr) -> bool {
+    matches!(condition, Expr::BinaryExpr(test)
+        if matches!(test.op, Operator::Eq | Operator::IsNotDistinctFrom)
+            && test.left.any_column_refs()
+            && test.right.any_column_refs())
 }
 
 /// Makes a cast or a division return NULL where it would fail.
