@@ -14,7 +14,7 @@ use thalweg_plan::{match_recognize::OPERAND, walk, words::NOT_YET};
 use super::{
     identifiers::{column, hide_name},
     placeholders::{self, CLASSIFIER, MATCH_NUMBER},
-    subqueries::{Subqueries, has_subquery, is_subquery},
+    subqueries::{HiddenSubqueries, has_subquery, is_subquery},
 };
 use crate::{
     bind::subqueries::subquery_of,
@@ -52,7 +52,7 @@ pub struct References<'a> {
     /// The matcher's input columns, as expressions over the table.
     pub columns: Vec<Expr>,
     /// The subqueries of `columns`.
-    pub subqueries: Subqueries,
+    pub subqueries: HiddenSubqueries,
     pub operands: Vec<Reference>,
     pub outputs: Vec<Reference>,
     /// The variable whose condition is being rewritten. `None` in a measure.
@@ -77,7 +77,7 @@ impl References<'_> {
         .map_or(Ok(()), Err)?;
         walk::nodes_mut(&mut expr, &mut Rewriter { references: self, skipped: 0 })
             .break_value()
-            .map_or(Ok(expr), Err)
+            .map_or(Ok(expr), |error| Err(self.subqueries.show_in_error(error)))
     }
 
     /// Returns the column that holds a reference.
@@ -92,7 +92,7 @@ impl References<'_> {
             Expr::CompoundIdentifier(names) if self.set(&names[0]).is_some() => {
                 let message = format!(
                     "a subquery cannot read `{part}`, which names a variable of the pattern: qualify the \
-                     column with the name of its table"
+                     column with the name of its table, which must differ from the variables"
                 );
                 ControlFlow::Break(invalid(message, part))
             }
@@ -486,15 +486,14 @@ fn is_plain_aggregate(expr: &Expr, function: &Function) -> bool {
 
 /// Returns the navigation that does what a window function does.
 fn navigation_for(function: &Function) -> Option<&'static str> {
-    let pairs = [("LAG", "PREV"), ("LEAD", "NEXT"), ("FIRST_VALUE", "FIRST"), ("LAST_VALUE", "LAST")];
-    let name = function.name.to_string();
-    // Without `OVER`, the last two are aggregates.
-    let count = if function.over.is_some() { pairs.len() } else { 2 };
-    pairs
-        .into_iter()
-        .take(count)
-        .find(|(window, _)| window.eq_ignore_ascii_case(&name))
-        .map(|(_, navigation)| navigation)
+    match function.name.to_string().to_uppercase().as_str() {
+        "LAG" => Some("PREV"),
+        "LEAD" => Some("NEXT"),
+        // Without `OVER`, these two are aggregates.
+        "FIRST_VALUE" if function.over.is_some() => Some("FIRST"),
+        "LAST_VALUE" if function.over.is_some() => Some("LAST"),
+        _ => None,
+    }
 }
 
 fn arguments_of(expr: &Expr, function: &Function) -> Result<Vec<Expr>> {

@@ -14,9 +14,9 @@ use crate::{
 
 /// Each placeholder, and the subquery that it stands for.
 #[derive(Default)]
-pub struct Subqueries(Vec<(Query, Query)>);
+pub struct HiddenSubqueries(Vec<(Query, Query)>);
 
-impl Subqueries {
+impl HiddenSubqueries {
     /// Replaces a subquery with a placeholder. Those within it may be hidden already.
     pub fn hide(&mut self, query: &mut Query) -> Result<(), PlanError> {
         self.show(query);
@@ -37,6 +37,14 @@ impl Subqueries {
             }
             ControlFlow::Continue(())
         });
+    }
+
+    /// Puts the subqueries back into the expressions that an error quotes.
+    pub fn show_in_error(&self, mut error: PlanError) -> PlanError {
+        for (placeholder, written) in &self.0 {
+            error.sql.message = error.sql.message.replace(&placeholder.to_string(), &written.to_string());
+        }
+        error
     }
 }
 

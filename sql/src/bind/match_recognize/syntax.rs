@@ -27,7 +27,7 @@ use super::{
     identifiers::show_names,
     quantifiers,
     references::{OUTPUT, References, invalid, when},
-    subqueries::Subqueries,
+    subqueries::HiddenSubqueries,
     warnings,
 };
 use crate::{
@@ -97,15 +97,14 @@ impl Rewriter<'_> {
         }
         let (pattern, variables) = pattern_of(clause)?;
         let sets = sets_of(clause, &variables)?;
-        let (columns, operands, outputs) = Default::default();
         let mut references = References {
             sets: &sets,
             variables: &variables,
             is_aggregate: self.is_aggregate,
-            columns,
-            subqueries: Subqueries::default(),
-            operands,
-            outputs,
+            columns: Vec::new(),
+            subqueries: HiddenSubqueries::default(),
+            operands: Vec::new(),
+            outputs: Vec::new(),
             defined: None,
         };
         let is_all_rows = clause.rows_per_match != written::RowsPerMatch::One;
