@@ -109,6 +109,12 @@ fn surprising_rules_of_flinks_patterns_get_warnings() {
 }
 
 #[test]
+fn an_outer_aggregate_that_stays_in_its_subquery_gets_a_warning() {
+    let (_, messages) = sql(&Site::new(), "SELECT n, (SELECT SUM(t.n)) FROM (VALUES 1, 2) t (n);");
+    assert_says(&messages, &["to aggregate the outer rows, add `GROUP BY`"]);
+}
+
+#[test]
 fn training_tells_its_outcome_and_whether_it_has_converged() {
     let train = |options: &str| {
         let script = format!(

@@ -4,6 +4,7 @@
 //! - `n + 1L`, a computed default of `LAG` and a typed alias widen a type, unless a reader needs the narrow one.
 //! - `(a, b) = ANY (SELECT * ...)` compares with several columns, unless there is only one.
 //! - A group window becomes a table function, unless its input already has a column such as `window_start`.
+//! - An aggregate of outer columns moves to the outer query, unless that selects ungrouped columns.
 
 use std::{
     ops::ControlFlow,
@@ -23,6 +24,7 @@ use crate::{
 
 /// Part of DataFusion's error for an alias that names several columns of a query with one.
 const ONE_COLUMN: &str = "table contains 1 columns but";
+/// Part of DataFusion's error for a column that is neither grouped nor aggregated.
 const UNGROUPED: &str = "must be in GROUP BY";
 
 /// Whether a typing rule applies to a statement and all its views.
@@ -137,7 +139,12 @@ impl Binder<'_> {
                 attempt.has_row_column = true;
             } else if error.sql.message.contains(UNGROUPED) {
                 attempt.keeps_aggregates = true;
-                return Box::pin(self.bind_query_once(query, attempt)).await.or(Err(error));
+                let plan = Box::pin(self.bind_query_once(query, attempt)).await.or(Err(error))?;
+                tracing::warn!(
+                    "the query has ungrouped columns, so all its aggregates of outer columns run over the rows \
+                     of their subqueries: to aggregate the outer rows, add `GROUP BY`"
+                );
+                return Ok(plan);
             } else {
                 return Err(error);
             }
