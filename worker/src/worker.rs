@@ -127,7 +127,8 @@ impl Worker {
             let ending = ShutdownSignals::default();
             let resources = (server, compute, tmp_dirs);
             let running = tokio::spawn({
-                let (tasks, ending) = (Arc::clone(&tasks), ending.clone());
+                let tasks = Arc::clone(&tasks);
+                let ending = ending.clone();
                 async move {
                     let reclaiming = tokio::spawn(reclaim::run(Arc::clone(&tasks)));
                     let stopped = leader_link::run_until(

@@ -25,7 +25,7 @@ const HIDDEN: &str = "__output_";
 /// another `SELECT` around it would lose the order.
 pub fn hide(query: &mut Query) -> Result<(), PlanError> {
     hide_outermost(query);
-    walk::nodes_mut(query, &mut Subqueries).break_value().map_or(Ok(()), Err)
+    walk::nodes_mut(query, &mut SubqueryRewriter).break_value().map_or(Ok(()), Err)
 }
 
 fn hide_outermost(query: &mut Query) {
@@ -35,9 +35,9 @@ fn hide_outermost(query: &mut Query) {
     }
 }
 
-struct Subqueries;
+struct SubqueryRewriter;
 
-impl VisitorMut for Subqueries {
+impl VisitorMut for SubqueryRewriter {
     type Break = PlanError;
 
     fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<PlanError> {

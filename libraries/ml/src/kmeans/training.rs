@@ -96,7 +96,9 @@ impl KMeansOptions {
     }
 
     fn cluster_standardized(&self, features: &[Feature], sample: &Sample) -> Option<KMeans> {
-        let (mut random, mut best, mut least) = (Random(self.seed), None, f64::INFINITY);
+        let mut random = Random(self.seed);
+        let mut best = None;
+        let mut least = f64::INFINITY;
         for _ in 0..self.restarts {
             let mut model = self.choose_centers(features, sample, &mut random)?;
             let mut loss = f64::MAX;
@@ -109,7 +111,8 @@ impl KMeansOptions {
                 }
             }
             if loss < least {
-                (best, least) = (Some(model), loss);
+                best = Some(model);
+                least = loss;
             }
         }
         best
@@ -119,8 +122,9 @@ impl KMeansOptions {
     fn choose_centers(&self, features: &[Feature], sample: &Sample, random: &mut Random) -> Option<KMeans> {
         let Sample { block, weights, .. } = sample;
         let draws = 2 + (self.clusters as f64).ln() as usize;
-        let (mut centers, mut distances, mut chances) =
-            (Vec::new(), vec![f64::MAX; weights.len()], weights.clone());
+        let mut centers = Vec::new();
+        let mut distances = vec![f64::MAX; weights.len()];
+        let mut chances = weights.clone();
         while centers.len() < self.clusters {
             let draw = |_| {
                 let mut center =

@@ -92,7 +92,8 @@ impl ResourceManager {
 
     pub(super) fn shortfall_of(&self, job: JobId, width: usize) -> Shortfall {
         let size = self.pending.needs(job).slot_memory_bytes;
-        let (free, total) = (self.pool.free(&(size..=u64::MAX)), self.pool.total(size));
+        let free = self.pool.free(&(size..=u64::MAX));
+        let total = self.pool.total(size);
         let queue = self.pending.blocking_limit(job, width as u32);
         Shortfall { needed: width as u32, free, total, workers: self.pool.workers.len() as u32, queue }
     }

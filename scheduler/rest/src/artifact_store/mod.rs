@@ -333,7 +333,9 @@ impl Upload {
             Ok((path, name, scripts))
         })
         .await?;
-        let (id, uploaded, bytes) = (name::new_id(&name, owner), Timestamp::wall(), reservation.bytes);
+        let id = name::new_id(&name, owner);
+        let uploaded = Timestamp::wall();
+        let bytes = reservation.bytes;
         let artifact = Artifact { id, name, uploaded, bytes, scripts };
         match &store.shared {
             Some(shared) => {

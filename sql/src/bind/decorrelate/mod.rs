@@ -21,5 +21,5 @@ mod rewriter;
 
 pub use outer_references::of as outer_columns;
 pub use prepare::{prepare, quantified};
-pub use pull_up::subquery_of;
+pub use pull_up::{has_subquery, subquery_of};
 pub use rewriter::{PairwiseSubqueries, add_guards, rewrite};

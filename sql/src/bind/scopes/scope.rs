@@ -25,7 +25,7 @@ use super::{
 use crate::{
     bind::{
         context::Context,
-        decorrelate::outer_references,
+        decorrelate::outer_columns,
         names, sort_aliases,
         subqueries::{query_with, select_all},
     },
@@ -206,7 +206,7 @@ impl<'a> Scope<'a> {
         let subquery = query_with(|select| select.projection = vec![item]).ok()?;
         let plan =
             self.plan(TableFactor::Derived { lateral: false, subquery, alias: None, sample: None }).ok()?;
-        outer_references::of(&plan).ok()
+        outer_columns(&plan).ok()
     }
 
     /// Returns the scope in which these columns are visible too. They hide outer ones of the same name.

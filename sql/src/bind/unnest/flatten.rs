@@ -25,7 +25,7 @@ use thalweg_plan::{
     words::NOT_YET,
 };
 
-use crate::error::PlanError;
+use crate::{bind::decorrelate::has_subquery, error::PlanError};
 
 /// The parameter of the lambda that filters an array.
 const ITEM: &str = "__item";
@@ -194,10 +194,4 @@ fn replace_columns(expr: Expr, replacement: impl Fn(&Column) -> Option<Expr>) ->
         Ok(expr.try_as_col().and_then(&replacement).map_or(Transformed::no(expr), Transformed::yes))
     });
     replaced.data()
-}
-
-fn has_subquery(expr: &Expr) -> bool {
-    use Expr::{Exists, InSubquery, ScalarSubquery, SetComparison};
-    expr.exists(|part| Ok(matches!(part, Exists(_) | InSubquery(_) | ScalarSubquery(_) | SetComparison(_))))
-        .unwrap_or(true)
 }

@@ -119,7 +119,8 @@ pub fn as_cast(literal: &TypedString) -> Option<Expr> {
 
 /// Converts the text of a `TIMESTAMP WITH LOCAL TIME ZONE` literal into a cast.
 pub fn instant(written: String) -> Expr {
-    let (name, digits) = (vec![Ident::new("TIMESTAMP_LTZ")], second_digits(&written).to_string());
+    let name = vec![Ident::new("TIMESTAMP_LTZ")];
+    let digits = second_digits(&written).to_string();
     cast(text(written), DataType::Custom(name.into(), vec![digits]))
 }
 
