@@ -15,10 +15,7 @@ use datafusion::{
     },
 };
 
-use super::{
-    fallible_filters::is_plain,
-    fallible_operands::{branch_on, may_be_key},
-};
+use super::fallible_filters::is_plain;
 use crate::{
     fallible::is_fallible,
     tree::{LogicalTree as _, Tree as _},
@@ -108,6 +105,20 @@ fn common_condition_last(left: &Expr, right: &Expr, schema: &DFSchema) -> Option
         split_last_fallible(right, schema).filter(|(_, last)| *last == common && is_plain(last))?;
     let guard = ordered_or(&left, &right, schema).unwrap_or_else(|| left.or(right));
     Some(guard.and(common.clone()))
+}
+
+/// Returns whether a join could take the condition as a key.
+pub(super) fn may_be_key(condition: &Expr) -> bool {
+    matches!(condition, Expr::BinaryExpr(test)
+        if matches!(test.op, Operator::Eq | Operator::IsNotDistinctFrom)
+            && test.left.any_column_refs()
+            && test.right.any_column_refs())
+}
+
+/// Returns `CASE condition WHEN TRUE THEN ...`, which the simplifier does not turn into `AND` and `OR`.
+pub(super) fn branch_on(condition: Expr, branches: Vec<(bool, Expr)>, otherwise: Option<Expr>) -> Expr {
+    let branches = branches.into_iter().map(|(truth, value)| (Box::new(lit(truth)), Box::new(value)));
+    Expr::Case(Case::new(Some(Box::new(condition)), branches.collect(), otherwise.map(Box::new)))
 }
 
 /// Returns the other operands of an `AND`, and the last one that may fail.

@@ -10,7 +10,7 @@ use datafusion::{
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
 };
 
-use super::{fallible_filters::is_plain, fallible_operands::branch_on};
+use super::{fallible_branches::branch_on, fallible_filters::is_plain};
 use crate::{fallible::is_fallible, functions::user::ExternalFunction, hinted::HintedNode, tree::Tree as _};
 
 /// Must run after `push_down_filter`.

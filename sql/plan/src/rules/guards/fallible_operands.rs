@@ -8,7 +8,7 @@ use datafusion::{
     },
     functions::core::nullif,
     logical_expr::{
-        Case, Expr, ExprSchemable as _, LogicalPlan, Operator, binary_expr,
+        Expr, ExprSchemable as _, LogicalPlan, Operator, binary_expr,
         expr_rewriter::NamePreserver,
         lit, try_cast,
         utils::{merge_schema, split_conjunction},
@@ -16,7 +16,10 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-use super::{fallible_branches::keep_order, fallible_filters::is_plain};
+use super::{
+    fallible_branches::{branch_on, keep_order, may_be_key},
+    fallible_filters::is_plain,
+};
 use crate::{
     fallible::{DIVISIONS, is_fallible},
     functions::conversion::{cast_call, cast_parts},
@@ -83,14 +86,6 @@ fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<
     }
     let has_copies = !copies.is_empty();
     Ok(Transformed::new_transformed(copies.into_iter().fold(predicate, Expr::and), has_copies))
-}
-
-/// Returns whether a join could take the condition as a key.
-pub(super) fn may_be_key(condition: &Expr) -> bool {
-    matches!(condition, Expr::BinaryExpr(test)
-        if matches!(test.op, Operator::Eq | Operator::IsNotDistinctFrom)
-            && test.left.any_column_refs()
-            && test.right.any_column_refs())
 }
 
 /// Makes a cast or a division return NULL where it would fail.
@@ -189,12 +184,6 @@ fn stop_at_null(condition: &mut Expr, schema: &DFSchema) {
             *logic.left = std::mem::take(&mut *logic.left).is_true();
         }
     }
-}
-
-/// Returns `CASE condition WHEN TRUE THEN ...`, which the simplifier does not turn into `AND` and `OR`.
-pub(super) fn branch_on(condition: Expr, branches: Vec<(bool, Expr)>, otherwise: Option<Expr>) -> Expr {
-    let branches = branches.into_iter().map(|(truth, value)| (Box::new(lit(truth)), Box::new(value)));
-    Expr::Case(Case::new(Some(Box::new(condition)), branches.collect(), otherwise.map(Box::new)))
 }
 
 fn is_small(expr: &Expr) -> bool {
