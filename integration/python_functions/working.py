@@ -20,6 +20,11 @@ def shown(*values: Any) -> str:
     return " ".join(map(repr, values))
 
 
+def drawn(_: int) -> int:
+    """Counts as deterministic, but never gives a value twice."""
+    return next(COUNTER)
+
+
 @udf(deterministic=False)
 def ticket() -> int:
     return next(COUNTER)

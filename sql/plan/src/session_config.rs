@@ -54,7 +54,7 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     analyzer_rules.push(Arc::new(functions::operators::CheckedComparisons { is_legacy }));
     analyzer_rules.push(Arc::new(functions::conversion::CommonDecimals));
     analyzer_rules.push(Arc::new(functions::operators::CheckedProducts));
-    analyzer_rules.push(Arc::new(functions::user::UserCalls));
+    analyzer_rules.push(Arc::new(functions::user::UserCalls { is_legacy }));
     analyzer_rules.push(Arc::new(functions::aggregate::LowerAggregates { is_legacy }));
     if !is_legacy {
         analyzer_rules.push(Arc::new(rules::FallibleOperands));

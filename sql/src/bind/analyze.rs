@@ -40,7 +40,7 @@ impl Binder<'_> {
 
     /// Analyzes the body of a SQL function. The functions that it calls are inlined together with it.
     pub(super) fn analyze_body(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-        self.analyze_without(plan, UserCalls.name())
+        self.analyze_without(plan, UserCalls::default().name())
     }
 
     fn analyze_without(&self, plan: LogicalPlan, skipped: &str) -> Result<LogicalPlan, PlanError> {

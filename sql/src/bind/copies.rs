@@ -8,7 +8,7 @@ use std::{
 
 use datafusion::{
     common::{
-        DFSchemaRef, Result,
+        DFSchemaRef, Result, plan_err,
         tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
     execution::SessionState,
@@ -53,6 +53,46 @@ impl WithQueries {
         known.push((Arc::clone(schema), id.clone()));
         id
     }
+}
+
+/// A `WITH` query that reads an outer row cannot be shared. Refuses one with several readers if it draws random
+/// values, and warns if its rows only might differ.
+pub fn check_correlated(plan: &LogicalPlan, with_names: &[String], mode: RuntimeMode) -> Result<()> {
+    plan.visit_plans(|scope| {
+        let LogicalPlan::Subquery(scope) = scope else { return Ok(TreeNodeRecursion::Continue) };
+        let mut seen: Vec<LogicalPlan> = Vec::new();
+        scope.subquery.visit_plans(|node| {
+            if let LogicalPlan::SubqueryAlias(query) = node
+                && with_names.iter().any(|name| name == query.alias.table())
+                && !outer_columns(node)?.is_empty()
+            {
+                if seen.contains(node) {
+                    check_second_reader(node, query.alias.table(), mode)?;
+                }
+                seen.push(node.clone());
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })
+    })?;
+    Ok(())
+}
+
+fn check_second_reader(query: &LogicalPlan, name: &str, mode: RuntimeMode) -> Result<()> {
+    let is_random = query.exists(|node| {
+        Ok(node.expressions().iter().any(Expr::is_volatile) && !outer_columns(node)?.is_empty())
+    })?;
+    if is_random {
+        return plan_err!(
+            "`WITH` query `{name}` reads an outer row and calls a nondeterministic function, so its readers \
+             would get different rows: call the function in a `WITH` query that reads no outer row"
+        );
+    }
+    if !is_repeatable(query, mode) {
+        tracing::warn!(
+            "`WITH` query `{name}` reads an outer row, so each reader computes it and may get other rows"
+        );
+    }
+    Ok(())
 }
 
 /// Marks a plan that is about to be copied, unless it is repeatable. Of a correlated plan, it marks the

@@ -186,7 +186,8 @@ impl<'a> Binder<'a> {
         let references = relations::references(&ast);
         let tables = self.table_sources(references, with_options).await?;
         let context = context::Context::new(self.state, tables, &functions, self.mode).with_models(models);
-        let mut context = context.with_queries(relations::cte_names(&ast));
+        let cte_names = relations::cte_names(&ast);
+        let mut context = context.with_queries(cte_names.clone());
         if !is_legacy {
             context = context.with_shift_defaults(self.widens(false));
         }
@@ -207,6 +208,9 @@ impl<'a> Binder<'a> {
         let statement = ast::Statement::Query(ast);
         let plan = planner.sql_statement_to_plan(statement).map_err(PlanError::from).map_err(suggest)?;
         depth::check(&plan)?;
+        if !is_legacy && !cte_names.is_empty() {
+            copies::check_correlated(&plan, &cte_names, self.mode)?;
+        }
         let plan = match has_ordered_steps {
             true => step_order::apply(plan, attempt.is_result && self.unbounded(query)?.is_none())?,
             false => plan,

@@ -30,7 +30,8 @@ impl Binder<'_> {
 
     /// Corrects DataFusion's plan. Must run before type coercion, which pairs the fields of rows by name.
     pub(super) fn rewrite_nested(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
-        let plan = row_unions::align(unnest::flatten(row_subqueries::unpack(plan)?)?)?;
+        let plan =
+            row_unions::align(unnest::flatten(row_subqueries::unpack(plan)?, self.has_legacy_plan())?)?;
         if self.has_legacy_state() {
             // The state of a join on maps is keyed by unsorted maps.
             return Ok(plan);

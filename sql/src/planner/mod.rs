@@ -56,7 +56,7 @@ use self::{
     checks::Checks,
     fragmenter::{DraftEdge, DraftVertex, Fragmenter, Need},
     physical::BatchPlanner,
-    shared_queries::SharedQueries,
+    shared_queries::{SharedQueries, SharedViews},
     split_assigner::SplitAssigner,
 };
 pub use self::{
@@ -195,23 +195,29 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
 /// inserts and a Top-N. Each then keeps its copy.
 async fn stream(request: &PlanRequest<'_>) -> Result<streaming::StreamPlan, PlanError> {
     if thalweg_graph::job_graph::has_legacy_plan(request.options) {
-        return Box::pin(stream_with(request, false)).await;
+        return Box::pin(stream_with(request, SharedViews::None)).await;
     }
-    let reason = match Box::pin(stream_with(request, true)).await {
+    let reason = match Box::pin(stream_with(request, SharedViews::All)).await {
         Ok(plan) => return Ok(plan),
         Err(error) => error.sql.message,
     };
-    let plan = Box::pin(stream_with(request, false)).await?;
+    let mut which = " with `OVER`";
+    let mut plan = Box::pin(stream_with(request, SharedViews::WithoutOver)).await;
+    if plan.is_err() {
+        which = "";
+        plan = Box::pin(stream_with(request, SharedViews::None)).await;
+    }
+    let plan = plan?;
     tracing::warn!(
         job = %request.job,
-        "views and `WITH` queries are computed for each reader, whose rows may differ; sharing them failed: {reason}"
+        "views and `WITH` queries{which} are computed for each reader, whose rows may differ; sharing them failed: {reason}"
     );
     Ok(plan)
 }
 
 async fn stream_with(
     request: &PlanRequest<'_>,
-    shares_named: bool,
+    shared_views: SharedViews,
 ) -> Result<streaming::StreamPlan, PlanError> {
     let assigner = assigner(request)?;
     let parallelism = request.target.partitions() as u32;
@@ -223,7 +229,7 @@ async fn stream_with(
         async_lookup: AsyncLookup::of(request.options)?,
         takes_checkpoints: !interval.is_zero(),
         reuse_sources: request.options.get(&options::REUSE_SOURCE)?,
-        shares_named,
+        shared_views,
     };
     let late = request.late.as_ref();
     streaming::plan(&request.roots, late, &request.operators, request.state, &assigner, settings).await
@@ -303,7 +309,7 @@ fn optimize_batch(
 ) -> Result<(Vec<LogicalPlan>, SharedQueries), PlanError> {
     let inputs = request.operators.iter().flat_map(|operator| &operator.inputs);
     let bound = request.roots.iter().map(|root| &root.plan).chain(inputs).cloned().collect();
-    let (bound, mut shared) = SharedQueries::extract(bound, RuntimeMode::Batch, true)?;
+    let (bound, mut shared) = SharedQueries::extract(bound, RuntimeMode::Batch, SharedViews::All)?;
     let mut plans = Vec::with_capacity(bound.len());
     for (at, plan) in bound.into_iter().enumerate() {
         let plan = physical::optimized(plan, state).map_err(PlanError::from);

@@ -109,6 +109,7 @@ pub fn logical_rules() -> Vec<LogicalRule> {
         };
         rules.extend(guarded);
     }
+    rules.push(Arc::new(guards::CalledColumns));
     rules.push(Arc::new(guards::FallibleKeys::IntoFilter));
     rules.push(Arc::new(guards::FallibleKeys::Guard));
     rules.push(Arc::new(CanonicalFloats::All));

@@ -15,27 +15,28 @@ use datafusion::{
     },
     functions_nested::expr_fn::array_filter,
     logical_expr::{
-        Expr, Join, LogicalPlan, LogicalPlanBuilder, lambda, lambda_var, lit, utils::conjunction,
+        Expr, Join, LogicalPlan, LogicalPlanBuilder, ident, lambda, lambda_var, lit, utils::conjunction,
     },
     optimizer::{AnalyzerRule as _, analyzer::type_coercion::TypeCoercion},
 };
-use thalweg_graph::sql_error::SqlErrorCode;
+use thalweg_graph::{RuntimeMode, sql_error::SqlErrorCode};
 use thalweg_plan::{
+    functions::user::append_column,
     tree::{LogicalTree as _, Tree as _},
     words::NOT_YET,
 };
 
-use crate::{bind::decorrelate::has_subquery, error::PlanError};
+use crate::{bind::decorrelate::has_subquery, error::PlanError, sharing::repeatable::has_repeatable_calls};
 
 /// The parameter of the lambda that filters an array.
 const ITEM: &str = "__item";
 
 /// Replaces each join whose right side is an `UNNEST` of left-side columns with an `Unnest` node.
-pub fn flatten(plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+pub fn flatten(plan: LogicalPlan, is_legacy: bool) -> Result<LogicalPlan, PlanError> {
     let flat = plan.rewrite_plans_up(|node| {
         if let LogicalPlan::Join(join) = &node
             && matches!(join.join_type, JoinType::Inner | JoinType::Left)
-            && let Some(lateral) = Lateral::of(&join.right, join)?
+            && let Some(lateral) = Lateral::of(&join.right, join, is_legacy)?
             && !join.right.all_out_ref_exprs().is_empty()
         {
             return lateral.joined(join).map(Transformed::yes);
@@ -52,12 +53,14 @@ struct Lateral {
     /// The name of each array's items.
     items: Vec<Column>,
     columns: Vec<Expr>,
+    /// Columns that must be computed once, each with the condition that precedes it.
+    computed: Vec<(Option<Expr>, Expr)>,
     conditions: Vec<Expr>,
 }
 
 impl Lateral {
     /// Returns `None` if `plan`, a part of the right side of `join`, does anything else.
-    fn of(plan: &LogicalPlan, join: &Join) -> Result<Option<Self>> {
+    fn of(plan: &LogicalPlan, join: &Join, is_legacy: bool) -> Result<Option<Self>> {
         let left = join.left.schema();
         if let LogicalPlan::Unnest(unnest) = plan
             && let LogicalPlan::Projection(arrays) = &*unnest.input
@@ -71,11 +74,12 @@ impl Lateral {
                 arrays: arrays.collect::<Result<_>>()?,
                 items,
                 columns,
+                computed: vec![],
                 conditions: vec![],
             }));
         }
         let [input] = plan.inputs()[..] else { return Ok(None) };
-        let Some(mut below) = Self::of(input, join)? else { return Ok(None) };
+        let Some(mut below) = Self::of(input, join, is_legacy)? else { return Ok(None) };
         let inline = |expr: &Expr| from_left(below.inline(expr.clone().unalias(), input.schema())?, left);
         match plan {
             _ if plan.expressions().iter().any(has_subquery) => return Ok(None),
@@ -94,10 +98,23 @@ impl Lateral {
                         .all(|expr| matches!(expr.clone().unalias(), Expr::Column(_))) =>
             {
                 below.columns = projection.expr.iter().map(inline).collect::<Result<_>>()?;
+                if join.join_type == JoinType::Inner && !is_legacy {
+                    below.name_calls();
+                }
             }
             _ => return Ok(None),
         }
         Ok(Some(below))
+    }
+
+    /// Keeps [`Self::inline`] from copying a call that may give another value each time.
+    fn name_calls(&mut self) {
+        for value in self.columns.iter_mut().filter(|value| !has_repeatable_calls(value, RuntimeMode::Batch))
+        {
+            let name = format!("{ITEM}_value_{}", self.computed.len());
+            let call = std::mem::replace(value, ident(&name));
+            self.computed.push((conjunction(self.conditions.drain(..)), call.alias(name)));
+        }
     }
 
     /// Replaces the columns of `schema`, which names `self.columns`, with their definitions.
@@ -117,7 +134,10 @@ impl Lateral {
             self.conditions.extend(on);
             self.filter_array(&join.left)?;
         }
-        let rows = self.repeat_rows(&join.left, empty)?;
+        let mut rows = self.repeat_rows(&join.left, empty)?;
+        for (condition, value) in self.computed {
+            rows = append_column(filtered(rows, condition)?.build()?, value)?.into();
+        }
         let named = self.columns.into_iter().zip(join.right.schema().columns());
         let named = named.map(|(value, column)| value.alias_qualified(column.relation, column.name));
         let left = join.left.schema().columns().into_iter().map(Expr::Column);

@@ -19,7 +19,10 @@ use datafusion::{
     physical_plan::ExecutionPlan,
 };
 use thalweg_graph::RuntimeMode;
-use thalweg_plan::{tree::LogicalTree as _, versions::AsOf};
+use thalweg_plan::{
+    tree::{LogicalTree as _, Tree as _},
+    versions::AsOf,
+};
 
 use self::table::SharedTable;
 pub(super) use self::table::scanned_query;
@@ -37,6 +40,28 @@ pub(super) struct SharedQueries {
     columns: Vec<Vec<usize>>,
 }
 
+/// Which of the views and `WITH` queries that are not repeatable are computed once. Each reader of another one
+/// keeps its copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SharedViews {
+    All,
+    /// In a stream, the operator for a rank depends on the filter of its reader.
+    WithoutOver,
+    None,
+}
+
+impl SharedViews {
+    fn includes(self, view: &LogicalPlan) -> bool {
+        match self {
+            Self::All => true,
+            Self::WithoutOver => {
+                !view.exists(|node| Ok(matches!(node, LogicalPlan::Window(_)))).unwrap_or(true)
+            }
+            Self::None => false,
+        }
+    }
+}
+
 /// The copies that have one mark.
 struct Copies {
     first: LogicalPlan,
@@ -45,14 +70,13 @@ struct Copies {
 }
 
 impl SharedQueries {
-    /// Returns the plans without marks, and the queries that they now scan. Unless `shares_named`, each reader
-    /// of a view or a `WITH` query keeps its copy.
+    /// Returns the plans without marks, and the queries that they now scan.
     pub fn extract(
         plans: Vec<LogicalPlan>,
         mode: RuntimeMode,
-        shares_named: bool,
+        views: SharedViews,
     ) -> Result<(Vec<LogicalPlan>, Self)> {
-        let shares = |rows: &LogicalPlan| shares_named && !is_repeatable(rows, mode);
+        let shares = |rows: &LogicalPlan| views.includes(rows) && !is_repeatable(rows, mode);
         let mut copies = HashMap::new();
         let mut marked = Vec::with_capacity(plans.len());
         for plan in plans {

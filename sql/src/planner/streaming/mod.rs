@@ -68,7 +68,7 @@ use self::{
     translate::Translator,
     vertex::{StreamVertex, Uids, VertexInput, scanned_table},
 };
-use super::{Root, RootOutput, split_assigner::SplitAssigner};
+use super::{Root, RootOutput, shared_queries::SharedViews, split_assigner::SplitAssigner};
 use crate::{bind::BoundOperator, error::PlanError};
 use thalweg_plan::{
     changelog_mode::ChangelogMode,
@@ -95,8 +95,7 @@ pub(super) struct JobSettings {
     pub takes_checkpoints: bool,
     /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
-    /// Whether views and `WITH` queries that are not repeatable are computed once.
-    pub shares_named: bool,
+    pub shared_views: SharedViews,
 }
 
 /// A planned streaming job.
@@ -119,7 +118,7 @@ pub(super) async fn plan(
     settings: JobSettings,
 ) -> Result<StreamPlan, PlanError> {
     let JobSettings { parallelism, key_groups, mini_batch, async_lookup, takes_checkpoints, .. } = settings;
-    let JobSettings { reuse_sources, shares_named, .. } = settings;
+    let JobSettings { reuse_sources, shared_views, .. } = settings;
     let reports_late_rows = late.is_some();
     let options = state.config().get_extension::<Options>().unwrap_or_default();
     let legacy_state = options.get(&LEGACY_STATE)?;
@@ -127,7 +126,7 @@ pub(super) async fn plan(
     let mut graph = GraphBuilder::default();
     // Plan the late rows sink last, when all operators that drop late rows are known.
     let roots: Vec<&Root> = roots.iter().chain(late).collect();
-    let optimization = Optimization { state, whole_rows: reports_late_rows, reuse_sources, shares_named };
+    let optimization = Optimization { state, whole_rows: reports_late_rows, reuse_sources, shared_views };
     let inputs = operators.iter().flat_map(|operator| &operator.inputs);
     let plans =
         optimization.optimize(inputs.chain(roots.iter().map(|root| &root.plan)).cloned().collect()).await;
@@ -137,7 +136,7 @@ pub(super) async fn plan(
         false => plans.into_iter().map(super::volatile_operands::lower).collect::<Result<_, _>>()?,
     };
     // The added limit has state, which the plans from before shared queries lack.
-    let plans = match shares_named {
+    let plans = match shared_views != SharedViews::None {
         true => plans.into_iter().map(model_limit::push_down).collect::<Result<Vec<_>, _>>()?,
         false => plans,
     };

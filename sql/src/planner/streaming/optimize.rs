@@ -20,7 +20,10 @@ use thalweg_plan::{
 };
 
 use super::source_reuse::SharedSources;
-use crate::planner::{read_fields, shared_queries::SharedQueries};
+use crate::planner::{
+    read_fields,
+    shared_queries::{SharedQueries, SharedViews},
+};
 
 /// The optimizer rules that streaming skips. The first relies on ordered or bounded input. The second would
 /// hide the keys by which Top-N and windows are recognized. The next two would change what stored state means.
@@ -35,8 +38,13 @@ const BATCH_ONLY: &[&str] = &[
 
 /// The rules that streaming needs even if the optimizer is disabled. They move conditions to where interval
 /// joins, window joins and Top-N are recognized.
-const STREAMING_REQUIRED: &[&str] =
-    &["release_null_safe_keys", "eliminate_cross_join", "push_down_filter", "restore_null_safe_keys"];
+const STREAMING_REQUIRED: &[&str] = &[
+    "release_null_safe_keys",
+    "eliminate_cross_join",
+    "push_down_filter",
+    "restore_null_safe_keys",
+    "called_columns",
+];
 
 /// The rules that change the keys of a join or an aggregation from those that legacy state has.
 const NEWER_THAN_LEGACY_STATE: &[&str] =
@@ -52,8 +60,7 @@ pub(super) struct Optimization<'a> {
     pub whole_rows: bool,
     /// Whether consumers of a table share one scan even if their projections and filters differ.
     pub reuse_sources: bool,
-    /// Whether views and `WITH` queries that are not repeatable are computed once.
-    pub shares_named: bool,
+    pub shared_views: SharedViews,
 }
 
 /// The optimized plans of one job.
@@ -67,7 +74,7 @@ impl Optimization<'_> {
     /// Optimizes all plans of the job together, so that they can share scans.
     pub async fn optimize(&self, plans: Vec<LogicalPlan>) -> Result<Optimized> {
         let (mut plans, mut shared) =
-            SharedQueries::extract(plans, RuntimeMode::Streaming, self.shares_named)?;
+            SharedQueries::extract(plans, RuntimeMode::Streaming, self.shared_views)?;
         if !self.reuse_sources {
             let plans = self.apply_to_all(plans, shared)?.into_iter().map(read_fields::push_into_scans);
             return Ok(Optimized { plans: plans.collect::<Result<_>>()?, widened_scans: Vec::new() });
@@ -94,7 +101,7 @@ impl Optimization<'_> {
         if NEWER_THAN_LEGACY_STATE.contains(&rule) && given.get(&options::LEGACY_STATE).unwrap_or_default() {
             return false;
         }
-        if rule == "guard_fallible_keys" && has_legacy_plan(&given) {
+        if matches!(rule, "guard_fallible_keys" | "called_columns") && has_legacy_plan(&given) {
             return false;
         }
         let is_enabled = self.state.optimizers().iter().any(|enabled| enabled.name() == rule);

@@ -1,7 +1,7 @@
 //! The analyzer rule for calls of users' functions: casts their arguments, and inlines SQL functions.
 //!
 //! A volatile argument that the body reads twice is computed by a projection below, so that both see one
-//! value.
+//! value. In a select list, so is an argument that calls a user's function.
 
 use std::sync::Arc;
 
@@ -19,7 +19,12 @@ use datafusion::{
     optimizer::AnalyzerRule,
 };
 
-use super::{external::ExternalFunction, overloads::Overloads, sql::SqlFunction};
+use super::{
+    external::{ExternalFunction, calls_user},
+    lazy_columns::{LazyColumns, append_column, reads_only_row},
+    overloads::Overloads,
+    sql::SqlFunction,
+};
 use crate::{
     functions::{conversion::cast_expr, declared::TypedCall},
     sql_type::SqlType,
@@ -32,8 +37,11 @@ const TERMS_MAX: usize = 20_000;
 const DEPTH_MAX: usize = 1_000;
 
 /// Must run after type coercion, which settles the types of the arguments.
-#[derive(Debug)]
-pub struct UserCalls;
+#[derive(Debug, Default)]
+pub struct UserCalls {
+    /// Whether `table.exec.legacy-plan` applies.
+    pub is_legacy: bool,
+}
 
 impl AnalyzerRule for UserCalls {
     fn name(&self) -> &str {
@@ -44,7 +52,8 @@ impl AnalyzerRule for UserCalls {
         let mut is_changed = false;
         let plan = plan.rewrite_plans_up(|node| {
             // An inlined expression may be NOT NULL where the call was not.
-            let node = rewrite_node(if is_changed { node.recompute_schema()? } else { node })?;
+            let node =
+                rewrite_node(if is_changed { node.recompute_schema()? } else { node }, self.is_legacy)?;
             is_changed |= node.transformed;
             Ok(node)
         });
@@ -52,7 +61,7 @@ impl AnalyzerRule for UserCalls {
     }
 }
 
-fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+fn rewrite_node(node: LogicalPlan, is_legacy: bool) -> Result<Transformed<LogicalPlan>> {
     let mut has_call = false;
     node.visit_expressions(|expr| {
         has_call |= expr.exists(|part| Ok(overloads_of(part).is_some()))?;
@@ -64,8 +73,22 @@ fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     use LogicalPlan::{Aggregate, Filter, Sort, Window};
     let can_compute_below =
         matches!(node, LogicalPlan::Projection(_) | Aggregate(_) | Filter(_) | Sort(_) | Window(_));
-    let mut rewriter =
-        Rewriter { schema: merge_schema(&node.inputs()), can_compute_below, below: Vec::new(), terms: 0 };
+    // A condition may become a join's key, and the expressions of `MATCH_RECOGNIZE` must stay together.
+    let shares_user_calls = !is_legacy
+        && matches!(&node, LogicalPlan::Projection(it)
+            if it.expr.iter().all(reads_only_row) && !matches!(*it.input, LogicalPlan::Extension(_)));
+    let is_condition = matches!(node, Filter(_));
+    let schema = merge_schema(&node.inputs());
+    let lazy = LazyColumns::new(format!("__argument_{}_", schema.fields().len()));
+    let mut rewriter = Rewriter {
+        schema,
+        can_compute_below,
+        shares_user_calls,
+        is_legacy,
+        below: Vec::new(),
+        lazy,
+        terms: 0,
+    };
     let (names, columns) = (NamePreserver::new(&node), node.schema().columns());
     let node = node.rewrite_expressions(|expr| {
         let name = names.save(&expr);
@@ -73,23 +96,20 @@ fn rewrite_node(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
             rewriter.terms = 0;
             rewriter.call(part)
         });
-        Ok(rewritten?.update_data(|expr| name.restore(expr)))
+        rewritten?.map_data(|expr| Ok(name.restore(rewriter.lazy.resolve(expr, is_condition)?)))
     })?;
     node.map_data(|node| {
         let node = node.map_children(|input| {
-            let extended = rewriter.below.drain(..).try_fold(input, |input, value| {
-                let passed = input.schema().columns();
-                project(input, passed, Some(value))
-            });
-            extended.map(Transformed::yes)
+            let extended = rewriter.below.drain(..).try_fold(input, append_column)?;
+            rewriter.lazy.append_to(extended).map(Transformed::yes)
         })?;
         let node = node.data.recompute_schema()?;
-        if node.schema().fields().len() == columns.len() { Ok(node) } else { project(node, columns, None) }
+        if node.schema().fields().len() == columns.len() { Ok(node) } else { project(node, columns) }
     })
 }
 
-fn project(input: LogicalPlan, columns: Vec<Column>, added: Option<Expr>) -> Result<LogicalPlan> {
-    let values = columns.into_iter().map(Expr::Column).chain(added).collect();
+fn project(input: LogicalPlan, columns: Vec<Column>) -> Result<LogicalPlan> {
+    let values = columns.into_iter().map(Expr::Column).collect();
     Projection::try_new(values, Arc::new(input)).map(LogicalPlan::Projection)
 }
 
@@ -111,11 +131,15 @@ fn overloads_of(expr: &Expr) -> Option<&Overloads> {
 
 /// Rewrites the calls of one operator.
 struct Rewriter {
-    /// The input columns, and those of `below`.
+    /// The input columns, and those of `below` and `lazy`.
     schema: DFSchema,
     can_compute_below: bool,
+    shares_user_calls: bool,
+    is_legacy: bool,
     /// The arguments to compute first, with their names. Each may read the earlier ones.
     below: Vec<Expr>,
+    /// The arguments to compute only for the rows that reach their call.
+    lazy: LazyColumns,
     terms: usize,
 }
 
@@ -160,7 +184,7 @@ impl Rewriter {
         let reads = function.body.column_refs_counts();
         for (parameter, argument) in function.parameters.iter().zip(&mut arguments) {
             let count = reads.get(&Column::new_unqualified(parameter)).copied().unwrap_or(0);
-            if count > 1 && argument.is_volatile() {
+            if count > 1 && (argument.is_volatile() || self.shares_user_calls && calls_user(argument)) {
                 *argument = self.compute_below(name, std::mem::take(argument))?;
             }
             self.count(name, terms(argument)? * count)?;
@@ -195,7 +219,11 @@ impl Rewriter {
         let value = argument.alias(&column.name);
         let added = DFSchema::new_with_metadata(vec![value.to_field(&self.schema)?], Default::default())?;
         self.schema.merge(&added);
-        self.below.push(value);
+        if !self.is_legacy && (value.any_column_refs() || calls_user(&value)) {
+            self.lazy.define(Expr::Column(column.clone()), value.unalias());
+        } else {
+            self.below.push(value);
+        }
         Ok(Expr::Column(column))
     }
 

@@ -312,6 +312,14 @@ impl Hash for ExternalFunction {
     }
 }
 
+/// Returns whether the expression calls a scalar function in Java, Python or Rust.
+pub fn calls_user(expr: &Expr) -> bool {
+    let found = expr.exists(|part| {
+        Ok(matches!(part, Expr::ScalarFunction(call) if ExternalFunction::of_scalar(&call.func).is_some()))
+    });
+    found.unwrap_or(true)
+}
+
 /// Returns whether an expression of the node calls a user's scalar function.
 pub fn calls_user_function(node: &Arc<dyn ExecutionPlan>) -> Result<bool> {
     let mut found = false;

@@ -7,10 +7,12 @@
 mod overloads;
 mod collected;
 mod external;
+mod lazy_columns;
 mod sql;
 mod calls;
 
 pub use calls::UserCalls;
-pub use external::{ExternalFunction, OF_ARRAYS, Runner, TaskRunner, calls_user_function};
+pub use external::{ExternalFunction, OF_ARRAYS, Runner, TaskRunner, calls_user, calls_user_function};
+pub use lazy_columns::{LazyColumns, append_column};
 pub use overloads::{Choice, Overloads};
 pub use sql::SqlFunction;

@@ -21,7 +21,7 @@ use datafusion::{
 };
 
 use super::calls::{Calls, columns_of};
-use crate::{exec::key_filter::join_columns, tree::Tree as _};
+use crate::{exec::key_filter::join_columns, fallible::has_user_call, tree::Tree as _};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -41,7 +41,8 @@ impl Level {
     /// without columns go to the `larger` side.
     pub fn below(&self, larger: JoinSide) -> Result<Option<Self>> {
         if let Some(projection) = self.node.downcast_ref::<ProjectionExec>() {
-            if projection.expr().iter().any(|column| is_volatile(&column.expr)) {
+            if projection.expr().iter().any(|column| is_volatile(&column.expr) || has_user_call(&column.expr))
+            {
                 return Ok(None);
             }
             return Ok(Some(Self {

@@ -2,7 +2,7 @@
 //!
 //! Physical names have no table, so `o.id` and `c.id` are both `id`. DataFusion then filters by the wrong
 //! column. While it runs, a [`PushdownGuardExec`] above each such node holds back the filters on those names.
-//! It also holds back filters on a column such as `RAND() AS r`, which would get a call of their own, and
+//! It also holds back filters on a column such as `RAND()` or `f(x)`, which would repeat the call, and
 //! keeps [fallible](crate::fallible) filters above the joins and filters that drop rows before them.
 
 use std::{collections::HashSet, fmt, sync::Arc};
@@ -29,7 +29,10 @@ use datafusion::{
     },
 };
 
-use crate::{fallible::may_fail, tree::Tree as _};
+use crate::{
+    fallible::{has_user_call, may_fail},
+    tree::Tree as _,
+};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -64,7 +67,10 @@ fn add_guard(node: Plan) -> Transformed<Plan> {
     }
     held_back.extend(reused_names(&node));
     if let Some(projection) = node.downcast_ref::<ProjectionExec>() {
-        let volatile = projection.expr().iter().filter(|column| is_volatile(&column.expr));
+        let volatile = projection
+            .expr()
+            .iter()
+            .filter(|column| is_volatile(&column.expr) || has_user_call(&column.expr));
         held_back.extend(volatile.map(|column| column.alias.clone()));
     }
     if held_back.is_empty() && !node.is::<FilterExec>() && !node.is::<HashJoinExec>() {

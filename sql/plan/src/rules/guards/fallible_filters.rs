@@ -13,8 +13,12 @@ use datafusion::{
     optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule},
 };
 
-use super::filters::GuardedPushDownFilter;
-use crate::{fallible::is_fallible, tree::Tree as _};
+use super::{
+    called_columns::{copies_call, depends_on, with_key_columns},
+    filters::GuardedPushDownFilter,
+    lenient::lenient_copy,
+};
+use crate::{fallible::is_fallible, functions::user::calls_user, tree::Tree as _};
 
 /// Takes the place of DataFusion's `push_down_filter`.
 #[derive(Debug, Default)]
@@ -31,14 +35,32 @@ impl OptimizerRule for OrderedPushDownFilter {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         let (conditions, input) = split_filters(&plan);
-        let (fallible, safe): (Vec<_>, Vec<_>) =
-            conditions.into_iter().partition(|condition| is_fallible(condition, input.schema()));
+        let mut fallible: Vec<Expr> = Vec::new();
+        let mut safe = Vec::new();
+        for condition in conditions {
+            // Further down, a condition has the definitions of its columns. It must not overtake their guards.
+            let is_ordered = is_fallible(&condition, input.schema())
+                || depends_on(&condition, input, |value, _| calls_user(value))
+                || !fallible.is_empty() && depends_on(&condition, input, is_fallible);
+            if is_ordered {
+                fallible.push(condition);
+            } else {
+                safe.push(condition);
+            }
+        }
         if fallible.is_empty() {
             return self.push(plan, config);
         }
+        for condition in &fallible {
+            if let Some(copy) = pruning_copy(input, condition)
+                && !safe.contains(&copy)
+            {
+                safe.push(copy);
+            }
+        }
         // A condition that must move takes those before it along, since they may guard it.
         let required = fallible.iter().rposition(|condition| is_required_in(input, condition));
-        let mut pushed = self.push(filtered(input.clone(), safe)?, config)?.data;
+        let mut pushed = self.push(filtered(with_key_columns(input, &fallible)?, safe)?, config)?.data;
         for (position, condition) in fallible.into_iter().enumerate() {
             pushed = self.push_fallible(pushed, condition, Some(position) <= required, config)?;
         }
@@ -80,14 +102,16 @@ impl OrderedPushDownFilter {
         config: &dyn OptimizerConfig,
     ) -> Result<LogicalPlan> {
         let (earlier, input) = split_filters(&plan);
-        let moves = is_required
+        let is_held = earlier.iter().chain([&condition]).any(|it| copies_call(it, input));
+        let is_wanted = is_required
             || match input {
-                LogicalPlan::TableScan(_) => true,
+                LogicalPlan::TableScan(_) => earlier.is_empty() || pruning_copy(input, &condition).is_none(),
                 LogicalPlan::Join(join) => earlier.is_empty() && keeps_rows_for(join, &condition),
                 // It drops the rows whose arrays are empty.
                 LogicalPlan::Unnest(_) => false,
                 _ => earlier.is_empty(),
             };
+        let moves = is_wanted && !is_held;
         let pushed = match input.clone() {
             input if !moves => filtered(input, vec![condition])?,
             // DataFusion would also derive a condition for each side from an `OR`.
@@ -103,7 +127,7 @@ impl OrderedPushDownFilter {
         };
         let (later, input) = split_filters(&pushed);
         // A random condition keeps a filter of its own, so that those below it can still move.
-        if !moves && earlier.iter().any(Expr::is_volatile) {
+        if !is_wanted && earlier.iter().any(Expr::is_volatile) {
             return filtered(plan, later);
         }
         filtered(input.clone(), [earlier, later].concat())
@@ -132,22 +156,44 @@ fn is_required_in(plan: &LogicalPlan, condition: &Expr) -> bool {
         Ok(match node {
             LogicalPlan::Join(join) if join.on.is_empty() => reads_both_sides(join, condition),
             LogicalPlan::Join(join) => join.on.iter().any(|(left, right)| {
-                is_fallible(left, join.left.schema()) || is_fallible(right, join.right.schema())
+                [(left, join.left.schema()), (right, join.right.schema())].into_iter().any(|(key, side)| {
+                    // In a lower join, the condition's columns may have other names.
+                    is_fallible(key, side) && (!std::ptr::eq(node, plan) || reads(condition, side))
+                })
             }),
             LogicalPlan::Projection(projection) => projection
                 .expr
                 .iter()
                 .any(|value| shares_column(value) && is_fallible(value, projection.input.schema())),
-            LogicalPlan::TableScan(scan) => {
-                is_plain(condition)
-                    && columns.iter().all(|column| scan.source.schema().index_of(&column.name).is_ok())
-                    && scan.source.supports_filters_pushdown(&[condition])?
-                        == [TableProviderFilterPushDown::Exact]
-            }
             _ => false,
         })
     };
     plan.exists(requires).unwrap_or(false)
+        || prunes(plan, condition) && pruning_copy(plan, condition).is_none()
+}
+
+/// A scan evaluates a condition for all partitions, even if other conditions exclude all their rows. Returns a
+/// copy that prunes them in its place and cannot fail.
+fn pruning_copy(plan: &LogicalPlan, condition: &Expr) -> Option<Expr> {
+    let columns: Vec<_> = condition.column_refs().into_iter().collect();
+    let reads_one_table = columns.windows(2).all(|pair| pair[0].relation == pair[1].relation);
+    if !(reads_one_table && prunes(plan, condition) && is_fallible(condition, plan.schema())) {
+        return None;
+    }
+    // Over a column that may fail, the copy would be fallible again.
+    let copy = lenient_copy(condition, plan.schema()).ok()??;
+    (prunes(plan, &copy) && !depends_on(&copy, plan, is_fallible)).then_some(copy)
+}
+
+/// Returns whether a scan in `plan` would apply the condition itself.
+fn prunes(plan: &LogicalPlan, condition: &Expr) -> bool {
+    let columns = condition.column_refs();
+    let applies = |node: &LogicalPlan| {
+        let LogicalPlan::TableScan(scan) = node else { return Ok(false) };
+        Ok(columns.iter().all(|column| scan.source.schema().index_of(&column.name).is_ok())
+            && scan.source.supports_filters_pushdown(&[condition])? == [TableProviderFilterPushDown::Exact])
+    };
+    is_plain(condition) && plan.exists(applies).unwrap_or(false)
 }
 
 /// A left join emits all left rows, but DataFusion copies a condition on its keys to the right side.

@@ -11,7 +11,7 @@ use datafusion::{
 };
 
 use super::{fallible_branches::branch_on, fallible_filters::is_plain};
-use crate::{fallible::is_fallible, functions::user::ExternalFunction, hinted::HintedNode, tree::Tree as _};
+use crate::{fallible::is_fallible, functions::user::calls_user, hinted::HintedNode, tree::Tree as _};
 
 /// Must run after `push_down_filter`.
 #[derive(Debug)]
@@ -74,13 +74,6 @@ fn move_into_filter(join: &mut Join) -> Result<bool> {
     join.filter = conjunction(join.filter.take().into_iter().chain(tests));
     join.on = kept;
     Ok(true)
-}
-
-fn calls_user(key: &Expr) -> bool {
-    let found = key.exists(|part| {
-        Ok(matches!(part, Expr::ScalarFunction(call) if ExternalFunction::of_scalar(&call.func).is_some()))
-    });
-    found.unwrap_or(true)
 }
 
 fn guard(key: &mut Expr, filter: &Expr, side: &DFSchema) -> bool {

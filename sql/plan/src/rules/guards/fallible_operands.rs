@@ -6,11 +6,10 @@ use datafusion::{
         config::ConfigOptions,
         tree_node::{Transformed, TransformedResult as _},
     },
-    functions::core::nullif,
     logical_expr::{
-        Expr, ExprSchemable as _, LogicalPlan, Operator, binary_expr,
+        Expr, LogicalPlan, Operator, binary_expr,
         expr_rewriter::NamePreserver,
-        lit, try_cast,
+        lit,
         utils::{merge_schema, split_conjunction},
     },
     optimizer::AnalyzerRule,
@@ -19,10 +18,10 @@ use datafusion::{
 use super::{
     fallible_branches::{branch_on, keep_order, may_be_key},
     fallible_filters::is_plain,
+    lenient::lenient_copy,
 };
 use crate::{
-    fallible::{DIVISIONS, is_fallible},
-    functions::conversion::{cast_call, cast_parts},
+    fallible::is_fallible,
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -78,40 +77,10 @@ fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<
         if may_be_key(condition) || !is_plain(condition) || !is_fallible(condition, schema) {
             continue;
         }
-        let copy = condition.clone().transform_up(|part| lenient(part, schema).map(Transformed::yes));
-        let copy = copy.data()?.is_not_false();
-        if !is_fallible(&copy, schema) && !conditions.contains(&&copy) {
-            copies.push(copy);
-        }
+        copies.extend(lenient_copy(condition, schema)?.filter(|copy| !conditions.contains(&copy)));
     }
     let has_copies = !copies.is_empty();
     Ok(Transformed::new_transformed(copies.into_iter().fold(predicate, Expr::and), has_copies))
-}
-
-/// Makes a cast or a division return NULL where it would fail.
-fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
-    if !is_fallible(&expr, schema) {
-        return Ok(expr);
-    }
-    if let Some((value, target, _)) = cast_parts(&expr) {
-        return Ok(match &expr {
-            Expr::ScalarFunction(_) => cast_call(value, &target, true)?.unwrap_or_else(|| expr.clone()),
-            _ => try_cast(value.clone(), target),
-        });
-    }
-    let divisor = match &mut expr {
-        Expr::BinaryExpr(binary) if matches!(binary.op, Operator::Divide | Operator::Modulo) => {
-            Some(binary.right.as_mut())
-        }
-        Expr::ScalarFunction(call) if DIVISIONS.contains(&call.name()) => call.args.last_mut(),
-        _ => None,
-    };
-    if let Some(divisor) = divisor
-        && let Ok(zero) = ScalarValue::new_zero(&divisor.get_type(schema)?)
-    {
-        *divisor = nullif().call(vec![divisor.clone(), lit(zero)]);
-    }
-    Ok(expr)
 }
 
 /// An aggregate computes its arguments before it applies its `FILTER`.

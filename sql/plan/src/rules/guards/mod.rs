@@ -6,6 +6,8 @@ mod column_names;
 mod empty_unions;
 mod equalities;
 mod filters;
+mod called_columns;
+mod lenient;
 mod fallible_filters;
 mod fallible_branches;
 mod fallible_operands;
@@ -23,6 +25,7 @@ mod simplifications;
 mod statistics;
 mod windows;
 
+pub use called_columns::CalledColumns;
 pub use column_names::GuardedFilterPushdown;
 pub use empty_unions::GuardedEmptyRelations;
 pub use equalities::ColumnsFirst;
