@@ -14,6 +14,7 @@ mod statements;
 mod parameters;
 mod prepared;
 mod ingest;
+mod empty_ingest;
 mod session_options;
 mod service;
 

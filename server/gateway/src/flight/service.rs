@@ -26,7 +26,8 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     catalog,
     connection::Connection,
-    ingest::{ingest, restore},
+    empty_ingest::{ingest_nothing, note_lookup},
+    ingest::ingest,
     prepared, session_options, statements,
     status::{self, malformed, unsupported},
 };
@@ -136,7 +137,8 @@ impl Service {
                 let asked = Arc::clone(&session);
                 session.start(None, |_| {
                     Box::pin(async move {
-                        let rows = catalog::metadata(asked.rehearsal().await?, other).await?;
+                        let rows = catalog::metadata(asked.rehearsal().await?, other.clone()).await?;
+                        note_lookup(&asked, other, &rows);
                         Ok((Outcome { kind: Kind::Listing, schema: rows.schema() }, vec![rows]))
                     })
                 })?
@@ -218,17 +220,15 @@ fn execute_prepared(session: &Arc<Session>, handle: &Bytes) -> Result<Arc<Operat
 /// Runs the command in the first message with the rows in all, and returns its encoded result.
 async fn put(session: InUse, mut messages: Streaming<FlightData>) -> Result<Vec<u8>> {
     let Some(first) = messages.message().await.map_err(malformed)? else {
-        if let Some(dropped) = session.take_dropped().await {
-            restore(&session, &dropped).await?;
-        }
-        let text = "the client has sent nothing, as ADBC does to ingest a table without rows: skip that call";
-        return Err(Error::bad_request("malformed-body", text));
+        ingest_nothing(&session).await?;
+        return Ok(DoPutUpdateResult { record_count: 0 }.encode_to_vec());
     };
     let command =
         command(first.flight_descriptor.as_ref().ok_or_else(|| malformed("it has no descriptor"))?)?;
     let messages = stream::iter([Ok(first)]).chain(messages).map_err(FlightError::from);
     let with_rows = messages.try_filter(|data| future::ready(!data.data_header.is_empty()));
     let rows = FlightRecordBatchStream::new_from_flight_data(with_rows);
+    *session.looked_up.lock() = None;
     let mut count = 0;
     match command {
         Command::CommandStatementUpdate(update) => {
