@@ -15,7 +15,10 @@ use datafusion::{
 };
 
 use crate::{
-    functions::{operators::COMPARISON_CAST, user::ExternalFunction},
+    functions::{
+        operators::{COMPARISON_CAST, Checked},
+        user::ExternalFunction,
+    },
     tree::Tree as _,
 };
 
@@ -132,7 +135,7 @@ fn checks_arguments(expr: &PhysicalExprRef, input: &Schema) -> bool {
     }
 }
 
-/// Arithmetic on numbers wraps around or gives NULL. Adding a constant interval does not count: it fails only
+/// Unchecked arithmetic wraps around or gives NULL. Adding a constant interval does not count: it fails only
 /// at the end of a type's range, and the bounds of interval joins must move freely.
 fn may_overflow(expr: &PhysicalExprRef, input: &Schema) -> bool {
     let type_of = |value: &PhysicalExprRef| value.data_type(input).unwrap_or(DataType::Null);
@@ -153,7 +156,8 @@ fn may_overflow(expr: &PhysicalExprRef, input: &Schema) -> bool {
         // A checked cast to the common type of several decimals.
         Some(("cast_to" | COMPARISON_CAST, [_, _, _])) => matches!(type_of(expr), DataType::Decimal128(..)),
         Some(("timestampadd", [_, count, _])) => reads_columns(count),
-        _ => false,
+        Some((name, _)) => Checked::named(name).is_some(),
+        None => false,
     }
 }
 

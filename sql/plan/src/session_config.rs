@@ -57,6 +57,9 @@ pub fn planning_state(options: &Options, runtime: Arc<RuntimeEnv>, target: Targe
     analyzer_rules.push(Arc::new(functions::user::UserCalls));
     analyzer_rules.push(Arc::new(functions::aggregate::LowerAggregates { is_legacy }));
     if !is_legacy {
+        if options.get(&options::CHECKED_INTEGERS).unwrap_or_default() {
+            analyzer_rules.push(Arc::new(functions::operators::OverflowChecks));
+        }
         analyzer_rules.push(Arc::new(rules::FallibleOperands));
     }
     let builder = SessionStateBuilder::new()

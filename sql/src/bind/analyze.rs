@@ -6,7 +6,10 @@ use datafusion::{
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
 use thalweg_graph::{RuntimeMode, job_graph::has_legacy_plan, options};
-use thalweg_plan::{functions::user::UserCalls, rules::FallibleOperands};
+use thalweg_plan::{
+    functions::{operators::OverflowChecks, user::UserCalls},
+    rules::FallibleOperands,
+};
 
 use super::{
     Binder, copies, decorrelate, grouping_sets, lateral,
@@ -46,8 +49,9 @@ impl Binder<'_> {
     fn analyze_without(&self, plan: LogicalPlan, skipped: &str) -> Result<LogicalPlan, PlanError> {
         let (analyzer, config) = (self.state.analyzer(), self.state.config_options());
         let plan = ApplyFunctionRewrites::new(analyzer.function_rewrites().to_vec()).analyze(plan, config)?;
-        // The planner analyzes the plan again, and only then are all its joins known.
-        let skipped = [skipped, FallibleOperands.name()];
+        // The planner analyzes the plan again, and only then are all its joins known. The passes until then
+        // match on plain operators.
+        let skipped = [skipped, FallibleOperands.name(), OverflowChecks.name()];
         let mut rules = analyzer.rules.iter().filter(|rule| !skipped.contains(&rule.name()));
         Ok(rules.try_fold(plan, |plan, rule| rule.analyze(plan, config))?)
     }

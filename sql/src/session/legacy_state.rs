@@ -5,8 +5,8 @@ use thalweg_graph::{
     checkpoint::{Manifest, StateMeaning},
     job_graph::inherited_meanings,
     options::{
-        CDC_EVENTS_DUPLICATE, LEGACY_CAST, LEGACY_CLAUSES, LEGACY_PLAN, LEGACY_STATE, LEGACY_VOLATILE_KEYS,
-        RECOVERY_PATH,
+        CDC_EVENTS_DUPLICATE, CHECKED_INTEGERS, LEGACY_CAST, LEGACY_CLAUSES, LEGACY_PLAN, LEGACY_STATE,
+        LEGACY_VOLATILE_KEYS, RECOVERY_PATH,
     },
 };
 
@@ -28,6 +28,9 @@ pub(super) const LEGACY_CLAUSES_WARNING: &str = "`table.exec.legacy-clauses` is 
 
 const LEGACY_STATE_WARNING: &str = "`table.exec.legacy-state` is on, so the job keeps an earlier release's \
     answers, which are wrong for some joins, subqueries and types: start the job without state";
+
+const UNCHECKED_WARNING: &str = "the state fits only a plan without `table.exec.checked-integers`, so the \
+    job's integers wrap around on overflow: start the job without state";
 
 impl Session {
     /// Returns a copy of the session with the option on that the restored state needs, unless the user has set
@@ -72,6 +75,7 @@ impl Session {
         let mut best = Box::pin(self.try_plan(command, job)).await;
         let mut chosen: Option<(Self, &'static str)> = None;
         for (name, warning) in [
+            (CHECKED_INTEGERS.name, UNCHECKED_WARNING),
             (LEGACY_PLAN.name, LEGACY_PLAN_WARNING),
             (LEGACY_VOLATILE_KEYS.name, LEGACY_KEYS_WARNING),
             (LEGACY_CLAUSES.name, LEGACY_CLAUSES_WARNING),
@@ -81,7 +85,12 @@ impl Session {
                 break;
             }
             let session = chosen.as_ref().map_or(self, |(session, _)| session);
-            let Some(legacy) = session.with_option_on(name) else { continue };
+            let legacy = if name == CHECKED_INTEGERS.name {
+                session.without_checks()
+            } else {
+                session.with_option_on(name)
+            };
+            let Some(legacy) = legacy else { continue };
             let Some(older) = Box::pin(legacy.try_plan(command, job)).await else { continue };
             let is_better = match &best {
                 // All checkpoints without meanings are older than these options.
@@ -116,6 +125,15 @@ impl Session {
             None => self.insert_roots(inserts, &state, mode).await.ok()?,
         };
         self.plan_anew(roots, "", job, &state, mode).await.ok()
+    }
+
+    /// Returns `None` if integers are not checked anyway.
+    fn without_checks(&self) -> Option<Self> {
+        self.options.get(&CHECKED_INTEGERS).unwrap_or_default().then(|| {
+            let mut session = self.clone();
+            session.options.0.insert(CHECKED_INTEGERS.name.to_owned(), false.to_string());
+            session
+        })
     }
 
     /// Returns `None` if the option is set.

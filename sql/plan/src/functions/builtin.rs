@@ -92,6 +92,7 @@ pub struct Builtin {
     aliases: Vec<String>,
     takes: ArgumentRule,
     formats_times: bool,
+    adds_nulls: bool,
     returns: ReturnRule,
     signature: Signature,
     kernel: Kernel,
@@ -107,6 +108,7 @@ impl Builtin {
             aliases: vec![],
             takes: ArgumentRule::Kinds { kinds: vec![], required: 0, last_repeats: false },
             formats_times: false,
+            adds_nulls: true,
             returns: ReturnRule::Always(DataType::Utf8View),
             signature: Signature::user_defined(Volatility::Immutable),
             kernel,
@@ -158,6 +160,12 @@ impl Builtin {
     /// Accepts a date or time for a string argument. Existing scripts use an `IFNULL` of dates as a string.
     pub(crate) fn formats_times(mut self) -> Self {
         self.formats_times = true;
+        self
+    }
+
+    /// Declares that the result is NULL only if an argument is.
+    pub(crate) fn adds_no_nulls(mut self) -> Self {
+        self.adds_nulls = false;
         self
     }
 
@@ -269,7 +277,8 @@ impl ScalarUDFImpl for Builtin {
                 self.return_type(&types)?
             }
         };
-        Ok(Arc::new(Field::new(self.name, data_type, true)))
+        let is_nullable = self.adds_nulls || args.arg_fields.iter().any(|field| field.is_nullable());
+        Ok(Arc::new(Field::new(self.name, data_type, is_nullable)))
     }
 
     /// DataFusion's default has no type. It then fails to see that rows are sorted by an expression such as

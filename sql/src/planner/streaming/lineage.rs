@@ -21,7 +21,7 @@ use thalweg_plan::{
     functions::{
         canonical::canonical_argument,
         declared::checked_value,
-        operators::{CHECKED_MULTIPLY, COMPARISON_CAST, XOR_OPERAND},
+        operators::{CHECKED_MULTIPLY, COMPARISON_CAST, Checked, XOR_OPERAND},
     },
     match_recognize::MatchRecognizeNode,
     sql_type::SqlType,
@@ -254,7 +254,16 @@ fn window_columns(function: &WindowTableFunction, inputs: &Inputs<'_>, lineage: 
 /// Formats an expression with each column replaced by its text. An operator gets parentheses, so that the
 /// result can be an operand. DataFusion would print `a - (b - c)` and `(a - b) - c` alike.
 fn render(expr: &Expr, column: impl Fn(&Column) -> String) -> Result<String> {
-    let rendered = expr.clone().transform_up(|expr| {
+    // A check for overflow does not change what state means.
+    let unchecked = expr.clone().transform_up(|part| {
+        Ok(match &part {
+            Expr::ScalarFunction(call) if let Some(plain) = Checked::wrapping_form(call) => {
+                Transformed::yes(plain)
+            }
+            _ => Transformed::no(part),
+        })
+    });
+    let rendered = unchecked.data()?.transform_up(|expr| {
         let text = match expr {
             Expr::Column(named) => column(&named),
             Expr::Alias(alias) => alias.expr.to_string(),

@@ -388,6 +388,22 @@ async fn the_integers_of_a_python_table_keep_their_stored_type() {
 }
 
 #[tokio::test]
+async fn integers_stay_checked_unless_the_state_needs_another_plan() {
+    for (query, stays_checked) in [
+        (BY_ITEM, true),
+        (NESTED, true),
+        (INTERVAL_JOIN, true),
+        ("SELECT MAX(ABS(num + shop + 1) * -num) FROM sales WHERE shop - 1 > 0 GROUP BY item + 1", true),
+        ("SELECT SUM(num * 3000000000) FROM sales", false),
+    ] {
+        let script = format!("SET 'table.exec.checked-integers' = 'true'; {query}");
+        let restored = rescaled(&plan(query).await, &script).await;
+        assert_eq!(restored.options.get(&options::CHECKED_INTEGERS).unwrap(), stays_checked, "{query}");
+        assert!(!restored.options.get(&options::LEGACY_PLAN).unwrap(), "{query}");
+    }
+}
+
+#[tokio::test]
 async fn a_clause_stays_ignored_for_state_from_without_it() {
     for (query, ignored) in [
         (

@@ -18,7 +18,7 @@ use datafusion::{
     physical_expr_common::physical_expr::is_volatile,
     physical_plan::joins::utils::JoinFilter,
 };
-use thalweg_plan::{fallible::has_user_call, tree::Tree as _};
+use thalweg_plan::{fallible::has_user_call, functions::operators::Checked, tree::Tree as _};
 
 use super::{
     disjuncts::{binary, disjuncts, literal, without_truth_test},
@@ -266,7 +266,7 @@ impl Filter<'_> {
                 &high,
                 if is_strict { BoundKind::Exclusive } else { BoundKind::Inclusive },
             ));
-        } else if let Some([value]) = arguments(low, "abs") {
+        } else if let Some([value]) = arguments(low, "abs").or_else(|| arguments(low, Checked::Abs.name())) {
             let (difference, max) = (self.difference(value)?, number(high)?);
             to.bounds.extend([difference.at_most(max)?, difference.negated().at_most(max)?]);
         } else if let Some(max) = number(high) {
@@ -314,7 +314,10 @@ impl Filter<'_> {
             let unit = ticks(literal(unit)?.try_as_str()??, &minuend.data_type)?;
             return Some(Difference { minuend, subtrahend, unit, rounding: 1.0, wraps_at: i32::MAX.into() });
         }
-        let (left, Operator::Minus, right) = binary(expression)? else { return None };
+        let (left, right) = match (binary(expression), arguments(expression, Checked::Minus.name())) {
+            (Some((left, Operator::Minus, right)), _) | (_, Some([left, right])) => (left, right),
+            _ => return None,
+        };
         let (minuend, subtrahend) = self.operands(left, right)?;
         let (unit, wraps_at) = match minuend.data_type {
             DataType::Int32 => (1.0, i32::MAX.into()),

@@ -119,6 +119,9 @@ keys! {
     /// Whether INT columns and the INT parameters of user functions take a BIGINT. A value that does not fit
     /// fails the job. Python's `connect` turns it on.
     NARROW_BIGINT: bool = "table.exec.narrow-bigint", "false";
+    /// Whether integer arithmetic, sums and casts fail on overflow instead of wrapping around. Unless it is set,
+    /// Python turns it on for the expressions of its Table API.
+    CHECKED_INTEGERS: bool = "table.exec.checked-integers", "false";
     /// Whether an updating query keeps its rows by the sink's primary key, to put their changes in order:
     /// `AUTO` (if the changes of one key can overtake each other), `FORCE` or `NONE`.
     UPSERT_MATERIALIZE: UpsertMaterialize = "table.exec.sink.upsert-materialize", "AUTO";

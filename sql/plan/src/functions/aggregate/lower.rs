@@ -33,25 +33,33 @@ impl AnalyzerRule for LowerAggregates {
     }
 
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
-        let mut changed = false;
-        let lowered = plan.rewrite_plans_up(|plan| {
-            // Lowering can make a column nullable, which changes the schemas of the nodes above.
-            let plan = if changed { plan.recompute_schema()? } else { plan };
-            let lowered = match plan {
-                LogicalPlan::Aggregate(aggregate) => lower_aggregate(aggregate, self.is_legacy)?,
-                LogicalPlan::Window(window) => lower_window(window)?,
-                other => Transformed::no(other),
-            };
-            changed |= lowered.transformed;
-            Ok(lowered)
-        })?;
-        Ok(lowered.data)
+        lower_calls(plan, self.is_legacy, form)
     }
 }
 
-fn lower_aggregate(aggregate: Aggregate, is_legacy: bool) -> Result<Transformed<LogicalPlan>> {
+/// Returns what replaces a call, if anything, given all calls of its operator and their input.
+type Form = fn(&Expr, &[Expr], &LogicalPlan) -> Result<Option<Expr>>;
+
+/// Replaces each aggregate or window call with its `form`.
+pub fn lower_calls(plan: LogicalPlan, is_legacy: bool, form: Form) -> Result<LogicalPlan> {
+    let mut changed = false;
+    let lowered = plan.rewrite_plans_up(|plan| {
+        // Lowering can make a column nullable, which changes the schemas of the nodes above.
+        let plan = if changed { plan.recompute_schema()? } else { plan };
+        let lowered = match plan {
+            LogicalPlan::Aggregate(aggregate) => lower_aggregate(aggregate, is_legacy, form)?,
+            LogicalPlan::Window(window) => lower_window(window, form)?,
+            other => Transformed::no(other),
+        };
+        changed |= lowered.transformed;
+        Ok(lowered)
+    })?;
+    Ok(lowered.data)
+}
+
+fn lower_aggregate(aggregate: Aggregate, is_legacy: bool, form: Form) -> Result<Transformed<LogicalPlan>> {
     let others: &[Expr] = if is_legacy { &[] } else { &aggregate.aggr_expr };
-    let Some(lowered) = Lowered::of(&aggregate.aggr_expr, others, &aggregate.input)? else {
+    let Some(lowered) = Lowered::of(&aggregate.aggr_expr, others, &aggregate.input, form)? else {
         return Ok(Transformed::no(LogicalPlan::Aggregate(aggregate)));
     };
     let Aggregate { input, group_expr, schema, .. } = aggregate;
@@ -59,8 +67,8 @@ fn lower_aggregate(aggregate: Aggregate, is_legacy: bool) -> Result<Transformed<
     project(operator, &schema, lowered.results)
 }
 
-fn lower_window(window: Window) -> Result<Transformed<LogicalPlan>> {
-    let Some(lowered) = Lowered::of(&window.window_expr, &[], &window.input)? else {
+fn lower_window(window: Window, form: Form) -> Result<Transformed<LogicalPlan>> {
+    let Some(lowered) = Lowered::of(&window.window_expr, &[], &window.input, form)? else {
         return Ok(Transformed::no(LogicalPlan::Window(window)));
     };
     let Window { input, schema, .. } = window;
@@ -99,7 +107,7 @@ impl Lowered {
     /// Lowers `calls`, or returns `None` if all can run unchanged. Aliases move to the projection, because
     /// DataFusion's rules only recognize unaliased calls.
     /// The order of a call must not conflict with those of the `others`.
-    fn of(calls: &[Expr], others: &[Expr], input: &LogicalPlan) -> Result<Option<Self>> {
+    fn of(calls: &[Expr], others: &[Expr], input: &LogicalPlan, form: Form) -> Result<Option<Self>> {
         let forms = calls.iter().map(|call| form(call, others, input)).collect::<Result<Vec<_>>>()?;
         let is_named = |call: &Expr| matches!(call, Expr::Alias(_));
         if forms.iter().all(Option::is_none) && !calls.iter().any(is_named) {

@@ -50,6 +50,7 @@ pub use float_frame::{FloatFrame, Moments, PartialAggregate};
 pub use forms::shift_arguments;
 pub use frame_value::FrameValue;
 pub use lower::LowerAggregates;
+pub(super) use lower::lower_calls;
 pub use moving_multiset::moving_multiset;
 pub use moving_percentile::moving_percentile;
 pub use of_match::{MATCH_AGGREGATE, MatchAggregate, match_aggregate};

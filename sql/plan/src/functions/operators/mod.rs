@@ -1,7 +1,7 @@
 //! The arithmetic operators that behave differently in Flink and DataFusion: those on decimals,
 //! floating-point numbers, intervals and times.
 //!
-//! Integers need no changes. In both engines, overflow wraps around and division by zero fails.
+//! In both engines, integers wrap around and division by zero fails. [`OverflowChecks`] makes overflow fail too.
 
 mod unscaled;
 mod decimal;
@@ -15,6 +15,8 @@ mod interval;
 mod interval_order;
 mod timestamps;
 mod xor;
+mod checked_integers;
+mod overflow_checks;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -29,10 +31,12 @@ use sqlparser::ast::BinaryOperator;
 
 use super::{argument::Kind, builtin::Builtin, temporal};
 
+pub use checked_integers::Checked;
 pub use comparison_casts::{COMPARISON_CAST, CheckedComparisons, ExactComparisons, exact_comparisons};
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
 pub use interval_order::IntervalOrder;
+pub use overflow_checks::OverflowChecks;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};
 pub(super) use timestamps::FinerConstants;
 pub use xor::XOR_OPERAND;
@@ -40,7 +44,7 @@ pub use xor::XOR_OPERAND;
 /// Returns the internal functions that replace operators.
 pub fn functions() -> Vec<Builtin> {
     let two = [Kind::Number, Kind::Number];
-    vec![
+    let mut functions = vec![
         Builtin::internal("decimal_divide", decimal::divide).takes(&two).returns_by(decimal::quotient_type),
         Builtin::internal("decimal_multiply", decimal::multiply)
             .takes(&two)
@@ -53,7 +57,11 @@ pub fn functions() -> Vec<Builtin> {
             .returns(interval::INTERVAL),
         Builtin::internal("decimal_plus", decimal::plus).takes(&two).returns_by(decimal::sum_type),
         Builtin::internal("decimal_minus", decimal::minus).takes(&two).returns_by(decimal::sum_type),
-    ]
+    ];
+    for operation in Checked::ALL {
+        functions.extend([operation.function(false), operation.function(true)]);
+    }
+    functions
 }
 
 /// Plans an arithmetic operator as a call of an internal function if DataFusion's operator would differ from

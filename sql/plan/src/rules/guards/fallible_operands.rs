@@ -19,7 +19,10 @@ use datafusion::{
 use super::{fallible_branches::keep_order, fallible_filters::is_plain};
 use crate::{
     fallible::{DIVISIONS, is_fallible},
-    functions::conversion::{cast_call, cast_parts},
+    functions::{
+        conversion::{cast_call, cast_parts},
+        operators::Checked,
+    },
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -89,7 +92,7 @@ fn add_lenient_copies(predicate: Expr, schema: &DFSchema) -> Result<Transformed<
     Ok(Transformed::new_transformed(copies.into_iter().fold(predicate, Expr::and), has_copies))
 }
 
-/// Makes a cast or a division return NULL where it would fail.
+/// Makes a cast, a division or checked arithmetic return NULL where it would fail.
 fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
     if !is_fallible(&expr, schema) {
         return Ok(expr);
@@ -99,6 +102,12 @@ fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
             Expr::ScalarFunction(_) => cast_call(value, &target, true)?.unwrap_or_else(|| expr.clone()),
             _ => try_cast(value.clone(), target),
         });
+    }
+    if let Expr::ScalarFunction(call) = &expr
+        && let Some(operation) = Checked::named(call.name())
+        && !expr.get_type(schema)?.is_nested()
+    {
+        return Ok(operation.function(true).into_udf().call(call.args.clone()));
     }
     let divisor = match &mut expr {
         Expr::BinaryExpr(binary) if matches!(binary.op, Operator::Divide | Operator::Modulo) => {

@@ -1,0 +1,108 @@
+//! The analyzer rule of `table.exec.checked-integers`: replaces each operation that wraps around with one that
+//! fails. No column changes its name or type.
+
+use arrow::datatypes::DataType;
+use datafusion::{
+    common::{DFSchema, Result, ScalarValue, config::ConfigOptions, tree_node::Transformed},
+    logical_expr::{
+        BinaryExpr, Expr, LogicalPlan, Operator, cast, expr_rewriter::NamePreserver, lit, utils::merge_schema,
+    },
+    optimizer::AnalyzerRule,
+};
+
+use super::{
+    checked_integers::{Checked, WIDE, may_wrap},
+    floats::type_of,
+};
+use crate::{
+    bare_expr::unaliased,
+    functions::{aggregate::lower_calls, builtin::Builtin, conversion::cast_parts},
+    tree::{LogicalTree as _, Tree as _},
+};
+
+/// Must run after `LowerAggregates`. By then, a negation is `0 - x`, and a sum of INT is a cast of a BIGINT.
+#[derive(Debug)]
+pub struct OverflowChecks;
+
+impl AnalyzerRule for OverflowChecks {
+    fn name(&self) -> &str {
+        "overflow_checks"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let checked = plan.rewrite_plans_up(|plan| {
+            let schema = merge_schema(&plan.inputs());
+            let names = NamePreserver::new(&plan);
+            plan.rewrite_expressions(|expr| {
+                let name = names.save(&expr);
+                Ok(expr.transform_up(|part| check(part, &schema))?.update_data(|expr| name.restore(expr)))
+            })
+        })?;
+        lower_calls(checked.data, false, checked_sum)
+    }
+}
+
+fn check(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    if let Some((value, target, is_try)) = cast_parts(&expr)
+        && matches!(expr, Expr::ScalarFunction(_))
+        && !(is_try && target.is_nested())
+        && may_wrap(&type_of(value, schema), &target)
+    {
+        return checked_cast(value.clone(), &target, is_try).map(Transformed::yes);
+    }
+    let is_integer = |operand: &Expr| type_of(operand, schema).is_signed_integer();
+    let (operation, arguments) = match expr {
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: op @ (Operator::Plus | Operator::Minus | Operator::Multiply),
+            right,
+        }) if is_integer(&right) && is_integer(&left) => {
+            match (op, *left) {
+                // The sum of many columns is one call, because planning time grows fast with the depth of calls.
+                (Operator::Plus, Expr::ScalarFunction(mut sum)) if sum.name() == Checked::Plus.name() => {
+                    sum.args.push(*right);
+                    (Checked::Plus, sum.args)
+                }
+                (Operator::Plus, left) => (Checked::Plus, vec![left, *right]),
+                (Operator::Minus, left) => (Checked::Minus, vec![left, *right]),
+                (_, left) => (Checked::Multiply, vec![left, *right]),
+            }
+        }
+        Expr::ScalarFunction(mut call)
+            if matches!(call.name(), "abs" | "round")
+                && call.func.inner().downcast_ref::<Builtin>().is_some()
+                && call.args.first().is_some_and(is_integer) =>
+        {
+            if call.name() == "round" {
+                let target = type_of(&call.args[0], schema);
+                call.args[0] = cast(call.args[0].clone(), WIDE);
+                return checked_cast(Expr::ScalarFunction(call), &target, false).map(Transformed::yes);
+            }
+            (Checked::Abs, call.args)
+        }
+        other => return Ok(Transformed::no(other)),
+    };
+    Ok(Transformed::yes(operation.function(false).into_udf().call(arguments)))
+}
+
+/// Sums BIGINT values as decimals, so that only the total must fit, in whatever order the rows come.
+fn checked_sum(call: &Expr, _: &[Expr], input: &LogicalPlan) -> Result<Option<Expr>> {
+    let mut sum = unaliased(call).clone();
+    let arguments = match &mut sum {
+        Expr::AggregateFunction(call) if call.func.name() == "sum" => &mut call.params.args,
+        Expr::WindowFunction(call) if call.fun.name() == "sum" => &mut call.params.args,
+        _ => return Ok(None),
+    };
+    let [value] = arguments.as_mut_slice() else { return Ok(None) };
+    let is_bigint = |value: &Expr| type_of(value, input.schema()) == DataType::Int64;
+    // A BIGINT holds the sum of any 2^32 narrower values.
+    if !is_bigint(value) || matches!(&*value, Expr::Cast(widened) if !is_bigint(&widened.expr)) {
+        return Ok(None);
+    }
+    *value = cast(value.clone(), DataType::Decimal128(19, 0));
+    checked_cast(sum, &DataType::Int64, false).map(Some)
+}
+
+fn checked_cast(value: Expr, target: &DataType, is_lenient: bool) -> Result<Expr> {
+    Ok(Checked::Cast.function(is_lenient).into_udf().call(vec![value, lit(ScalarValue::try_from(target)?)]))
+}
