@@ -19,6 +19,7 @@ from rig import TABLES, TICKS, TIMEOUT_S, eventually
 
 import thalweg
 from thalweg import AggregateFunction, Connection, call, col, count_all, lit, udaf, udf, udtf
+from thalweg._process import binary
 
 
 def test_a_script_returns_its_last_rows(connection: Connection, tmp_path: Path) -> None:
@@ -349,3 +350,27 @@ def test_a_cluster_passes_on_warnings(
     with thalweg.connect(address) as connection:
         connection.from_file(tmp_path / "sales.csv").to_arrow()
     assert capfd.readouterr().err.count("column `amount` is read as STRING") == 1
+
+
+@pytest.mark.parametrize("client", ["embedded", "cluster", "detached"])
+def test_a_restore_warns_of_a_kept_plan(
+    client: str, address: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    insert = "INSERT INTO sink SELECT MAX(CAST(n AS INT) * 1000L) FROM ticks"
+    with thalweg.connect(None if client == "embedded" else address) as connection:
+        connection.execute_sql(f"{TICKS} SET 'table.exec.legacy-plan' = 'true'")
+        job = connection.submit(insert)
+        eventually(lambda: job.status() == "RUNNING")
+        savepoint = job.stop_with_savepoint(tmp_path)
+        connection.execute_sql("RESET 'table.exec.legacy-plan'")
+        capfd.readouterr()
+        if client == "detached":
+            script = tmp_path / "job.sql"
+            script.write_text(f"{TICKS} {insert};")
+            command = [binary(), "run", "-m", address, "-d", "-s", savepoint, str(script)]
+            job = connection.job(subprocess.check_output(command, text=True).split()[-1])
+        else:
+            job = connection.submit(insert, from_savepoint=savepoint)
+        printed = capfd.readouterr().err
+        job.cancel()
+    assert printed.count("keeps an earlier release's plan") == 1

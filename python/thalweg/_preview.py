@@ -30,7 +30,8 @@ class Preview:
         if rows < 0:
             raise ValueError(f"the number of rows is at least 0, not {rows}")
         connection = table._connection
-        started = connection._start(connection._prepared(table.limit(rows + 1)._query()))
+        query = table.limit(rows + 1)._query()
+        started = connection._start(connection._prepared(query), computes=query.computes)
         job = Job(connection, started.value["job"])
         timed_out = threading.Event()
 

@@ -35,6 +35,8 @@ class Sql:
     # By their names in SQL.
     functions: Mapping[str, UserFunction] = field(default_factory=dict)
     frames: frozenset[StagedFrame] = frozenset()
+    # Whether it has arithmetic, a call or a cast of the Table API, whose integers must not wrap around.
+    computes: bool = False
 
     def as_step(self) -> Sql:
         """Makes this query a step, and returns the step's name."""
@@ -68,7 +70,7 @@ class Sql:
         return (f"WITH {steps}\n" if steps else "") + text(self.parts)
 
 
-def sql(*pieces: Sql | str) -> Sql:
+def sql(*pieces: Sql | str, computes: bool = False) -> Sql:
     """Concatenates pieces."""
     parts: list[Part] = []
     steps: dict[int, tuple[Part, ...]] = {}
@@ -82,7 +84,8 @@ def sql(*pieces: Sql | str) -> Sql:
             steps.update(piece.steps)
             functions.update(piece.functions)
             frames |= piece.frames
-    return Sql(tuple(parts), steps, functions, frames)
+            computes |= piece.computes
+    return Sql(tuple(parts), steps, functions, frames, computes)
 
 
 def join(pieces: Iterable[Sql | str], separator: str = ", ") -> Sql:

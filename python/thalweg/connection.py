@@ -100,6 +100,8 @@ class Connection:
     def __init__(self, process: Process, is_embedded: bool, staging_dir: Directory | None) -> None:
         self._process = process
         self._functions: set[str] = set()
+        # The views of tables that compute, by the last parts of their names.
+        self._computing_views: set[str] = set()
         self._is_embedded = is_embedded
         # The unanswered requests of `Job.wait`, by job.
         self._waits: dict[str, futures.Future[Response]] = {}
@@ -124,12 +126,7 @@ class Connection:
 
         Ctrl-C cancels the job that is running.
         """
-        result = Result(None)
-        for statement in self._split(self._text(script)):
-            for _ in result:
-                pass
-            result = self._finish(self._start(statement))
-        return result
+        return self._run(script)
 
     def submit(self, *statements: str | Insert, from_savepoint: Directory | None = None) -> Job:
         """Starts one or more inserts as a single job, and returns it at once."""
@@ -142,7 +139,8 @@ class Connection:
                 self.set(_RECOVERY_PATH, _location(from_savepoint))
                 reset.callback(self._process.call, "execute", sql=f"RESET {string(_RECOVERY_PATH)}")
             started = self._start(
-                inserts[0] if len(inserts) == 1 else f"EXECUTE STATEMENT SET BEGIN\n{body}END"
+                inserts[0] if len(inserts) == 1 else f"EXECUTE STATEMENT SET BEGIN\n{body}END",
+                computes=any(map(_computes, statements)),
             )
         if started.value is None or started.value["is_query"]:
             _cancel_started(self._process, started)
@@ -211,6 +209,10 @@ class Connection:
             if re.search(rf"\b(?i:FROM|JOIN|TABLE)\s+`?{re.escape(name)}(?![\w$])", definition):
                 raise ValueError(f"the table reads the view `{name}`, so it needs another name") from None
             self._start(f"ALTER {definition}", is_temporary=True)
+        view = name.rpartition(".")[2].strip("`")
+        self._computing_views.discard(view)
+        if table._query().computes or self._names_computing_view(definition):
+            self._computing_views.add(view)
 
     def create_temporary_function(self, name: str, function: UserFunction | type[AggregateFunction]) -> None:
         """Gives a Python function a name that SQL can use."""
@@ -245,7 +247,8 @@ class Connection:
         script += [str(statement).rstrip("; \t\r\n") for statement in statements]
         body = "".join(f"{statement}\n;\n" for statement in script)
         self._start(
-            f"CREATE OR REPLACE SCHEDULE {identifier(name)} WITH ({', '.join(pairs)}) AS BEGIN\n{body}END"
+            f"CREATE OR REPLACE SCHEDULE {identifier(name)} WITH ({', '.join(pairs)}) AS BEGIN\n{body}END",
+            computes=any(map(_computes, statements)),
         )
         return Schedule(self, name)
 
@@ -270,7 +273,21 @@ class Connection:
             raise ValueError("the table belongs to a different connection")
         return table._query()
 
-    def _text(self, statement: str | Insert) -> str:
+    def _run(self, script: str | Sql | Insert, prefix: str = "") -> Result:
+        result = Result(None)
+        for statement in self._split(prefix + self._text(script)):
+            for _ in result:
+                pass
+            result = self._finish(self._start(statement, computes=_computes(script)))
+        return result
+
+    def _names_computing_view(self, statement: str) -> bool:
+        views = list(self._computing_views)
+        return any(re.search(rf"(?<![\w$]){re.escape(view)}(?![\w$])", statement) for view in views)
+
+    def _text(self, statement: str | Sql | Insert) -> str:
+        if isinstance(statement, Sql):
+            return self._prepared(statement)
         if isinstance(statement, str):
             return statement
         if not isinstance(statement, Insert):
@@ -285,9 +302,9 @@ class Connection:
                 self._functions.add(name)
         return query.text()
 
-    def _explain(self, statement: str, analyze: bool) -> str:
+    def _explain(self, statement: Sql | Insert, analyze: bool) -> str:
         explain = "EXPLAIN ANALYZE" if analyze else "EXPLAIN"
-        (row,) = self.execute_sql(f"{explain}\n{statement}").collect()
+        (row,) = self._run(statement, f"{explain}\n").collect()
         return str(row["result"])
 
     def _split(self, script: str) -> list[str]:
@@ -297,18 +314,18 @@ class Connection:
             for each in self._process.call("split", sql=script).value
         ]
 
-    def _start(self, statement: str, *, is_temporary: bool = False) -> Response:
+    def _start(self, statement: str, *, is_temporary: bool = False, computes: bool = False) -> Response:
         # In a fork, the lock may be held by a thread that does not exist.
         self._process.check_open()
         with self._starting:
-            started = self._execute(statement)
+            started = self._execute(statement, computes or self._names_computing_view(statement))
         if self._staging is not None:
             self._staging.note(statement, started.value and started.value["job"], is_temporary)
         return started
 
-    def _execute(self, statement: str) -> Response:
+    def _execute(self, statement: str, checks_integers: bool) -> Response:
         process = self._process
-        started = process.send("execute", sql=statement)
+        started = process.send("execute", sql=statement, checks_integers=checks_integers)
         try:
             return wait(started)
         except KeyboardInterrupt:
@@ -340,6 +357,11 @@ class Connection:
 
     def _rest(self, method: str, route: str, body: object) -> Any:
         return self._process.call("rest", method=method, path=route, body=body).value
+
+
+def _computes(statement: str | Sql | Insert) -> bool:
+    query = statement._table._query() if isinstance(statement, Insert) else statement
+    return isinstance(query, Sql) and query.computes
 
 
 def _cancel_started(process: Process, started: Response) -> futures.Future[Response] | None:

@@ -45,7 +45,8 @@ def _operator(text: str, form: _Form) -> Callable[[Expression, object], Expressi
         # Two small literals would be computed in 32 bits.
         is_constant = text in ("+", "-", "*") and right._is_integer() and self._is_integer()
         left = _widened(int(self._sql.text())) if is_constant else self
-        return Expression(sql(left._operand(form), f" {text} ", right._operand(form + 1)), form)
+        pieces = left._operand(form), f" {text} ", right._operand(form + 1)
+        return Expression(sql(*pieces, computes=form >= _Form.SUM), form)
 
     return method
 
@@ -127,7 +128,7 @@ class Expression:
         return Expression(sql("NOT ", self._operand(_Form.COMPARISON)), _Form.NOT)
 
     def __neg__(self) -> Expression:
-        return Expression(sql("-", self._operand(_Form.ATOM)), _Form.SIGNED)
+        return Expression(sql("-", self._operand(_Form.ATOM), computes=True), _Form.SIGNED)
 
     def __bool__(self) -> NoReturn:
         raise TypeError("an expression has no truth value: use `&`, `|` and `~`, as in `(a > 1) & (b < 2)`")
@@ -215,11 +216,11 @@ class Expression:
 
     def cast(self, sql_type: str) -> Expression:
         """Casts to a type, which is given as SQL, such as `DECIMAL(10, 2)`."""
-        return Expression(sql("CAST(", self._sql, f" AS {sql_type})"))
+        return Expression(sql("CAST(", self._sql, f" AS {sql_type})", computes=True))
 
     def try_cast(self, sql_type: str) -> Expression:
         """Like `cast`, but gives NULL for a value that cannot be converted."""
-        return Expression(sql("TRY_CAST(", self._sql, f" AS {sql_type})"))
+        return Expression(sql("TRY_CAST(", self._sql, f" AS {sql_type})", computes=True))
 
     def get(self, field: str) -> Expression:
         """Returns a field of a row, or a column of a named table: `col("o").get("id")`."""
@@ -320,7 +321,7 @@ def call(function: str | UserFunction | type[AggregateFunction], *arguments: obj
     else:
         # Some built-in functions are recognized only without quotes.
         start = sql((function if re.fullmatch(r"[A-Za-z][A-Za-z0-9_]*", function) else path(function)) + "(")
-    return Expression(sql(start, _list(arguments), ")"), _Form.CALL)
+    return Expression(sql(start, _list(arguments), ")", computes=True), _Form.CALL)
 
 
 def call_sql(expression: str) -> Expression:
@@ -405,7 +406,7 @@ def _widened(value: object) -> Expression:
     plain = lit(value)
     is_small = isinstance(value, numbers.Integral) and plain._is_integer() and abs(int(value)) <= 2**31
     # By the `L`, the planner knows which casts to leave out for a savepoint that has these integers as INT.
-    return Expression(sql(plain._sql, "L")).cast("BIGINT") if is_small else plain
+    return Expression(sql("CAST(", plain._sql, "L AS BIGINT)")) if is_small else plain
 
 
 def _values(rows: Iterable[Iterable[object]]) -> Sql:

@@ -235,7 +235,7 @@ class Table:
 
     def execute(self) -> Result:
         """Starts the query, and returns its rows for reading once."""
-        return self._connection.execute_sql(self._connection._prepared(self._result()))
+        return self._connection._run(self._result())
 
     @property
     def schema(self) -> pyarrow.Schema:
@@ -267,7 +267,7 @@ class Table:
 
     def explain(self, *, analyze: bool = False) -> str:
         """Returns the plans of `EXPLAIN`. With `analyze`, runs the query and measures its operators."""
-        return self._connection._explain(self._connection._prepared(self._result()), analyze)
+        return self._connection._explain(self._result(), analyze)
 
     def __repr__(self) -> str:
         return str(self._result())
@@ -468,7 +468,7 @@ class Insert:
 
     def explain(self, *, analyze: bool = False) -> str:
         """Returns the plans of `EXPLAIN`. With `analyze`, writes the rows and measures the operators."""
-        return self._table._connection._explain(self._table._connection._text(self), analyze)
+        return self._table._connection._explain(self, analyze)
 
     def __repr__(self) -> str:
         return f"{self._start}{self._table._query()}"

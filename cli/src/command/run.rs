@@ -11,7 +11,11 @@ use std::io;
 
 use anyhow::{Result, ensure};
 use thalweg_client::{client::JobError, remote::Rest};
-use thalweg_console::{output::Notation, submission};
+use thalweg_console::{
+    output::Notation,
+    submission,
+    warnings::{self, WarningPrinter},
+};
 use thalweg_deploy::application::Script;
 use thalweg_graph::{Options, SqlError, options};
 use thalweg_process::interrupt::Shutdown;
@@ -149,7 +153,18 @@ async fn run_on_cluster(args: &Args, rest: &Rest, script: &str, options: &Option
     });
     let jobs = submission::wait(rest, &mut Shutdown::listen()?, submitting).await?;
     match args.detached {
-        true => jobs::announce(&jobs, io::stdout()),
+        true => {
+            jobs::announce(&jobs, io::stdout())?;
+            let key = &options::RECOVERY_PATH;
+            let restores = !options.get(key)?.is_empty()
+                || script.contains(key.name)
+                || script.contains("execution.savepoint.path");
+            if restores && let Some(first) = jobs.first() {
+                let logged = warnings::of_restore(rest, first.jobid).await;
+                WarningPrinter::default().print(first.jobid, logged);
+            }
+            Ok(())
+        }
         false => jobs::follow(rest, &jobs, args.output, options).await,
     }
 }

@@ -23,8 +23,16 @@ use thalweg_client::{
     remote::{Refusal, Rest},
     rows::Rows,
 };
-use thalweg_console::{output::changelog, report, submission, warnings::WarningPrinter};
-use thalweg_graph::{JobId, SqlError, checkpoint::AfterBarrier};
+use thalweg_console::{
+    output::changelog,
+    report, submission,
+    warnings::{self, WarningPrinter},
+};
+use thalweg_graph::{
+    JobId, SqlError,
+    checkpoint::AfterBarrier,
+    options::{CHECKED_INTEGERS, RECOVERY_PATH},
+};
 use thalweg_local::sql::{CANCEL_TIMEOUT, cancel_open_jobs};
 use thalweg_process::interrupt::{Interrupted, Shutdown};
 use thalweg_sql::Session;
@@ -68,6 +76,9 @@ enum Request {
     /// Runs one statement. Returns its rows, or the job that it has started.
     Execute {
         sql: String,
+        /// Turns `table.exec.checked-integers` on for this statement, unless the user has set it.
+        #[serde(default)]
+        checks_integers: bool,
     },
     /// Gives up the `Execute` with this id if it still waits for a cluster, and cancels its job.
     Interrupt {
@@ -168,7 +179,7 @@ async fn serve(
         let (server, responses) = (server.clone(), responses.clone());
         running.spawn(async move {
             let sql = match &request {
-                Request::Split { sql } | Request::Execute { sql } => sql.clone(),
+                Request::Split { sql } | Request::Execute { sql, .. } => sql.clone(),
                 _ => String::new(),
             };
             let outcome = server.handle(id, request).await;
@@ -230,7 +241,19 @@ impl Server {
     async fn handle(&self, id: u64, request: Request) -> Result<Response> {
         let value = match request {
             Request::Split { sql } => self.split(&sql).await?,
-            Request::Execute { sql } => return self.execute(id, &sql).await,
+            Request::Execute { sql, checks_integers } => {
+                let mut client = self.client.lock().await;
+                let adds_checks =
+                    checks_integers && !client.session().options().0.contains_key(CHECKED_INTEGERS.name);
+                if adds_checks {
+                    client.define(CHECKED_INTEGERS.name, Some("true"));
+                }
+                let response = self.execute(&mut client, id, &sql).await;
+                if adds_checks {
+                    client.define(CHECKED_INTEGERS.name, None);
+                }
+                return response;
+            }
             Request::Interrupt { request } => {
                 self.interrupted.send_replace(request);
                 Value::Null
@@ -265,8 +288,7 @@ impl Server {
         Ok(described.collect())
     }
 
-    async fn execute(&self, id: u64, sql: &str) -> Result<Response> {
-        let mut client = self.client.lock().await;
+    async fn execute(&self, client: &mut Client, id: u64, sql: &str) -> Result<Response> {
         let statements = Session::parse_with(sql, client.session().options())?;
         let [statement] = &statements[..] else {
             bail!("expected one statement, found {}", statements.len())
@@ -279,6 +301,10 @@ impl Server {
         Ok(match execution {
             Execution::Listing { schema, batches } => encode(&schema, &batches)?,
             Execution::Job { job, is_query } => {
+                if !client.session().options().get(&RECOVERY_PATH)?.is_empty() {
+                    let logged = warnings::of_restore(&*self.jobs, job).await;
+                    self.warnings.lock().await.print(job, logged);
+                }
                 Response { value: json!({ "job": job, "is_query": is_query }), rows: Vec::new() }
             }
             _ => Response::default(),

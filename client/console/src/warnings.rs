@@ -4,10 +4,11 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream, stream::BoxStream};
 use thalweg_client::backend::Jobs;
-use thalweg_graph::{JobId, escape};
-use tokio::time::sleep;
+use thalweg_graph::{JobId, JobStatus, escape};
+use tokio::time::{sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const PLANNING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bounds the memory of a client that follows a stream.
 const PRINTED_MAX: usize = 10_000;
 
@@ -27,6 +28,17 @@ impl WarningPrinter {
             }
         }
     }
+}
+
+/// Waits until a job that restores state is planned, and returns its warnings. Its client may not ask again.
+pub async fn of_restore(jobs: &dyn Jobs, job: JobId) -> Vec<String> {
+    let planned = async {
+        let Ok(mut progress) = jobs.watch(job).await else { return };
+        while matches!(progress.next().await, Some(Ok(now)) if now.status == JobStatus::Initializing) {}
+    };
+    // The job has been submitted, however long its planning takes.
+    let _ = timeout(PLANNING_TIMEOUT, planned).await;
+    jobs.warnings(job).await
 }
 
 /// Polls the warnings of a running job. The stream never ends.

@@ -39,6 +39,22 @@ impl Client {
         self.defined = options;
     }
 
+    /// Adds or removes an option as if `-D` had given it, unless `SET` has given it a value.
+    #[doc(hidden)]
+    pub fn define(&mut self, name: &str, value: Option<&str>) {
+        if self.session.options_set().0.contains_key(name) {
+            return;
+        }
+        let mut of_session = self.session.options().clone();
+        for given in [&mut of_session, &mut self.defined] {
+            match value {
+                Some(value) => given.0.insert(name.to_owned(), value.to_owned()),
+                None => given.0.remove(name),
+            };
+        }
+        self.session.replace_options(of_session);
+    }
+
     pub(super) async fn run_schedule_command(&self, command: ScheduleCommand) -> Result<Execution> {
         let rest = self.cluster.as_ref().context(
             "schedules are kept by a cluster, and this session has none: connect with `thalweg sql -m HOST:PORT`",
