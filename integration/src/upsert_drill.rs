@@ -52,7 +52,7 @@ pub const QUERIES: [(&str, &str); 9] = [
 const KILLS: u64 = 30;
 const WORKERS: usize = 2;
 /// So many rows that the stream does not end before its last kill.
-const ROWS_PER_KILL: u64 = 3_000;
+const ROWS_PER_KILL: u64 = 1_500;
 
 /// The tables of [`QUERIES`] in one system. Each has the key `k` and one value, both `BIGINT`.
 pub struct Tables {
@@ -80,12 +80,12 @@ pub async fn run(tables: Tables) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let url = format!("file://{}", folder.path().display());
     let options = [
-        ("execution.checkpointing.interval", "2 s"),
+        ("execution.checkpointing.interval", "700 ms"),
         ("execution.checkpointing.dir", url.as_str()),
         ("execution.checkpointing.savepoint-dir", url.as_str()),
         ("execution.checkpointing.tolerable-failed-checkpoints", "1000"),
         ("restart-strategy.exponential-delay.initial-backoff", "50 ms"),
-        ("restart-strategy.exponential-delay.max-backoff", "1 s"),
+        ("restart-strategy.exponential-delay.max-backoff", "100 ms"),
         ("restart-strategy.exponential-delay.attempts-before-reset-backoff", "1000"),
         ("heartbeat.interval", "300 ms"),
         ("heartbeat.timeout", "4 s"),
@@ -120,7 +120,7 @@ async fn drill(cluster: &Cluster, tables: &Tables, kills: u64) -> Result<()> {
     let mut random = StdRng::seed_from_u64(seed);
     for _ in 0..kills {
         wait_for_new_rows(&mut batch, read).await?;
-        sleep(Duration::from_millis(random.random_range(0..2_000))).await;
+        sleep(Duration::from_millis(random.random_range(0..1_000))).await;
         if random.random_ratio(1, 5) {
             cluster.restart_job_manager().await?;
         } else {
@@ -157,5 +157,5 @@ async fn submit(client: &mut Client, statement: &str) -> Result<JobId> {
 async fn wait_for_new_rows(batch: &mut Client, read: &str) -> Result<()> {
     let query = format!("SELECT COALESCE(SUM({read}), 0) FROM upsert_totals");
     let before: u64 = text(&batch.sql(&query).await?).parse()?;
-    wait::until("new rows", async || Ok(text(&batch.sql(&query).await?).parse::<u64>()? > before)).await
+    wait::until("new rows", async || Ok(text(&batch.sql(&query).await?).parse::<u64>()? != before)).await
 }

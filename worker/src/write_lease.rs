@@ -10,6 +10,9 @@ use tokio::time::Instant;
 /// tasks at once, so their successors wait this long.
 const ELECTION_TIME: Duration = Duration::from_secs(2);
 
+/// How long a new leader waits for workers before it restarts their tasks, whatever `heartbeat.timeout` is.
+const RECONCILE_TIME: Duration = Duration::from_secs(10);
+
 /// The time for a write that began under the lease to arrive.
 const WRITE_TIME: Duration = Duration::from_millis(500);
 
@@ -18,7 +21,8 @@ pub(crate) struct WriteLease {
     /// `None` if the JobManager is in this process.
     expires: Option<Instant>,
     heartbeat_interval: Duration,
-    heartbeat_timeout: Duration,
+    /// How long a heartbeat renews the lease for.
+    duration: Duration,
     last_message: Option<Instant>,
     /// Until then, messages may have waited in the socket while the process was paused.
     stale_until: Option<Instant>,
@@ -31,7 +35,8 @@ impl WriteLease {
 
     /// Returns how long a lost worker may still write after the leader has given it up.
     pub(crate) fn takeover_delay(&self) -> Duration {
-        self.expires.map_or(Duration::ZERO, |_| ELECTION_TIME.max(self.heartbeat_interval) + WRITE_TIME)
+        self.expires
+            .map_or(Duration::ZERO, |_| self.election_time().max(self.heartbeat_interval) + WRITE_TIME)
     }
 
     /// An expired lease stays so, because the leader has yet to cancel the tasks that it has replaced.
@@ -41,14 +46,9 @@ impl WriteLease {
         heartbeat_timeout: Duration,
         now: Instant,
     ) {
-        let expires = if self.is_held(now) { now.checked_add(heartbeat_timeout) } else { self.expires };
-        *self = Self {
-            expires,
-            heartbeat_interval,
-            heartbeat_timeout,
-            last_message: Some(now),
-            stale_until: None,
-        };
+        let duration = heartbeat_timeout.min(RECONCILE_TIME.saturating_add(heartbeat_interval));
+        let expires = if self.is_held(now) { now.checked_add(duration) } else { self.expires };
+        *self = Self { expires, heartbeat_interval, duration, last_message: Some(now), stale_until: None };
     }
 
     pub(crate) fn renew(&mut self, message: &ToWorker, now: Instant) {
@@ -60,12 +60,17 @@ impl WriteLease {
         if matches!(message, ToWorker::Heartbeat | ToWorker::Checkpoint { .. })
             && self.stale_until.is_none_or(|until| now >= until)
         {
-            self.expires = now.checked_add(self.heartbeat_timeout);
+            self.expires = now.checked_add(self.duration);
         }
     }
 
     pub(crate) fn end_session(&mut self, now: Instant) {
-        self.expires = self.expires.map(|expires| expires.min(now + ELECTION_TIME));
+        self.expires = self.expires.map(|expires| expires.min(now + self.election_time()));
+    }
+
+    /// A site that shortens `heartbeat.timeout` gets faster restarts too.
+    fn election_time(&self) -> Duration {
+        ELECTION_TIME.min(self.duration / 5)
     }
 }
 
@@ -91,6 +96,13 @@ mod tests {
         assert!(!lease.is_held(at(1) + lease.takeover_delay()));
         lease.start_session(INTERVAL, TIMEOUT, at(2));
         assert!(lease.is_held(at(11)));
+    }
+
+    #[test]
+    fn a_long_heartbeat_timeout_does_not_outlast_a_new_leaders_wait() {
+        let (mut lease, at) = started();
+        lease.start_session(INTERVAL, 5 * TIMEOUT, at(0));
+        assert!(!lease.is_held(at(0) + RECONCILE_TIME + lease.takeover_delay()));
     }
 
     #[test]

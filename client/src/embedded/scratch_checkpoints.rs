@@ -16,6 +16,7 @@ use std::{
 use thalweg_graph::{
     JobGraph, JobId, JobStatus, Options,
     options::{self, CheckpointRetention},
+    replay::Replay,
 };
 use thalweg_scheduler::JobProgress;
 use tokio::sync::watch;
@@ -61,16 +62,18 @@ impl ScratchCheckpoints {
         }
     }
 
-    /// Claims the directory of a job that is about to start, if it takes checkpoints that are ours to remove.
+    /// Claims the directory of a job that is about to start, if its checkpoints or undo logs are ours to remove.
     pub fn claim(&mut self, graph: &JobGraph) -> Option<Claim> {
         self.has_run_a_job = true;
         let JobGraph { job, options, .. } = graph;
-        if options.get(&options::CHECKPOINT_INTERVAL).ok()?.is_zero()
-            || options.get(&options::CHECKPOINT_DIR).ok()? != self.url()
-        {
+        let takes_checkpoints = !options.get(&options::CHECKPOINT_INTERVAL).ok()?.is_zero();
+        let has_files = takes_checkpoints || Replay::of(options) == Replay::Bounded;
+        if !has_files || options.get(&options::CHECKPOINT_DIR).ok()? != self.url() {
             return None;
         }
-        self.sweep();
+        if takes_checkpoints {
+            self.sweep();
+        }
         let folder = self.root.join(job.to_string());
         let retention = options.choice().ok()?;
         let lock = match retention {

@@ -177,6 +177,9 @@ pub struct Manifest {
     pub statement: String,
     #[serde(default)]
     pub savepoint: bool,
+    /// Whether the job is known to have written nothing after this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stops_job: bool,
     pub subtasks: Vec<(SubtaskId, SubtaskSnapshot)>,
     /// All sinks with their committables, without secrets. A restore commits these first, because the leader
     /// may have died before it could.
@@ -300,6 +303,7 @@ mod tests {
             job: JobId(7),
             checkpoint: CheckpointId(2),
             triggered_ms: 5,
+            stops_job: false,
             key_groups: 128,
             statement: "INSERT".to_owned(),
             savepoint: false,

@@ -18,6 +18,7 @@ pub mod job_queues;
 pub mod options;
 pub mod parameters;
 pub mod checkpoint;
+pub mod replay;
 pub mod source;
 pub mod exchange;
 pub mod job_graph;

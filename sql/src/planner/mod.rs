@@ -25,6 +25,7 @@ mod recursion;
 mod shared_queries;
 mod physical;
 mod recovery;
+mod replay;
 mod retention;
 mod stream_report;
 mod streaming;
@@ -163,6 +164,7 @@ pub(crate) async fn build_job_graph(request: &PlanRequest<'_>) -> Result<JobGrap
             {
                 retention::keep_newest_checkpoint(&mut job_options, table)?;
             }
+            replay::of(&tables, &sinks, request.connectors).record(&mut job_options);
             (vertices, edges, meanings)
         }
     };

@@ -149,7 +149,8 @@ impl StreamingParts<'_> {
             manifest.as_ref(),
             &connectors,
             &context,
-        )?;
+        )
+        .await?;
         let checkpointing = Checkpointing::new(
             self.descriptor.attempt,
             Arc::clone(&self.leader),

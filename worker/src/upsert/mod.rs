@@ -8,6 +8,7 @@ mod images;
 mod undo_log;
 mod stable_keys;
 mod recovery;
+mod setup;
 mod writer;
 #[cfg(test)]
 mod tests;

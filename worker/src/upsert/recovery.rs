@@ -3,39 +3,36 @@
 //! The repair waits for the replay. Deleting a key that the replay writes again would lose the row's
 //! undeclared columns, and the rows that refer to it.
 
-use std::{collections::HashSet, mem, sync::Arc, time::Duration};
+use std::{collections::HashSet, mem, time::Duration};
 
-use arrow::{
-    array::RecordBatch,
-    compute::concat_batches,
-    datatypes::{DataType, SchemaRef},
-};
-use datafusion::execution::TaskContext;
+use arrow::{array::RecordBatch, compute::concat_batches};
 use thalweg_connector_core::{
-    ConnectorRegistry,
     error::{Error, Result},
-    guarantees::{Fencing, LossPolicy},
+    guarantees::LossPolicy,
     sink::SinkWriter,
     source::Subtask,
 };
-use thalweg_graph::{CheckpointId, TaskDescriptor, VertexOutput, checkpoint::Manifest, options};
-use thalweg_plan::{
-    changelog_mode::ChangelogMode,
-    connect::Connectors as _,
-    stream::{StreamFragment, changelog::is_updating},
+use thalweg_graph::{
+    CheckpointId,
+    checkpoint::{AfterBarrier, Barrier},
 };
 use tokio::time::{Instant, sleep};
 
 use super::{
     images::{Images, Side},
-    stable_keys::stable_columns,
     undo_log::{LogFile, UndoLog},
 };
-use crate::wall_clock::now_ms;
+use crate::{operator::changelog, own_bytes::batch_bytes, wall_clock::now_ms};
+
+/// How the warnings of a missing repair go on after their cause.
+pub(super) const FALSE_ROWS: &str =
+    "so the table may keep rows that the query retracts; compare it with a batch query";
 
 /// Beyond this many keys between two barriers, keys are logged again instead of remembered.
 const LOGGED_KEYS_MAX: usize = 1 << 20;
-const REPAIR_DELAY_MIN: Duration = Duration::from_secs(10);
+/// The limit on a subtask's log if no periodic checkpoint truncates it. A restart holds it in memory.
+const UNTRUNCATED_BYTES_MAX: usize = 64 << 20;
+pub(super) const REPAIR_DELAY_MIN: Duration = Duration::from_secs(10);
 const REPAIR_BATCH_ROWS: usize = 8 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -47,7 +44,12 @@ pub struct Recovery {
     subtask: Subtask,
     writer_name: String,
     policy: LossPolicy,
-    may_delete: bool,
+    pub(super) may_delete: bool,
+    /// If not, the log is limited in size, and the job runs even if it cannot write the log.
+    pub(super) takes_checkpoints: bool,
+    /// If not, nothing is logged until the next barrier.
+    pub(super) is_logging: bool,
+    logged_bytes: usize,
     /// The keys that have been logged since the last barrier.
     logged: HashSet<u64>,
     /// The keys that lost attempts have written.
@@ -62,67 +64,6 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Returns `None` unless the task writes the changelog `schema` straight into a table with a key.
-    pub fn of_task(
-        task: &TaskDescriptor,
-        fragment: &StreamFragment,
-        schema: &SchemaRef,
-        restored: Option<&Manifest>,
-        connectors: &ConnectorRegistry,
-        context: &TaskContext,
-    ) -> Result<Option<Box<Self>>> {
-        let (VertexOutput::Sink(sink), Some(uid)) = (task.output.as_ref(), &fragment.sink) else {
-            return Ok(None);
-        };
-        let is_leased = connectors.sink_guarantees(sink).is_some_and(|sink| sink.fencing == Fencing::Lease);
-        let upserts = matches!(connectors.sink_changes(sink), Ok(ChangelogMode::Upsert));
-        if !(is_leased && upserts && is_updating(schema)) {
-            return Ok(None);
-        }
-        let table = &sink.table;
-        let columns = 0..schema.fields().len() - 1;
-        // HBase needs no declared key: all columns but the row key are of type ROW.
-        let is_key = |at: &usize| match table.primary_key.is_empty() {
-            true => !matches!(schema.field(*at).data_type(), DataType::Struct(_)),
-            false => table.primary_key.contains(schema.field(*at).name()),
-        };
-        let key: Vec<_> = columns.clone().filter(is_key).collect();
-        if key.len() != table.primary_key.len().max(1) {
-            return Ok(None);
-        }
-        let may_delete =
-            stable_columns(fragment, context).is_none_or(|stable| key.iter().any(|at| !stable.contains(at)));
-        let policy = LossPolicy::of(table);
-        let subtask = Subtask { index: task.attempt.subtask.index, parallelism: task.parallelism };
-        let interval: Duration = task.options.get(&options::CHECKPOINT_INTERVAL).unwrap_or_default();
-        let checkpoints = task.checkpoints.as_ref().filter(|it| !it.folder.is_empty() && !interval.is_zero());
-        let Some(checkpoints) = checkpoints else {
-            if may_delete && task.attempt.number > 0 && subtask.index == 0 {
-                policy.possible(
-                    "the job has restarted without checkpoints, so the table may keep rows that the query \
-                     retracts; set `execution.checkpointing.interval`",
-                );
-            }
-            return Ok(None);
-        };
-        let open =
-            |folder: &str, checkpoint: u64| UndoLog::new(connectors.file_systems(), folder, uid, checkpoint);
-        let own = restored.filter(|manifest| manifest.job == task.attempt.job);
-        let log = open(&checkpoints.folder, own.map_or(0, |manifest| manifest.checkpoint.0))?;
-        let not_null = columns.filter(|at| table.is_not_null(schema.field(*at).name())).collect();
-        let images = Images { schema: Arc::clone(schema), key, not_null };
-        let mut recovery = Self::new(images, log, subtask, task.attempt.number, policy);
-        recovery.may_delete = may_delete;
-        recovery.repair_delay = REPAIR_DELAY_MIN.max(interval.saturating_mul(2));
-        if let Some(manifest) = restored.filter(|manifest| own.is_none() && !manifest.savepoint)
-            && let Some((folder, _)) =
-                checkpoints.restored.as_deref().and_then(|url| url.rsplit_once("/chk-"))
-        {
-            recovery.inherited = Some(open(folder, manifest.checkpoint.0)?);
-        }
-        Ok(Some(Box::new(recovery)))
-    }
-
     pub(super) fn new(
         images: Images,
         log: UndoLog,
@@ -139,6 +80,9 @@ impl Recovery {
             writer_name: format!("{attempt}.{}", now_ms()),
             policy,
             may_delete: true,
+            takes_checkpoints: true,
+            is_logging: true,
+            logged_bytes: 0,
             logged: HashSet::new(),
             dirty: HashSet::new(),
             dirty_images: Vec::new(),
@@ -153,7 +97,10 @@ impl Recovery {
         let Subtask { index, parallelism } = self.subtask;
         loop {
             let mut inherited = self.inherited_files().await?;
-            let mut lost = self.log.list().await?;
+            let mut lost = match self.log.list().await {
+                Ok(files) => files,
+                Err(error) => return self.stop_logging(error),
+            };
             self.log.files = lost.extract_if(.., |file| file.checkpoint < self.log.checkpoint).collect();
             self.log.files.retain(|file| file.subtask.index % parallelism.max(1) == index);
             let is_rescaled =
@@ -166,11 +113,12 @@ impl Recovery {
                 sleep(POLL_INTERVAL).await;
                 continue;
             }
+            self.warn_of_gap().await?;
             self.load(&inherited).await?;
             self.load(&lost).await?;
             self.dirty_images.reverse();
             if is_rescaled {
-                self.repair(writer).await?;
+                self.repair_early(writer).await?;
                 self.log.mark_applied().await?;
             }
             self.log_dirty().await?;
@@ -185,6 +133,10 @@ impl Recovery {
 
     /// Must be called before `batches` are written.
     pub(super) async fn log(&mut self, batches: &[RecordBatch]) -> Result<()> {
+        batches.iter().try_for_each(|batch| self.update_dirty(batch))?;
+        if !self.is_logging {
+            return Ok(());
+        }
         if self.logged.len() > LOGGED_KEYS_MAX {
             self.logged.clear();
         }
@@ -192,26 +144,33 @@ impl Recovery {
         for batch in batches {
             let mut is_new = |key: u64, exists: bool| self.logged.insert(key) && (exists || self.may_delete);
             images.push(self.images.of(batch, Side::Before, &mut is_new).map_err(Error::Rows)?);
-            self.update_dirty(batch)?;
         }
         let images =
             concat_batches(&self.images.schema, &images).map_err(|error| Error::Rows(error.into()))?;
-        self.log.append(images, self.subtask, &self.writer_name).await
+        self.append(images).await
     }
 
-    /// Repairs the dirty keys if the replay is complete, or else logs them for `checkpoint` too.
+    /// Repairs the dirty keys if the replay is complete, or else logs them for the barrier's checkpoint too.
     pub(super) async fn barrier(
         &mut self,
-        checkpoint: u64,
+        barrier: &Barrier,
         completed: u64,
         writer: &mut dyn SinkWriter,
     ) -> Result<()> {
         if self.last_progress.elapsed() >= self.repair_delay || self.replayed.len() == self.dirty.len() {
             self.repair(writer).await?;
         }
+        // The log ends with the job, so the table must be right before the savepoint is complete.
+        if barrier.then != AfterBarrier::GoOn {
+            self.repair_early(writer).await?;
+        }
         self.logged.clear();
-        self.log.checkpoint = checkpoint;
-        self.log.truncate(completed).await;
+        self.is_logging = true;
+        self.logged_bytes = 0;
+        self.log.checkpoint = barrier.checkpoint.0;
+        if let Err(error) = self.log.truncate(completed, self.subtask).await {
+            tracing::warn!(error = error.chain(), "old files of an undo log stay until the job ends");
+        }
         self.log_dirty().await
     }
 
@@ -230,6 +189,63 @@ impl Recovery {
             writer.write(images.slice(start, REPAIR_BATCH_ROWS.min(images.num_rows() - start))).await?;
         }
         writer.prepare(checkpoint).await.map(drop)
+    }
+
+    /// Repairs without waiting for the replay, and warns if that deletes a key which it has not reached.
+    async fn repair_early(&mut self, writer: &mut dyn SinkWriter) -> Result<()> {
+        if self.dirty.is_empty() {
+            return Ok(());
+        }
+        let images = self.compact_dirty()?;
+        let (_, weights) = changelog::split(&images).map_err(Error::Rows)?;
+        let keys = self.images.keys(&images).map_err(Error::Rows)?;
+        if (0..keys.len())
+            .any(|row| changelog::weight(&weights, row) < 0 && !self.replayed.contains(&keys[row]))
+        {
+            self.policy.possible(
+                "the job was stopped or rescaled soon after a failure, so keys from after its checkpoint are deleted \
+                 until they are written again; check their undeclared columns and the rows that referred to them",
+            );
+        }
+        self.repair(writer).await
+    }
+
+    async fn append(&mut self, images: RecordBatch) -> Result<()> {
+        if images.num_rows() == 0 {
+            return Ok(());
+        }
+        self.logged_bytes += batch_bytes(&images);
+        let mut stored = self.log.append(images, self.subtask, &self.writer_name).await;
+        if stored.is_ok() && !self.takes_checkpoints && self.logged_bytes > UNTRUNCATED_BYTES_MAX {
+            self.is_logging = false;
+            stored = self.log.mark_gap(self.log.checkpoint, self.subtask).await;
+        }
+        stored.or_else(|error| self.stop_logging(error))
+    }
+
+    fn stop_logging(&mut self, error: Error) -> Result<()> {
+        if self.takes_checkpoints {
+            return Err(error);
+        }
+        self.is_logging = false;
+        self.policy.possible(format!(
+            "after a restart the table may keep rows that the query retracts; make `execution.checkpointing.dir` \
+             writable for the undo log: {}",
+            error.chain()
+        ));
+        Ok(())
+    }
+
+    async fn warn_of_gap(&self) -> Result<()> {
+        let mut has_gap = self.log.has_gap().await?;
+        if let Some(inherited) = &self.inherited {
+            has_gap |= inherited.has_gap().await?;
+        }
+        if has_gap && self.may_delete {
+            self.policy
+                .possible(format!("the undo log lacks changes from after the restored state, {FALSE_ROWS}"));
+        }
+        Ok(())
     }
 
     async fn inherited_files(&self) -> Result<Vec<LogFile>> {
@@ -253,10 +269,7 @@ impl Recovery {
             self.dirty_images.push(images);
         }
         if !is_complete {
-            self.policy.possible(
-                "the undo log is damaged or has other columns, so the table may keep rows from after the restored \
-                 checkpoint; compare it with a batch query",
-            );
+            self.policy.possible(format!("the undo log is damaged or has other columns, {FALSE_ROWS}"));
         }
         Ok(())
     }
@@ -295,6 +308,6 @@ impl Recovery {
             return Ok(());
         }
         let images = self.compact_dirty()?;
-        self.log.append(images, self.subtask, &self.writer_name).await
+        self.append(images).await
     }
 }

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use thalweg_connector_core::{
+    checkpoint_storage::claim_upserts,
     error::Result,
     guarantees::LossPolicy,
     lease::Lease,
@@ -18,7 +19,7 @@ use thalweg_connector_core::{
     storage::registry::FileSystems,
 };
 use thalweg_graph::{
-    CheckpointId,
+    CheckpointId, JobId,
     checkpoint::{AfterBarrier, Barrier},
     table::{Committable, TableDescriptor, TablePath},
 };
@@ -137,6 +138,8 @@ async fn an_unbounded_stream_repairs_at_a_barrier_and_truncates_its_log() {
     barrier(&mut job.open(restored).await, 3).await;
     assert_eq!(job.rows(), AT_CHECKPOINT);
     assert!(job.log("a", 0).list().await.unwrap().is_empty());
+    assert!(job.log("a", 1).has_gap().await.unwrap());
+    assert!(!job.log("a", 2).has_gap().await.unwrap());
 }
 
 #[tokio::test]
@@ -146,4 +149,31 @@ async fn a_new_job_with_more_subtasks_repairs_before_it_writes() {
     restored.inherited = Some(job.log("a", 1));
     job.open(restored).await;
     assert_eq!(job.rows(), AT_CHECKPOINT);
+}
+
+#[tokio::test]
+async fn a_stopping_job_repairs_before_its_savepoint_is_complete() {
+    let job = Job::killed().await;
+    let stop = Barrier { checkpoint: CheckpointId(3), savepoint: None, then: AfterBarrier::Stop };
+    job.open(recovery(job.log("a", 1), 1, 1)).await.barrier(&stop, 1).await.unwrap();
+    assert_eq!(job.rows(), AT_CHECKPOINT);
+}
+
+#[tokio::test]
+async fn a_job_without_checkpoints_needs_no_writable_log() {
+    let job = Job { folder: tempfile::tempdir().unwrap(), table: Table::default() };
+    let mut optional = recovery(job.log("file", 0), 0, 1);
+    optional.takes_checkpoints = false;
+    std::fs::write(job.folder.path().join("file"), "").unwrap();
+    write(&mut job.open(optional).await, &[[1, 10, 1]]).await;
+    assert_eq!(job.rows(), [(1, 10)]);
+}
+
+#[tokio::test]
+async fn a_second_job_from_one_savepoint_is_noticed() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", folder.path().display());
+    for (job, is_first) in [(1, true), (1, true), (2, false)] {
+        assert_eq!(claim_upserts(&FileSystems::default(), &url, JobId(job)).await.unwrap(), is_first);
+    }
 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use arrow::{array::RecordBatch, datatypes::SchemaRef};
+use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     source::Subtask,
@@ -18,6 +19,9 @@ use crate::state::{StateChunk, file};
 
 /// An empty file which says that the log of the restored job has been applied.
 const APPLIED: &str = "_applied";
+
+/// With `<checkpoint>-<subtask>`, an empty file which says that the log lacks rows from after that checkpoint.
+const GAP: &str = "_gap-";
 
 pub struct LogFile {
     /// 0 before the job's first checkpoint.
@@ -57,32 +61,27 @@ pub struct UndoLog {
     sequence: u64,
     /// The files that this writer has to delete.
     pub files: Vec<LogFile>,
+    /// The checkpoint of the last gap that this writer has marked.
+    gap: Option<u64>,
 }
 
 impl UndoLog {
     pub fn new(file_systems: &FileSystems, job_folder: &str, uid: &str, checkpoint: u64) -> Result<Self> {
         let folder =
             file_systems.locate_state(&format!("{job_folder}/undo-v1-{:x}", xxh3_64(uid.as_bytes())))?;
-        Ok(Self { folder, checkpoint, sequence: 0, files: Vec::new() })
+        Ok(Self { folder, checkpoint, sequence: 0, files: Vec::new(), gap: None })
     }
 
     /// Lists the files of all subtasks. Those of one writer are in the order in which it wrote them.
     pub async fn list(&self) -> Result<Vec<LogFile>> {
-        let entries = match self.folder.file_system.list(&self.folder.path).await {
-            Err(Error::NotFound { .. }) => Vec::new(),
-            entries => entries?,
-        };
-        let mut files: Vec<_> =
-            entries.iter().filter_map(|entry| self.parse(file_name(&entry.path))).collect();
+        let names = self.names().await?;
+        let mut files: Vec<_> = names.iter().filter_map(|name| self.parse(name)).collect();
         files.sort_by_key(|file| (file.checkpoint, file.sequence));
         Ok(files)
     }
 
     /// Stores images durably. `writer` tells the attempts of a subtask apart.
     pub async fn append(&mut self, images: RecordBatch, subtask: Subtask, writer: &str) -> Result<()> {
-        if images.num_rows() == 0 {
-            return Ok(());
-        }
         let key_groups = vec![0; images.num_rows()];
         let block = file::encode(&StateChunk::new(0, images, key_groups), None)
             .map_err(|error| Error::Rows(error.into()))?;
@@ -102,14 +101,33 @@ impl UndoLog {
     }
 
     /// Deletes the files that a completed checkpoint has made obsolete.
-    pub async fn truncate(&mut self, completed: u64) {
-        let obsolete = self.files.extract_if(.., |file| file.checkpoint < completed);
-        let paths: Vec<_> = obsolete.map(|file| file.location.path).collect();
-        if !paths.is_empty()
-            && let Err(error) = self.folder.file_system.delete_files(&paths).await
-        {
-            tracing::warn!(error = error.chain(), "old files of an undo log stay until the job ends");
+    pub async fn truncate(&mut self, completed: u64, subtask: Subtask) -> Result<()> {
+        let obsolete: Vec<_> = self.files.extract_if(.., |file| file.checkpoint < completed).collect();
+        let Some(newest) = obsolete.iter().map(|file| file.checkpoint).max() else { return Ok(()) };
+        self.mark_gap(newest, subtask).await?;
+        let paths: Vec<_> = obsolete.into_iter().map(|file| file.location.path).collect();
+        self.folder.file_system.delete_files(&paths).await
+    }
+
+    /// Records that a restore of `checkpoint`, or of an older one, cannot be repaired.
+    pub async fn mark_gap(&mut self, checkpoint: u64, subtask: Subtask) -> Result<()> {
+        if self.gap >= Some(checkpoint) {
+            return Ok(());
         }
+        let Location { file_system, path } = &self.folder;
+        let marker = |checkpoint: u64| format!("{path}/{GAP}{checkpoint}-{}", subtask.index);
+        match file_system.create_if_absent(&marker(checkpoint), Bytes::new()).await {
+            Err(Error::AlreadyExists { .. }) => {}
+            outcome => outcome?,
+        }
+        let Some(older) = self.gap.replace(checkpoint) else { return Ok(()) };
+        file_system.delete_files(&[marker(older)]).await
+    }
+
+    /// Returns whether the log lacks rows from after the restored checkpoint.
+    pub async fn has_gap(&self) -> Result<bool> {
+        let gap = |name: &str| name.strip_prefix(GAP)?.split('-').next()?.parse::<u64>().ok();
+        Ok(self.names().await?.iter().any(|name| gap(name) >= Some(self.checkpoint)))
     }
 
     pub async fn mark_applied(&self) -> Result<()> {
@@ -118,6 +136,13 @@ impl UndoLog {
 
     pub async fn is_marked_applied(&self) -> Result<bool> {
         Ok(self.folder.file_system.status(&self.locate(APPLIED).path).await?.is_some())
+    }
+
+    async fn names(&self) -> Result<Vec<String>> {
+        match self.folder.file_system.list(&self.folder.path).await {
+            Err(Error::NotFound { .. }) => Ok(Vec::new()),
+            entries => Ok(entries?.iter().map(|entry| file_name(&entry.path).to_owned()).collect()),
+        }
     }
 
     fn parse(&self, name: &str) -> Option<LogFile> {

@@ -74,7 +74,7 @@ impl UpsertWriter {
     pub async fn barrier(&mut self, barrier: &Barrier, completed: u64) -> Result<Prepared> {
         self.flush().await?;
         if let Some(recovery) = &mut self.recovery {
-            recovery.barrier(barrier.checkpoint.0, completed, &mut *self.inner).await?;
+            recovery.barrier(barrier, completed, &mut *self.inner).await?;
         }
         self.inner.barrier(barrier).await
     }

@@ -367,6 +367,7 @@ async fn the_cli_lists_commits_and_aborts_orphaned_transactions() {
         job: JobId(7),
         checkpoint: CheckpointId(1),
         triggered_ms: 0,
+        stops_job: false,
         key_groups: 128,
         statement: String::new(),
         savepoint: false,

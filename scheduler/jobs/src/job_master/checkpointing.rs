@@ -291,6 +291,7 @@ impl JobMaster {
             key_groups: self.options.get(&options::MAX_PARALLELISM).unwrap_or_default() as u16,
             statement: graph.statement.clone(),
             savepoint: pending.barrier.savepoint.is_some(),
+            stops_job: pending.barrier.then != AfterBarrier::GoOn,
             subtasks: pending.snapshots.iter().map(|(id, snapshot)| (*id, snapshot.clone())).collect(),
             sinks: outputs(&self.execution, &pending.snapshots, checkpoints)
                 .into_iter()

@@ -22,6 +22,7 @@ pub(super) fn manifest() -> Manifest {
         job: JobId(1),
         checkpoint: CheckpointId(3),
         triggered_ms: 0,
+        stops_job: false,
         key_groups: 128,
         statement: String::new(),
         savepoint: true,

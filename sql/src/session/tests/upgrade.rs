@@ -49,6 +49,7 @@ fn checkpoint(graph: &JobGraph) -> Manifest {
         job: graph.job,
         checkpoint: CheckpointId(1),
         triggered_ms: 0,
+        stops_job: false,
         key_groups: graph.options.get(&options::MAX_PARALLELISM).unwrap() as u16,
         statement: graph.statement.clone(),
         savepoint: true,

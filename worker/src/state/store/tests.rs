@@ -82,6 +82,7 @@ impl Job {
             job: JobId(1),
             checkpoint: CheckpointId(1),
             triggered_ms: 0,
+            stops_job: false,
             key_groups: GROUPS.end,
             statement: String::new(),
             savepoint: false,
