@@ -99,6 +99,11 @@ pub trait Dialect: Send + Sync {
 
     // Scans
 
+    /// Returns the queries, in the order to try them, for the number that `AS OF SCN` reads the current rows by.
+    fn find_change_number(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Returns whether a scan reads `Select::ranges` in parallel and in one snapshot.
     fn shares_snapshots(&self) -> bool {
         false

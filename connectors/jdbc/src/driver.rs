@@ -106,6 +106,8 @@ pub struct Select {
     pub order: Vec<String>,
     /// Whether the values are copied to another table, and must not be rounded.
     pub is_copy: bool,
+    /// Whether the types were inferred. A declared type asks for a conversion, even one that loses values.
+    pub is_inferred: bool,
 }
 
 /// What an error says about a column that a copy would round.

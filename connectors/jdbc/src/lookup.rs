@@ -47,7 +47,7 @@ impl JdbcLookup {
             return Ok((Arc::clone(open), false));
         }
         let (connection, relation) = Relation::open(&self.options, "read table").await?;
-        let select = relation.select(&self.schema, self.options.fetch_rows)?;
+        let select = relation.select(&self.schema, &self.options)?;
         let open = OpenLookup { connection, select, key: relation.readable(&self.key)? };
         Ok((Arc::clone(current.insert(Arc::new(open))), true))
     }

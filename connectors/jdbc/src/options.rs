@@ -3,6 +3,7 @@
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    guarantees::LossPolicy,
     lookup::KEYED_OPTIONS,
     options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
 };
@@ -90,7 +91,9 @@ pub struct JdbcOptions {
     pub connections: usize,
     /// False if sorting a stream by its key would change the order of rows, which could make some late.
     pub may_sort_by_key: bool,
+    pub is_inferred: bool,
     pub is_copied: bool,
+    pub loss: LossPolicy,
     pub pushes_filters: bool,
     /// The most rows in a batch of a scan.
     pub fetch_rows: usize,
@@ -122,6 +125,8 @@ impl JdbcOptions {
         let database = Database::of(given.required(CONNECTOR, "url")?, &table.options)?;
         Ok(Self {
             may_sort_by_key: database.dialect.always_sorts_streams() || !given.is_set(HAS_WATERMARK),
+            is_inferred: table.options.contains_key(IS_COPIED),
+            loss: LossPolicy::of(table),
             is_copied: given.is_set(IS_COPIED),
             database,
             table: given.required(CONNECTOR, "table-name")?.to_owned(),

@@ -34,18 +34,23 @@ impl Scan {
     /// Connects, and returns the query of the split with this descriptor.
     pub async fn connect(&self, split: &[u8]) -> Result<(Box<dyn Connection>, Select)> {
         let (connection, relation) = Relation::open(&self.options, "read table").await?;
-        let mut select = relation.select(&self.schema, self.options.fetch_rows)?;
+        let mut select = relation.select(&self.schema, &self.options)?;
         let split = String::from_utf8_lossy(split);
         let mut conditions = split.split(SEPARATOR).map(str::to_owned);
         select.conditions.extend(conditions.next());
         select.conditions.push(String::from_utf8_lossy(&self.filter).into_owned());
         select.conditions.retain(|condition| !condition.is_empty());
+        if !relation.dialect.shares_snapshots()
+            && let Some(version) = conditions.next()
+        {
+            Arc::make_mut(&mut select.table).sql.push_str(&version);
+        }
         select.ranges.extend(conditions.filter(|_| self.limit.is_none()));
-        Ok((connection, Select { limit: self.limit, is_copy: self.options.is_copied, ..select }))
+        Ok((connection, Select { limit: self.limit, ..select }))
     }
 }
 
-/// Reads the request's splits. Each split sees its own snapshot.
+/// Reads the request's splits.
 pub fn open(options: JdbcOptions, request: &OpenScan<'_>) -> SendableRecordBatchStream {
     let session = request.context.session_config();
     let is_resumable =

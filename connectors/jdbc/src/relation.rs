@@ -100,19 +100,20 @@ impl Relation {
     }
 
     /// Returns the query for all rows of `schema`.
-    pub fn select(&self, schema: &Arc<Schema>, batch_rows: usize) -> Result<Select> {
+    pub fn select(&self, schema: &Arc<Schema>, options: &JdbcOptions) -> Result<Select> {
         Ok(Select {
             table: Arc::clone(&self.table),
             columns: self.readable(schema)?,
             schema: Arc::clone(schema),
             conditions: Vec::new(),
             limit: None,
-            batch_rows,
+            batch_rows: options.fetch_rows,
             is_resumable: false,
             connections: 1,
             ranges: Vec::new(),
             order: Vec::new(),
-            is_copy: false,
+            is_copy: options.is_copied,
+            is_inferred: options.is_inferred,
         })
     }
 

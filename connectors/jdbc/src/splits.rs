@@ -1,6 +1,6 @@
 //! Plans scans of `jdbc` tables. Planning connects to the database, to check the columns, to estimate the row
 //! count and to find the ends of a column that is split. A split's descriptor is its SQL condition,
-//! followed by those of the ranges that share its snapshot.
+//! followed by those of the ranges that share its snapshot, or by the `AS OF` clause of all splits.
 
 use std::fmt;
 
@@ -55,7 +55,7 @@ impl ScanPlanner for JdbcPlanner {
             relation.column(name)?;
         }
         let filter = filter::condition(request.filter, request.schema, &relation, request.is_streaming);
-        let splits = match &options.partitions {
+        let mut splits = match &options.partitions {
             Some(partitions) if partitions.count > 1 || partitions.bounds.is_some() => {
                 let (column, is_integer) = split_column(&relation, request.schema, partitions)?;
                 match partitions.bounds {
@@ -81,7 +81,15 @@ impl ScanPlanner for JdbcPlanner {
             }
             _ => vec![split(options.table.clone(), String::new())],
         };
-        if splits.len() > 1 {
+        if splits.len() > 1
+            && !request.is_streaming
+            && let Some(version) = current_version(&*connection, &relation).await
+        {
+            for split in &mut splits {
+                split.descriptor =
+                    [&split.descriptor[..], SEPARATOR.as_bytes(), version.as_bytes()].concat().into();
+            }
+        } else if splits.len() > 1 {
             LossPolicy::of(request.table).possible(
                 "each split sees its own snapshot, so rows that change during the scan may be missed or repeated; \
                  to read one snapshot, set `scan.partition.num` to 1",
@@ -90,6 +98,19 @@ impl ScanPlanner for JdbcPlanner {
         let filter = filter.filter(|_| options.pushes_filters).unwrap_or_default().into();
         Ok(ScanPlan { splits, filter, rows: relation.table.estimated_rows.map(|rows| rows as usize) })
     }
+}
+
+/// Returns the clause by which any connection reads the table as it is now, if the server lets the user do so.
+async fn current_version(connection: &dyn Connection, relation: &Relation) -> Option<String> {
+    for query in relation.dialect.find_change_number() {
+        let Ok(rows) = connection.query(query).await else { continue };
+        let number: u64 = rows.concat().pop().flatten()?.parse().ok()?;
+        let clause = format!(" AS OF SCN {number}");
+        // It fails without the privilege `FLASHBACK`, and right after DDL on the table.
+        let trial = format!("SELECT 1 FROM {}{clause} FETCH FIRST 1 ROWS ONLY", relation.table.sql);
+        return connection.query(&trial).await.is_ok().then_some(clause);
+    }
+    None
 }
 
 /// Returns the quoted name of the column whose ranges are the splits, and whether it holds only integers.

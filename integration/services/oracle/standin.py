@@ -61,6 +61,8 @@ def typed_source(merge: re.Match[str]) -> str:
 def rewritten(sql: str, rows: Sequence[Sequence[Any]]) -> str:
     if any(value is None for row in rows for value in row):
         sql = MERGE_OF_BINDS.sub(typed_source, sql)
+    # The version of a table at the only change number is a table of its own, if a test has created one.
+    sql = sql.replace("DBMS_FLASHBACK.GET_SYSTEM_CHANGE_NUMBER", "42").replace('" AS OF SCN 42', '_AT_42"')
     # seerdb stores an unquoted name in lower case, and then misses it in quoted upper case.
     sql = STRING_OR_QUOTED_NAME.sub(lambda found: found[0] if found[0][0] == "'" else found[0][1:-1], sql)
     # It also fails on a quoted table after a schema.

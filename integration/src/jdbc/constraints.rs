@@ -54,6 +54,8 @@ pub async fn overwriting_and_truncating_change_no_other_table(database: &dyn Dat
     assert_contains(&failure(&mut client, set).await, &["same table"]);
     assert_eq!(database.run("SELECT * FROM shared_reloaded ORDER BY id").await, "1,20,a\n4,40,NULL");
     assert_eq!(database.run("SELECT * FROM shared_reloaded_orders").await, "1");
+    rows(&mut client, "INSERT OVERWRITE t /*+ OPTIONS('on-data-loss' = 'warn') */ VALUES (4, 41)").await;
+    assert_eq!(database.run("SELECT COUNT(*) FROM shared_reloaded_orders").await, "0");
 }
 
 /// Declares these tests. The stand-in for Oracle cannot run them, because it hides the rules of foreign keys.

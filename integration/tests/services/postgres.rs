@@ -13,6 +13,7 @@ mod errors;
 mod catalog;
 mod values;
 mod pool;
+mod timeout;
 mod shared;
 
 use thalweg_integration::postgres::Postgres;

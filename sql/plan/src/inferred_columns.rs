@@ -4,7 +4,7 @@
 use thalweg_graph::table::TableDescriptor;
 
 /// Set to `true` on a source whose values an `INSERT` copies, so that reading must not round them.
-/// A `mongodb` source has `false` if only some of its rows are copied.
+/// A `mongodb` source has `false` if only some of its rows are copied, and a `jdbc` source in any other query.
 pub const IS_COPIED: &str = "$is-copied";
 
 /// Set on a sink to the positions of the columns that the `INSERT` does not list, with commas between them.

@@ -169,8 +169,11 @@ impl Binder<'_> {
         }
         self.connectors.validate(&descriptor)?;
         self.mark_document_source(path, &mut descriptor.options);
-        if self.name_scope.is_copy && self.has_database_columns(path, table) {
-            descriptor.options.insert(thalweg_plan::inferred_columns::IS_COPIED.to_owned(), true.to_string());
+        if self.has_database_columns(path, table) {
+            descriptor.options.insert(
+                thalweg_plan::inferred_columns::IS_COPIED.to_owned(),
+                self.name_scope.is_copy.to_string(),
+            );
         }
         let watermark = table.watermark.as_ref().filter(|_| self.mode == RuntimeMode::Streaming);
         if watermark.is_some() {

@@ -71,14 +71,17 @@ pub trait Decoder: Send {
 }
 
 /// Returns the decoder for values of `types::selected`, or `None` if the type is not supported.
-pub fn decoder(mapped: &Mapped, zero_dates: ZeroDates, rows: usize) -> Option<Box<dyn Decoder>> {
+pub fn decoder(
+    mapped: &Mapped,
+    is_inferred: bool,
+    zero_dates: ZeroDates,
+    rows: usize,
+) -> Option<Box<dyn Decoder>> {
     use TimeUnit::{Microsecond, Millisecond, Nanosecond};
     let declared = mapped.field.data_type();
     let new = New { declared, rows };
     Some(match *declared {
-        DataType::Boolean if mapped.column.inferred == Some(DataType::Boolean) => {
-            Box::new(ZeroOrOne(BooleanBuilder::with_capacity(rows)))
-        }
+        DataType::Boolean if is_inferred => Box::new(ZeroOrOne(BooleanBuilder::with_capacity(rows))),
         DataType::Boolean => Box::new(BooleanBuilder::with_capacity(rows)),
         DataType::Utf8View => Box::new(StringViewBuilder::with_capacity(rows)),
         DataType::Utf8 => Box::new(StringBuilder::with_capacity(rows, 0)),

@@ -155,7 +155,8 @@ impl Dialect for MySql {
         let filter = if only_own { is_own.as_str() } else { "TRUE" };
         // Each key counts as cascading, since MariaDB shows its rule only to some users. Others fail anyway.
         format!(
-            "SELECT TABLE_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME, 1, {is_own} \
+            "SELECT TABLE_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME, \
+             @@foreign_key_checks + 0, {is_own} \
              FROM information_schema.KEY_COLUMN_USAGE AS k \
              WHERE REFERENCED_TABLE_SCHEMA = {schema} AND REFERENCED_TABLE_NAME = {name} AND {filter} \
              ORDER BY 1, 2, 3"

@@ -124,7 +124,7 @@ async fn next_batch(
         return Ok(None);
     }
     let new_decoder = |mapped: &Mapped| {
-        let decoder = decoder(mapped, zero_dates, reserved_rows);
+        let decoder = decoder(mapped, select.is_inferred, zero_dates, reserved_rows);
         Ok((decoder.ok_or_else(|| unsupported(mapped))?, mapped.field.is_nullable()))
     };
     let mut decoders: Vec<(Box<dyn Decoder>, bool)> =

@@ -40,6 +40,11 @@ impl Dialect for Oracle {
         condition(column, test)
     }
 
+    /// `TIMESTAMP_TO_SCN` needs no privilege, but may miss the commits of the last seconds.
+    fn find_change_number(&self) -> &'static [&'static str] {
+        &["SELECT DBMS_FLASHBACK.GET_SYSTEM_CHANGE_NUMBER FROM dual", "SELECT current_scn FROM v$database"]
+    }
+
     /// Strings are left out, because `NLS_SORT` may sort them otherwise than `>` compares them.
     fn key_text(&self, key: &Column) -> Option<(String, Column)> {
         // A name that is selected twice would be ambiguous in `ORDER BY`.

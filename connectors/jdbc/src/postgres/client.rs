@@ -6,7 +6,7 @@
 use std::{error::Error as _, io, sync::Arc, time::Duration};
 
 use thalweg_plan::functions::zone::Zone;
-use tokio::{sync::Mutex, task::JoinSet};
+use tokio::{sync::Mutex, task::JoinSet, time::timeout};
 use tokio_postgres::{
     Client, Config, SimpleQueryMessage,
     config::{SslMode, TargetSessionAttrs},
@@ -91,11 +91,24 @@ impl Session {
         Ok(Self { client, server, local_settings: String::new(), lookups: Mutex::default(), _socket: socket })
     }
 
+    /// Waits for the server, for at most `socketTimeout`.
+    pub async fn answer<T>(
+        &self,
+        request: impl Future<Output = Result<T, tokio_postgres::Error>>,
+    ) -> DriverResult<T> {
+        let Some(limit) = self.server.url.socket_timeout else { return Ok(request.await?) };
+        let Ok(answer) = timeout(limit, request).await else {
+            let message = format!("no answer within {} s (`socketTimeout` in `url`)", limit.as_secs());
+            return Err(DriverError::new(ErrorKind::Transient, message));
+        };
+        Ok(answer?)
+    }
+
     /// Runs statements in one request.
     pub async fn run(&self, sql: &str) -> DriverResult<Vec<SimpleQueryMessage>> {
         // A failed transaction takes no setting.
         let settings = if sql.starts_with("ROLLBACK") { "" } else { self.local_settings.as_str() };
-        Ok(self.client.simple_query(&format!("{settings}{sql}")).await?)
+        self.answer(self.client.simple_query(&format!("{settings}{sql}"))).await
     }
 
     /// Runs statements, and returns the rows of all as text.

@@ -60,11 +60,11 @@ impl Connection for Session {
     }
 
     async fn commit(&self) -> DriverResult<()> {
-        Ok(self.client.batch_execute("COMMIT").await?)
+        self.answer(self.client.batch_execute("COMMIT")).await
     }
 
     async fn rollback(&self) -> DriverResult<()> {
-        Ok(self.client.batch_execute("ROLLBACK").await?)
+        self.answer(self.client.batch_execute("ROLLBACK")).await
     }
 
     async fn describe(&self, table: &TableName) -> DriverResult<Table> {

@@ -139,7 +139,8 @@ impl Dialect for Postgres {
     fn find_references(&self, table: &Table, _name: &TableName, _only_own: bool) -> String {
         // A partition's copy of its table's key is not local.
         format!(
-            "SELECT nspname, relname, conname, f.attname, p.attname, (confdeltype IN ('c', 'n', 'd'))::int,
+            "SELECT nspname, relname, conname, f.attname, p.attname,
+               (confdeltype IN ('c', 'n', 'd') AND current_setting('session_replication_role') <> 'replica')::int,
                (conrelid = confrelid)::int
              FROM pg_catalog.pg_constraint, unnest(conkey, confkey) AS k (referring, referred),
                pg_catalog.pg_class AS c, pg_catalog.pg_namespace AS n,

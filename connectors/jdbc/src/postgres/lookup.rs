@@ -56,7 +56,7 @@ async fn fetch(
     }
     session.run("BEGIN").await?;
     let found = decoded(session, select, sql, values).await;
-    session.client.batch_execute("ROLLBACK").await?;
+    session.answer(session.client.batch_execute("ROLLBACK")).await?;
     found
 }
 
@@ -66,10 +66,11 @@ async fn decoded(
     sql: &str,
     values: &[ArrayRef],
 ) -> DriverResult<Vec<RecordBatch>> {
-    let mut rows = Box::pin(session.client.query_typed_raw(sql, ArrayParameter::all(values)?).await?);
+    let mut rows =
+        Box::pin(session.answer(session.client.query_typed_raw(sql, ArrayParameter::all(values)?)).await?);
     let mut decoder = Decoder::new(&select.schema, false)?;
     let mut batches = Vec::new();
-    while let Some(row) = rows.try_next().await? {
+    while let Some(row) = session.answer(rows.try_next()).await? {
         decoder.push_row(&row)?;
         if decoder.is_full(select.batch_rows) {
             batches.extend(decoder.finish()?);

@@ -7,7 +7,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use arrow::array::RecordBatch;
 use futures::{
-    StreamExt as _, TryStreamExt as _,
+    FutureExt as _, StreamExt as _, TryStreamExt as _,
     future::join_all,
     stream::{self, BoxStream},
 };
@@ -95,7 +95,7 @@ async fn divisible_pages(session: &Session, select: &Select) -> DriverResult<i64
     if pages < 2 * RANGE_PAGES_MIN {
         return Ok(0);
     }
-    session.client.batch_execute("SET LOCAL max_parallel_workers_per_gather = 0").await?;
+    session.run("SET LOCAL max_parallel_workers_per_gather = 0").await?;
     let first_step = session.text(&format!("EXPLAIN {}", query(select)?)).await?.unwrap_or_default();
     Ok(if first_step.starts_with("Seq Scan") { pages } else { 0 })
 }
@@ -145,8 +145,9 @@ async fn copy(session: Session, select: &Select) -> DriverResult<Batches> {
     if session.text(&format!("SELECT 1 WHERE {HAS_FREE_NAMES}")).await?.is_none() {
         return cursor(session, select).await;
     }
-    let messages =
-        session.client.copy_out(&format!("COPY ({}) TO STDOUT (FORMAT binary)", query(select)?)).await?;
+    let messages = session
+        .answer(session.client.copy_out(&format!("COPY ({}) TO STDOUT (FORMAT binary)", query(select)?)))
+        .await?;
     batches(session, Source::Copy(Box::pin(messages)), select)
 }
 
@@ -177,19 +178,26 @@ impl Source {
     ) -> DriverResult<()> {
         while !decoder.is_full(batch_rows) {
             match self {
-                Self::Copy(messages) => match messages.try_next().await? {
-                    Some(message) => decoder.push_copied(&message)?,
-                    None => *self = Self::Ended,
-                },
+                Self::Copy(messages) => {
+                    // Most rows have arrived already, and need no timer.
+                    let message = match messages.try_next().now_or_never() {
+                        Some(message) => message?,
+                        None => session.answer(messages.try_next()).await?,
+                    };
+                    match message {
+                        Some(message) => decoder.push_copied(&message)?,
+                        None => *self = Self::Ended,
+                    }
+                }
                 Self::Cursor { fetch, rows } => {
                     let fetched = match rows {
                         Some(fetched) => fetched,
                         None => {
                             let request = session.client.query_typed_raw(fetch, Vec::<(i32, Type)>::new());
-                            rows.insert(Box::pin(request.await?))
+                            rows.insert(Box::pin(session.answer(request).await?))
                         }
                     };
-                    match fetched.try_next().await? {
+                    match session.answer(fetched.try_next()).await? {
                         Some(row) => decoder.push_row(&row)?,
                         None if fetched.rows_affected().unwrap_or(0) == 0 => *self = Self::Ended,
                         None => *rows = None,

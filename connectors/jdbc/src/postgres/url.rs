@@ -20,7 +20,7 @@ const IGNORED: &str = "\
     escapeSyntaxCallMode hideUnprivilegedObjects hostRecheckSeconds loadBalanceHosts loggerFile loggerLevel \
     loginTimeout loglevel logServerErrorDetail logUnclosedConnections maxResultBuffer preferQueryMode \
     preparedStatementCacheQueries preparedStatementCacheSizeMiB prepareThreshold protocolVersion \
-    quoteReturningIdentifiers readOnlyMode receiveBufferSize reWriteBatchedInserts sendBufferSize socketTimeout \
+    quoteReturningIdentifiers readOnlyMode receiveBufferSize reWriteBatchedInserts sendBufferSize \
     sslResponseTimeout stringtype tcpKeepAlive tcpNoDelay unknownLength \
     allowMultiQueries autoReconnect characterEncoding rewriteBatchedStatements serverTimezone useUnicode";
 
@@ -47,6 +47,8 @@ pub struct JdbcUrl {
     /// `readOnly`: transactions must not write.
     pub is_read_only: bool,
     pub connect_timeout: Option<Duration>,
+    /// `socketTimeout`: the longest wait for an answer.
+    pub socket_timeout: Option<Duration>,
     /// `currentSchema`: the session's search path.
     pub schema: Option<String>,
     /// The name shown in `pg_stat_activity`.
@@ -91,10 +93,8 @@ impl JdbcUrl {
             }
             "sslmode" => self.encryption = encryption(&value)?,
             "sslrootcert" => self.authorities = Some(value.into()),
-            "connectTimeout" => {
-                let seconds = value.parse().map_err(|_| invalid("connectTimeout", &value, "seconds"))?;
-                self.connect_timeout = (seconds > 0).then(|| Duration::from_secs(seconds));
-            }
+            "connectTimeout" => self.connect_timeout = timeout(name, &value)?,
+            "socketTimeout" => self.socket_timeout = timeout(name, &value)?,
             "currentSchema" => self.schema = Some(value),
             "ApplicationName" => self.application_name = Some(value),
             "options" => self.options = Some(value),
@@ -138,6 +138,11 @@ impl JdbcUrl {
         }
         Ok(())
     }
+}
+
+fn timeout(name: &str, value: &str) -> Result<Option<Duration>> {
+    let seconds = value.parse().map_err(|_| invalid(name, value, "seconds"))?;
+    Ok((seconds > 0).then(|| Duration::from_secs(seconds)))
 }
 
 fn encryption(mode: &str) -> Result<Encryption> {

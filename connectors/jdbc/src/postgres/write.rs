@@ -5,7 +5,7 @@ use std::pin::pin;
 
 use arrow::{array::RecordBatch, datatypes::DataType};
 use bytes::Bytes;
-use futures::{SinkExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, SinkExt as _, TryStreamExt as _};
 use thalweg_plan::functions::zone::Zone;
 use tokio_postgres::types::Type;
 
@@ -30,9 +30,9 @@ pub async fn insert(session: &Session, target: &Target, rows: &RecordBatch) -> D
     let bytes = data.len() as u64;
     // The client closes the prepared statement right after the data, and so within the transaction.
     let statement = format!("COPY {table} FROM STDIN (FORMAT binary)");
-    let mut copy = pin!(session.client.copy_in(&statement).await?);
-    copy.send(data).await?;
-    match copy.finish().await {
+    let mut copy = pin!(session.answer(session.client.copy_in(&statement)).await?);
+    session.answer(copy.send(data)).await?;
+    match session.answer(copy.finish().map(Ok)).await? {
         Ok(_) => Ok(bytes),
         Err(error) => {
             let named = |name: &str| target.columns.iter().find(|mapped| mapped.column.name == name);
@@ -140,7 +140,7 @@ async fn run(session: &Session, sql: &str, rows: &RecordBatch) -> DriverResult<u
     let parameters = ArrayParameter::all(rows.columns())?;
     let bytes = parameters.iter().map(|(parameter, _)| parameter.0.len() as u64).sum();
     // The statement's error arrives with its result.
-    let mut result = pin!(session.client.query_typed_raw(sql, parameters).await?);
-    while result.try_next().await?.is_some() {}
+    let mut result = pin!(session.answer(session.client.query_typed_raw(sql, parameters)).await?);
+    while session.answer(result.try_next()).await?.is_some() {}
     Ok(bytes)
 }

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use thalweg_connector_core::{
     committable,
     error::{Error, Result},
+    guarantees::ON_DATA_LOSS,
     writer::CommitOutcome,
 };
 use thalweg_graph::{
@@ -253,7 +254,11 @@ impl<'a> Commit<'a> {
         if overwrite.constraints.has_deferrable_key || updates_identity {
             target.key.clear();
         }
+        let has_key = !sink.table.primary_key.is_empty() || overwrite.merge_target(&target).is_some();
         let replace = async {
+            if has_key {
+                overwrite.report_reset(&target, true).await?;
+            }
             overwrite.delete_all().await?;
             self.insert(&target).await
         };
@@ -274,7 +279,9 @@ impl<'a> Commit<'a> {
     }
 
     async fn overwrite(&self) -> Result<Overwrite<'_>> {
-        Overwrite::new(&*self.connection, &self.relation).await.map_err(self.options.failed(ACTION))
+        Overwrite::new(&*self.connection, &self.relation, &self.options.loss)
+            .await
+            .map_err(self.options.failed(ACTION))
     }
 
     async fn insert(&self, target: &Target) -> DriverResult<()> {
@@ -286,14 +293,17 @@ impl<'a> Commit<'a> {
         }
         let reinsert = async {
             if has_deletes {
-                Overwrite::new(&*self.connection, &self.relation).await?.refuse_cascade().await?;
+                let overwrite = Overwrite::new(&*self.connection, &self.relation, &self.options.loss).await?;
+                overwrite.refuse_cascade().await?;
+                overwrite.report_reset(target, false).await?;
             }
             self.apply(target, Survivors::Reinsert).await
         };
         self.with_fallback(Box::pin(update), Box::pin(reinsert)).await
     }
 
-    /// Runs `fallback` if the table refuses `first`. If it refuses both, returns the first error.
+    /// Runs `fallback` if the table refuses `first`. If it refuses both, returns the first error, and the
+    /// second too if the user can opt out of it.
     async fn with_fallback(
         &self,
         first: BoxFuture<'_, DriverResult<()>>,
@@ -307,7 +317,13 @@ impl<'a> Commit<'a> {
         if self.connection.execute("ROLLBACK TO SAVEPOINT thalweg_rows").await.is_err() {
             return Err(refusal);
         }
-        fallback.await.map_err(|error| if error.kind == ErrorKind::Transient { error } else { refusal })
+        fallback.await.map_err(|error| match error.kind {
+            ErrorKind::Transient => error,
+            _ if error.message.contains(ON_DATA_LOSS) && !refusal.message.contains(ON_DATA_LOSS) => {
+                DriverError::new(refusal.kind, format!("{refusal}; {error}"))
+            }
+            _ => refusal,
+        })
     }
 
     async fn apply(&self, target: &Target, survivors: Survivors) -> DriverResult<()> {

@@ -1,6 +1,8 @@
 //! Deletes the old rows of an overwrite or a `TRUNCATE TABLE` within its commit. It fails instead of changing
 //! another table, or leaving old rows.
 
+use thalweg_connector_core::guarantees::LossPolicy;
+
 use super::{
     constraints::{Constraints, Reference},
     staging::Staged,
@@ -14,13 +16,18 @@ use crate::{
 pub struct Overwrite<'a> {
     connection: &'a dyn Connection,
     relation: &'a Relation,
+    loss: &'a LossPolicy,
     pub constraints: Constraints,
 }
 
 impl<'a> Overwrite<'a> {
-    pub async fn new(connection: &'a dyn Connection, relation: &'a Relation) -> DriverResult<Self> {
+    pub async fn new(
+        connection: &'a dyn Connection,
+        relation: &'a Relation,
+        loss: &'a LossPolicy,
+    ) -> DriverResult<Self> {
         let constraints = Constraints::find(connection, relation, false).await?;
-        Ok(Self { connection, relation, constraints })
+        Ok(Self { connection, relation, loss, constraints })
     }
 
     /// Returns `target` with the key to merge by, if deleting and inserting a row differs from updating it.
@@ -94,14 +101,55 @@ impl<'a> Overwrite<'a> {
         Ok(())
     }
 
+    /// Reports that rows are to be deleted and inserted again, if that resets columns which `target` lacks.
+    /// An overwrite only warns, because it was asked to replace the rows.
+    pub async fn report_reset(&self, target: &Target, is_overwrite: bool) -> DriverResult<()> {
+        for column in &self.relation.table.columns {
+            if target.columns.iter().any(|written| written.column.name == column.name) {
+                continue;
+            }
+            let name = self.relation.dialect.quote(&column.name);
+            let values = self.count_if_allowed(&format!("{} WHERE {name} IS NOT NULL", target.table)).await?;
+            let what = format!(
+                "the rows cannot be updated in place, and deleting and inserting them resets column {name}; write \
+                 that column too"
+            );
+            match values {
+                Some(0) => {}
+                Some(_) if !is_overwrite => self.found(&what)?,
+                _ => self.loss.possible(what),
+            }
+        }
+        Ok(())
+    }
+
     async fn refuse_referring_rows(&self, reference: &Reference, condition: &str) -> DriverResult<()> {
-        match self.count(&format!("{} WHERE {condition}", reference.table)).await? {
-            0 => Ok(()),
-            rows => Err(refusal(&format!(
-                "table {} refers by a foreign key to rows that would be deleted, in {rows} of its rows; delete or \
-                 change those first",
-                reference.table
-            ))),
+        let table = &reference.table;
+        match self.count_if_allowed(&format!("{table} WHERE {condition}")).await? {
+            Some(0) => {}
+            Some(rows) => self.found(&format!(
+                "table {table} refers by a foreign key to rows that would be deleted, in {rows} of its rows; delete \
+                 or change those first"
+            ))?,
+            None => self.loss.possible(format!(
+                "a foreign key may delete or change rows of table {table}; grant SELECT on it to have that checked"
+            )),
+        }
+        Ok(())
+    }
+
+    fn found(&self, what: &str) -> DriverResult<()> {
+        self.loss.found(what).map_err(|error| refusal(&error.to_string()))
+    }
+
+    /// Returns `None` if the user may not read the rows. A check must not need a privilege that the write does not.
+    async fn count_if_allowed(&self, rows: &str) -> DriverResult<Option<u64>> {
+        self.connection.execute("SAVEPOINT thalweg_check").await?;
+        match self.count(rows).await {
+            Err(error) if matches!(error.kind, ErrorKind::Denied | ErrorKind::NoTable) => {
+                self.connection.execute("ROLLBACK TO SAVEPOINT thalweg_check").await.map(|_| None)
+            }
+            counted => counted.map(Some),
         }
     }
 

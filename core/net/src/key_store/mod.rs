@@ -1,4 +1,4 @@
-//! Reads certificates and private keys from a file in PEM, JKS or PKCS12. The first bytes tell the format.
+//! Reads certificates and private keys from a file in PEM, DER, JKS or PKCS12. The first bytes tell the format.
 
 mod contents;
 mod der;
@@ -103,6 +103,9 @@ impl<'a> KeyStore<'a> {
         if length as u64 > FILE_BYTES_MAX {
             return Err(self.error(format!("exceeds {} MB", FILE_BYTES_MAX >> 20)));
         }
+        if let Some(contents) = from_der(&bytes) {
+            return Ok(contents);
+        }
         let password = self.password.filter(|password| !password.is_empty());
         let contents = match bytes.as_slice() {
             [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(&bytes, password),
@@ -112,6 +115,23 @@ impl<'a> KeyStore<'a> {
         };
         contents.map_err(|problem| self.error(problem))
     }
+}
+
+/// Reads a single certificate or private key, such as the `.pk8` file of PostgreSQL's Java driver.
+fn from_der(bytes: &[u8]) -> Option<Contents> {
+    let [0x30, ..] = bytes else { return None };
+    let fields = der::at(bytes, &[0]).ok()?;
+    let key = match (fields, der::values(fields).ok()?.len()) {
+        // A key starts with the version 0 or 1, and PKCS12 with 3.
+        ([0x02, 1, 0 | 1, ..], _) => Key::Plain(PrivateKeyDer::try_from(bytes).ok()?.clone_key()),
+        ([0x30, ..], 2) => Key::Encrypted(bytes.to_vec()),
+        ([0x30, ..], 3) => {
+            let chain = vec![CertificateDer::from(bytes.to_vec())];
+            return Some(Contents { trusted: chain.clone(), key: None, chain });
+        }
+        _ => return None,
+    };
+    Some(Contents { key: Some(key), ..Contents::default() })
 }
 
 fn pem(label: &str, der: &[u8]) -> String {

@@ -21,7 +21,7 @@ const CASES: &[Case] = &[
     ("varbinary(3)", "X'61', X'6100', X'ff'", "BYTES", &["X'61'"]),
     ("year", "0, 1990, 2005", "SMALLINT", &["5"]),
     ("bit(8)", "0, 49, 255", "SMALLINT", &["49"]),
-    ("tinyint", "0, 1, 2, -1", "BOOLEAN", &["TRUE"]),
+    ("tinyint(1)", "0, 1, 2, -1", "BOOLEAN", &["TRUE"]),
     ("int unsigned", "0, 4294967295", "BIGINT", &["-1"]),
     ("decimal(9,4)", "1.4949, 1.495, 1.5049, 1.505", "DECIMAL(5, 2)", &["1.50"]),
     ("float", "0.1, 1.2345678, 0", "FLOAT", &["CAST(1.2345678 AS FLOAT)"]),

@@ -138,7 +138,7 @@ async fn a_value_that_its_declared_type_lacks_is_an_error_and_can_be_read_as_a_s
         }
         session.declare("odd_values", "`raw` STRING, place STRING, two BOOLEAN", "").await;
         session.fails("SELECT `raw` FROM t", &["`raw`", "row 1", "not UTF-8", "BYTES"]).await;
-        session.reads("SELECT place FROM t", "POINT(1 2)").await;
+        session.reads("SELECT place, two FROM t WHERE two", "POINT(1 2),true").await;
         session.declare("odd_values", "", "").await;
         session.fails("SELECT two FROM t", &["`two`", "tinyInt1isBit=false"]).await;
         session.declare("odd_values", "", "tinyInt1isBit=false").await;

@@ -106,3 +106,15 @@ async fn names_are_folded_and_synonyms_followed() {
     let error = failure(&mut client, &(table("\"original\"", "n INT") + "SELECT * FROM t")).await;
     assert_contains(&error, &["`ALICE.original` does not exist", "upper case"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn splits_read_at_one_change_number_if_the_server_allows_it() {
+    let script = table("versioned", "") + "SELECT SUM(V) FROM t /*+ OPTIONS('scan.partition.num' = '2') */";
+    for (name, value, sum) in [("versioned", 1, "2"), ("versioned_at_42", 5, "10")] {
+        sql(&format!("CREATE TABLE {name} (id NUMBER(9) PRIMARY KEY, v NUMBER(9))")).await;
+        for id in 1..=2 {
+            sql(&format!("INSERT INTO {name} VALUES ({id}, {value})")).await;
+        }
+        assert_eq!(rows(&mut Deployment::Embedded(2).client().await, &script).await, sum);
+    }
+}

@@ -12,6 +12,9 @@ const SCRIPT: &str = "
     $new -subj /CN=client -keyout key.pem | openssl x509 -req -CA ca.pem -CAkey ca.key -out own.pem
     cat key.pem own.pem ca.pem >plain.pem
     openssl pkcs8 -topk8 -in key.pem -passout pass:secret | cat - own.pem ca.pem >encrypted.pem
+    openssl pkcs8 -topk8 -in key.pem -outform DER -nocrypt -out plain.pk8
+    openssl pkcs8 -topk8 -in key.pem -outform DER -passout pass:secret -out encrypted.pk8
+    openssl x509 -in ca.pem -outform DER -out ca.der
     export='openssl pkcs12 -export -in plain.pem -certfile other.pem -name own -passout pass:secret'
     $export -out new.p12
     $export -out old.p12 -legacy
@@ -43,5 +46,10 @@ fn every_format_gives_the_same_key_and_chain() {
         fs::write(&path, &fs::read(&path).unwrap()[..200]).unwrap();
         assert!(store.chain().unwrap_err().to_string().contains("is damaged"), "{name}");
     }
+    for name in ["plain.pk8", "encrypted.pk8"] {
+        let key = KeyStore::new(&file(name), "`key`").with_password(Some("secret")).private_key_pem();
+        assert_eq!(key.unwrap(), text("key.pem"), "{name}");
+    }
+    assert_eq!(KeyStore::new(&file("ca.der"), "`store`").certificates_pem().unwrap(), text("ca.pem"));
     assert_eq!(KeyStore::new(&file("trust.jks"), "`store`").certificates_pem().unwrap(), text("ca.pem"));
 }

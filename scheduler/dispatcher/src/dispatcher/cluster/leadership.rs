@@ -37,6 +37,7 @@ pub(super) enum Role {
 }
 
 /// How long a new leader waits for the known workers. A worker that takes longer counts as lost.
+/// The workers' write leases count on this value.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This long after a job's end, its checkpoint cleanup is assumed to have succeeded or been abandoned.
