@@ -143,6 +143,32 @@ fn a_stream_resumes_a_corrected_file() {
 }
 
 #[test]
+fn a_restored_bounded_scan_reports_only_a_changed_file() {
+    let site = landing("");
+    deliver(&site, "1.json", objects(1..=40_000));
+    wait_for_id(&site, &start(&site, SLOW), 1);
+    let job = start(&site, SLOW);
+    wait_for_id(&site, &job, seen(&site).len() as u32 + 200);
+    assert!(!job.output().contains("1.json"), "{}", job.output());
+    drop(job);
+
+    deliver(&site, "1.json", objects(0..=0) + &objects(2..=40_000));
+    let (code, output) = start(&site, FAST).wait();
+    assert!(code == Some(1) && output.contains("has changed within its first"), "{output}");
+}
+
+#[test]
+fn a_restored_bounded_scan_warns_of_a_removed_file() {
+    let site = landing("");
+    deliver(&site, "1.json", objects(1..=40_000));
+    deliver(&site, "2.json", objects(40_001..=40_001));
+    wait_for_id(&site, &start(&site, SLOW), 1);
+    fs::remove_file(site.path("in/1.json")).unwrap();
+    let (code, output) = start(&site, FAST).wait();
+    assert!(code == Some(0) && output.contains("1.json` was read in part"), "{output}");
+}
+
+#[test]
 fn dead_letters_come_once_although_the_process_is_killed() {
     let site = watched(&format!(", {DEAD_LETTERS}"));
     // The first block has more letters than one file of letters holds, so some are written before the kill.

@@ -259,6 +259,24 @@ mod tests {
         assert_eq!(restored.removed(a), Some(read));
     }
 
+    /// Checkpoints hold such bytes. Never change them.
+    #[test]
+    fn version_2_keeps_its_encoding() {
+        let parts: [&[u8]; 4] = [
+            b"\x02\x07",
+            b"\x01\0\0\0\x09\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0",
+            b"\x01\0\0\0\x08\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x06\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0",
+            br#"{"path":"/t/b","bytes":10,"rows":3,"digest":{"columns":3,"rows":7}}"#,
+        ];
+        let position = Bytes::from(parts.concat());
+        let (number, bucket) = Bucket::decode(&SplitPosition { split: "t-7".to_owned(), position }).unwrap();
+        let digest = Some(Digest { columns: 3, rows: 4 });
+        assert_eq!(bucket.finished(FileId(9)), Some(FinishedFile { version: 1, rows: 2, digest }));
+        assert_eq!(bucket.removed(FileId(8)), Some(FinishedFile { version: 5, rows: 6, digest: None }));
+        assert_eq!(bucket.partly_read().unwrap().digest, Some(Digest { columns: 3, rows: 7 }));
+        assert!(bucket.encode(number).unwrap().starts_with(&parts[..3].concat()));
+    }
+
     #[test]
     fn a_partly_read_file_of_an_earlier_release_is_restored() {
         let position = Bytes::from_static(

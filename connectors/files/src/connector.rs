@@ -17,7 +17,7 @@ use thalweg_connector_core::{
         Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit,
     },
     error::{Error, Result},
-    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
+    guarantees::{SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -140,10 +140,8 @@ impl TableCatalog for FilesystemConnector {
 
 #[async_trait]
 impl TableSource for FilesystemConnector {
-    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
-        // Only a watched directory compares the rows that a restore skips.
-        let resume = if is_watched(table) { Resume::Exact } else { Resume::ByCount };
-        SourceGuarantees { resume, ..SourceGuarantees::EXACT }
+    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
+        SourceGuarantees::EXACT
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {

@@ -20,7 +20,7 @@ mod files;
 mod table_formats;
 mod scan_listing;
 mod splits;
-mod digest;
+pub mod digest;
 mod bucket;
 mod statistics;
 mod constant_filters;

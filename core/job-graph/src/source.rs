@@ -55,6 +55,13 @@ pub fn file_range(split: &str) -> Option<(&str, Range<u64>)> {
     Some((url, start.parse().ok()?..end.parse().ok()?))
 }
 
+/// Returns the file of a split's name. DataFusion's scans spell a local file `file:/a`, and the connectors' scans
+/// `file:///a`.
+pub fn file_of(split: &str) -> Option<&str> {
+    let (url, _) = file_range(split)?;
+    Some(url.strip_prefix("file://").or(url.strip_prefix("file:")).unwrap_or(url))
+}
+
 /// A file that a scan has lost, and one that it has gained. After a compaction or an overwrite, the new file may
 /// hold the rows of the old one.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,14 +77,9 @@ impl<'a> ReplacedFile<'a> {
         earlier: impl Iterator<Item = &'a str>,
         planned: impl Iterator<Item = &'a str>,
     ) -> Option<Self> {
-        // DataFusion's scans spell a local file `file:/a`, and the connectors' scans `file:///a`.
-        let file = |split: &'a str| {
-            let (url, _) = file_range(split)?;
-            Some(url.strip_prefix("file://").or(url.strip_prefix("file:")).unwrap_or(url))
-        };
-        let earlier: BTreeSet<_> = earlier.filter_map(file).collect();
-        let planned: BTreeSet<_> = planned.filter_map(file).collect();
-        let old = read.find_map(|split| file(split).filter(|file| !planned.contains(file)))?;
+        let earlier: BTreeSet<_> = earlier.filter_map(file_of).collect();
+        let planned: BTreeSet<_> = planned.filter_map(file_of).collect();
+        let old = read.find_map(|split| file_of(split).filter(|file| !planned.contains(file)))?;
         Some(Self { old, new: planned.difference(&earlier).next()? })
     }
 }

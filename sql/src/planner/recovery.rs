@@ -7,7 +7,7 @@ use thalweg_graph::{
     JobGraph, SqlError,
     checkpoint::{Aspect, Aspects, Manifest, StateMeaning},
     options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED},
-    source::{ReplacedFile, SourceSplits},
+    source::{ReplacedFile, SourceSplits, file_of},
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::stream::ChainInput;
@@ -266,6 +266,15 @@ fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
         // A position starts with the number of rows that were emitted.
         let read = positions.clone().filter(|at| !at.position.starts_with(b"0")).map(|at| at.split.as_str());
         let planned = vertex.sources.iter().flat_map(SourceSplits::names);
+        let files: BTreeSet<_> =
+            vertex.sources.iter().flat_map(SourceSplits::names).filter_map(file_of).collect();
+        for at in positions.clone().filter(|at| is_partly_read(&at.position)) {
+            if let Some(file) = file_of(&at.split).filter(|file| !files.contains(file)) {
+                tracing::warn!(
+                    "`{file}` was read in part, and has left the scan; its other rows are missing"
+                );
+            }
+        }
         if let Some(replaced) = ReplacedFile::find(read, positions.map(|at| at.split.as_str()), planned) {
             return Err(invalid(format!(
                 "`{uid}` was stopped in the middle of its table. Since then, {replaced}. Read the table's \
@@ -276,6 +285,10 @@ fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
         }
     }
     Ok(())
+}
+
+fn is_partly_read(position: &[u8]) -> bool {
+    !position.starts_with(b"0") && !String::from_utf8_lossy(position).contains(" end")
 }
 
 fn invalid(message: String) -> SqlError {

@@ -44,13 +44,14 @@ use thalweg_plan::{
     },
 };
 use tokio::sync::{mpsc, watch};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     checkpointing::Checkpointing,
     ended::TaskError,
     input::{
-        Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput, Timing,
-        check_ranges,
+        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput,
+        Timing, check_ranges,
     },
     lookups,
     streaming::StreamingTask,
@@ -370,7 +371,8 @@ impl InputOpener<'_> {
         }
         let policy = self.policy_unless_exact(&plan).map_err(rejected)?;
         let whole = put_splits(plan, &self.descriptor.splits).map_err(rejected)?;
-        let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy)?;
+        let files = FileCheck::of(&whole, self.descriptor)?.filter(|_| !has_finished);
+        let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy, files)?;
         let plan = Some((whole, self.context));
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
     }
@@ -433,11 +435,16 @@ impl InputOpener<'_> {
                 let single_split =
                     TaskSplits { scan: scan.scan, partitions: vec![(own, vec![split.clone()])] };
                 let plan = put_splits(Arc::clone(plan), &[single_split])?;
-                planned.push(planned_split(split.display.clone(), plan, own as usize)?);
+                planned.push(planned_split(
+                    split.display.clone(),
+                    xxh3_64(&split.descriptor),
+                    plan,
+                    own as usize,
+                )?);
             }
         }
         if self.descriptor.splits.is_empty() {
-            planned.push(planned_split(format!("rows {own}"), Arc::clone(plan), own as usize)?);
+            planned.push(planned_split(format!("rows {own}"), 0, Arc::clone(plan), own as usize)?);
         }
         Ok(planned)
     }
@@ -459,9 +466,14 @@ impl InputOpener<'_> {
     }
 }
 
-fn planned_split(name: String, plan: Plan, partition: usize) -> Result<PlannedSplit, DataFusionError> {
+fn planned_split(
+    name: String,
+    version: u64,
+    plan: Plan,
+    partition: usize,
+) -> Result<PlannedSplit, DataFusionError> {
     Ok(match own_partition(&plan, partition)? {
-        Some(plan) => PlannedSplit { name, plan, partition: 0 },
-        None => PlannedSplit { name, plan, partition },
+        Some(plan) => PlannedSplit { name, version, plan, partition: 0 },
+        None => PlannedSplit { name, version, plan, partition },
     })
 }

@@ -2,6 +2,7 @@
 
 mod alignment;
 mod edges;
+mod progress;
 mod plan_reader;
 mod table_watermark;
 mod source;
@@ -15,6 +16,7 @@ pub use self::{
     alignment::Alignment,
     edges::EdgeInput,
     plan_reader::{PlanReader, PlannedSplit, check_ranges},
+    progress::FileCheck,
     source::{SourceInput, Timing},
     table_watermark::TableWatermark,
 };

@@ -1,13 +1,17 @@
 //! Reads a bounded table in a streaming job by executing its scan plan, one split at a time.
 //!
 //! A split's position is the number of rows emitted. After a restore the split is read from the start and
-//! those rows are skipped. That is exact only if the split yields the same rows in the same order.
+//! those rows are skipped. That is exact only if the split yields the same rows in the same order, which
+//! `progress` checks for files.
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use bytes::Bytes;
 use datafusion::{
     execution::{SendableRecordBatchStream, TaskContext},
     physical_plan::{ExecutionPlan, metrics::Count},
@@ -22,10 +26,14 @@ use thalweg_connector_core::{
 use thalweg_graph::source::file_range;
 use thalweg_plan::{exec::SKIPPED_ROWS, guarantees};
 
+use super::progress::{FileCheck, Progress};
+
 /// A split and the plan that scans it.
 pub struct PlannedSplit {
     /// Identifies the split in checkpoints.
     pub name: String,
+    /// The hash of the split's descriptor, which for a file has its size and time.
+    pub version: u64,
     pub plan: Arc<dyn ExecutionPlan>,
     /// The partition of `plan` that yields the split's rows.
     pub partition: usize,
@@ -50,12 +58,7 @@ pub struct PlanReader {
     skipped: Count,
     /// Set if the table may have changed since the checkpoint.
     policy: Option<LossPolicy>,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-struct Progress {
-    rows: u64,
-    ended: bool,
+    files: Option<FileCheck>,
 }
 
 impl PlanReader {
@@ -67,24 +70,45 @@ impl PlanReader {
         context: Arc<TaskContext>,
         restored: Option<&[SplitPosition]>,
         policy: Option<LossPolicy>,
+        files: Option<FileCheck>,
     ) -> Result<Self> {
         // Unread splits are saved too, so that a restore can tell a first range from a whole file, and knows
         // which files are new.
         let mut emitted: BTreeMap<_, _> =
             splits.iter().map(|split| (split.name.clone(), Progress::default())).collect();
+        let mut saved = Vec::new();
         for at in restored.into_iter().flatten() {
-            let progress = Progress::decode(&at.position)?;
-            if let Some(split) = splits.iter().find(|split| is_same_split(&split.name, &at.split)) {
+            saved.push((at.split.as_str(), Progress::decode(&at.position)?));
+        }
+        let unfinished = saved.iter().filter(|(_, progress)| !progress.ended);
+        let unfinished: BTreeSet<_> = unfinished.filter_map(|&(name, _)| Some(file_range(name)?.0)).collect();
+        for (name, mut progress) in saved {
+            let version = files.as_ref().and(progress.read).map(|(version, _)| version);
+            if let Some(split) = splits.iter().find(|split| is_same_split(&split.name, name)) {
+                // The other ranges of a changed file are read only if this one still has its rows.
+                if version.is_some_and(|version| version != split.version)
+                    && file_range(name).is_some_and(|(url, _)| unfinished.contains(url))
+                {
+                    progress.ended = false;
+                }
                 emitted.insert(split.name.clone(), progress);
             } else if progress.rows > 0
-                && !progress.ended
-                && let Some(split) = splits.iter().find(|split| is_corrected(&split.name, &at.split))
+                && let Some(split) = splits.iter().find(|split| is_corrected(&split.name, name))
             {
-                let (name, rows) = (&split.name, progress.rows);
-                guarantees::warn(&format!(
-                    "`{name}` has changed its size; going on after its first {rows} rows"
-                ));
-                emitted.insert(name.clone(), progress);
+                if progress.ended && version.is_none() {
+                    guarantees::warn(&format!(
+                        "`{name}` has changed its size since it was read, so it counts as a new file and may repeat \
+                         rows"
+                    ));
+                    continue;
+                }
+                if version.is_none() {
+                    let rows = progress.rows;
+                    guarantees::warn(&format!(
+                        "`{name}` has changed its size; going on after its first {rows} rows"
+                    ));
+                }
+                emitted.insert(split.name.clone(), Progress { ended: false, ..progress });
             }
         }
         if let Some(policy) = &policy
@@ -106,15 +130,49 @@ impl PlanReader {
             rest: None,
             skipped: Count::new(),
             policy,
+            files,
         })
     }
 
     /// Emits up to `batch_rows` rows and keeps the rest for the next call.
-    fn emit(&mut self, batch: RecordBatch) -> SourceEvent {
+    fn emit(&mut self, batch: RecordBatch) -> Result<SourceEvent> {
         let rows = batch.num_rows().min(self.batch_rows);
         self.rest = (rows < batch.num_rows()).then(|| batch.slice(rows, batch.num_rows() - rows));
-        self.progress().rows += rows as u64;
-        SourceEvent::Rows { split: self.current as u32, batch: batch.slice(0, rows) }
+        let batch = batch.slice(0, rows);
+        self.files.iter_mut().try_for_each(|files| files.add(&batch))?;
+        self.advance(rows as u64);
+        Ok(SourceEvent::Rows { split: self.current as u32, batch })
+    }
+
+    fn advance(&mut self, rows: u64) {
+        let read = self.files.as_ref().map(|files| (self.splits[self.current].version, files.digest));
+        let progress = self.progress();
+        progress.rows += rows;
+        progress.read = read;
+    }
+
+    /// Checks the rows that were skipped, of which the split has lacked `missing`. Returns `false` if it starts
+    /// over.
+    fn resume(&mut self, missing: u64) -> Result<bool> {
+        let saved = *self.progress();
+        let split = &self.splits[self.current];
+        if let Some(files) = &self.files
+            && !files.resumes(&split.name, split.version, saved, missing > 0)?
+        {
+            *self.progress() = Progress::default();
+            self.rows = None;
+            return Ok(false);
+        }
+        if let Some(policy) = &self.policy
+            && missing > 0
+        {
+            policy.found(format!(
+                "a split has {missing} rows fewer than the job had read of it, so the restored scan cannot find its \
+                 place; start the job without state"
+            ))?;
+        }
+        self.advance(0);
+        Ok(true)
     }
 
     fn progress(&mut self) -> &mut Progress {
@@ -127,7 +185,7 @@ impl SourceReader for PlanReader {
     async fn next(&mut self) -> Result<Option<SourceEvent>> {
         loop {
             if let Some(rest) = self.rest.take() {
-                return Ok(Some(self.emit(rest)));
+                return self.emit(rest).map(Some);
             }
             // Announce all splits first, so that the watermark cannot pass the rows of splits that are still
             // unread.
@@ -150,16 +208,13 @@ impl SourceReader for PlanReader {
                 let rows =
                     split.plan.execute(split.partition, Arc::clone(&self.context)).map_err(Error::Rows)?;
                 self.rows = Some((rows, skip));
+                self.files.iter_mut().for_each(FileCheck::start_split);
                 continue;
             };
             let Some(batch) = rows.next().await else {
-                if let Some(policy) = &self.policy
-                    && *skip > 0
-                {
-                    policy.found(format!(
-                        "a split has {skip} rows fewer than the job had read of it, so the restored scan cannot \
-                         find its place; start the job without state"
-                    ))?;
+                let missing = *skip;
+                if missing > 0 && !self.resume(missing)? {
+                    continue;
                 }
                 self.rows = None;
                 self.skipped.add(skipped_by(&self.splits[self.current].plan));
@@ -170,9 +225,16 @@ impl SourceReader for PlanReader {
             let batch = batch.map_err(Error::Rows)?;
             let skipped = (*skip).min(batch.num_rows() as u64);
             *skip -= skipped;
+            let is_at_position = *skip == 0;
+            if skipped > 0 {
+                self.files.iter_mut().try_for_each(|files| files.add(&batch.slice(0, skipped as usize)))?;
+                if is_at_position && !self.resume(0)? {
+                    continue;
+                }
+            }
             let batch = batch.slice(skipped as usize, batch.num_rows() - skipped as usize);
             if batch.num_rows() > 0 {
-                return Ok(Some(self.emit(batch)));
+                return self.emit(batch).map(Some);
             }
         }
     }
@@ -195,24 +257,6 @@ fn skipped_by(plan: &Arc<dyn ExecutionPlan>) -> usize {
     own.map_or(0, |count| count.as_usize()) + plan.children().into_iter().map(skipped_by).sum::<usize>()
 }
 
-impl Progress {
-    fn encode(self) -> Bytes {
-        let end = if self.ended { " end" } else { "" };
-        format!("{}{end}", self.rows).into()
-    }
-
-    fn decode(position: &[u8]) -> Result<Self> {
-        let text = std::str::from_utf8(position).unwrap_or_default();
-        let (rows, ended) = match text.strip_suffix(" end") {
-            Some(rows) => (rows, true),
-            None => (text, false),
-        };
-        let rows =
-            rows.parse().map_err(|_| Error::Invalid(format!("`{text}` is not a valid file position")))?;
-        Ok(Self { rows, ended })
-    }
-}
-
 /// DataFusion's scans spell a local file `file:/a`, and the connectors' scans `file:///a`. Older checkpoints
 /// have the first spelling for Avro files.
 fn is_same_split(planned: &str, saved: &str) -> bool {
@@ -232,7 +276,7 @@ fn is_corrected(planned: &str, saved: &str) -> bool {
 }
 
 /// Fails if a planned split would repeat rows that were emitted from another range of its file. An undivided
-/// file whose size has changed counts as corrected if it was partly read, and as a new file otherwise.
+/// file whose size has changed counts as corrected.
 pub fn check_ranges<'a>(planned: impl Iterator<Item = &'a str>, restored: &[SplitPosition]) -> Result<()> {
     let mut by_file = BTreeMap::<_, Vec<_>>::new();
     for at in restored {
@@ -256,12 +300,62 @@ pub fn check_ranges<'a>(planned: impl Iterator<Item = &'a str>, restored: &[Spli
 
 #[cfg(test)]
 mod tests {
+    use arrow::{
+        array::{ArrayRef, AsArray as _, Int32Array},
+        datatypes::Int32Type,
+    };
+    use datafusion::datasource::memory::MemorySourceConfig;
+    use thalweg_files::digest::Digester;
+
     use super::*;
+
+    /// Reads a file that has a byte for each row, and a new version after a restore.
+    fn open(rows: &[i32], restored: Option<&[SplitPosition]>, allows_loss: bool) -> PlanReader {
+        let column: ArrayRef = Arc::new(Int32Array::from(rows.to_vec()));
+        let batch = RecordBatch::try_from_iter([("a", column)]).unwrap();
+        let schema = batch.schema();
+        let files = FileCheck::new(Digester::new(&schema, &[]).unwrap(), allows_loss);
+        let plan = MemorySourceConfig::try_new_exec(&[vec![batch]], schema, None).unwrap();
+        let name = format!("file:/a[0..{}]", rows.len());
+        let split = PlannedSplit { name, version: u64::from(restored.is_some()), plan, partition: 0 };
+        PlanReader::new(vec![split], 1, Arc::default(), restored, None, Some(files)).unwrap()
+    }
+
+    async fn take(reader: &mut PlanReader, count: usize) -> Result<Vec<i32>> {
+        let mut rows = Vec::new();
+        while rows.len() < count
+            && let Some(event) = reader.next().await?
+        {
+            if let SourceEvent::Rows { batch, .. } = event {
+                rows.push(batch.column(0).as_primitive::<Int32Type>().value(0));
+            }
+        }
+        Ok(rows)
+    }
+
+    #[tokio::test]
+    async fn a_changed_file_is_resumed_only_if_it_has_the_rows_that_were_read() {
+        for (count, changed, expected) in [
+            (2, vec![1, 2, 7], Some(vec![7])),
+            (2, vec![7, 2, 3], None),
+            (2, vec![1], None),
+            (9, vec![1, 2, 3, 4], Some(vec![4])),
+            (9, vec![0, 1, 2, 3], None),
+        ] {
+            let mut reader = open(&[1, 2, 3], None, false);
+            take(&mut reader, count).await.unwrap();
+            // A checkpoint may come before the restored reader has compared the rows.
+            let saved = open(&changed, Some(&reader.positions().unwrap()), false).positions().unwrap();
+            assert_eq!(take(&mut open(&changed, Some(&saved), false), 9).await.ok(), expected);
+            let opted_in = take(&mut open(&changed, Some(&saved), true), 9).await.unwrap();
+            assert_eq!(opted_in, expected.unwrap_or(changed));
+        }
+    }
 
     fn restores(saved: &[(&str, u64)], planned: &str) -> bool {
         let position = |&(name, rows): &(&str, u64)| SplitPosition {
             split: format!("file:/{name}"),
-            position: Progress { rows, ended: false }.encode(),
+            position: Progress { rows, ..Progress::default() }.encode(),
         };
         let saved: Vec<_> = saved.iter().map(position).collect();
         check_ranges([format!("file:/{planned}").as_str()].into_iter(), &saved).is_ok()
