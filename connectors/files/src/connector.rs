@@ -17,7 +17,7 @@ use thalweg_connector_core::{
         Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit,
     },
     error::{Error, Result},
-    guarantees::{SinkGuarantees, SourceGuarantees},
+    guarantees::{LossPolicy, SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -50,7 +50,7 @@ use crate::{
     },
     table::{self, FilesystemTable},
     table_folder::TableFolder,
-    watched,
+    table_formats, watched,
 };
 
 /// The `filesystem` connector.
@@ -228,7 +228,17 @@ impl TableSink for FilesystemConnector {
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {
-        Self::open_writer_with(env, request, None).await
+        let OpenWriter { sink, partition, .. } = request;
+        let writer = Self::open_writer_with(env, request, None).await?;
+        // The commit checks what an overwrite deletes, which for a new partition is nothing.
+        if partition == 0 && (!sink.overwrite || !sink.table.partition_keys.is_empty()) {
+            let table = locate(env, &sink.table)?;
+            if let Err(error) = table_formats::check_adding(&table, &LossPolicy::of(&sink.table)).await {
+                writer.abort().await;
+                return Err(error);
+            }
+        }
+        Ok(writer)
     }
 
     fn written(&self, rows: u64, committables: &[Committable]) -> Result<Written> {

@@ -74,7 +74,7 @@ pub(super) async fn versions(
     format: FileFormat,
 ) -> Vec<FileVersion> {
     let mut versions: Vec<_> = files.iter().map(|file| FileVersion::of(&file.status)).collect();
-    if location.file_system.is_object_store() || matches!(format, FileFormat::Parquet | FileFormat::Orc) {
+    if location.file_system.is_object_store() || format == FileFormat::Parquet {
         return versions;
     }
     let mut newest: Vec<usize> = (0..files.len()).collect();

@@ -10,6 +10,10 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use datafusion::{
+    datasource::physical_plan::parquet::metadata::{CachedParquetMetaData, DFParquetMetadata},
+    execution::cache::cache_manager::FileMetadataCache,
+};
 use futures::stream::BoxStream;
 use object_store::{
     CopyOptions, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
@@ -34,6 +38,8 @@ pub struct PinnedFile {
     /// The time that the file must have. Each host may have its own copy of a local file, so on another host
     /// than the planner's the first read sets it.
     modified_ms: OnceLock<i64>,
+    /// May have the footer of the listed version, if this is a Parquet file.
+    footers: Option<Arc<FileMetadataCache>>,
     warning: Once,
 }
 
@@ -55,12 +61,21 @@ impl PinnedFile {
             version,
             may_grow,
             modified_ms,
+            footers: None,
             warning: Once::new(),
         }
     }
 
-    pub(crate) fn of_parquet(store: &Arc<dyn ObjectStore>, url: &str, file: &ObjectMeta) -> Self {
-        Self::new(store, url, file.size, FileVersion::unpack(file), false)
+    pub(crate) fn of_parquet(
+        store: &Arc<dyn ObjectStore>,
+        url: &str,
+        file: &ObjectMeta,
+        footers: &Arc<FileMetadataCache>,
+    ) -> Self {
+        Self {
+            footers: Some(Arc::clone(footers)),
+            ..Self::new(store, url, file.size, FileVersion::unpack(file), false)
+        }
     }
 
     /// Returns whether a local file of this size and time has the pinned version.
@@ -92,30 +107,44 @@ impl PinnedFile {
             self.is_unchecked() || (found.size == self.bytes && has_tag)
         } else {
             self.is_unchanged(found.size, found.last_modified.timestamp_millis())
-                || (self.may_grow && self.was_appended_to(found).await?)
+                || self.was_touched_or_appended_to(found).await?
         };
         if is_same { Ok(()) } else { Err(FileChanged { url: self.url.clone() }.into_error()) }
     }
 
-    async fn was_appended_to(&self, found: &ObjectMeta) -> Result<bool, Error> {
+    /// Warns where a replacement could look the same.
+    async fn was_touched_or_appended_to(&self, found: &ObjectMeta) -> Result<bool, Error> {
         let has_grown = found.size > self.bytes;
-        match self.version.tail {
-            Some(tail) if has_grown || (found.size == self.bytes && self.bytes <= TAIL_BYTES) => {
-                let now = hash_tail(self.store.as_ref(), &found.location, self.bytes).await;
-                Ok(tail == now.map_err(|error| Error::from_store("read", &self.url, error))?)
-            }
-            None if has_grown => {
-                self.warning.call_once(|| {
-                    warn(&format!(
-                        "`{}` has grown since it was listed, and its first {} bytes are read; if it was \
-                         replaced and not appended to, run the query again",
-                        self.url, self.bytes
-                    ));
-                });
-                Ok(true)
-            }
-            _ => Ok(false),
+        if found.size < self.bytes || (has_grown && !self.may_grow) {
+            return Ok(false);
         }
+        let may_be_same = match self.version.tail {
+            Some(tail) => {
+                let now = hash_tail(self.store.as_ref(), &found.location, self.bytes).await;
+                tail == now.map_err(|error| Error::from_store("read", &self.url, error))?
+            }
+            None => self.may_grow || self.has_listed_footer(found).await == Some(true),
+        };
+        let is_checked = self.version.tail.is_some() && (has_grown || self.bytes <= TAIL_BYTES);
+        if may_be_same && !is_checked {
+            self.warning.call_once(|| {
+                warn(&format!(
+                    "`{}` was modified after it was listed, and its first {} bytes are read; if it was replaced, and \
+                     not only touched or appended to, run the query again",
+                    self.url, self.bytes
+                ));
+            });
+        }
+        Ok(may_be_same)
+    }
+
+    /// Compares the places, sizes and statistics of a Parquet file's columns with those in the cache.
+    async fn has_listed_footer(&self, found: &ObjectMeta) -> Option<bool> {
+        let entry = self.footers.as_ref()?.get(&found.location);
+        let entry = entry.filter(|entry| FileVersion::unpack(&entry.meta) == self.version)?;
+        let current = DFParquetMetadata::new(self.store.as_ref(), found).fetch_metadata().await.ok()?;
+        let listed = entry.file_metadata.as_any().downcast_ref::<CachedParquetMetaData>()?;
+        Some(listed.parquet_metadata().row_groups() == current.row_groups())
     }
 }
 

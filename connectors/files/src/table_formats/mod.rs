@@ -1,14 +1,18 @@
 //! Recognises the directories of Delta, Iceberg, Hudi and Hive ACID tables, which a `filesystem` table must not
-//! empty. `obsolete` decides whether their files can be read as plain files.
+//! change. `obsolete` decides whether their files can be read as plain files.
 
 pub mod obsolete;
 
 use thalweg_connector_core::{
     error::{Error, Result},
-    storage::{FileSystem, Location, concurrently, file_name, parent},
+    guarantees::LossPolicy,
+    storage::{Contents, FileSystem, Location, concurrently, file_name, parent},
 };
 
 use crate::job_folders::{entries, inside};
+
+/// One page of a listing.
+const PAGE_ENTRIES: usize = 1000;
 
 /// A table format whose metadata says which files hold the table's rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,6 +95,32 @@ pub async fn refuse_deleting(table: &Location, names: &[String]) -> Result<()> {
         owner = owner_of(file_system, &table.path).await?;
     }
     owner.map_or(Ok(()), |owner| Err(owner.refusal(file_system)))
+}
+
+/// Reports that new files would lie in a table of another format. The writer reports a failure to reach them.
+pub async fn check_adding(table: &Location, policy: &LossPolicy) -> Result<()> {
+    let file_system = table.file_system.as_ref();
+    let Ok(Some(owner)) = listed_owner(file_system, &table.path).await else { return Ok(()) };
+    let reason = owner.explain(file_system, "which ignores plain files and may delete them");
+    // Iceberg's `add_files` registers files that others have written.
+    if owner.format == TableFormat::Iceberg && owner.root != table.path {
+        policy.possible(reason);
+        return Ok(());
+    }
+    policy.found(reason)
+}
+
+/// Like [`owner_of`], but also finds Hive's directories, and needs one request for an ordinary table.
+async fn listed_owner(file_system: &dyn FileSystem, folder: &str) -> Result<Option<Owner>> {
+    let Contents { files, folders, is_partial } = file_system.contents(folder, PAGE_ENTRIES).await?;
+    let owner =
+        folders.iter().chain(files.iter().map(|file| &file.path)).find_map(|path| Owner::of_entry(path));
+    let is_unclear = is_partial || folders.iter().any(|path| file_name(path) == "metadata");
+    match owner {
+        None if is_unclear => owner_of(file_system, folder).await,
+        None => owner_above(file_system, folder).await,
+        owner => Ok(owner),
+    }
 }
 
 /// Finds the table whose directory, partition or data directory is `folder`.

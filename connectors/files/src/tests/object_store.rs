@@ -119,7 +119,7 @@ async fn requests_grow_with_pages_and_new_files_but_not_with_directories() {
     let rows = RecordBatch::try_from_iter(columns.map(|(name, values)| (name, column(values)))).unwrap();
     t.insert(&t.overwrite(), job(1), &[rows]).await;
     let made = requests(&t);
-    assert!(made["copy"] == 100 && made.values().sum::<usize>() < 2 * 100 + 70, "{made:?}");
+    assert!(made["copy"] == 100 && made.values().sum::<usize>() < 2 * 100 + 80, "{made:?}");
     assert_eq!(t.files().len(), 2500);
 
     t.insert(&Mutation::Truncate.sink(t.table.clone()), job(2), &[]).await;

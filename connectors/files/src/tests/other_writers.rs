@@ -51,6 +51,16 @@ async fn an_append_leaves_the_listed_rows() {
     assert_eq!(scan_replaced(&t, b"1\n", b"1\n2\n").await.unwrap(), ["1"]);
 }
 
+#[tokio::test]
+async fn a_touched_file_is_read() {
+    let t = Storage::Disk.fixture(&["a INT"], &[], &[("format", "csv")]);
+    let text = b"1000000\n".repeat(600);
+    assert_eq!(scan_replaced(&t, &text, &text).await.unwrap().len(), 600);
+    let t = Storage::Disk.fixture(&["a INT"], &[], &[("format", "parquet")]);
+    let file = parquet("a", Arc::new(Int32Array::from(vec![1, 2])));
+    assert_eq!(scan_replaced(&t, &file, &file).await.unwrap(), ["1", "2"]);
+}
+
 async fn a_table_format_is_read_until_it_has_obsolete_rows(storage: Storage) {
     let iceberg =
         r#"{"current-snapshot-id":1,"snapshots":[{"snapshot-id":1,"summary":{"total-data-files":"1"}}]}"#;
@@ -71,6 +81,10 @@ async fn a_table_format_is_read_until_it_has_obsolete_rows(storage: Storage) {
         let error = commit::commit(&t.connectors, job(1), &t.overwrite(), &[staged]).await.unwrap_err();
         assert!(error.to_string().contains(&format!("{format} table")), "{error}");
         commit::abort(&t.connectors, job(1), &t.overwrite()).await.unwrap();
+        let added = t.stage(&t.sink(), attempt(job(2), 0, 0), &[batch(&[(9, None)])]).await;
+        let is_refused = added.is_err_and(|error| error.to_string().contains("ignores plain files"));
+        assert_eq!(is_refused, format != "Iceberg", "{format}");
+        commit::abort(&t.connectors, job(2), &t.sink()).await.unwrap();
         assert_eq!(t.query(ALL).await.unwrap(), ["1"], "{format}");
 
         set_path(&mut t, root.clone());

@@ -177,7 +177,7 @@ async fn fetch(
 ) -> Result<(Arc<ParquetMetaData>, Schema)> {
     let options = read_options(session);
     let cache = session.runtime_env().cache_manager.get_file_metadata_cache();
-    let store = PinnedFile::of_parquet(store, path, meta);
+    let store = PinnedFile::of_parquet(store, path, meta, &cache);
     let reader = DFParquetMetadata::new(&store, meta)
         .with_metadata_size_hint(options.global.metadata_size_hint)
         .with_coerce_int96(Some(TimeUnit::Microsecond))

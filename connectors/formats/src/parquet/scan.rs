@@ -139,7 +139,7 @@ impl ParquetFileReaderFactory for Readers {
         let url = format!("{}{}", self.root, file.object_meta.location);
         let file_bytes = file.object_meta.size;
         let (location, own) = (file.object_meta.location.clone(), ExecutionPlanMetricsSet::new());
-        let pinned = Arc::new(PinnedFile::of_parquet(&self.store, &url, &file.object_meta));
+        let pinned = Arc::new(PinnedFile::of_parquet(&self.store, &url, &file.object_meta, &self.footers));
         let readers =
             CachedParquetFileReaderFactory::new(Arc::<PinnedFile>::clone(&pinned), Arc::clone(&self.footers));
         let is_local = self.root.starts_with("file:");
