@@ -121,6 +121,7 @@ pub async fn run_worker(options: &Options, config: WorkerConfig, job_managers: V
     let (slots, address) = (config.slots, job_managers.join(","));
     let mut worker = start_worker(options, config, job_managers).await?;
     worker.serve_log(|job| LogRing::of_process().about(job));
+    worker.forward_warnings(|| LogRing::of_process().take_warnings());
     // Scripts and tests wait for this line.
     writeln!(
         io::stdout(),

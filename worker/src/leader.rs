@@ -1,7 +1,7 @@
 //! A shared handle through which tasks send messages to the leading JobManager. It stays valid across
 //! reconnects, each of which starts a new session.
 
-use std::time::Duration;
+use std::{sync::OnceLock, time::Duration};
 
 use parking_lot::Mutex;
 use thalweg_rpc::ToLeader;
@@ -17,6 +17,8 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Leader {
     session: Mutex<Option<mpsc::Sender<ToLeader>>>,
     pub(crate) lease: Mutex<WriteLease>,
+    /// Takes the tasks' new warnings from the process's log.
+    pub(crate) warnings: OnceLock<fn() -> String>,
 }
 
 impl Leader {
@@ -33,6 +35,16 @@ impl Leader {
     /// Returns the current session's sender.
     pub fn session(&self) -> Option<mpsc::Sender<ToLeader>> {
         self.session.lock().clone()
+    }
+
+    /// Sends the tasks' new warnings. Without room in the queue, they wait for the next call.
+    pub fn send_warnings(&self) {
+        let Some((take, session)) = self.warnings.get().zip(self.session()) else { return };
+        let Ok(room) = session.try_reserve() else { return };
+        let lines = take();
+        if !lines.is_empty() {
+            room.send(ToLeader::Warnings { lines });
+        }
     }
 
     /// Sends a message on a best-effort basis. It is dropped if there is no session or the queue stays full.

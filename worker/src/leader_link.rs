@@ -359,6 +359,7 @@ async fn serve_commands(
                 // If the queue is full, the leader is still busy with earlier messages, so this heartbeat can
                 // be skipped.
                 let _ = session.sender.try_send(ToLeader::Heartbeat { tasks: sample, memory_used_bytes });
+                tasks.leader.send_warnings();
             }
             _ = probe.tick(), if watch.should_probe(last_received.elapsed()) => {
                 if watch.is_replaced().await {

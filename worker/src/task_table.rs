@@ -313,6 +313,7 @@ impl TaskTable {
     }
 
     async fn report(&self, attempt: Attempt, update: TaskUpdate) {
+        self.leader.send_warnings();
         self.leader.send(ToLeader::Task { attempt, update }).await;
     }
 

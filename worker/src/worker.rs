@@ -155,6 +155,11 @@ impl Worker {
         let _ = self.tasks.log.set(Box::new(read));
     }
 
+    /// Sends the leader the log lines that `take` returns, with each heartbeat and before a task's new state.
+    pub fn forward_warnings(&self, take: fn() -> String) {
+        let _ = self.tasks.leader.warnings.set(take);
+    }
+
     /// Starts a graceful shutdown: the worker notifies the leader and cancels its tasks.
     pub fn stop(&self) {
         self.ending.stop.cancel();

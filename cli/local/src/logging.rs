@@ -64,19 +64,20 @@ fn size(text: &str) -> Result<u64, String> {
 
 /// Installs the global subscriber. If `ring` is given, recent lines are also kept there for the REST API.
 pub fn init(args: &LogArgs, default_level: &str, ring: Option<LogRing>) -> anyhow::Result<()> {
-    install(args, default_level, ring, None)
+    // A cast that loses values warns for each batch.
+    install(args, default_level, ring, HoldBackRepeats::of("thalweg_plan::guarantees"))
 }
 
 /// Like [`init`], for a process that runs unattended: an event that repeats is logged at growing intervals.
 pub fn init_server(args: &LogArgs, default_level: &str, ring: Option<LogRing>) -> anyhow::Result<()> {
-    install(args, default_level, ring, Some(HoldBackRepeats::default()))
+    install(args, default_level, ring, HoldBackRepeats::default())
 }
 
 fn install(
     args: &LogArgs,
     default_level: &str,
     ring: Option<LogRing>,
-    repeats: Option<HoldBackRepeats>,
+    repeats: HoldBackRepeats,
 ) -> anyhow::Result<()> {
     let directives = args.log_level.as_deref().unwrap_or(default_level);
     let filter = EnvFilter::try_new(directives)

@@ -1,12 +1,21 @@
 //! Guarantees in `EXPLAIN`, and the errors and warnings of jobs that lose data.
 
-use crate::site::Site;
+use crate::{
+    job_states::{Cluster, worker},
+    jobs::{submit, submit_with},
+    site::{Site, wait_until},
+};
 
 const TABLES: &str = "CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen',
       'fields.n.kind' = 'sequence', 'fields.n.start' = '99', 'fields.n.end' = '100');
     CREATE TABLE narrow (d DECIMAL(3, 1), a ARRAY<DECIMAL(3, 1)>, s VARCHAR(2))
       WITH ('connector' = 'filesystem', 'path' = 'narrow', 'format' = 'json');";
 const OPTED_IN: &str = "INSERT INTO narrow /*+ OPTIONS('on-data-loss' = 'warn') */ (d) SELECT n FROM numbers";
+/// Has several batches.
+const MANY: &str = "CREATE TABLE many (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1000000',
+      'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '30000');
+    CREATE TABLE letters (s VARCHAR(1)) WITH ('connector' = 'blackhole');";
+const CUT: &str = "INSERT INTO letters SELECT CAST(n AS STRING) FROM many";
 
 #[test]
 fn explain_shows_the_guarantees_of_each_table() {
@@ -50,6 +59,64 @@ fn a_lost_value_stops_the_job_or_warns_its_client() {
         let fits =
             run("INSERT INTO narrow SELECT n, ARRAY[n], CAST(n AS STRING) || ' ' FROM numbers WHERE n < 100");
         assert!(fits.code == 0 && !fits.stderr.contains("widen"), "{}", fits.stderr);
+    }
+}
+
+#[test]
+fn a_warning_outlasts_its_worker() {
+    let cluster = Cluster::start("");
+    let (process, _) = worker(&cluster.site, "worker", 1);
+    let job = submit(&cluster.site, &format!("{MANY} {CUT};"));
+    cluster.state(&job, "FINISHED");
+    drop(process);
+    wait_until("the loss", || cluster.job_manager_log(), |log| log.contains("a worker is gone"));
+    let warnings = cluster.get(&format!("/jobs/{job}/warnings"));
+    assert_eq!(warnings["tasks"].to_string().matches("longer values are cut").count(), 1, "{warnings}");
+}
+
+#[test]
+fn a_restore_with_a_changed_filter_warns_its_client() {
+    let cluster = Cluster::start("execution.state-recovery.allow-changed-filters: true");
+    let site = &cluster.site;
+    let _worker = worker(site, "worker", 1);
+    let counts = |least: u32| {
+        format!("INSERT INTO nowhere SELECT COUNT(*) FROM numbers WHERE id > {least} GROUP BY id;")
+    };
+    let job = submit(site, &counts(1));
+    cluster.finding(&job, "healthy");
+    site.stdout(&["stop", &job]);
+    let savepoint = std::fs::read_dir(site.path("savepoints")).unwrap().next().unwrap().unwrap().path();
+    let job = submit_with(site, &counts(2), &["-s", savepoint.to_str().unwrap()]).remove(0);
+    let warnings = || cluster.get(&format!("/jobs/{job}/warnings")).to_string();
+    wait_until("the warning", warnings, |warnings| {
+        warnings.contains("retractions of rows that it never had")
+    });
+}
+
+#[test]
+fn a_risk_is_warned_of_once_and_an_ordinary_job_is_not() {
+    let site = Site::new();
+    site.write("plain/a.csv", "1\n");
+    site.write("acid/base_0000001/a.csv", "1\n");
+    site.write("iceberg/metadata/v1.metadata.json", "{}");
+    let files = |path: &str, sql: &str| {
+        format!(
+            "CREATE TABLE t (n INT) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '{path}'); {sql}"
+        )
+    };
+    let volatile = "SET 'execution.runtime-mode' = 'STREAMING';
+        EXPLAIN SELECT * FROM (SELECT n, COUNT(*) AS c FROM many GROUP BY n) WHERE c > RAND()";
+    for (sql, warning) in [
+        (files("plain", "INSERT INTO t SELECT n FROM t"), None),
+        (files("acid", "TABLE t"), Some("may have deleted or uncommitted rows")),
+        (files("iceberg/data", "INSERT INTO t VALUES (1)"), Some("ignores plain files")),
+        (CUT.to_owned(), Some("longer values are cut")),
+        (volatile.to_owned(), None),
+        (format!("SET 'table.exec.state.ttl' = '1 h'; {volatile}"), Some("is computed again")),
+    ] {
+        let ran = site.run(&["sql", "-e", &format!("{MANY} {sql}")]);
+        let count = ran.stderr.matches(warning.unwrap_or("WARN")).count();
+        assert_eq!((ran.code, count), (0, usize::from(warning.is_some())), "{sql}: {}", ran.stderr);
     }
 }
 

@@ -95,6 +95,8 @@ pub enum ToLeader {
     /// Reports the watermark of a subtask that polls a table. The leader replies with
     /// [`ToWorker::TableWatermark`].
     PolledWatermark { attempt: Attempt, watermark_ms: Option<i64> },
+    /// The log lines in which tasks have warned of their results. The leader keeps them when the worker ends.
+    Warnings { lines: String },
 }
 
 /// The events about one job in the part of a process's log that it keeps in memory.

@@ -17,11 +17,13 @@ use serde::{Deserialize, Serialize};
 use thalweg_graph::JobId;
 use thalweg_rpc::JobLog;
 
-use crate::clock::Timestamp;
+use crate::{clock::Timestamp, log_warnings};
 
 const BYTES_MAX: usize = 1 << 20;
 /// Whole lines are dropped, so a ring that has dropped some is not quite full.
 const FULL_BYTES: usize = BYTES_MAX - (16 << 10);
+/// Limits the warnings that a worker sends to its leader at once.
+const WARNINGS_BYTES_MAX: usize = 32 << 10;
 
 /// A ring buffer with the last 1 MiB of log output. Clones share the buffer.
 #[derive(Debug, Clone, Default)]
@@ -30,6 +32,8 @@ pub struct LogRing(Arc<Mutex<Ring>>);
 #[derive(Debug, Default)]
 struct Ring {
     bytes: VecDeque<u8>,
+    /// The lines for [`LogRing::take_warnings`].
+    warnings: String,
     changed: Option<Timestamp>,
     /// When the process started, if this is its ring.
     started: Option<Timestamp>,
@@ -82,6 +86,11 @@ impl LogRing {
         about(&self.contents(), job)
     }
 
+    /// Returns the lines in which tasks have warned of their results since the last call.
+    pub fn take_warnings(&self) -> String {
+        std::mem::take(&mut self.0.lock().warnings)
+    }
+
     /// Returns the buffered lines, oldest first.
     pub fn contents(&self) -> Vec<u8> {
         let ring = self.0.lock();
@@ -104,6 +113,12 @@ impl io::Write for LogRing {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut ring = self.0.lock();
         ring.changed = Some(Timestamp::wall());
+        if ring.warnings.len() + line.len() <= WARNINGS_BYTES_MAX
+            && let Ok(text) = str::from_utf8(line)
+            && log_warnings::message(text, "task", "").is_some()
+        {
+            ring.warnings.push_str(text);
+        }
         let kept = &line[line.len().saturating_sub(BYTES_MAX)..];
         ring.bytes.extend(kept);
         let excess = ring.bytes.len().saturating_sub(BYTES_MAX);

@@ -35,10 +35,11 @@ pub fn in_span(log: &str, span: &str, id: &str) -> Vec<String> {
 }
 
 /// A line has the form `TIME  WARN span{fields}: target: message`.
-fn message<'a>(line: &'a str, span: &str, id: &str) -> Option<&'a str> {
+pub(crate) fn message<'a>(line: &'a str, span: &str, id: &str) -> Option<&'a str> {
     let event = line.split_once(' ')?.1.strip_prefix(" WARN ")?;
     let (fields, rest) = event.strip_prefix(span)?.split_once("}: ")?;
     let (target, message) = rest.split_once(": ")?;
+    let message = message.rsplit_once(" repeats=").map_or(message, |(message, _)| message);
     (fields.contains(id) && TARGETS.iter().any(|wanted| target.starts_with(wanted))).then_some(message)
 }
 
@@ -48,7 +49,7 @@ mod tests {
     fn only_the_spans_own_warnings_are_picked_and_each_once() {
         let log = [
             "T  WARN task{attempt=ab/0}: thalweg_models::openai: cut: raise it",
-            "T  WARN task{attempt=ab/1}: thalweg_models::openai: cut: raise it",
+            "T  WARN task{attempt=ab/1}: thalweg_models::openai: cut: raise it repeats=3",
             "T  WARN task{attempt=cd/0}: thalweg_formats: task{attempt=ab/0}: thalweg_formats: quoted",
             "T  INFO task{attempt=ab/0}: thalweg_formats: a note",
             "T  WARN task{attempt=ab/0}: thalweg_worker: for operators",

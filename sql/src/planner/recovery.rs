@@ -20,6 +20,9 @@ const REBUILT: &str = "rebuilt";
 const REFUSED: &str = "refused";
 const DROPPED: &str = "dropped";
 
+/// The first format in which a sum can retract a NaN or an infinity.
+const NON_FINITE_COUNTS_VERSION: u32 = 6;
+
 /// The first word of a change that concerns only filters.
 const FILTER: &str = "filter";
 
@@ -92,7 +95,25 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
             );
         }
     }
+    if manifest.version < NON_FINITE_COUNTS_VERSION {
+        for state in graph.state_meanings().iter().filter(|state| may_retract_floats(state)) {
+            tracing::warn!(
+                job = %graph.job,
+                "if a restored sum of `{}` is NaN or infinite, no retraction makes it finite again: start such a job \
+                 without state",
+                state.uid
+            );
+        }
+    }
     Ok(())
+}
+
+fn may_retract_floats(state: &StateMeaning) -> bool {
+    let calls = items(&state.aspects, Aspect::Aggregates);
+    let types = items(&state.aspects, Aspect::Types);
+    state.uid.starts_with("GroupAggregate")
+        && calls.iter().any(|call| call.starts_with("sum(") || call.starts_with("avg("))
+        && types.iter().any(|value| value.ends_with(" DOUBLE") || value.ends_with(" FLOAT"))
 }
 
 /// Counts the `stored` states that the job would restore.

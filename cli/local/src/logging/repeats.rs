@@ -55,13 +55,23 @@ thread_local! {
 
 /// Hides repeats from all other layers. It leaves `debug` and `trace` alone: whoever turns them on wants all.
 #[derive(Default)]
-pub struct HoldBackRepeats(Mutex<Repeats>);
+pub struct HoldBackRepeats {
+    target_prefix: &'static str,
+    repeats: Mutex<Repeats>,
+}
+
+impl HoldBackRepeats {
+    /// Leaves the events of other targets alone.
+    pub fn of(target_prefix: &'static str) -> Self {
+        Self { target_prefix, ..Self::default() }
+    }
+}
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for HoldBackRepeats {
     fn event_enabled(&self, event: &Event<'_>, context: Context<'_, S>) -> bool {
         HELD_BACK.set(0);
         let level = *event.metadata().level();
-        if level > Level::INFO {
+        if level > Level::INFO || !event.metadata().target().starts_with(self.target_prefix) {
             return true;
         }
         let mut hashes = Hashes::default();
@@ -70,7 +80,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for HoldBackRepeats {
         event.record(&mut hashes);
         // An `info` event reports a change, such as an election, and the second is as much news as the first.
         let variant = (level != Level::INFO).then(|| hashes.exact.finish());
-        let mut repeats = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut repeats = self.repeats.lock().unwrap_or_else(PoisonError::into_inner);
         let held_back = repeats.admit(hashes.alike.finish(), variant, Instant::now());
         HELD_BACK.set(held_back.unwrap_or_default());
         held_back.is_some()

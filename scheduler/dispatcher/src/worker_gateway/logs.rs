@@ -1,10 +1,11 @@
 //! Asks workers for their log lines about a job, over their sessions. The dispatcher is not involved.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, io::Write as _, time::Duration};
 
 use parking_lot::Mutex;
 use thalweg_graph::{JobId, WorkerId};
 use thalweg_rpc::{JobLog, ToWorker};
+use thalweg_scheduler_core::log_ring::LogRing;
 use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,
@@ -20,6 +21,7 @@ struct State {
     sessions: BTreeMap<WorkerId, mpsc::WeakSender<ToWorker>>,
     waiting: BTreeMap<(WorkerId, u64), oneshot::Sender<JobLog>>,
     requests_made: u64,
+    warnings: LogRing,
 }
 
 /// Why a worker's log could not be read.
@@ -44,6 +46,17 @@ impl WorkerLogs {
         if let Some(reply) = self.0.lock().waiting.remove(&(worker.clone(), request)) {
             let _ = reply.send(log);
         }
+    }
+
+    pub(super) fn keep_warnings(&self, lines: &str) {
+        // A ring takes every write.
+        let _ = self.0.lock().warnings.write_all(lines.as_bytes());
+    }
+
+    /// Returns the latest warnings that workers have sent, as log lines.
+    pub fn warnings(&self) -> String {
+        let contents = self.0.lock().warnings.contents();
+        String::from_utf8_lossy(&contents).into_owned()
     }
 
     /// Returns a worker's lines about a job, waiting at most `time_limit`.

@@ -143,6 +143,10 @@ impl WorkerGateway {
                     self.logs.answered(worker, request, log);
                     continue;
                 }
+                ToLeader::Warnings { lines } => {
+                    self.logs.keep_warnings(&lines);
+                    continue;
+                }
                 ToLeader::RequestToken { request, user, kind, service } => {
                     self.send_token(sender.downgrade(), request, user, kind, service);
                     continue;

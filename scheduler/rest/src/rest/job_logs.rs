@@ -61,7 +61,9 @@ pub async fn warnings(State(api): State<Api>, JobPath(job): JobPath) -> Result<J
     let of_workers: String = events.map(|(_, text)| text + "\n").collect();
     let id = job.to_string();
     let own = String::from_utf8_lossy(&api.log.contents()).into_owned();
-    let mut tasks = log_warnings::in_span(&of_workers, "task", &id);
+    // A worker may have ended, or may run in the leader's process.
+    let of_tasks = format!("{}{of_workers}{own}", logs.warnings());
+    let mut tasks = log_warnings::in_span(&of_tasks, "task", &id);
     tasks.extend(log_warnings::in_span(&own, "commit", &id));
     Ok(Json(JobWarnings { planning: log_warnings::in_span(&own, "planning", &id), tasks }))
 }

@@ -5,8 +5,13 @@ use datafusion::{
     common::{Column, tree_node::Transformed},
     logical_expr::{Expr, ExprSchemable as _, LogicalPlan, ident},
 };
-use thalweg_graph::{checkpoint::Aspect, options::NON_DETERMINISTIC_UPDATES, sql_error::SqlErrorCode};
-use thalweg_plan::{exec::codec, stream::OperatorKind, tree::Tree as _};
+use thalweg_graph::{
+    Options,
+    checkpoint::Aspect,
+    options::{NON_DETERMINISTIC_UPDATES, STATE_TTL},
+    sql_error::SqlErrorCode,
+};
+use thalweg_plan::{exec::codec, guarantees, stream::OperatorKind, tree::Tree as _};
 
 use super::{stream::Stream, translate::Translator};
 use crate::{error::PlanError, planner::volatile_operands::is_volatile, sharing::mark::SharedNode};
@@ -84,6 +89,13 @@ impl Translator<'_> {
         }
         if parts.is_empty() {
             return Ok(input);
+        }
+        if !self.state.config().get_extension::<Options>().unwrap_or_default().get(&STATE_TTL)?.is_zero() {
+            guarantees::warn(&format!(
+                "a function such as `NOW()` or `RAND()` is computed again for a row that is retracted after `{}`, \
+                 which may give wrong rows; let the TTL outlast the updates",
+                STATE_TTL.name
+            ));
         }
         let (mut columns, mut values) = (input.forwarded(), parts.clone());
         let input = self.read_watermark(input, &mut values)?;

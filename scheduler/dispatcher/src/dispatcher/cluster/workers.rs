@@ -166,6 +166,7 @@ impl Cluster {
             // The gateway handles result rows and log lines itself, and a session registers only once.
             ToLeader::ResultChunk { .. }
             | ToLeader::Log { .. }
+            | ToLeader::Warnings { .. }
             | ToLeader::RequestToken { .. }
             | ToLeader::Register(_) => {}
         }
