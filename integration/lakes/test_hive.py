@@ -570,6 +570,21 @@ class Streams(HiveTest):
         self.wait_for(1, 2)
         job.cancel()
 
+    def test_subtasks_share_their_watermark(self) -> None:
+        self.sql(f"""CREATE TABLE t (ts TIMESTAMP(3), h INT) PARTITIONED BY (h);
+            CREATE TABLE seen (id INT) WITH ('sink.rolling-policy.rollover-interval' = '1 ms');
+            {STREAMING} SET 'execution.checkpointing.dir' = '{self.folder.as_uri()}';
+            CREATE TEMPORARY TABLE timed (WATERMARK FOR ts AS ts) WITH ({FOLLOW}, 'scan.parallelism' = '4') LIKE t""")
+        job = self.session.submit("""INSERT INTO seen SELECT MAX(h)
+            FROM TABLE(TUMBLE(TABLE timed, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end""")
+        self.other = self.new_session()
+        self.other.sql(f"{create_catalog('hive')} USE CATALOG hive; USE {self.db}")
+        for first in (0, 8, 16):
+            rows = (f"(TIMESTAMP '2026-01-01 {hour:02}:30:00', {hour})" for hour in range(first, first + 8))
+            self.other.sql(f"INSERT INTO t VALUES {', '.join(rows)}")
+            self.wait_for(*range(first + 7))
+        job.cancel()
+
     def test_a_changed_column_fails_the_job(self):
         self.create()
         self.sql("INSERT INTO t VALUES (1, 'a')")

@@ -422,7 +422,9 @@ async fn handle_command(
                 tasks.checkpoint(&attempts, &barrier);
             }
         }
-        ToWorker::TableWatermark { attempt, watermark_ms } => tasks.share_watermark(attempt, watermark_ms),
+        ToWorker::TableWatermark { attempt, highest_ms, polled_ms } => {
+            tasks.share_watermark(attempt, highest_ms, polled_ms)
+        }
         ToWorker::AlignSource { attempt, allowed_ms } => tasks.align_source(attempt, allowed_ms),
         ToWorker::ResultTaken { attempt, chunks } => tasks.result_taken(attempt, chunks),
         ToWorker::CheckpointCompleted { term, attempts, checkpoint } => {

@@ -321,9 +321,9 @@ impl TaskTable {
         self.running(attempts).for_each(|task| task.checkpoint(barrier.clone()));
     }
 
-    /// Tells a subtask that polls a table the highest watermark among the table's subtasks.
-    pub fn share_watermark(&self, attempt: Attempt, watermark_ms: i64) {
-        self.running(&[attempt]).for_each(|task| task.share_watermark(watermark_ms));
+    /// Tells a subtask that polls a table the watermarks of all the table's subtasks.
+    pub fn share_watermark(&self, attempt: Attempt, highest_ms: Option<i64>, polled_ms: Option<i64>) {
+        self.running(&[attempt]).for_each(|task| task.share_watermark(highest_ms, polled_ms));
     }
 
     /// Sets the highest watermark up to which a source may read.

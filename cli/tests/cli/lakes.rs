@@ -34,9 +34,10 @@ fn replace(site: &Site, file: &str, old: &str, new: &str) {
 }
 
 /// Delivers twelve hours a day, each in its own file, and expects a window for all but the last two.
-fn assert_no_row_is_late(site: &Site, options: &str, deliver: impl Fn(u32)) {
+fn assert_no_row_is_late(site: &Site, options: &str, idle_ms: u32, deliver: impl Fn(u32)) {
     let script = format!(
-        "CREATE TABLE s (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE) WITH ({options});
+        "SET 'table.exec.source.idle-timeout' = '{idle_ms} ms';
+         CREATE TABLE s (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE) WITH ({options});
          SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(ts), INTERVAL '1' HOUR))
          GROUP BY window_start, window_end;"
     );
@@ -52,10 +53,19 @@ fn assert_no_row_is_late(site: &Site, options: &str, deliver: impl Fn(u32)) {
 
 #[test]
 fn subtasks_that_poll_an_iceberg_table_make_no_row_late() {
+    follow_iceberg(0);
+}
+
+#[test]
+fn subtasks_that_are_idle_between_polls_make_no_row_late() {
+    follow_iceberg(50);
+}
+
+fn follow_iceberg(idle_ms: u32) {
     let site = Site::new();
     sql(&site, &format!("{LAKE} CREATE TABLE t (ts TIMESTAMP(3), p INT) PARTITIONED BY (p)"));
     let options = format!("{ICEBERG}, 'streaming' = 'true', 'monitor-interval' = '200 ms'");
-    assert_no_row_is_late(&site, &options, |day| {
+    assert_no_row_is_late(&site, &options, idle_ms, |day| {
         let rows = (10..22).map(|hour| format!("(TIMESTAMP '2024-01-0{day} {hour}:00:00', {hour})"));
         sql(&site, &format!("{LAKE} INSERT INTO t VALUES {}", Vec::from_iter(rows).join(", ")));
     });
@@ -66,7 +76,7 @@ fn subtasks_that_watch_a_directory_make_no_row_late() {
     let site = Site::new();
     let options = "'connector' = 'filesystem', 'path' = '$SITE/in', 'format' = 'csv',
         'source.monitor-interval' = '100 ms', 'scan.parallelism' = '4'";
-    assert_no_row_is_late(&site, options, |day| {
+    assert_no_row_is_late(&site, options, 0, |day| {
         for hour in 10..22 {
             site.write(&format!("in/.new/{hour}.csv"), &format!("2024-01-0{day} {hour}:00:00\n"));
         }

@@ -109,8 +109,7 @@ pub trait SourceReader: Send {
     /// Returns when the latest poll began, if several subtasks poll one table and each reads its share.
     ///
     /// Such a reader returns a time from the start, and emits [`SourceEvent::Idle`] after the rows of every
-    /// poll. Its split then does not become idle, but advances to the watermark that the other subtasks had
-    /// reached before the poll.
+    /// poll. A watermark is then emitted only when all subtasks have polled after it was reached.
     fn poll_started(&self) -> Option<Instant> {
         None
     }

@@ -92,9 +92,9 @@ pub enum ToLeader {
     Draining,
     /// Asks for a delegation token of an impersonated user. The leader replies with [`ToWorker::Token`].
     RequestToken { request: u64, user: String, kind: String, service: String },
-    /// Reports the watermark of a subtask that polls a table. The leader replies with
-    /// [`ToWorker::TableWatermark`].
-    PolledWatermark { attempt: Attempt, watermark_ms: Option<i64> },
+    /// Reports the watermarks of a subtask that polls a table: that of its rows, and the table's highest when its
+    /// last finished poll began. The leader replies with [`ToWorker::TableWatermark`].
+    PolledWatermark { attempt: Attempt, highest_ms: Option<i64>, polled_ms: Option<i64> },
 }
 
 /// The events about one job in the part of a process's log that it keeps in memory.
@@ -228,10 +228,11 @@ pub enum ToWorker {
     BackupLease {
         duration: Duration,
     },
-    /// The highest watermark that a subtask of the attempt's source has reported.
+    /// The maximum of `highest_ms` and the minimum of `polled_ms` over the subtasks of the attempt's source.
     TableWatermark {
         attempt: Attempt,
-        watermark_ms: i64,
+        highest_ms: Option<i64>,
+        polled_ms: Option<i64>,
     },
 }
 

@@ -133,7 +133,9 @@ pub enum SplitChange {
     Rows(u32),
     /// The watermark ignores this split until it produces rows again.
     Idle(u32),
-    /// The split has reached this watermark, in milliseconds, without rows of its own.
+    /// The subtasks share one watermark, which only [`Advance`](Self::Advance) moves.
+    Shared,
+    /// The split has reached the shared watermark, in milliseconds.
     Advance(u32, i64),
     /// The split has been read completely.
     End(u32),

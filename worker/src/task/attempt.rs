@@ -99,7 +99,7 @@ struct CommandSenders {
     completed: mpsc::Sender<CheckpointId>,
     /// The highest watermark that watermark alignment allows.
     allowed: watch::Sender<i64>,
-    table_watermark: watch::Sender<i64>,
+    table_watermark: watch::Sender<(Option<i64>, Option<i64>)>,
     spill: Arc<Notify>,
 }
 
@@ -243,13 +243,12 @@ impl TaskAttempt {
         }
     }
 
-    /// Passes on the highest watermark among the subtasks of the source, if it has advanced.
-    pub fn share_watermark(&self, watermark_ms: i64) {
+    /// Passes on the watermarks of all subtasks of the source, if one has advanced.
+    pub fn share_watermark(&self, highest_ms: Option<i64>, polled_ms: Option<i64>) {
         if let Some(commands) = self.commands.get() {
             commands.table_watermark.send_if_modified(|known| {
-                let has_advanced = watermark_ms > *known;
-                *known = watermark_ms.max(*known);
-                has_advanced
+                let advanced = (known.0.max(highest_ms), known.1.max(polled_ms));
+                std::mem::replace(known, advanced) != advanced
             });
         }
     }
@@ -439,7 +438,7 @@ impl TaskAttempt {
                 let (barriers, barriers_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
                 let (completed, completed_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
                 let (allowed, allowed_receiver) = watch::channel(i64::MAX);
-                let (table_watermark, table_watermark_receiver) = watch::channel(i64::MIN);
+                let (table_watermark, table_watermark_receiver) = watch::channel((None, None));
                 let parts = StreamingParts {
                     descriptor: &self.descriptor,
                     context,

@@ -96,8 +96,8 @@ pub struct StreamingParts<'a> {
     pub completed: mpsc::Receiver<CheckpointId>,
     /// The highest watermark that watermark alignment allows.
     pub allowed: watch::Receiver<i64>,
-    /// The highest watermark among the subtasks of a source that polls a table.
-    pub table_watermark: watch::Receiver<i64>,
+    /// The leader's replies to a [`TableWatermark`].
+    pub table_watermark: watch::Receiver<(Option<i64>, Option<i64>)>,
     /// Receives the task's final snapshot.
     pub last: Arc<OnceLock<SubtaskSnapshot>>,
 }

@@ -1,5 +1,5 @@
 //! Watermark alignment. A source may run ahead of the slowest source in its group by at most its maximum
-//! drift. Subtasks that poll one table also learn the highest of their watermarks here.
+//! drift. Subtasks that poll one table also agree on their watermark here.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,21 @@ use super::{Action, JobMaster};
 pub struct AlignmentGroups {
     /// The latest of each subtask, by alignment group.
     latest: BTreeMap<String, BTreeMap<SubtaskId, i64>>,
-    /// The highest of each source that polls a table.
-    highest: BTreeMap<VertexId, Option<i64>>,
+    tables: BTreeMap<VertexId, PolledTable>,
+}
+
+/// The reports of the subtasks that poll one table.
+#[derive(Debug, Default)]
+struct PolledTable {
+    highest_ms: Option<i64>,
+    polled_ms: BTreeMap<u32, Option<i64>>,
+}
+
+impl PolledTable {
+    /// Returns the watermark after which every subtask has polled.
+    fn polled_by_all(&self, parallelism: u32) -> Option<i64> {
+        (0..parallelism).map(|index| self.polled_ms.get(&index).copied().flatten()).min().flatten()
+    }
 }
 
 impl AlignmentGroups {
@@ -30,7 +43,7 @@ impl AlignmentGroups {
 
     /// Removes a stopped source subtask from all groups.
     pub fn forget(&mut self, source: SubtaskId) {
-        self.highest.remove(&source.vertex);
+        self.tables.remove(&source.vertex);
         for group in self.latest.values_mut() {
             group.remove(&source);
         }
@@ -53,14 +66,25 @@ impl JobMaster {
         }
     }
 
-    /// Records a polling subtask's watermark and replies with the highest one of its source.
-    pub(super) fn share_watermark(&mut self, attempt: Attempt, watermark_ms: Option<i64>) {
+    /// Records a polling subtask's watermarks and replies with those of its table.
+    pub(super) fn share_watermark(
+        &mut self,
+        attempt: Attempt,
+        highest_ms: Option<i64>,
+        polled_ms: Option<i64>,
+    ) {
         let Some(worker) = self.source_worker(attempt) else { return };
-        let highest = self.alignment.highest.entry(attempt.subtask.vertex).or_default();
-        *highest = watermark_ms.max(*highest);
-        if let Some(watermark_ms) = *highest {
-            self.actions.push(Action::ShareWatermark { worker, attempt, watermark_ms });
-        }
+        let SubtaskId { vertex, index } = attempt.subtask;
+        let table = self.alignment.tables.entry(vertex).or_default();
+        table.highest_ms = table.highest_ms.max(highest_ms);
+        table.polled_ms.insert(index, polled_ms);
+        let polled_ms = table.polled_by_all(self.graph.vertices[vertex.index()].parallelism);
+        self.actions.push(Action::ShareWatermark {
+            worker,
+            attempt,
+            highest_ms: table.highest_ms,
+            polled_ms,
+        });
     }
 
     fn source_worker(&self, attempt: Attempt) -> Option<WorkerId> {
@@ -84,5 +108,12 @@ mod tests {
         assert_eq!(groups.note("a", source(1), Some(60)), Some(50));
         groups.forget(source(0));
         assert_eq!(groups.note("a", source(1), Some(70)), Some(70));
+    }
+
+    #[test]
+    fn a_table_waits_for_the_poll_of_every_subtask() {
+        let table = PolledTable { highest_ms: Some(9), polled_ms: [(0, Some(9)), (1, Some(5))].into() };
+        assert_eq!(table.polled_by_all(2), Some(5));
+        assert_eq!(table.polled_by_all(3), None);
     }
 }

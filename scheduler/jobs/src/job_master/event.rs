@@ -113,10 +113,11 @@ pub enum Event {
     OutputRolledBack(CheckpointId, Result<(), Failure>),
     /// The result of [`Action::RecoverOutput`].
     OutputRecovered(Result<(), Failure>),
-    /// A subtask that polls a table reports the watermark of the rows that it has read.
+    /// A subtask that polls a table reports its watermarks.
     PolledWatermark {
         attempt: Attempt,
-        watermark_ms: Option<i64>,
+        highest_ms: Option<i64>,
+        polled_ms: Option<i64>,
     },
     /// A source reports its watermark for watermark alignment.
     SourceTime {
@@ -220,11 +221,12 @@ pub enum Action {
         attempts: Vec<Attempt>,
         barrier: Barrier,
     },
-    /// Send a subtask that polls a table the highest watermark among the table's subtasks.
+    /// Send a subtask that polls a table the watermarks of all the table's subtasks.
     ShareWatermark {
         worker: WorkerId,
         attempt: Attempt,
-        watermark_ms: i64,
+        highest_ms: Option<i64>,
+        polled_ms: Option<i64>,
     },
     /// Send a source the highest watermark that it may reach.
     AlignSource {

@@ -326,7 +326,9 @@ impl JobMaster {
             Event::CheckpointCommitted { checkpoint, outcome } => {
                 self.checkpoint_committed(checkpoint, outcome, now);
             }
-            Event::PolledWatermark { attempt, watermark_ms } => self.share_watermark(attempt, watermark_ms),
+            Event::PolledWatermark { attempt, highest_ms, polled_ms } => {
+                self.share_watermark(attempt, highest_ms, polled_ms)
+            }
             Event::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 self.align_source(attempt, &group, watermark_ms, max_drift_ms);
             }

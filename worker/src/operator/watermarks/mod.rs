@@ -30,6 +30,9 @@ use crate::{
     watermark::{AlignedWatermark, TimeChange, Watermark},
 };
 
+/// A watermark that makes no row late: the last millisecond before the year 1.
+const EARLIEST_MS: i64 = -62_135_596_800_001;
+
 /// Tracks the maximum of the expression per split and emits the minimum over all active splits, at most once
 /// per interval.
 pub struct Watermarks {
@@ -53,6 +56,9 @@ pub struct Watermarks {
     reached: Option<i64>,
     /// When the last watermark was emitted, and its value.
     last_emitted: Option<(Instant, i64)>,
+    /// See [`SplitChange::Shared`].
+    is_shared: bool,
+    is_idle: bool,
 }
 
 /// The `scan.watermark.max-ahead` limit. Rows too far ahead of the wall clock do not advance the watermark,
@@ -84,6 +90,8 @@ impl Watermarks {
             counters,
             reached: None,
             last_emitted: None,
+            is_shared: false,
+            is_idle: false,
         }
     }
 
@@ -176,9 +184,12 @@ impl Watermarks {
         match change {
             Some(TimeChange::Idle) => {
                 self.emit(next)?;
+                self.is_idle = true;
                 next.idle()
             }
-            Some(TimeChange::Advanced(Watermark(reached))) if reached < Watermark::END.0 => {
+            Some(TimeChange::Advanced(Watermark(reached)))
+                if reached < Watermark::END.0 && !self.is_shared =>
+            {
                 self.reached = Some(reached);
                 Ok(())
             }
@@ -194,6 +205,17 @@ impl Watermarks {
         let Some(reached) = self.pending() else { return Ok(()) };
         self.last_emitted = Some((Instant::now(), reached));
         next.watermark(Watermark(reached))
+    }
+
+    /// Marks a split as active, and returns its input. Rows alone would end idleness too late, because they reach
+    /// only some consumers, and a local aggregation holds them back. So the last watermark is repeated.
+    fn activate(&mut self, split: u32, next: &mut Next<'_>) -> Result<usize> {
+        if std::mem::take(&mut self.is_idle) && self.is_shared {
+            next.watermark(Watermark(self.last_emitted.map_or(EARLIEST_MS, |(_, emitted)| emitted)))?;
+        }
+        let input = self.input_of(split);
+        self.aligned.active(input);
+        Ok(input)
     }
 
     fn input_of(&mut self, split: u32) -> usize {
@@ -224,14 +246,16 @@ impl Operator for Watermarks {
 
     fn handle_split(&mut self, split: SplitChange, next: &mut Next<'_>) -> Result<()> {
         let change = match split {
+            SplitChange::Shared => {
+                self.is_shared = true;
+                None
+            }
             SplitChange::Begin(split) => {
-                let input = self.input_of(split);
-                self.aligned.active(input);
+                self.activate(split, next)?;
                 None
             }
             SplitChange::Rows(split) => {
-                let input = self.input_of(split);
-                self.aligned.active(input);
+                let input = self.activate(split, next)?;
                 self.current = Some((split, input));
                 self.counters.event_time.change_split(split, |progress| progress.is_idle = false);
                 None
@@ -242,12 +266,13 @@ impl Operator for Watermarks {
                 self.aligned.idle(input)
             }
             SplitChange::Advance(split, watermark_ms) => {
-                let input = self.input_of(split);
+                self.activate(split, next)?;
                 self.counters.event_time.change_split(split, |progress| {
                     progress.watermark_ms = progress.watermark_ms.max(Some(watermark_ms));
                     progress.is_idle = false;
                 });
-                self.aligned.advance(input, Watermark(watermark_ms))
+                self.reached = Some(watermark_ms);
+                None
             }
             SplitChange::End(split) => {
                 let input = self.input_of(split);
@@ -353,5 +378,30 @@ mod tests {
         }
         assert_eq!(emitted, [5_500, 6_000]);
         assert_eq!(counters.event_time.records_ahead.get(), 2);
+    }
+
+    #[test]
+    fn rows_end_idleness_but_do_not_move_a_shared_watermark() {
+        use SplitChange::{Advance, Begin, Idle, Rows, Shared};
+        let times: ArrayRef = Arc::new(TimestampMillisecondArray::from(vec![9]));
+        let batch = RecordBatch::try_from_iter([("t", times)]).unwrap();
+        let t = col("t", batch.schema_ref()).unwrap();
+        let mut operator = Watermarks::new(t, WatermarkInterval::default(), None, Arc::default());
+        let mut out = Vec::new();
+        let mut rest: [Box<dyn Operator>; 0] = [];
+        let mut next = Next::new(&mut rest, &mut out);
+        for change in [Shared, Begin(0), Advance(0, 5), Idle(0), Rows(0)] {
+            operator.handle_split(change, &mut next).unwrap();
+        }
+        operator.process_batch(batch, &mut next).unwrap();
+        assert!(matches!(
+            out[..],
+            [
+                Element::Watermark(Watermark(5)),
+                Element::Idle,
+                Element::Watermark(Watermark(5)),
+                Element::Rows(_)
+            ]
+        ));
     }
 }

@@ -95,6 +95,12 @@ impl Operator for LocalWindowAggregate {
         next.watermark(watermark)
     }
 
+    /// Flushes all panes, because the global phase no longer waits for this subtask.
+    fn handle_idle(&mut self, next: &mut Next<'_>) -> Result<()> {
+        self.before_barrier(next)?;
+        next.idle()
+    }
+
     /// Flushes all panes, so that only the global phase has state to checkpoint.
     fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
         self.flush(next)?;

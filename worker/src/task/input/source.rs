@@ -143,8 +143,11 @@ impl SourceInput {
     }
 
     /// Follows the watermark of the other subtasks, if the reader polls a table together with them.
-    pub fn with_table_watermark(self, table_watermark: Option<TableWatermark>) -> Self {
+    pub fn with_table_watermark(mut self, table_watermark: Option<TableWatermark>) -> Self {
         let table_watermark = table_watermark.filter(|_| self.reader.poll_started().is_some());
+        if table_watermark.is_some() {
+            self.queued.push_back(InputElement::Split(SplitChange::Shared));
+        }
         Self { table_watermark: table_watermark.map(Box::new), ..self }
     }
 
@@ -204,7 +207,11 @@ impl SourceInput {
                 Some(barrier) = self.barriers.recv() => return Ok(Some(self.barrier(barrier))),
                 () = until(idle_deadline) => self.mark_idle(),
                 () = wait_for_alignment(&mut self.alignment, &self.counters) => {}
-                () = exchange_watermarks(self.table_watermark.as_deref_mut(), &self.counters) => {}
+                (split, ms) = exchange_watermarks(self.table_watermark.as_deref_mut(), &self.counters) => {
+                    // The idle timeout counts from the last rows of any subtask.
+                    self.splits.insert(split, Activity { last: Instant::now(), idle: false });
+                    self.queued.push_back(InputElement::Split(SplitChange::Advance(split, ms)));
+                }
                 event = next_event, if !is_ahead => match event {
                     Ok(Some(event)) => self.event(event),
                     Ok(None) => return Ok(None),
@@ -267,11 +274,12 @@ impl SourceInput {
     }
 
     fn poll_finished(&mut self, split: u32) {
-        let polled = self.table_watermark.as_mut().zip(self.reader.poll_started());
-        if let Some(watermark_ms) = polled.and_then(|(table, started)| table.take_before(started)) {
-            // The idle timeout counts from the last rows of any subtask.
-            self.splits.insert(split, Activity { last: Instant::now(), idle: false });
-            self.queued.push_back(InputElement::Split(SplitChange::Advance(split, watermark_ms)));
+        let Some((table, started)) = self.table_watermark.as_mut().zip(self.reader.poll_started()) else {
+            return;
+        };
+        table.poll_finished(split, started);
+        if self.idle_timeout.is_none() && table.is_quiet() {
+            self.queued.push_back(InputElement::Split(SplitChange::Idle(split)));
         }
     }
 
@@ -318,7 +326,10 @@ async fn wait_for_alignment(alignment: &mut Option<Alignment>, counters: &TaskCo
     }
 }
 
-async fn exchange_watermarks(table_watermark: Option<&mut TableWatermark>, counters: &TaskCounters) {
+async fn exchange_watermarks(
+    table_watermark: Option<&mut TableWatermark>,
+    counters: &TaskCounters,
+) -> (u32, i64) {
     match table_watermark {
         Some(table_watermark) => table_watermark.exchange(&counters.event_time).await,
         None => std::future::pending().await,

@@ -1,9 +1,8 @@
-//! Advances the watermark of a subtask that polls a table and finds no files of its own.
+//! Finds the watermark of a table that several subtasks poll at different times.
 //!
-//! If the subtask became idle, another one that polls earlier would move event time past its next files. So it
-//! stays active, and the leader tells it the highest watermark among the table's subtasks. A poll that begins
-//! afterwards finds every file that is as old as the one behind that watermark. Once the poll's rows are
-//! emitted, the subtask takes over the watermark. No clocks of different hosts are compared.
+//! The leader tells each subtask the highest watermark of the rows that any has read. A poll that begins
+//! afterwards finds every file that is as old as the one behind that watermark. Once all subtasks have finished
+//! such a poll, they emit the watermark. No clocks of different hosts are compared.
 
 use std::{
     collections::VecDeque,
@@ -24,51 +23,100 @@ use crate::{counters::EventTime, leader::Leader};
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// Beyond this many watermarks during one poll, the newest replaces the one before it.
 const RECEIVED_MAX: usize = 1024;
+/// Without an idle timeout, a table becomes idle if its watermark stays the same for this long and for
+/// [`QUIET_POLLS`]. Joins with a table that rarely changes rely on that.
+const QUIET_TIME: Duration = Duration::from_secs(30);
+const QUIET_POLLS: u32 = 3;
 
 /// One subtask's view of the watermarks of all subtasks of its table.
 pub struct TableWatermark {
     attempt: Attempt,
     leader: Arc<Leader>,
-    highest: watch::Receiver<i64>,
+    /// The table's highest watermark, and the one after which all subtasks have polled.
+    replies: watch::Receiver<(Option<i64>, Option<i64>)>,
     reports: Interval,
     /// The watermarks that no finished poll has followed yet, each with the time of its arrival.
     received: VecDeque<(Instant, i64)>,
+    /// The split that has the rows.
+    split: u32,
+    /// The highest watermark that had arrived when a finished poll began.
+    polled_ms: Option<i64>,
+    /// `polled_ms` at the last report. The delay lets consumers see first that the subtask is active again.
+    reportable_ms: Option<i64>,
+    emitted_ms: Option<i64>,
+    last_change: Instant,
+    quiet_polls: u32,
 }
 
 impl TableWatermark {
     /// Creates the state, with the first report due immediately.
-    pub fn new(attempt: Attempt, leader: Arc<Leader>, highest: watch::Receiver<i64>) -> Self {
+    pub fn new(
+        attempt: Attempt,
+        leader: Arc<Leader>,
+        replies: watch::Receiver<(Option<i64>, Option<i64>)>,
+    ) -> Self {
         let mut reports = interval(REPORT_INTERVAL);
         reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { attempt, leader, highest, reports, received: VecDeque::new() }
+        Self {
+            attempt,
+            leader,
+            replies,
+            reports,
+            received: VecDeque::new(),
+            split: 0,
+            polled_ms: None,
+            reportable_ms: None,
+            emitted_ms: None,
+            last_change: Instant::now(),
+            quiet_polls: 0,
+        }
     }
 
-    /// Sends reports and records the leader's replies. It never returns, and is cancel safe.
-    pub async fn exchange(&mut self, event_time: &EventTime) {
+    /// Sends reports until the table's watermark advances, and returns the split with it. It is cancel safe.
+    pub async fn exchange(&mut self, event_time: &EventTime) -> (u32, i64) {
         loop {
             tokio::select! {
                 biased;
-                Ok(()) = self.highest.changed() => {
-                    self.received.truncate(RECEIVED_MAX - 1);
-                    let watermark_ms = *self.highest.borrow_and_update();
-                    self.received.push_back((Instant::now(), watermark_ms));
-                }
+                Ok(()) = self.replies.changed() => if let Some(watermark_ms) = self.handle_reply() {
+                    return (self.split, watermark_ms);
+                },
                 _ = self.reports.tick() => self.report(event_time),
             }
         }
     }
 
-    /// Returns the highest new watermark that had arrived when a finished poll began.
-    pub fn take_before(&mut self, poll_started: Instant) -> Option<i64> {
-        let count = self.received.partition_point(|(arrival, _)| *arrival < poll_started);
-        self.received.drain(..count).next_back().map(|(_, watermark_ms)| watermark_ms)
+    /// Records that all rows of a poll are emitted.
+    pub fn poll_finished(&mut self, split: u32, started: Instant) {
+        let count = self.received.partition_point(|(arrival, _)| *arrival < started);
+        let polled_ms = self.received.drain(..count).next_back().map(|(_, watermark_ms)| watermark_ms);
+        self.polled_ms = self.polled_ms.max(polled_ms);
+        self.split = split;
+        self.quiet_polls = self.quiet_polls.saturating_add(1);
     }
 
-    fn report(&self, event_time: &EventTime) {
-        let watermark_ms = event_time.highest_split_ms();
+    /// Returns whether the table counts as idle in a job without an idle timeout.
+    pub fn is_quiet(&self) -> bool {
+        self.quiet_polls >= QUIET_POLLS && self.last_change.elapsed() >= QUIET_TIME
+    }
+
+    fn handle_reply(&mut self) -> Option<i64> {
+        let (highest_ms, polled_ms) = *self.replies.borrow_and_update();
+        let now = Instant::now();
+        self.last_change = now;
+        self.quiet_polls = 0;
+        self.received.truncate(RECEIVED_MAX - 1);
+        self.received.extend(highest_ms.map(|highest_ms| (now, highest_ms)));
+        let earlier_ms = std::mem::replace(&mut self.emitted_ms, polled_ms);
+        polled_ms.filter(|_| polled_ms > earlier_ms)
+    }
+
+    fn report(&mut self, event_time: &EventTime) {
+        let highest_ms = event_time.highest_split_ms();
+        let polled_ms = std::mem::replace(&mut self.reportable_ms, self.polled_ms);
         // A dropped report does no harm, because another follows.
         if let Some(session) = self.leader.session() {
-            let _ = session.try_send(ToLeader::PolledWatermark { attempt: self.attempt, watermark_ms });
+            let _ =
+                session.try_send(ToLeader::PolledWatermark { attempt: self.attempt, highest_ms, polled_ms });
         }
     }
 }

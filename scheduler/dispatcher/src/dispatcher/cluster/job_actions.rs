@@ -51,8 +51,8 @@ impl Cluster {
             Action::TriggerCheckpoint { worker, attempts, barrier } => {
                 self.send(&worker, ToWorker::Checkpoint { term, attempts, barrier });
             }
-            Action::ShareWatermark { worker, attempt, watermark_ms } => {
-                self.send(&worker, ToWorker::TableWatermark { attempt, watermark_ms });
+            Action::ShareWatermark { worker, attempt, highest_ms, polled_ms } => {
+                self.send(&worker, ToWorker::TableWatermark { attempt, highest_ms, polled_ms });
             }
             Action::AlignSource { worker, attempt, allowed_ms } => {
                 self.send(&worker, ToWorker::AlignSource { attempt, allowed_ms });

@@ -156,8 +156,12 @@ impl Cluster {
             ToLeader::Snapshot { attempt, checkpoint, snapshot } => {
                 self.dispatch_event(attempt.job, Event::Snapshot { attempt, checkpoint, snapshot }, now);
             }
-            ToLeader::PolledWatermark { attempt, watermark_ms } => {
-                self.dispatch_event(attempt.job, Event::PolledWatermark { attempt, watermark_ms }, now);
+            ToLeader::PolledWatermark { attempt, highest_ms, polled_ms } => {
+                self.dispatch_event(
+                    attempt.job,
+                    Event::PolledWatermark { attempt, highest_ms, polled_ms },
+                    now,
+                );
             }
             ToLeader::SourceTime { attempt, group, watermark_ms, max_drift_ms } => {
                 let event = Event::SourceTime { attempt, group, watermark_ms, max_drift_ms };
