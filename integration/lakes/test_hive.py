@@ -568,6 +568,26 @@ class Streams(HiveTest):
         job = self.follow(FOLLOW)
         self.other.sql("INSERT INTO t VALUES (2, 'b')")
         self.wait_for(1, 2)
+        # A compaction moves its output in before it deletes its inputs.
+        inputs = list(self.directory.glob("part-*"))
+        (self.directory / ".new").write_bytes(b"".join(file.read_bytes() for file in inputs))
+        (self.directory / ".new").rename(self.directory / "compacted")
+        self.spark(f"INSERT INTO {self.t} VALUES (3, 'c')")
+        for file in inputs:
+            file.unlink()
+        self.wait_for(1, 2, 3)
+        self.other.sql("INSERT OVERWRITE t VALUES (4, 'd')")
+        self.wait_for(1, 2, 3, 4)
+        job.cancel()
+
+    def test_a_table_without_partitions_keeps_the_positions_of_a_watched_directory(self) -> None:
+        self.sql("CREATE TABLE t (id INT, p STRING); INSERT INTO t VALUES (1, 'a')")
+        job = self.follow(f"{FOLLOW}, 'scan.parallelism' = '2'")
+        self.wait_for(1)
+        savepoint = job.stop_with_savepoint(str(self.folder / "savepoints"))
+        job = self.session.submit(f"INSERT INTO seen SELECT * FROM t /*+ OPTIONS({FOLLOW}) */", savepoint)
+        self.other.sql("INSERT INTO t VALUES (2, 'b')")
+        self.wait_for(1, 2)
         job.cancel()
 
     def test_subtasks_share_their_watermark(self) -> None:

@@ -170,3 +170,13 @@ fn an_overwrite_does_not_erase_a_column_that_the_data_has_gained() {
         assert_eq!(sql(&site, &format!("{catalog} ALTER TABLE t ADD note STRING; {rewrite}")), "2,paid");
     }
 }
+
+#[test]
+fn only_a_fixed_version_of_a_delta_table_resumes_exactly() {
+    let site = Site::new();
+    sql(&site, &format!("CREATE TABLE t (i INT) WITH ({DELTA}); INSERT INTO t VALUES (1)"));
+    for (option, words) in [("", "resumes by file"), (", 'versionAsOf' = '0'", "resumes exactly")] {
+        let plan = sql(&site, &format!("CREATE TABLE t WITH ({DELTA}{option}); EXPLAIN SELECT * FROM t"));
+        assert!(plan.contains(words), "{plan}");
+    }
+}

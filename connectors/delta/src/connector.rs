@@ -10,7 +10,7 @@ use thalweg_connector_core::{
     Connector, Environment,
     connector::{Capabilities, Committer, TableCatalog, TableLookup, TableSink, TableSource},
     error::{Error, Result},
-    guarantees::{SinkGuarantees, SourceGuarantees},
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -34,7 +34,7 @@ use crate::{
     committable::NewFiles,
     deletion_vectors::DeletionVectors,
     log,
-    options::{DeltaOptions, OPTIONS, PINNED_VERSION},
+    options::{AsOf, DeltaOptions, OPTIONS, PINNED_VERSION},
     schema::TableSchema,
     table::DeltaTable,
     writer::DeltaWriter,
@@ -100,8 +100,11 @@ impl TableCatalog for DeltaConnector {
 
 #[async_trait]
 impl TableSource for DeltaConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::EXACT
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        // A restore plans the job again, and so finds the latest version.
+        let is_fixed = DeltaOptions::of(table).is_ok_and(|options| options.as_of != AsOf::Latest);
+        let resume = if is_fixed { Resume::Exact } else { Resume::ByFile };
+        SourceGuarantees { resume, ..SourceGuarantees::EXACT }
     }
 
     async fn pin_snapshot(

@@ -14,7 +14,7 @@ use thalweg_connector_core::{
     condition::{Found, IsKnown},
     connector::{Capabilities, Committer, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit},
     error::{Error, Result},
-    guarantees::{SinkGuarantees, SourceGuarantees},
+    guarantees::{Resume, SinkGuarantees, SourceGuarantees},
     lookup::FullCache,
     options::{DeclaredOptions, TableOptions},
     provider::Provider,
@@ -114,8 +114,9 @@ impl TableCatalog for HiveConnector {
 
 #[async_trait]
 impl TableSource for HiveConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::EXACT
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        let resume = if self.is_bounded(table) { Resume::ByFile } else { Resume::Exact };
+        SourceGuarantees { resume, ..SourceGuarantees::EXACT }
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -136,10 +137,6 @@ impl TableSource for HiveConnector {
         schema: SchemaRef,
     ) -> Result<Arc<dyn TableProvider>> {
         let metastore = client(env, &table.options)?;
-        if let Some(interval) = monitor_interval(table).filter(|_| table.partition_keys.is_empty()) {
-            let directory = stream::watched_directory(env, &metastore, table, interval).await?;
-            return FilesystemConnector.table_provider(env, &directory, schema).await;
-        }
         Ok(Arc::new(Provider(HiveTable { env: env.clone(), metastore, descriptor: table.clone(), schema })))
     }
 

@@ -9,11 +9,12 @@ use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
     storage::{
-        Location,
+        FileStatus, Location,
         listing::{CONCURRENCY, NoFilter},
     },
 };
 use thalweg_files::{
+    between_commits,
     file_list::{ColumnMapping, DataFile, FileLayout, ScanColumns},
     list_data_files,
 };
@@ -27,7 +28,7 @@ use thalweg_metastore::{Metastore, Partition, Table};
 use crate::{
     definition::TableDefinition,
     error::{name_of, of_metastore, refusal},
-    options::IGNORE_MISSING,
+    options::{CONNECTOR, IGNORE_MISSING},
     partitions::PartitionKeys,
     storage::FileEncoding,
 };
@@ -127,13 +128,18 @@ impl DataDirectory {
             }
             listed => listed?,
         };
+        Ok(self.describe(listed))
+    }
+
+    fn describe(&self, listed: Vec<FileStatus>) -> Vec<DataFile> {
+        let file_system = self.location.file_system.as_ref();
         let files = listed.into_iter().map(|status| DataFile {
             modified_ms: status.modified_ms,
             e_tag: Some(thalweg_formats::version::listed_tag(&status).to_owned()),
             constants: self.values.clone(),
             ..DataFile::new(file_system.url(&status.path), status.bytes, &self.layout)
         });
-        Ok(files.collect())
+        files.collect()
     }
 }
 
@@ -157,6 +163,34 @@ pub async fn files(
         directories.iter().map(|directory| directory.files(metastore, &definition.table, may_be_missing)),
     );
     stream::iter(listings).buffered(CONCURRENCY).try_collect().await
+}
+
+/// Returns the files of an unpartitioned table, oldest first. Workers may not reach the metastore, so it goes by
+/// the table's options.
+pub async fn unpartitioned_files(env: &Environment, planned: &TableDescriptor) -> Result<Vec<DataFile>> {
+    let given = TableOptions(&planned.options);
+    let format = FileFormat::parse(given.required(CONNECTOR, "format")?)?;
+    let directory = DataDirectory {
+        name: String::new(),
+        location: locate(env, given.required(CONNECTOR, "path")?)?,
+        layout: Arc::new(FileLayout { format, options: planned.options.clone(), constants: Vec::new() }),
+        values: Vec::new(),
+    };
+    let root = &directory.location;
+    let (listed, replaced) = match between_commits(root, || list_data_files(root, &NoFilter)).await {
+        // An overwrite by Hive may replace the directory.
+        Err(Error::NotFound { .. }) => return Ok(Vec::new()),
+        listing => listing?,
+    };
+    let mut files = directory.describe(listed);
+    remove_replaced(&mut files, root, &replaced);
+    sort_by_age(&mut files);
+    Ok(files)
+}
+
+/// Puts the oldest file first.
+pub fn sort_by_age(files: &mut [DataFile]) {
+    files.sort_by(|a, b| (a.modified_ms, &a.url).cmp(&(b.modified_ms, &b.url)));
 }
 
 /// Leaves out the files that an overwrite on an object store has `replaced`, but has yet to delete.

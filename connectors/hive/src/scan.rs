@@ -9,9 +9,11 @@ use datafusion::{
     logical_expr::{Expr, TableProviderFilterPushDown},
     physical_plan::ExecutionPlan,
 };
-use thalweg_connector_core::{Environment, error::Result, options::TableOptions, provider::PlanScan};
+use thalweg_connector_core::{
+    Environment, connector::TableSource as _, error::Result, options::TableOptions, provider::PlanScan,
+};
 use thalweg_files::{
-    between_commits,
+    FilesystemConnector, between_commits,
     file_list::{DataFile, FileScan, is_on_columns},
 };
 use thalweg_formats::options::with_session_zone;
@@ -26,7 +28,7 @@ use crate::{
     options::{PARALLELISM, monitor_interval},
     padding::PaddedColumns,
     partitions, statistics,
-    stream::start_offset,
+    stream::{start_offset, watched_directory},
 };
 
 /// A table that a statement reads.
@@ -66,7 +68,15 @@ impl PlanScan for HiveTable {
         definition.readable_encoding()?;
         avro::check_schema(&self.env, &definition.table).await?;
         let root = listing::locate(&self.env, definition.location())?;
-        if monitor_interval(&self.descriptor).is_some() {
+        if let Some(interval) = monitor_interval(&self.descriptor) {
+            if self.descriptor.partition_keys.is_empty()
+                && let Some(directory) = watched_directory(&definition, &self.descriptor, session, interval)?
+            {
+                let files = FilesystemConnector
+                    .table_provider(&self.env, &directory, Arc::clone(&self.schema))
+                    .await?;
+                return Ok(files.scan(session, projection, filters, limit).await?);
+            }
             start_offset(&definition, &self.descriptor)?;
             return self.streaming_scan(session, projection);
         }

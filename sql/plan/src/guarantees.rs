@@ -43,6 +43,8 @@ pub enum Resume {
     ByCount,
     /// It loses no row, but may repeat some.
     AtLeastOnce,
+    /// It goes on with the unread files of a newer version, and fails if files that it has read were replaced.
+    ByFile,
 }
 
 impl SourceGuarantees {
@@ -116,6 +118,7 @@ impl fmt::Display for SourceGuarantees {
         let version = if self.reads_one_version { "reads one version" } else { "may see concurrent changes" };
         let resume = match self.resume {
             Resume::Exact => "exactly",
+            Resume::ByFile => "by file",
             Resume::ByKey => "by key",
             Resume::ByCount => "by row count",
             Resume::AtLeastOnce => "at least once",

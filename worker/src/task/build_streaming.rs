@@ -375,13 +375,13 @@ impl InputOpener<'_> {
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
     }
 
-    /// Returns the loss policy of the scanned table, unless its connector declares that it resumes exactly.
+    /// Returns the loss policy of the scanned table, unless its splits always have the same rows.
     fn policy_unless_exact(&self, plan: &Plan) -> Result<Option<LossPolicy>, DataFusionError> {
         let mut policy = None;
         for_each_scan(plan, &mut |scan| {
             if let Scan::Connector(source) = scan
                 && let Some(declared) = self.connectors.source_guarantees(&source.scan.table)
-                && declared.resume != Resume::Exact
+                && !matches!(declared.resume, Resume::Exact | Resume::ByFile)
             {
                 policy = Some(LossPolicy::of(&source.scan.table));
             }

@@ -3,17 +3,20 @@
 //! A compaction moves rows into new files, and others may be added before the next poll. The new files are read
 //! once to find the rows with the digest of the replaced files. If there are none, rows have been changed.
 
-use std::{collections::HashMap, ops::Range};
+use std::{
+    collections::{HashMap, HashSet},
+    ops::Range,
+};
 
 use futures::TryStreamExt as _;
 use thalweg_connector_core::{error::Result, guarantees::LossPolicy};
 use thalweg_files::file_list::{DataFile, FileReader};
 
 use super::{
-    digest::RowDigest,
+    digest::{RowDigest, row_hashes},
     progress::{FileVersion, PartitionProgress},
 };
-use crate::padding::PaddedColumns;
+use crate::{listing::sort_by_age, padding::PaddedColumns};
 
 /// Compares new files with replaced ones, by the columns that the stream reads.
 pub struct CompactionCheck {
@@ -22,7 +25,29 @@ pub struct CompactionCheck {
     pub policy: LossPolicy,
 }
 
+/// The files of a partition that the stream has not begun, oldest first.
+#[derive(Default)]
+struct AddedFiles {
+    files: Vec<DataFile>,
+    digests: Vec<RowDigest>,
+    first_rows: Vec<Option<u64>>,
+    /// The digests of the earlier files whose first rows are in these.
+    contained: Vec<RowDigest>,
+}
+
 impl CompactionCheck {
+    /// Returns whether new files repeat several files that were read, as before a compaction deletes those.
+    pub async fn is_under_way(&self, listed: &[DataFile], progress: &PartitionProgress) -> Result<bool> {
+        let read = progress.read_except(&[]);
+        if read.len() < 2 {
+            return Ok(false);
+        }
+        let added = self.added_files(listed, progress, &read).await?;
+        let repeated = added.contained.iter().copied().fold(RowDigest::default(), RowDigest::plus);
+        Ok(added.contained.len() > 1
+            && self.moved_rows(&added.files, &added.digests, repeated).await?.is_some())
+    }
+
     /// Marks the rows in a partition's new files as read if they come from its replaced files.
     pub async fn apply(
         &self,
@@ -34,50 +59,91 @@ impl CompactionCheck {
         if !progress.is_rewritten(&versions) {
             return Ok(());
         }
-        let mut added = Vec::from_iter(listed.iter().filter(|file| !progress.knows(&FileVersion::of(file))));
-        added.sort_by(|a, b| (a.modified_ms, &a.url).cmp(&(b.modified_ms, &b.url)));
-        let mut digests = Vec::new();
-        for file in &added {
-            digests.push(self.digest(file, u64::MAX).await?);
-        }
+        let gone = progress.read_except(&versions);
+        let added = self.added_files(listed, progress, &gone).await?;
         let replaced = progress.forget_replaced(&versions);
+        for (file, hash) in added.files.iter().zip(&added.first_rows) {
+            progress.note_first_row(&FileVersion::of(file), *hash);
+        }
         if let Some(replaced) = replaced
-            && let Some(moved) = self.moved_rows(&added, &digests, replaced).await?
+            && let Some(moved) = self.moved_rows(&added.files, &added.digests, replaced).await?
             && progress.skip_moved(&versions, &moved)
         {
             return Ok(());
         }
-        if added.is_empty() {
-            self.policy.possible(format!(
-                "files of partition `{partition}` were deleted after they were read; if a compaction has moved their \
-                 rows to other files, those rows are read twice"
+        let place = if partition.is_empty() {
+            "its directory".to_owned()
+        } else {
+            format!("partition `{partition}`")
+        };
+        if gone.len() > 1 && progress.read_except(&[]).iter().any(|(_, kept)| Some(*kept) == replaced) {
+            return self.policy.found(format!(
+                "a compaction of {place} has deleted its inputs after its output was read, so their rows were read \
+                 twice; start the job without its state"
             ));
-        } else if replaced.is_none() {
+        }
+        // Old files often leave an unpartitioned table while new ones arrive.
+        let rows: u64 = added.digests.iter().map(|digest| digest.rows).sum();
+        let is_mixed = added.contained.len() == gone.len() && replaced.is_some_and(|old| old.rows < rows);
+        if added.files.is_empty() || (partition.is_empty() && !is_mixed) {
             self.policy.possible(format!(
-                "partition `{partition}` was rewritten, and the restored state cannot tell whether it has gained \
-                 rows; its new files are skipped"
+                "files of {place} were deleted; rows that were not read yet are lost, and rows that were moved to \
+                 other files are read twice"
+            ));
+            if partition.is_empty() {
+                progress.forget_current(&versions);
+            }
+            return Ok(());
+        }
+        if replaced.is_none() {
+            self.policy.possible(format!(
+                "{place} was rewritten, and the restored state cannot tell whether it has gained rows; its new \
+                 files are skipped"
             ));
         } else {
             self.policy.found(format!(
-                "partition `{partition}` was rewritten with other rows than the stream has read, so its new files \
-                 can only be skipped; to read them, start the job without its state"
+                "{place} was rewritten with other rows than the stream has read, so its new files can only be \
+                 skipped; to read them, start the job without its state"
             ))?;
+            progress.forget_current(&versions);
         }
-        for (file, digest) in added.into_iter().zip(digests) {
+        for (file, digest) in added.files.iter().zip(added.digests) {
             progress.skip(&FileVersion::of(file), digest);
         }
         Ok(())
+    }
+
+    /// Reads the new files, and looks for the first rows of the `earlier` ones.
+    async fn added_files(
+        &self,
+        listed: &[DataFile],
+        progress: &PartitionProgress,
+        earlier: &[(u64, RowDigest)],
+    ) -> Result<AddedFiles> {
+        let mut added = AddedFiles::default();
+        added.files.extend(listed.iter().filter(|file| !progress.knows(&FileVersion::of(file))).cloned());
+        sort_by_age(&mut added.files);
+        let mut sought: HashSet<u64> = earlier.iter().map(|(hash, _)| *hash).collect();
+        for file in &added.files {
+            let (digest, first_row) = self.digest(file, u64::MAX, &mut sought).await?;
+            added.digests.push(digest);
+            added.first_rows.push(first_row);
+        }
+        added
+            .contained
+            .extend(earlier.iter().filter(|(hash, _)| !sought.contains(hash)).map(|(_, digest)| *digest));
+        Ok(added)
     }
 
     /// Finds the `replaced` rows in consecutive files, or else at the start of all, where a concatenation with
     /// unread files leaves them. Returns each file with its share of them, and whether that is the whole file.
     async fn moved_rows(
         &self,
-        added: &[&DataFile],
+        added: &[DataFile],
         digests: &[RowDigest],
         replaced: RowDigest,
     ) -> Result<Option<Vec<(FileVersion, RowDigest, bool)>>> {
-        let whole = |index: usize| (FileVersion::of(added[index]), digests[index], true);
+        let whole = |index: usize| (FileVersion::of(&added[index]), digests[index], true);
         if let Some(files) = consecutive(digests, replaced) {
             return Ok(Some(files.map(whole).collect()));
         }
@@ -85,8 +151,8 @@ impl CompactionCheck {
         for (index, digest) in digests.iter().enumerate() {
             let missing = replaced.rows - before.rows;
             if missing < digest.rows {
-                let start = self.digest(added[index], missing).await?;
-                let moved = (0..index).map(whole).chain([(FileVersion::of(added[index]), start, false)]);
+                let (start, _) = self.digest(&added[index], missing, &mut HashSet::new()).await?;
+                let moved = (0..index).map(whole).chain([(FileVersion::of(&added[index]), start, false)]);
                 return Ok((before.plus(start) == replaced).then(|| moved.collect()));
             }
             before = before.plus(*digest);
@@ -94,18 +160,28 @@ impl CompactionCheck {
         Ok(None)
     }
 
-    /// Returns the digest of a file's first rows.
-    async fn digest(&self, file: &DataFile, rows_max: u64) -> Result<RowDigest> {
+    /// Returns the digest of a file's first rows and the hash of the very first. Removes the rows from `sought`.
+    async fn digest(
+        &self,
+        file: &DataFile,
+        rows_max: u64,
+        sought: &mut HashSet<u64>,
+    ) -> Result<(RowDigest, Option<u64>)> {
+        let mut first_row = None;
         let mut batches = self.files.read(file.clone(), 0);
         let mut digest = RowDigest::default();
         while digest.rows < rows_max
             && let Some(read) = batches.try_next().await?
         {
             let rows = (rows_max - digest.rows).min(read.batch.num_rows() as u64);
-            digest =
-                digest.plus(RowDigest::of(&self.padded.trim_batch(read.batch.slice(0, rows as usize))?)?);
+            let hashes = row_hashes(&self.padded.trim_batch(read.batch.slice(0, rows as usize))?)?;
+            digest = digest.plus(RowDigest::of(&hashes));
+            first_row = first_row.or(hashes.first().copied());
+            for hash in &hashes {
+                sought.remove(hash);
+            }
         }
-        Ok(digest)
+        Ok((digest, first_row))
     }
 }
 
@@ -132,7 +208,7 @@ mod tests {
 
     fn digest(ids: &[i32]) -> RowDigest {
         let ids: ArrayRef = Arc::new(Int32Array::from(ids.to_vec()));
-        RowDigest::of(&RecordBatch::try_from_iter([("id", ids)]).unwrap()).unwrap()
+        RowDigest::of(&row_hashes(&RecordBatch::try_from_iter([("id", ids)]).unwrap()).unwrap())
     }
 
     #[test]

@@ -3,11 +3,11 @@
 use arrow::{
     ARROW_VERSION,
     array::RecordBatch,
-    datatypes::Schema,
     row::{RowConverter, SortField},
 };
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::error::{Error, Result};
+use thalweg_graph::table::Column;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The number of some rows, and the sum of their hashes.
@@ -18,13 +18,8 @@ pub struct RowDigest {
 }
 
 impl RowDigest {
-    pub fn of(batch: &RecordBatch) -> Result<Self> {
-        let types = batch.schema_ref().fields().iter().map(|field| SortField::new(field.data_type().clone()));
-        let rows = RowConverter::new(types.collect())
-            .and_then(|converter| converter.convert_columns(batch.columns()));
-        let rows = rows.map_err(|error| Error::Rows(error.into()))?;
-        let sum = rows.iter().map(|row| xxh3_64(row.data())).fold(0, u64::wrapping_add);
-        Ok(Self { rows: batch.num_rows() as u64, sum })
+    pub fn of(hashes: &[u64]) -> Self {
+        Self { rows: hashes.len() as u64, sum: hashes.iter().copied().fold(0, u64::wrapping_add) }
     }
 
     pub fn plus(self, other: Self) -> Self {
@@ -32,9 +27,18 @@ impl RowDigest {
     }
 }
 
+/// Returns the hash of each row.
+pub fn row_hashes(batch: &RecordBatch) -> Result<Vec<u64>> {
+    let types = batch.schema_ref().fields().iter().map(|field| SortField::new(field.data_type().clone()));
+    let rows =
+        RowConverter::new(types.collect()).and_then(|converter| converter.convert_columns(batch.columns()));
+    let rows = rows.map_err(|error| Error::Rows(error.into()))?;
+    Ok(rows.iter().map(|row| xxh3_64(row.data())).collect())
+}
+
 /// Identifies what digests depend on besides the files: the columns that are read, the zone in which they are
 /// read, and Arrow's row format.
-pub fn version(columns: &Schema, zone: &str) -> u64 {
-    let columns = columns.fields().iter().map(|field| format!("{} {}", field.name(), field.data_type()));
+pub fn version(columns: &[&Column], zone: &str) -> u64 {
+    let columns = columns.iter().map(|column| format!("{} {}", column.name, column.data_type));
     xxh3_64(format!("{ARROW_VERSION} {zone} {}", Vec::from_iter(columns).join(",")).as_bytes())
 }

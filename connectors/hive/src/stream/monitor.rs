@@ -27,7 +27,8 @@ pub type PartitionFiles = Vec<(String, Vec<DataFile>)>;
 /// Finds the files of the partitions that one subtask reads.
 pub struct PartitionMonitor {
     pub env: Environment,
-    pub metastore: Metastore,
+    /// `None` for an unpartitioned table, which counts as one partition with an empty name.
+    pub metastore: Option<Metastore>,
     pub table: TableDescriptor,
     pub subtask: Subtask,
 }
@@ -38,27 +39,33 @@ impl PartitionMonitor {
     }
 
     pub async fn poll(&self) -> Result<PartitionFiles> {
-        let definition = TableDefinition::fetch(&self.metastore, &self.table).await?;
+        let Some(metastore) = &self.metastore else {
+            if !self.owns("") {
+                return Ok(Vec::new());
+            }
+            return Ok(vec![(String::new(), listing::unpartitioned_files(&self.env, &self.table).await?)]);
+        };
+        let definition = TableDefinition::fetch(metastore, &self.table).await?;
         definition.readable_encoding()?;
         let root = listing::locate(&self.env, definition.location())?;
-        let (mut partitions, replaced) = between_commits(&root, || self.list(&definition)).await?;
+        let (mut partitions, replaced) = between_commits(&root, || self.list(metastore, &definition)).await?;
         partitions.iter_mut().for_each(|(_, files)| listing::remove_replaced(files, &root, &replaced));
         Ok(partitions)
     }
 
-    async fn list(&self, definition: &TableDefinition) -> Result<PartitionFiles> {
+    async fn list(&self, metastore: &Metastore, definition: &TableDefinition) -> Result<PartitionFiles> {
         let (keys, start) = (PartitionKeys::of(definition)?, start_offset(definition, &self.table)?);
         let mut names = Vec::new();
-        for name in self.metastore.partition_names(&definition.table).await.map_err(of_metastore)? {
+        for name in metastore.partition_names(&definition.table).await.map_err(of_metastore)? {
             if self.owns(&name) && keys.values_in(&name)? >= start {
                 names.push(name);
             }
         }
         let partitions =
-            self.metastore.partitions_by_name(&definition.table, &names).await.map_err(of_metastore)?;
+            metastore.partitions_by_name(&definition.table, &names).await.map_err(of_metastore)?;
         let mut directories = DataDirectory::of_partitions(&self.env, definition, &self.table, &partitions)?;
         directories.sort_by(|a, b| a.values.partial_cmp(&b.values).unwrap_or(Ordering::Equal));
-        let files = listing::files(&self.metastore, definition, &self.table, &directories).await?;
+        let files = listing::files(metastore, definition, &self.table, &directories).await?;
         Ok(directories.into_iter().map(|directory| directory.name).zip(files).collect())
     }
 }

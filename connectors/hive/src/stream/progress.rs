@@ -42,6 +42,9 @@ pub struct PartitionProgress {
     /// The rows that were read of each file. Earlier releases have not stored them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     digests: BTreeMap<FileId, RowDigest>,
+    /// The hash of each file's first row, by which the file is recognised within another.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    first_rows: BTreeMap<FileId, u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     digest_version: Option<u64>,
 }
@@ -76,6 +79,24 @@ impl PartitionProgress {
         self.current = Some((file.clone(), next_position));
     }
 
+    pub fn note_first_row(&mut self, file: &FileVersion, hash: Option<u64>) {
+        if let Some(hash) = hash {
+            self.first_rows.entry(FileId::of(file)).or_insert(hash);
+        }
+    }
+
+    /// Returns the hash of the first row and the digest of each file with rows that was read, except the `listed`.
+    pub fn read_except(&self, listed: &[FileVersion]) -> Vec<(u64, RowDigest)> {
+        let listed = BTreeSet::from_iter(listed.iter().map(FileId::of));
+        let others = self.digests.iter().filter(|(id, _)| !listed.contains(*id));
+        others.filter_map(|(id, digest)| Some((*self.first_rows.get(id)?, *digest))).collect()
+    }
+
+    /// Forgets the partly read file if it is gone.
+    pub fn forget_current(&mut self, listed: &[FileVersion]) {
+        self.current.take_if(|(file, _)| !listed.contains(file));
+    }
+
     pub fn finish(&mut self, file: &FileVersion) {
         self.done.insert(FileId::of(file));
         if self.current.take().is_none() {
@@ -87,6 +108,7 @@ impl PartitionProgress {
     pub fn with_digest_version(mut self, version: u64) -> Self {
         if self.digest_version.replace(version) != Some(version) {
             self.digests.clear();
+            self.first_rows.clear();
         }
         self
     }
@@ -116,6 +138,7 @@ impl PartitionProgress {
             self.done.remove(&id);
             all = all.zip(self.digests.remove(&id)).map(|(all, digest)| all.plus(digest));
         }
+        self.first_rows.retain(|id, _| self.digests.contains_key(id));
         all
     }
 
@@ -128,7 +151,7 @@ impl PartitionProgress {
     /// Counts the rows of the replaced files as read in the files that now have them. Returns `false` if two files
     /// would then be partly read.
     pub fn skip_moved(&mut self, listed: &[FileVersion], moved: &[(FileVersion, RowDigest, bool)]) -> bool {
-        self.current.take_if(|(file, _)| !listed.contains(file));
+        self.forget_current(listed);
         for (file, digest, is_whole) in moved {
             match is_whole {
                 true => self.skip(file, *digest),

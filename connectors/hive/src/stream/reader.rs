@@ -14,7 +14,7 @@ use thalweg_connector_core::{
     guarantees::LossPolicy,
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition},
 };
-use thalweg_files::file_list::{DataFile, FileReader, FileRows};
+use thalweg_files::file_list::{ColumnMapping, DataFile, FileReader, FileRows, ScanColumns};
 use thalweg_formats::options::SESSION_ZONE;
 use tokio::time::sleep;
 
@@ -34,6 +34,11 @@ const BACKLOG: u32 = 1;
 
 /// The time that another writer gets to finish replacing files, which it does one by one.
 const REWRITE_WAIT: Duration = Duration::from_secs(5);
+/// The time that a compaction gets to delete its inputs. After it, the rows count as inserted again.
+const COMPACTION_WAIT: Duration = Duration::from_secs(60);
+/// The first columns, which are compared even if the query does not read them. By a column with few values
+/// alone, new rows would pass for compacted ones.
+const COMPARED_COLUMNS: usize = 8;
 
 /// The progress in each partition, by its name.
 type Progress = BTreeMap<String, PartitionProgress>;
@@ -42,6 +47,8 @@ struct PartitionReader {
     monitor: Arc<PartitionMonitor>,
     check: Arc<CompactionCheck>,
     digest_version: u64,
+    /// The positions of the query's columns among those that are read.
+    output: Vec<usize>,
     interval: Duration,
     progress: Progress,
     /// The unread files, each with its partition and its next position.
@@ -64,12 +71,22 @@ pub async fn open_reader(
     interval: Duration,
 ) -> Result<Box<dyn SourceReader>> {
     let table = request.scan.table.clone();
-    let metastore = client(env, &table.options)?;
-    let columns = scan_columns(&TableDefinition::fetch(&metastore, &table).await?, &table);
+    let metastore = (!table.partition_keys.is_empty()).then(|| client(env, &table.options)).transpose()?;
+    let columns = match &metastore {
+        Some(metastore) => scan_columns(&TableDefinition::fetch(metastore, &table).await?, &table),
+        None => {
+            ScanColumns { columns: table.columns.clone(), mapping: ColumnMapping::ByName, position: None }
+        }
+    };
+    let all = 0..table.columns.len();
+    let wanted = request.scan.projection.clone().unwrap_or_else(|| all.clone().collect());
+    let read = Vec::from_iter(all.filter(|index| *index < COMPARED_COLUMNS || wanted.contains(index)));
+    let output = Vec::from_iter(wanted.iter().filter_map(|index| read.binary_search(index).ok()));
     let begin = SourceEvent::Begin { split: ROWS, name: table.path.table.clone() };
     let monitor = Arc::new(PartitionMonitor { env: env.clone(), metastore, table, subtask: request.subtask });
     let zone = monitor.table.options.get(SESSION_ZONE.name).map_or("", String::as_str);
-    let digest_version = digest::version(&request.schema, zone);
+    let digest_version =
+        digest::version(&Vec::from_iter(read.iter().map(|index| &monitor.table.columns[*index])), zone);
     let mut progress = BTreeMap::new();
     for SplitPosition { split, position } in request.restored.unwrap_or_default() {
         if monitor.owns(split) {
@@ -80,7 +97,7 @@ pub async fn open_reader(
         }
     }
     let check = Arc::new(CompactionCheck {
-        files: FileReader::new(env, columns, request.scan.projection.clone(), request.batch_rows, None)?,
+        files: FileReader::new(env, columns, Some(read), request.batch_rows, None)?,
         padded: PaddedColumns::of(&monitor.table),
         policy: LossPolicy::of(&monitor.table),
     });
@@ -88,6 +105,7 @@ pub async fn open_reader(
         state: poll_after(&monitor, &check, progress.clone(), Duration::ZERO),
         check,
         digest_version,
+        output,
         monitor,
         interval,
         progress,
@@ -110,6 +128,13 @@ fn poll_after(
         sleep(pause).await;
         let started = Instant::now();
         let mut listing = monitor.poll().await?;
+        if !has_rewrite(&progress, &listing) && has_compaction(&check, &progress, &listing).await? {
+            let deadline = Instant::now() + COMPACTION_WAIT;
+            while !has_rewrite(&progress, &listing) && Instant::now() < deadline {
+                sleep(REWRITE_WAIT).await;
+                listing = monitor.poll().await?;
+            }
+        }
         if has_rewrite(&progress, &listing) {
             sleep(REWRITE_WAIT).await;
             listing = monitor.poll().await?;
@@ -121,6 +146,22 @@ fn poll_after(
         }
         Ok((started, listing, progress))
     }))
+}
+
+async fn has_compaction(
+    check: &CompactionCheck,
+    progress: &Progress,
+    listing: &PartitionFiles,
+) -> Result<bool> {
+    for (partition, files) in listing {
+        if let Some(progress) = progress.get(partition)
+            && check.is_under_way(files, progress).await?
+        {
+            tracing::info!("new files repeat rows that were read; waiting for a compaction to end");
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn has_rewrite(progress: &Progress, listing: &PartitionFiles) -> bool {
@@ -183,7 +224,10 @@ impl SourceReader for PartitionReader {
                     let progress = self.progress.entry(partition.clone()).or_default();
                     if let Some(FileRows { batch, next_position }) = rows {
                         let batch = self.check.padded.trim_batch(batch)?;
-                        progress.advance(file, next_position, RowDigest::of(&batch)?);
+                        let hashes = digest::row_hashes(&batch)?;
+                        progress.note_first_row(file, hashes.first().copied());
+                        progress.advance(file, next_position, RowDigest::of(&hashes));
+                        let batch = batch.project(&self.output).map_err(|error| Error::Rows(error.into()))?;
                         return Ok(Some(SourceEvent::Rows { split: ROWS, batch }));
                     }
                     progress.finish(file);
