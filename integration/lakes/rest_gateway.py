@@ -1,5 +1,6 @@
 """Stands in front of the REST catalog and adds what that server lacks: logins, a prefix and pages."""
 
+import base64
 import hashlib
 import hmac
 import json
@@ -13,14 +14,15 @@ from urllib.parse import parse_qs, quote, urlsplit
 CLIENT_ID, CLIENT_SECRET = "etl", "open sesame&="
 ACCESS_KEY, SECRET_KEY = "AKIDEXAMPLE", "example-secret-key"
 WAREHOUSE = "arn:aws:s3tables:eu-west-1:1:bucket/lake"
-_PREFIX = f"catalogs/{quote(WAREHOUSE, safe='')}"
+_BASIC = "Basic " + base64.b64encode(f"{CLIENT_ID}:{CLIENT_SECRET}".encode()).decode()
+PREFIX = f"catalogs/{quote(WAREHOUSE, safe='')}"
 _SIGNATURE = re.compile(
     rf"AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/(\d+/eu-west-1/glue/aws4_request), SignedHeaders=(\S+), Signature=(\w+)"
 )
 
 
 class RestGateway(ThreadingHTTPServer):
-    """Accepts its newest OAuth token, or AWS's signature."""
+    """Accepts its newest OAuth token, the client's password, or AWS's signature."""
 
     def __init__(self, catalog_port: int) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -57,15 +59,18 @@ class _Handler(BaseHTTPRequestHandler):
         resource, query = url.path.removeprefix("/iceberg/v1/"), parse_qs(url.query)
         if resource == "oauth/tokens":
             return self._issue_token(parse_qs(body.decode()))
-        if self.headers["Authorization"] != f"Bearer {self.server.token}" and not self._is_signed(body):
+        logins = (_BASIC, f"Bearer {self.server.token}")
+        if self.headers["Authorization"] not in logins and not self._is_signed(body):
             return 401, {"error": {"message": "Not authorized"}}
+        if resource == "config" and self.headers["Realm"] == "other":
+            return 200, {"defaults": {"prefix": "other"}, "overrides": {}}
         if resource == "config" and query == {"warehouse": [WAREHOUSE]}:
-            return 200, {"defaults": {}, "overrides": {"prefix": _PREFIX}}
-        if not resource.startswith(f"{_PREFIX}/"):
+            return 200, {"defaults": {}, "overrides": {"prefix": PREFIX}}
+        if not resource.startswith(f"{PREFIX}/"):
             return 400, {"error": {"message": "No such warehouse"}}
         if self.server.is_read_only and self.command != "GET":
             return 403, {"error": {"message": "The user may only read"}}
-        status, answer = self._forward(resource.removeprefix(f"{_PREFIX}/"), body)
+        status, answer = self._forward(resource.removeprefix(f"{PREFIX}/"), body)
         if names := answer.get("identifiers"):
             page = int(query.get("pageToken", ["0"])[0])
             following = str(page + 1) if page + 1 < len(names) else None

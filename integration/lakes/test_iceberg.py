@@ -661,6 +661,13 @@ class Logins(IcebergTest):
         return f"""CREATE CATALOG {name} WITH ('type' = 'iceberg', 'catalog-type' = 'rest', 'uri' = '{self.gateway.uri}',
             'warehouse' = '{rest_gateway.WAREHOUSE}', {login}); USE CATALOG {name}; SHOW DATABASES;"""
 
+    def test_a_password_a_header_and_a_prefix(self) -> None:
+        login = f"""'rest.auth.type' = 'basic', 'rest.auth.basic.username' = '{rest_gateway.CLIENT_ID}',
+            'rest.auth.basic.password' = '{rest_gateway.CLIENT_SECRET}', 'header.Realm' = 'other'"""
+        self.sql(self.catalog("prefixed", f"{login}, 'prefix' = '{rest_gateway.PREFIX}'"))
+        self.assert_refused(self.catalog("plain", login), "No such warehouse")
+        self.assert_refused(self.catalog("anonymous", login.replace("'basic'", "'none'")), "401")
+
     def test_oauth(self):
         self.assert_refused(self.catalog("wrong", "'credential' = 'etl:guess'"), "401", "invalid_client")
         self.sql(self.catalog("c", f"'credential' = '{rest_gateway.CLIENT_ID}:{rest_gateway.CLIENT_SECRET}'"))

@@ -180,3 +180,39 @@ fn only_a_fixed_version_of_a_delta_table_resumes_exactly() {
         assert!(plan.contains(words), "{plan}");
     }
 }
+
+#[test]
+fn a_scan_reads_the_appends_between_two_tags() {
+    let site = Site::new();
+    let inserts = [0, 1, 2, 3].map(|i| format!("INSERT INTO t VALUES ({i});")).concat();
+    sql(&site, &format!("{LAKE} CREATE TABLE t (i INT); {inserts}"));
+    let file = "lake/d/t/metadata/v5.metadata.json";
+    let mut metadata: Value = fs::read_to_string(site.path(file)).unwrap().parse().unwrap();
+    for (tag, index) in [("a", 0), ("c", 2)] {
+        let id = metadata["snapshots"][index]["snapshot-id"].clone();
+        metadata["refs"][tag] = json!({"type": "tag", "snapshot-id": id});
+    }
+    site.write(file, &metadata.to_string());
+    let query = |hint: &str| format!("{LAKE} SELECT i FROM t /*+ OPTIONS({hint}) */ ORDER BY i");
+    assert_eq!(sql(&site, &query("'start-tag' = 'a', 'end-tag' = 'c'")), "1|2");
+    assert_eq!(sql(&site, &query("'start-tag' = 'c'")), "3");
+    assert_eq!(sql(&site, &query("'end-tag' = 'a'")), "0");
+    assert_refused(&site, &query("'start-tag' = 'c', 'end-tag' = 'a'"), "no ancestor");
+    let delete = format!("CREATE TABLE t WITH ({ICEBERG}, 'start-tag' = 'a'); DELETE FROM t WHERE i = 0");
+    assert_refused(&site, &delete, "only for reading");
+}
+
+#[test]
+fn a_hint_sets_the_compression() {
+    let site = Site::new();
+    let insert = |hint: &str| {
+        format!(
+            "{LAKE} CREATE TABLE IF NOT EXISTS t (s STRING);
+             INSERT INTO t /*+ OPTIONS({hint}) */ SELECT REPEAT('a', 50000)"
+        )
+    };
+    sql(&site, &insert("'compression-codec' = 'uncompressed'"));
+    let file = fs::read_dir(site.path("lake/d/t/data")).unwrap().next().unwrap().unwrap();
+    assert!(file.metadata().unwrap().len() > 50_000);
+    assert_refused(&site, &insert("'compression-level' = '99'"), "no such compression level");
+}

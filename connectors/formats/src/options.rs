@@ -31,6 +31,9 @@ pub const HIVE_ROW_TYPE: OptionSpec =
 /// How many of the table's columns a partition of Hive's text has. The later ones are NULL.
 pub const HIVE_TEXT_COLUMNS: &str = "hive-text.columns";
 
+/// The level of `gzip` or `zstd`, which table formats set.
+pub const PARQUET_COMPRESSION_LEVEL: &str = "$parquet.compression-level";
+
 /// The values that `parquet.compression` accepts.
 pub const PARQUET_COMPRESSIONS: &[&str] =
     &["uncompressed", "none", "snappy", "gzip", "zstd", "lz4_raw", "lz4"];

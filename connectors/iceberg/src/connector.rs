@@ -12,7 +12,7 @@ use thalweg_connector_core::{
     Connector, Environment, committable,
     connector::{Capabilities, Committer, Mutator, TableCatalog, TableSink, TableSource},
     error::{Error, Result},
-    guarantees::{LossPolicy, SinkGuarantees, SourceGuarantees},
+    guarantees::{LossPolicy, Resume, SinkGuarantees, SourceGuarantees},
     options::{DeclaredOptions, TableOptions},
     provider::Provider,
     source::{OpenReader, OpenScan, SourceReader},
@@ -36,7 +36,10 @@ use crate::{
     definition::describe,
     manifest::entry::FileContent,
     operation::Operation,
-    options::{CONNECTION_OPTIONS, TABLE_OPTIONS, TABLE_UUID, TIME_TRAVEL, TableName, check_table},
+    options::{
+        CONNECTION_OPTIONS, TABLE_OPTIONS, TABLE_UUID, TableName, check_table, incremental_option,
+        snapshot_option,
+    },
     pin::{HiddenOption, PinnedSnapshot},
     scan::{self, IcebergTable},
     sink,
@@ -148,8 +151,9 @@ impl TableCatalog for IcebergConnector {
 
 #[async_trait]
 impl TableSource for IcebergConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::EXACT
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        let resume = if incremental_option(table).is_some() { Resume::ByFile } else { Resume::Exact };
+        SourceGuarantees { resume, ..SourceGuarantees::EXACT }
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {
@@ -197,6 +201,9 @@ impl TableSource for IcebergConnector {
         env: &Environment,
         request: OpenReader<'_>,
     ) -> Result<Option<Box<dyn SourceReader>>> {
+        if incremental_option(&request.scan.table).is_some() {
+            return Ok(None);
+        }
         scan::open_reader(env, request).await.map(Some)
     }
 }
@@ -208,7 +215,7 @@ impl TableSink for IcebergConnector {
     }
 
     fn validate_sink(&self, _env: &Environment, sink: &SinkDescriptor, _schema: &Schema) -> Result<()> {
-        match TIME_TRAVEL.into_iter().find(|name| sink.table.options.contains_key(*name)) {
+        match snapshot_option(&sink.table) {
             Some(name) => Err(Error::Unsupported(format!(
                 "option `{name}` is only for reading; writes go to the main branch"
             ))),

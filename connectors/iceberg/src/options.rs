@@ -8,6 +8,7 @@ use thalweg_connector_core::{
     hadoop_conf_dir,
     options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
 };
+use thalweg_formats::options::PARQUET_COMPRESSIONS;
 use thalweg_graph::table::TableDescriptor;
 
 pub const CONNECTOR: &str = "iceberg";
@@ -20,10 +21,12 @@ pub const TARGET_FILE_BYTES: &str = "write.target-file-size-bytes";
 pub const IGNORE_MISSING_OUTPUT: &str = "sink.restore.ignore-missing-output";
 /// The options that name the snapshot at which a stream starts.
 const STARTS: [&str; 3] = ["start-snapshot-id", "start-tag", "start-snapshot-timestamp"];
+/// The options that name the last snapshot of an incremental scan.
+const ENDS: [&str; 2] = ["end-snapshot-id", "end-tag"];
 /// Begins the options that add a header to the requests to a REST catalog.
 pub const HEADER_PREFIX: &str = "header.";
 /// The options that select a snapshot other than the current one.
-pub const TIME_TRAVEL: [&str; 4] = ["snapshot-id", "as-of-timestamp", "branch", "tag"];
+const TIME_TRAVEL: [&str; 4] = ["snapshot-id", "as-of-timestamp", "branch", "tag"];
 
 /// How to reach a catalog. Tables have these options too.
 pub const CONNECTION_OPTIONS: &[OptionSpec] = &[
@@ -86,6 +89,8 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option("starting-strategy", ValueType::OneOf(STARTING_STRATEGIES), "Where a stream starts"),
     option("start-snapshot-id", ValueType::Number, "The snapshot after which a stream starts"),
     option("start-tag", ValueType::Text, "The tag after which a stream starts"),
+    option("end-snapshot-id", ValueType::Number, "A bounded scan reads the appends up to this snapshot"),
+    option("end-tag", ValueType::Text, "A bounded scan reads the appends up to this tag"),
     option("start-snapshot-timestamp", ValueType::Number, "A stream starts at these epoch milliseconds"),
     option("streaming-skip-delete-snapshots", ValueType::Bool, "Lets a stream ignore deletes"),
     option(
@@ -114,14 +119,17 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option("max-allowed-planning-failures", ValueType::Text, NO_EFFECT),
     option("write-parallelism", ValueType::Number, NO_EFFECT),
     option("distribution-mode", ValueType::Text, NO_EFFECT),
-    option("compression-codec", ValueType::Text, NO_EFFECT),
-    option("compression-level", ValueType::Text, NO_EFFECT),
+    option("range-distribution-statistics-type", ValueType::Text, NO_EFFECT),
+    option("range-distribution-sort-key-base-weight", ValueType::Text, NO_EFFECT),
+    option("table-refresh-interval", ValueType::Duration, NO_EFFECT),
+    option("uid-suffix", ValueType::Text, NO_EFFECT),
+    option("compression-codec", ValueType::OneOf(PARQUET_COMPRESSIONS), "Overrides the table's codec"),
+    option("compression-level", ValueType::Number, "The level of `gzip` or `zstd`"),
     option("compression-strategy", ValueType::Text, NO_EFFECT),
     refused("overwrite-enabled", "use INSERT OVERWRITE or INSERT INTO"),
     refused("limit", "use LIMIT"),
     refused("watermark-column", "declare a table with WATERMARK FOR"),
-    refused("end-snapshot-id", "a bounded scan reads a whole snapshot, which `snapshot-id` selects"),
-    refused("end-tag", "a bounded scan reads a whole snapshot, which `tag` selects"),
+    refused("watermark-column-time-unit", "declare a table with WATERMARK FOR"),
 ];
 
 /// The values of `catalog-type`.
@@ -201,7 +209,7 @@ pub fn check_table(env: &Environment, options: &BTreeMap<String, String>) -> Res
     check_options(options, TABLE_OPTIONS)?;
     let given = TableOptions(options);
     let is_streaming = given.is_set("streaming");
-    let selectors = TIME_TRAVEL.into_iter().filter(|name| options.contains_key(*name));
+    let selectors = TIME_TRAVEL.into_iter().chain(ENDS).filter(|name| options.contains_key(*name));
     let mut selectors =
         selectors.chain((is_streaming && !options.contains_key("branch")).then_some("streaming"));
     let mut starts = STARTS.into_iter().filter(|name| options.contains_key(*name));
@@ -209,11 +217,27 @@ pub fn check_table(env: &Environment, options: &BTreeMap<String, String>) -> Res
     {
         return Err(Error::InvalidOption(format!("options `{first}` and `{second}` exclude each other")));
     }
-    let start = STARTS.into_iter().chain(["starting-strategy"]).find(|name| options.contains_key(*name));
+    let start = ["start-snapshot-timestamp", "starting-strategy"]
+        .into_iter()
+        .find(|name| options.contains_key(*name));
     if let Some(name) = start.filter(|_| !is_streaming) {
         return Err(Error::InvalidOption(format!("option `{name}` needs `streaming` = `true`")));
     }
     check_connection(env, given)
+}
+
+/// Returns the option, if any, that makes a bounded scan read only the appends between two snapshots.
+pub fn incremental_option(table: &TableDescriptor) -> Option<&'static str> {
+    let given = TableOptions(&table.options);
+    STARTS.into_iter().chain(ENDS).find(|name| given.contains_key(*name) && !given.is_set("streaming"))
+}
+
+/// Returns the option, if any, by which a scan reads other rows than the current ones.
+pub fn snapshot_option(table: &TableDescriptor) -> Option<&'static str> {
+    TIME_TRAVEL
+        .into_iter()
+        .find(|name| table.options.contains_key(*name))
+        .or_else(|| incremental_option(table))
 }
 
 fn check_options(options: &BTreeMap<String, String>, own: &[OptionSpec]) -> Result<()> {

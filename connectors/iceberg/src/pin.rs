@@ -8,6 +8,7 @@ use thalweg_connector_core::{
 use thalweg_graph::table::TableDescriptor;
 
 use crate::{
+    options::snapshot_option,
     spec::{metadata::MAIN, schema::Schema},
     table::Table,
 };
@@ -48,8 +49,7 @@ impl PinnedSnapshot {
         let number =
             |name: &str| given.value::<u64>(name).map(|number| i64::try_from(number).unwrap_or(i64::MAX));
         if let Some(time_ms) = time_ms {
-            if let Some(name) = crate::options::TIME_TRAVEL.into_iter().find(|name| given.contains_key(*name))
-            {
+            if let Some(name) = snapshot_option(descriptor) {
                 return Err(Error::InvalidOption(format!(
                     "option `{name}` excludes `FOR SYSTEM_TIME AS OF`"
                 )));
@@ -59,7 +59,8 @@ impl PinnedSnapshot {
         if let Some(pin) = Self::of(descriptor)? {
             return Ok(pin);
         }
-        match (number("snapshot-id"), number("as-of-timestamp"), given.text("tag")) {
+        let id = number("snapshot-id").or(number("end-snapshot-id"));
+        match (id, number("as-of-timestamp"), given.text("tag").or(given.text("end-tag"))) {
             (Some(id), ..) => Self::past(table, id),
             (_, Some(time_ms), _) => Self::past(table, current_at(table, time_ms)?),
             (.., Some(tag)) => Self::past(table, reference(table, "tag", tag)?),

@@ -31,7 +31,12 @@ use super::{
     origin,
     time::WriteTime,
 };
-use crate::{encode_file::EncodeFile, options::HIVE_SERDE, rebase::SPARK_VERSION, schema};
+use crate::{
+    encode_file::EncodeFile,
+    options::{HIVE_SERDE, PARQUET_COMPRESSION_LEVEL},
+    rebase::SPARK_VERSION,
+    schema,
+};
 
 /// The default `parquet.block.size`. It is small enough for a worker to buffer several row groups, and large
 /// enough for efficient column reads.
@@ -218,7 +223,7 @@ fn properties(options: TableOptions<'_>, time: WriteTime) -> Result<WriterProper
     let mut properties = WriterProperties::builder()
         .set_writer_version(WriterVersion::PARQUET_1_0)
         .set_created_by(format!("{writer} {}", env!("CARGO_PKG_VERSION")))
-        .set_compression(compression(options.text("parquet.compression").unwrap_or("snappy"))?)
+        .set_compression(compression(options)?)
         .set_dictionary_enabled(options.value("parquet.enable.dictionary").unwrap_or(true))
         .set_bloom_filter_enabled(options.is_set("parquet.bloom.filter.enabled"))
         .set_max_row_group_bytes(Some(block.max(1) as usize));
@@ -235,12 +240,24 @@ fn unwritable(error: ParquetError) -> Error {
     Error::Rows(error.into())
 }
 
-fn compression(name: &str) -> Result<Compression> {
+fn compression(options: TableOptions<'_>) -> Result<Compression> {
+    let name = options.text("parquet.compression").unwrap_or("snappy");
+    let level =
+        options.value::<u64>(PARQUET_COMPRESSION_LEVEL).map(|level| u8::try_from(level).unwrap_or(u8::MAX));
+    let invalid = |error: ParquetError| {
+        Error::InvalidOption(format!("`{name}` has no such compression level: {error}"))
+    };
     match name.to_ascii_lowercase().as_str() {
         "uncompressed" | "none" => Ok(Compression::UNCOMPRESSED),
         "snappy" => Ok(Compression::SNAPPY),
-        "gzip" => Ok(Compression::GZIP(GzipLevel::default())),
-        "zstd" => Ok(Compression::ZSTD(ZstdLevel::default())),
+        "gzip" => {
+            let level = level.map(|level| GzipLevel::try_new(level.into())).transpose().map_err(invalid)?;
+            Ok(Compression::GZIP(level.unwrap_or_default()))
+        }
+        "zstd" => {
+            let level = level.map(|level| ZstdLevel::try_new(level.into())).transpose().map_err(invalid)?;
+            Ok(Compression::ZSTD(level.unwrap_or_default()))
+        }
         "lz4" | "lz4_raw" => Ok(Compression::LZ4_RAW),
         other => Err(Error::InvalidOption(format!("option `parquet.compression` cannot be `{other}`"))),
     }

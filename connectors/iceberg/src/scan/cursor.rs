@@ -7,6 +7,7 @@ use thalweg_connector_core::{
 };
 
 use crate::{
+    manifest::entry::{EntryStatus, ManifestEntry},
     options::CONNECTOR,
     pin::{head, reference},
     spec::metadata::Snapshot,
@@ -36,8 +37,7 @@ impl StreamCursor {
     /// Returns where a new stream begins.
     pub fn start(table: &Table, given: TableOptions<'_>) -> Result<Self> {
         let head = head(table, given.text("branch"))?;
-        let tagged = given.text("start-tag").map(|tag| reference(table, "tag", tag)).transpose()?;
-        let start_id = given.value::<u64>("start-snapshot-id").map(|id| id as i64).or(tagged);
+        let start_id = start_snapshot(table, given)?;
         let strategy = given.text("starting-strategy").map(str::to_ascii_uppercase);
         if let Some(time_ms) = given.value::<u64>("start-snapshot-timestamp") {
             return match strategy.as_deref() {
@@ -111,9 +111,54 @@ impl StreamCursor {
     }
 }
 
+fn start_snapshot(table: &Table, given: TableOptions<'_>) -> Result<Option<i64>> {
+    let tagged = given.text("start-tag").map(|tag| reference(table, "tag", tag)).transpose()?;
+    Ok(given.value::<u64>("start-snapshot-id").map(|id| id as i64).or(tagged))
+}
+
+/// Returns the files that were appended after the start that the options name, up to the snapshot `end`.
+pub async fn appended_until(
+    table: &Table,
+    end: Option<i64>,
+    given: TableOptions<'_>,
+) -> Result<Vec<ManifestEntry>> {
+    let start = start_snapshot(table, given)?;
+    let mut entries = Vec::new();
+    if start == end {
+        return Ok(entries);
+    }
+    let history = table.metadata().ancestors(end);
+    let Some(first) = history.iter().position(|snapshot| snapshot.parent_snapshot_id == start) else {
+        return Err(Error::Invalid(format!(
+            "the scan of `{}` starts at no ancestor of its last snapshot, or snapshots between them have expired; \
+             set `start-snapshot-id` or `start-tag` to another snapshot",
+            table.name
+        )));
+    };
+    for snapshot in history[..=first].iter().rev() {
+        entries.extend(appended_entries(table, snapshot.snapshot_id, given).await?);
+    }
+    Ok(entries)
+}
+
+/// Returns the files that one snapshot has appended.
+pub async fn appended_entries(
+    table: &Table,
+    snapshot: i64,
+    given: TableOptions<'_>,
+) -> Result<Vec<ManifestEntry>> {
+    if !is_appended(table, table.snapshot(snapshot)?, given)? {
+        return Ok(Vec::new());
+    }
+    let mut manifests = table.manifests(Some(snapshot)).await?;
+    manifests.retain(|manifest| manifest.added_snapshot_id == snapshot && !manifest.has_deletes);
+    let entries = table.entries(&manifests).await?.into_iter().flatten();
+    Ok(entries.filter(|entry| entry.status == EntryStatus::Added && entry.snapshot_id == snapshot).collect())
+}
+
 /// Returns whether a stream reads the files that a snapshot has added. Refuses a snapshot that has changed
 /// rows.
-pub fn is_appended(table: &Table, snapshot: &Snapshot, given: TableOptions<'_>) -> Result<bool> {
+fn is_appended(table: &Table, snapshot: &Snapshot, given: TableOptions<'_>) -> Result<bool> {
     let operation = snapshot.operation();
     let option = match operation.as_str() {
         "append" => return Ok(true),
@@ -125,7 +170,7 @@ pub fn is_appended(table: &Table, snapshot: &Snapshot, given: TableOptions<'_>) 
         return Ok(false);
     }
     Err(Error::Invalid(format!(
-        "snapshot {} of `{}` has the operation `{operation}`, and a stream can only follow appends; set `{option}` \
+        "snapshot {} of `{}` has the operation `{operation}`, and the scan can only follow appends; set `{option}` \
          to ignore such snapshots",
         snapshot.snapshot_id, table.name
     )))

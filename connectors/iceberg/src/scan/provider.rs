@@ -26,7 +26,7 @@ use thalweg_plan::{
 
 use super::{
     columns::ResolvedColumns,
-    cursor::StreamCursor,
+    cursor::{StreamCursor, appended_until},
     deletes::{DeleteLoader, EqualityDeletes},
     file_groups,
     file_set::{FileSet, matching_entries},
@@ -37,6 +37,7 @@ use crate::{
     compaction::Compaction,
     delete_index::DeleteIndex,
     manifest::entry::FileContent,
+    options::incremental_option,
     pin::{HiddenOption, PinnedSnapshot},
     table::Table,
 };
@@ -72,7 +73,12 @@ impl IcebergTable {
 
     async fn matching_files(&self, predicate: &Predicate) -> Result<FileSet> {
         let metadata = self.table.metadata();
-        let entries = matching_entries(&self.table, self.pin.snapshot, predicate).await?;
+        let entries = match incremental_option(&self.descriptor) {
+            Some(_) => {
+                appended_until(&self.table, self.pin.snapshot, TableOptions(&self.descriptor.options)).await?
+            }
+            None => matching_entries(&self.table, self.pin.snapshot, predicate).await?,
+        };
         let data: Vec<_> = entries.iter().filter(|entry| entry.file.content == FileContent::Data).collect();
         FileSet::new(metadata, &self.columns, &data, &DeleteIndex::new(metadata, &entries))
     }
@@ -105,7 +111,8 @@ impl PlanScan for IcebergTable {
         }
         let predicate = Predicate::of_filters(filters, &self.columns);
         // A compaction moves rows between files, so a streaming job's position must name its snapshot.
-        if self.is_streaming() || session.config().get_extension::<BatchJob>().is_none() {
+        let is_batch = session.config().get_extension::<BatchJob>().is_some();
+        if self.is_streaming() || (!is_batch && incremental_option(&self.descriptor).is_none()) {
             let start = match self.is_streaming() {
                 true => StreamCursor::start(&self.table, TableOptions(&self.descriptor.options))?,
                 false => StreamCursor::before(self.pin.snapshot, true),

@@ -23,13 +23,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     columns::ResolvedColumns,
-    cursor::{Increment, StreamCursor, is_appended},
+    cursor::{Increment, StreamCursor, appended_entries},
     file_set::{FileSet, matching_entries},
     predicate::Predicate,
 };
 use crate::{
     delete_index::DeleteIndex,
-    manifest::entry::{EntryStatus, FileContent, ManifestEntry},
+    manifest::entry::{FileContent, ManifestEntry},
     pin::head,
     table::Table,
 };
@@ -301,14 +301,6 @@ impl ReadPlanner {
         if is_whole {
             return matching_entries(&self.table, Some(snapshot), &self.predicate).await;
         }
-        if !is_appended(&self.table, self.table.snapshot(snapshot)?, TableOptions(&self.options))? {
-            return Ok(Vec::new());
-        }
-        let mut manifests = self.table.manifests(Some(snapshot)).await?;
-        manifests.retain(|manifest| manifest.added_snapshot_id == snapshot && !manifest.has_deletes);
-        let entries = self.table.entries(&manifests).await?.into_iter().flatten();
-        Ok(entries
-            .filter(|entry| entry.status == EntryStatus::Added && entry.snapshot_id == snapshot)
-            .collect())
+        appended_entries(&self.table, snapshot, TableOptions(&self.options)).await
     }
 }

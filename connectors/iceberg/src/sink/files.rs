@@ -12,8 +12,10 @@ use datafusion::common::ScalarValue;
 use thalweg_connector_core::{
     Environment,
     error::{Error, Result},
+    options::TableOptions,
 };
 use thalweg_files::data_files::{ColumnMetrics, DataFileWriter, FileSettings, WrittenFile};
+use thalweg_formats::options::PARQUET_COMPRESSION_LEVEL;
 
 use crate::{
     manifest::entry::{ContentFile, FileContent, Metrics},
@@ -34,6 +36,10 @@ const PARQUET_PROPERTIES: [(&str, &str); 3] = [
     ("write.parquet.row-group-size-bytes", "parquet.block.size"),
     ("write.parquet.page-size-bytes", "parquet.page.size"),
 ];
+
+/// The same for the options of a sink, which override the properties.
+const PARQUET_OPTIONS: [(&str, &str); 2] =
+    [("compression-codec", "parquet.compression"), ("compression-level", PARQUET_COMPRESSION_LEVEL)];
 
 /// Returns how files with these fields are written to a table.
 pub fn file_settings(metadata: &Metadata, fields: &[Field]) -> Result<FileSettings> {
@@ -72,6 +78,7 @@ impl PartitionedWriter {
         fields: &[Field],
         content: FileContent,
         target_file_bytes: u64,
+        given: TableOptions<'_>,
     ) -> Result<Self> {
         let metadata = table.metadata();
         let spec = metadata.spec(metadata.default_spec_id)?;
@@ -87,7 +94,11 @@ impl PartitionedWriter {
         if content == FileContent::EqualityDeletes {
             template.equality_ids = fields.iter().map(|field| field.id).collect();
         }
-        let (url, settings) = (metadata.data_folder(), file_settings(metadata, fields)?);
+        let url = metadata.data_folder();
+        let mut settings = file_settings(metadata, fields)?;
+        for (name, option) in PARQUET_OPTIONS {
+            settings.options.extend(given.text(name).map(|value| (option.to_owned(), value.to_owned())));
+        }
         let location = table.storage.locate(&url)?;
         let root = (location.path.clone(), url);
         let prefix = if content == FileContent::Data { "part" } else { "deletes" };

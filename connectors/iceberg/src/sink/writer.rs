@@ -82,8 +82,14 @@ pub async fn open_writer(env: &Environment, request: OpenWriter<'_>) -> Result<B
     let upserts = is_updating(&input) || is_enabled.unwrap_or(false);
     let by_key = || -> Result<BufferedDeletes> {
         let key = upsert_key(&table, schema, &sink.table)?;
-        let writer =
-            PartitionedWriter::new(env, &table, &key, FileContent::EqualityDeletes, target_file_bytes)?;
+        let writer = PartitionedWriter::new(
+            env,
+            &table,
+            &key,
+            FileContent::EqualityDeletes,
+            target_file_bytes,
+            given,
+        )?;
         Ok(BufferedDeletes::Keys(UpsertBuffer::new(env, &columns, &key).map_err(rows_error)?, writer))
     };
     let deletes = match operation {
@@ -98,7 +104,14 @@ pub async fn open_writer(env: &Environment, request: OpenWriter<'_>) -> Result<B
         _ => BufferedDeletes::None,
     };
     Ok(Box::new(IcebergWriter {
-        data: PartitionedWriter::new(env, &table, &schema.fields, FileContent::Data, target_file_bytes)?,
+        data: PartitionedWriter::new(
+            env,
+            &table,
+            &schema.fields,
+            FileContent::Data,
+            target_file_bytes,
+            given,
+        )?,
         sink_id: SinkId { job: attempt.job, vertex: attempt.subtask.vertex.0 },
         is_streaming: stream.is_some(),
         removes_files: matches!(operation, Operation::Overwrite | Operation::Compaction(_)),
