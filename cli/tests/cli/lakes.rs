@@ -108,6 +108,8 @@ fn a_uuid_equals_its_text() {
          SELECT i FROM t WHERE u = {text} AND s = u AND u IN ('other', {text})"
     );
     assert_eq!(sql(&site, &script), "1");
+    let legacy = "SET 'execution.runtime-mode' = 'streaming'; SET 'table.exec.legacy-plan' = 'true';";
+    assert!(!sql(&site, &format!("{LAKE} {legacy} EXPLAIN SELECT s = u FROM t")).contains("uuid_bytes"));
 }
 
 #[test]
@@ -215,4 +217,14 @@ fn a_hint_sets_the_compression() {
     let file = fs::read_dir(site.path("lake/d/t/data")).unwrap().next().unwrap().unwrap();
     assert!(file.metadata().unwrap().len() > 50_000);
     assert_refused(&site, &insert("'compression-level' = '99'"), "no such compression level");
+}
+
+#[test]
+fn a_table_with_some_columns_fills_one_partition_from_another() {
+    let script = format!(
+        "CREATE TABLE a (i INT, note STRING, p INT) PARTITIONED BY (p) WITH ({ICEBERG});
+         INSERT INTO a VALUES (1, 'paid', 1); CREATE TABLE b (i INT, p INT) PARTITIONED BY (p) WITH ({ICEBERG});
+         INSERT OVERWRITE b SELECT i, 2 FROM b; SELECT * FROM a ORDER BY p"
+    );
+    assert_eq!(sql(&Site::new(), &script), "1,paid,1|1,,2");
 }

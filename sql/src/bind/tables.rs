@@ -193,7 +193,7 @@ impl Binder<'_> {
                 changing_table::mark(with_statistics(provider, TableStatistics::of(table)?), &descriptor)
             }
         };
-        if descriptor.connector() == "iceberg" {
+        if descriptor.connector() == "iceberg" && !self.has_legacy_plan() {
             self.declared().expect_uuids();
         }
         self.declared().add_table(&provider, columns);

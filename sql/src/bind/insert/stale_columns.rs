@@ -31,7 +31,8 @@ impl Binder<'_> {
         let is_marked = |mark: &str| table.options.get(mark).is_some_and(|value| value == "true");
         // Leaving out a column is the way to drop it from plain files, or to let a database generate it.
         let needs_all_columns = match target.connector() {
-            "delta" | "iceberg" if is_read || is_lasting => true,
+            // A script that declares some columns may fill one partition from another, which erases nothing.
+            "delta" | "iceberg" if is_read || is_lasting => is_lasting || target.partition_keys.is_empty(),
             "filesystem"
                 if is_lasting
                     && table.warehouse_folder().is_none()
