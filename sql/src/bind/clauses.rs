@@ -19,7 +19,9 @@ const SKIPPING_NULLS: [&str; 5] = ["array_max", "array_min", "coalesce", "concat
 /// Checks one expression, whose user function is resolved if it calls one.
 pub fn check(expr: &Expr, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
     match expr {
-        Expr::Function(call) => check_arguments(call).and_then(|()| check_call(call, state, functions)),
+        Expr::Function(call) => check_arguments(call).and_then(|()| {
+            clauses(call).into_iter().try_for_each(|clause| check_call(call, clause, state, functions))
+        }),
         Expr::Like { escape_char: Some(escape), .. } | Expr::ILike { escape_char: Some(escape), .. } => {
             let text = escape.value.clone().into_string();
             // Hive and MySQL write the backslash twice.
@@ -58,8 +60,12 @@ fn is_wildcard(argument: &FunctionArg) -> bool {
     !matches!(arg, FunctionArgExpr::Expr(_))
 }
 
-fn check_call(call: &Function, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
-    let Some(clause) = first_clause(call) else { return Ok(()) };
+fn check_call(
+    call: &Function,
+    clause: &str,
+    state: &SessionState,
+    functions: &UserFunctions,
+) -> Result<(), PlanError> {
     let Some(written) = call.name.0.last().and_then(|part| part.as_ident()) else { return Ok(()) };
     let name = written.value.to_lowercase();
     let states_default =
@@ -72,6 +78,12 @@ fn check_call(call: &Function, state: &SessionState, functions: &UserFunctions) 
         false
     } else if state.window_functions().contains_key(&name) {
         clause == "DISTINCT"
+    } else if clause == "DISTINCT" && state.scalar_functions().contains_key(&name) {
+        // The function sees one row, which has no duplicates, and released scripts run so.
+        tracing::warn!(
+            "`DISTINCT` has no effect in `{name}`: remove it, or move it to `SELECT` or an aggregate"
+        );
+        false
     } else {
         state.scalar_functions().contains_key(&name) || is_table_function(&call.name)
     };
@@ -87,8 +99,8 @@ fn check_call(call: &Function, state: &SessionState, functions: &UserFunctions) 
 }
 
 /// `ALL` and `RESPECT NULLS` do not count, because they state the default.
-fn first_clause(call: &Function) -> Option<&'static str> {
-    let FunctionArguments::List(list) = &call.args else { return None };
+fn clauses(call: &Function) -> Vec<&'static str> {
+    let FunctionArguments::List(list) = &call.args else { return Vec::new() };
     let ignores_nulls = call.null_treatment == Some(NullTreatment::IgnoreNulls)
         || list.clauses.contains(&FunctionArgumentClause::IgnoreOrRespectNulls(NullTreatment::IgnoreNulls));
     let clauses = [
@@ -99,7 +111,7 @@ fn first_clause(call: &Function) -> Option<&'static str> {
         (ignores_nulls, "IGNORE NULLS"),
         (call.over.is_some(), "OVER"),
     ];
-    clauses.into_iter().find_map(|(is_present, clause)| is_present.then_some(clause))
+    clauses.into_iter().filter_map(|(is_present, clause)| is_present.then_some(clause)).collect()
 }
 
 /// DataFusion plans `AT TIME ZONE` as a cast to `TIMESTAMP_LTZ`, which uses the session's zone.

@@ -3,7 +3,7 @@
 //! It also settles the types of `VALUES` and set operations. DataFusion's planner takes them from the first
 //! branch or input, and its analyzer corrects neither `VALUES` nor the outer references of subqueries.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use arrow::datatypes::DataType;
 use datafusion::{
@@ -17,7 +17,10 @@ use datafusion::{
     optimizer::analyzer::type_coercion::coerce_union_schema,
 };
 
-use super::floats::{FloatRules, cast_columns, type_of, unify, widened_type};
+use super::{
+    floats::{FloatRules, cast_columns, type_of, unify, widened_type},
+    number_texts::order_as_numbers,
+};
 use crate::tree::{LogicalTree as _, Tree as _};
 
 impl FloatRules<'_> {
@@ -39,6 +42,8 @@ impl FloatRules<'_> {
         let plan =
             plan.transform_data(|plan| plan.rewrite_subqueries(|subquery| self.plan(subquery, &visible)))?;
         let plan = plan.transform_data(|plan| self.expressions(plan, outer))?;
+        let has_choices = self.kept_text.is_some_and(|flag| flag.load(Ordering::Relaxed));
+        let plan = if has_choices { plan.transform_data(order_as_numbers)? } else { plan };
         let plan = if self.retypes { plan.transform_data(unify_columns)? } else { plan };
         if plan.transformed { plan.map_data(LogicalPlan::recompute_schema) } else { Ok(plan) }
     }

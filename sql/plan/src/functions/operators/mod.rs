@@ -7,10 +7,11 @@ mod unscaled;
 mod decimal;
 mod text_choices;
 mod floats;
-mod float_plans;
 mod products;
 mod comparisons;
 mod comparison_casts;
+mod number_texts;
+mod float_plans;
 mod interval;
 mod interval_order;
 mod timestamps;
@@ -47,6 +48,8 @@ pub fn functions() -> Vec<Builtin> {
             .returns_by(decimal::product_type),
         products::function(),
         xor::function(),
+        text_choices::function(),
+        number_texts::function(),
         comparison_casts::function(),
         Builtin::internal("interval_times", interval::times)
             .takes(&[Kind::Any, Kind::Integer])

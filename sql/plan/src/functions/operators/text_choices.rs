@@ -6,10 +6,13 @@
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, tree_node::Transformed},
-    logical_expr::{BinaryExpr, Case, Expr, ExprSchemable as _, Operator, cast},
+    logical_expr::{BinaryExpr, Case, Expr, ExprSchemable as _, Operator, cast, lit},
 };
 
-use crate::{functions::conversion::cast_parts, tree::Tree as _};
+use crate::{
+    functions::{argument::Kind, builtin::Builtin, collection::common_type, conversion::cast_parts},
+    tree::Tree as _,
+};
 
 /// The functions that return or count their arguments without computing on them.
 const PASSING: [&str; 15] = [
@@ -29,6 +32,18 @@ const PASSING: [&str; 15] = [
     "named_struct",
     "nth_value",
 ];
+
+/// `number_text(string, NULL of a number type)`: returns the string, and marks a choice for `number_texts`.
+pub(super) const NUMBER_TEXT: &str = "number_text";
+
+pub(super) fn function() -> Builtin {
+    Builtin::internal(NUMBER_TEXT, |call| call.column(0)).takes(&[Kind::Text, Kind::Any])
+}
+
+fn marked_text(value: Expr, number: &DataType) -> Expr {
+    let model = lit(ScalarValue::try_from(number).unwrap_or(ScalarValue::Null));
+    function().into_udf().call(vec![cast(value, DataType::Utf8View), model])
+}
 
 /// Rewrites the choices in one expression of an operator.
 pub fn keep_text(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
@@ -99,7 +114,8 @@ fn as_text(expr: &mut Expr, schema: &DFSchema) -> bool {
                 return changed;
             }
             let differs = Expr::eq(value.clone(), other.clone()).is_not_true();
-            *expr = Expr::Case(Case::new(None, vec![(Box::new(differs), Box::new(value.clone()))], None));
+            let kept = marked_text(value.clone(), &other.get_type(schema).unwrap_or(DataType::Null));
+            *expr = Expr::Case(Case::new(None, vec![(Box::new(differs), Box::new(kept))], None));
             true
         }
         _ => false,
@@ -108,14 +124,13 @@ fn as_text(expr: &mut Expr, schema: &DFSchema) -> bool {
 
 fn unify(values: &mut [Expr], schema: &DFSchema) -> bool {
     let mut changed = all_as_text(values.iter_mut().collect(), schema);
-    let Some(number) =
-        values.iter().find_map(|value| value.get_type(schema).ok().filter(DataType::is_numeric))
-    else {
+    let numbers = values.iter().filter_map(|value| value.get_type(schema).ok().filter(DataType::is_numeric));
+    let Some(number) = common_type(&Vec::from_iter(numbers)) else {
         return changed;
     };
     if values.iter().any(|value| is_text(value, schema) && !spells_number(value, &number)) {
         for value in values.iter_mut().filter(|value| is_number(value, schema)) {
-            *value = cast(std::mem::take(value), DataType::Utf8View);
+            *value = marked_text(std::mem::take(value), &number);
             changed = true;
         }
     }
