@@ -189,6 +189,18 @@ pub fn lowered(call: &Call, schema: &DFSchema) -> Result<Option<Expr>> {
 fn shift(call: &Call, value_type: &DataType, schema: &DFSchema) -> Result<Option<Expr>> {
     let Call::Window(original) = call else { return Ok(None) };
     let mut function = WindowFunction::clone(original);
+    if let [value, _, default] = &original.params.args[..]
+        && (value_type.is_decimal() || value_type.is_integer() && varies(default))
+        && default.get_type(schema)?.is_string()
+        && window::knows_default(&original.fun)
+    {
+        // The call shifts strings, so that only the defaults which it returns are converted and checked.
+        function.params.args[0] = cast_expr(value.clone(), value_type, &DataType::Utf8View)?;
+        let text = shift(&Call::Window(&function), &DataType::Utf8View, schema)?;
+        let arguments =
+            vec![text.unwrap_or_else(|| Expr::from(function)), lit(ScalarValue::try_from(value_type)?)];
+        return finishing_call("shifted_number", arguments).map(Some);
+    }
     let result = Expr::from(function.clone()).get_type(schema)?;
     let is_widened = function.params.args.len() == 3 && !value_type.is_null() && result != *value_type;
     if is_widened {

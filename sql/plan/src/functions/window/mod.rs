@@ -39,7 +39,7 @@ pub use range_frames::{RangeFrames, has_offset};
 pub use session::{SESSION_END, SESSION_START};
 pub use shift::{LAG_BY_ROW, LEAD_BY_ROW, shift_by_row};
 use shift_default::ShiftDefault;
-pub use shift_default::constant;
+pub use shift_default::{constant, shifted_number};
 
 /// A window function, such as `RANK` or `LAG`, with its documentation.
 #[derive(Debug, Clone)]
@@ -165,6 +165,12 @@ pub fn integer_argument(arguments: &[Arc<dyn PhysicalExpr>], index: usize) -> Op
         Ok(ScalarValue::Int64(value)) => Some(value.unwrap_or_default()),
         _ => None,
     }
+}
+
+/// Returns whether [`ShiftDefaults`] has planned the call. A legacy plan has no such calls.
+pub fn knows_default(function: &WindowFunctionDefinition) -> bool {
+    let WindowFunctionDefinition::WindowUDF(function) = function else { return false };
+    function.inner().downcast_ref::<Signed>().is_some_and(|it| matches!(it.variant, Variant::WithDefault(_)))
 }
 
 /// Tells each `LAG` and `LEAD` its default, on whose value the result type depends. It must precede the planner

@@ -1,13 +1,24 @@
 //! The result type of `LAG` and `LEAD` with a default. It is the value's type, unless that would drop digits of
 //! the default, as `INT` does for 0.5 and `DATE` for a time of day.
 
-use arrow::datatypes::{DataType, TimeUnit};
+use arrow::{
+    array::ArrayRef,
+    datatypes::{DataType, TimeUnit},
+};
 use datafusion::{
-    common::ScalarValue,
+    common::{Result, ScalarValue, exec_err},
     logical_expr::{Expr, expr::Cast},
 };
 
-use crate::{bare_expr::unaliased, functions::collection::common_type};
+use crate::{
+    bare_expr::unaliased,
+    functions::{
+        argument::{Call, type_name},
+        collection::common_type,
+        conversion::{Session, cast},
+        zone::Zone,
+    },
+};
 
 /// The default of one call.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -30,6 +41,22 @@ impl ShiftDefault {
         };
         common_type(&[value.clone(), default.clone()]).filter(|_| is_changed)
     }
+}
+
+/// `shifted_number(string, NULL of a number type)`: converts the result of a call whose default is a string.
+pub fn shifted_number(call: &Call) -> Result<ArrayRef> {
+    let texts = call.column(0)?;
+    let strict = Session { zone: Zone::UTC, lenient: false };
+    let numbers = cast(&texts, call.return_type, &strict)?;
+    let exact =
+        |column: &ArrayRef| cast(column, &DataType::Decimal128(38, 18), &Session { lenient: true, ..strict });
+    if *exact(&texts)? != *exact(&numbers)? {
+        return exec_err!(
+            "the STRING default of LAG or LEAD would lose digits in {}; cast the value to a type that holds them",
+            type_name(call.return_type)
+        );
+    }
+    Ok(numbers)
 }
 
 fn fraction_digits(data_type: &DataType) -> Option<i8> {
