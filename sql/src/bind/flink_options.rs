@@ -7,9 +7,7 @@ use datafusion::{
     common::{DFSchema, tree_node::TreeNodeRecursion},
     logical_expr::{Expr as PlanExpr, ExprSchemable as _, LogicalPlan, Operator, utils::merge_schema},
 };
-use sqlparser::ast::{
-    self, AccessExpr, BinaryOperator, CastKind, DataType, Expr, Ident, LimitClause, Subscript, Value,
-};
+use sqlparser::ast::{self, AccessExpr, BinaryOperator, CastKind, Expr, LimitClause, Subscript, Value};
 use thalweg_graph::{
     RuntimeMode,
     job_graph::inherited_meanings,
@@ -17,6 +15,7 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::{
+    functions::operators::floor_exactly,
     tree::{LogicalTree as _, Tree as _},
     walk,
 };
@@ -39,17 +38,24 @@ pub(crate) fn is_unimplemented(name: &str) -> bool {
 }
 
 impl Binder<'_> {
+    pub(super) fn has_legacy_casts(&self) -> Result<bool, PlanError> {
+        Ok(self.options().get(&LEGACY_CAST)? == LegacyCast::Enabled && !self.has_legacy_keys())
+    }
+
+    /// Gives `FLOOR` of an integer quotient or average its value in Hive's dialect, if that is set.
+    pub(super) fn apply_dialect(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        let is_hive =
+            self.options().0.get(DIALECT).is_some_and(|set| set.trim().eq_ignore_ascii_case("hive"));
+        Ok(if is_hive && !self.has_legacy_plan() { floor_exactly(plan)? } else { plan })
+    }
+
     /// Applies the options for legacy casts and for a default limit.
     pub(super) fn apply_options(&self, query: &mut ast::Query) -> Result<(), PlanError> {
         let options = self.options();
-        if options.get(&LEGACY_CAST)? == LegacyCast::Enabled && !self.has_legacy_keys() {
+        if self.has_legacy_casts()? {
             let _: ControlFlow<()> = walk::expressions_mut(query, |expr| {
-                if let Expr::Cast { kind, data_type, .. } = expr {
+                if let Expr::Cast { kind, .. } = expr {
                     *kind = CastKind::TryCast;
-                    if matches!(data_type, DataType::Varchar(_)) {
-                        *data_type =
-                            DataType::Custom(vec![Ident::with_quote('`', "STRING")].into(), Vec::new());
-                    }
                 }
                 ControlFlow::Continue(())
             });

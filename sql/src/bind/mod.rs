@@ -215,7 +215,7 @@ impl<'a> Binder<'a> {
         let plan = self.choose_clause_once(plan)?;
         self.refuse_unimplemented_options(query, &plan)?;
         let plan = crate::window::add_group_windows(plan, self.has_legacy_keys())?;
-        let plan = self.rewrite_types(self.type_work_tables(plan)?)?;
+        let plan = self.apply_dialect(self.rewrite_types(self.type_work_tables(plan)?)?)?;
         let plan = query_hints::insert_hint_nodes(plan, &relation_hints)?;
         let plan = self.analyze(as_of::resolve_times(plan, &with_queries)?)?;
         recursion::check(&plan)?;
@@ -225,7 +225,8 @@ impl<'a> Binder<'a> {
             }
         }
         let plan = self.rewrite_subqueries(plan)?;
-        let plan = match_recognize::lift(self.declared().apply(plan)?, &self.declared())?;
+        let plan = self.declared().apply(plan, self.has_legacy_casts()?)?;
+        let plan = match_recognize::lift(plan, &self.declared())?;
         names::rename_output(cast_to_sql_types(plan)?, &names)
     }
 }

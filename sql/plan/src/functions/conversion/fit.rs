@@ -23,7 +23,7 @@ use crate::{
 pub fn fit(column: &ArrayRef, target: &SqlType) -> Result<ArrayRef> {
     match target {
         _ if !target.has_limits() => Ok(Arc::clone(column)),
-        SqlType::Char(length) => pad_text(column, *length as usize),
+        SqlType::Char(length) => pad_text(column, *length as usize, true),
         SqlType::Varchar(length) => cut_text(column, *length as usize),
         SqlType::Binary(length) => resize_bytes(column, |_| *length as usize),
         SqlType::Varbinary(length) => resize_bytes(column, |found| found.min(*length as usize)),
@@ -33,6 +33,15 @@ pub fn fit(column: &ArrayRef, target: &SqlType) -> Result<ArrayRef> {
         _ => map_children(column, column.data_type(), &|position, child, _| {
             target.child(position).map_or_else(|| Ok(Arc::clone(child)), |target| fit(child, target))
         }),
+    }
+}
+
+/// Pads a column to the length of a `CHAR` or `BINARY`, and keeps longer values.
+pub fn pad(column: &ArrayRef, target: &SqlType) -> Result<ArrayRef> {
+    match target {
+        SqlType::Char(length) => pad_text(column, *length as usize, false),
+        SqlType::Binary(length) => resize_bytes(column, |found| found.max(*length as usize)),
+        _ => Ok(Arc::clone(column)),
     }
 }
 
@@ -46,12 +55,13 @@ fn cut_text(column: &ArrayRef, length: usize) -> Result<ArrayRef> {
     slices(column.len(), |row| Ok(text.get(row).map(|text| split_after(text, length).0)))
 }
 
-fn pad_text(column: &ArrayRef, length: usize) -> Result<ArrayRef> {
+fn pad_text(column: &ArrayRef, length: usize, cuts: bool) -> Result<ArrayRef> {
     let text = Text::of(column)?;
     texts(column.len(), |row, out| {
-        let Some(text) = text.get(row).map(|text| split_after(text, length).0) else { return Ok(None) };
+        let Some(text) = text.get(row) else { return Ok(None) };
+        let text = if cuts { split_after(text, length).0 } else { text };
         out.push_str(text);
-        out.extend(std::iter::repeat_n(' ', length - characters::length(text)));
+        out.extend(std::iter::repeat_n(' ', length.saturating_sub(characters::length(text))));
         Ok(Some(()))
     })
 }

@@ -35,7 +35,7 @@ use crate::sql_type::SqlType;
 pub use super::exact::fits;
 pub(crate) use common_decimals::{CommonDecimals, guarded_cast};
 pub use decimal::parse_decimal;
-pub use fit::fit;
+pub use fit::{fit, pad};
 pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;
 pub use nested::map_children;

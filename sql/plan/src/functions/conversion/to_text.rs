@@ -36,6 +36,7 @@ pub struct Writer {
     column: ArrayRef,
     nulls: Option<NullBuffer>,
     shape: Shape,
+    is_legacy: bool,
 }
 
 #[derive(Debug)]
@@ -96,7 +97,7 @@ impl Writer {
             DataType::Null => Shape::Null,
             other => return plan_err!("there is no cast from {} to STRING", type_name(other)),
         };
-        Ok(Writer { column: ArrayRef::clone(column), nulls: column.logical_nulls(), shape })
+        Ok(Writer { column: ArrayRef::clone(column), nulls: column.logical_nulls(), shape, is_legacy: false })
     }
 
     /// Shows only as many digits of a second as `declared` has.
@@ -116,10 +117,24 @@ impl Writer {
         }
     }
 
+    /// Uses the formats of `table.exec.legacy-cast-behaviour`, such as `(true,null)`.
+    pub(crate) fn use_legacy_formats(&mut self) {
+        self.is_legacy = true;
+        match &mut self.shape {
+            Shape::List(items) => items.use_legacy_formats(),
+            Shape::Map(keys, values) => {
+                keys.use_legacy_formats();
+                values.use_legacy_formats();
+            }
+            Shape::Row(fields) => fields.iter_mut().for_each(Writer::use_legacy_formats),
+            _ => {}
+        }
+    }
+
     /// Formats the whole column.
     pub fn write_all(&self) -> Result<ArrayRef> {
         match &self.shape {
-            Shape::Boolean(values) => return short_text::booleans(values),
+            Shape::Boolean(values) if !self.is_legacy => return short_text::booleans(values),
             Shape::Integer(values) => return Ok(Arc::new(short_text::integers(values))),
             Shape::Date(_) if let Some(texts) = short_text::dates(self.column.as_primitive()) => {
                 return Ok(Arc::new(texts));
@@ -149,6 +164,9 @@ impl Writer {
 
     fn write_any(&self, row: usize, out: &mut String) -> Result<()> {
         match &self.shape {
+            Shape::Boolean(values) if self.is_legacy => {
+                out.push_str(if values.value(row) { "true" } else { "false" })
+            }
             Shape::Boolean(values) => out.push_str(if values.value(row) { "TRUE" } else { "FALSE" }),
             Shape::Integer(values) => push_integer(values.value(row), out),
             Shape::Float(values) => push_real(values.value(row), out),
@@ -190,7 +208,7 @@ impl Writer {
             Shape::List(items) => {
                 let offsets = self.column.as_list::<i32>().value_offsets();
                 write_joined(
-                    ['[', ']'],
+                    ["[", ", ", "]"],
                     offsets[row] as usize..offsets[row + 1] as usize,
                     out,
                     |item, out| items.write_or_null(item, out),
@@ -199,7 +217,7 @@ impl Writer {
             Shape::Map(keys, values) => {
                 let offsets = self.column.as_map().value_offsets();
                 write_joined(
-                    ['{', '}'],
+                    ["{", ", ", "}"],
                     offsets[row] as usize..offsets[row + 1] as usize,
                     out,
                     |item, out| {
@@ -210,7 +228,8 @@ impl Writer {
                 )?;
             }
             Shape::Row(fields) => {
-                write_joined(['(', ')'], 0..fields.len(), out, |field, out| {
+                let separator = if self.is_legacy { "," } else { ", " };
+                write_joined(["(", separator, ")"], 0..fields.len(), out, |field, out| {
                     fields[field].write_or_null(row, out)
                 })?;
             }
@@ -220,7 +239,7 @@ impl Writer {
 
     fn write_or_null(&self, row: usize, out: &mut String) -> Result<()> {
         if self.is_null(row) {
-            out.push_str("NULL");
+            out.push_str(if self.is_legacy { "null" } else { "NULL" });
             return Ok(());
         }
         self.write(row, out)
@@ -228,19 +247,19 @@ impl Writer {
 }
 
 fn write_joined(
-    [open, close]: [char; 2],
+    [open, separator, close]: [&str; 3],
     items: std::ops::Range<usize>,
     out: &mut String,
     mut write: impl FnMut(usize, &mut String) -> Result<()>,
 ) -> Result<()> {
-    out.push(open);
+    out.push_str(open);
     for (index, item) in items.enumerate() {
         if index > 0 {
-            out.push_str(", ");
+            out.push_str(separator);
         }
         write(item, out)?;
     }
-    out.push(close);
+    out.push_str(close);
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use datafusion::{
     logical_expr::{Expr, LogicalPlan, cast, expr_rewriter::NamePreserver, lit},
 };
 
-use super::{calls::TypedCall, infer::DeclaredTypes, uuids};
+use super::{calls::TypedCall, infer::DeclaredTypes, legacy_casts, uuids};
 use crate::{
     functions::conversion::{cast_call, cast_parts},
     sql_type::SqlType,
@@ -17,8 +17,8 @@ use crate::{
 
 impl DeclaredTypes {
     /// Rewrites an analyzed plan. Its columns keep their names and Arrow types.
-    pub fn apply(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        Ok(self.apply_within(plan, &[])?.data)
+    pub fn apply(&self, plan: LogicalPlan, has_legacy_casts: bool) -> Result<LogicalPlan> {
+        Ok(self.apply_within(plan, &[], has_legacy_casts)?.data)
     }
 
     /// `outer` holds the columns of the enclosing queries, the innermost first.
@@ -26,15 +26,16 @@ impl DeclaredTypes {
         &self,
         plan: LogicalPlan,
         outer: &[(Column, SqlType)],
+        has_legacy_casts: bool,
     ) -> Result<Transformed<LogicalPlan>> {
         let (names, original) = (NamePreserver::new(&plan), plan.clone());
         let scope = LazyCell::new(|| self.scope(&original).within(outer));
         let plan = plan.map_children(|input| match is_lateral(&input) {
-            true => self.apply_within(input, &scope.visible()),
-            false => self.apply_within(input, outer),
+            true => self.apply_within(input, &scope.visible(), has_legacy_casts),
+            false => self.apply_within(input, outer, has_legacy_casts),
         })?;
         let plan = plan.transform_data(|plan| {
-            plan.rewrite_subqueries(|query| self.apply_within(query, &scope.visible()))
+            plan.rewrite_subqueries(|query| self.apply_within(query, &scope.visible(), has_legacy_casts))
         })?;
         plan.transform_data(|plan| {
             plan.rewrite_expressions(|expr| {
@@ -42,7 +43,8 @@ impl DeclaredTypes {
                 let expr = expr.transform_up(|expr| {
                     let type_of = |operand: &Expr| scope.type_of(operand);
                     let compared = self.uuids.get().and_then(|()| uuids::rewrite(&expr, &type_of));
-                    let rewritten = compared.or_else(|| rewrite(&expr, type_of));
+                    let legacy = if has_legacy_casts { legacy_casts::rewrite(&expr, &type_of) } else { None };
+                    let rewritten = compared.or(legacy).or_else(|| rewrite(&expr, type_of));
                     Ok(rewritten.map_or(Transformed::no(expr), Transformed::yes))
                 })?;
                 Ok(expr.update_data(|expr| name.restore(expr)))

@@ -54,10 +54,14 @@ pub enum TypedCall {
     RefuseLoss,
     /// Like [`RefuseLoss`](Self::RefuseLoss), but only warns.
     WarnOfLoss,
+    /// Like [`Fit`](Self::Fit), but cuts nothing.
+    Pad,
+    /// Like [`Format`](Self::Format), with the formats of legacy casts.
+    LegacyFormat,
 }
 
 impl TypedCall {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::Fit,
         Self::Declare,
         Self::Format,
@@ -68,6 +72,8 @@ impl TypedCall {
         Self::UuidBytes,
         Self::RefuseLoss,
         Self::WarnOfLoss,
+        Self::Pad,
+        Self::LegacyFormat,
     ];
 
     /// Returns the function.
@@ -122,6 +128,8 @@ impl ScalarUDFImpl for TypedCall {
             Self::UuidBytes => "uuid_bytes",
             Self::RefuseLoss => "refuse_loss",
             Self::WarnOfLoss => "warn_of_loss",
+            Self::Pad => "pad_type",
+            Self::LegacyFormat => "legacy_format",
         }
     }
 
@@ -132,8 +140,10 @@ impl ScalarUDFImpl for TypedCall {
 
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
         match (self, arguments) {
-            (Self::Format, [_, _, target]) | (Self::Narrow, [_, _, target, _]) => Ok(target.clone()),
-            (Self::Format, _) => Ok(DataType::Utf8View),
+            (Self::Format | Self::LegacyFormat, [_, _, target]) | (Self::Narrow, [_, _, target, _]) => {
+                Ok(target.clone())
+            }
+            (Self::Format | Self::LegacyFormat, _) => Ok(DataType::Utf8View),
             (Self::IsComplete, _) => Ok(DataType::Boolean),
             (_, [value, _, ..]) => Ok(value.clone()),
             _ => plan_err!("{} takes a value and a type", self.name()),
@@ -170,11 +180,13 @@ impl ScalarUDFImpl for TypedCall {
                 lossy_casts::check(&column, &sql_type, constant(2), *self == Self::RefuseLoss)?;
                 column
             }
-            Self::Format => format(
+            Self::Pad => conversion::pad(&column, &sql_type)?,
+            Self::Format | Self::LegacyFormat => format(
                 &column,
                 &sql_type,
                 args.return_field.data_type(),
                 Zone::of_session(&args.config_options),
+                *self == Self::LegacyFormat,
             )?,
             Self::CheckLength if *fit(&column, &sql_type)? == *column => column,
             Self::CheckLength => {
@@ -251,15 +263,24 @@ fn parse_type(text: &ScalarValue) -> Option<SqlType> {
     text.try_as_str()??.parse().ok()
 }
 
-fn format(column: &ArrayRef, declared: &SqlType, target: &DataType, zone: Zone) -> Result<ArrayRef> {
+fn format(
+    column: &ArrayRef,
+    declared: &SqlType,
+    target: &DataType,
+    zone: Zone,
+    is_legacy: bool,
+) -> Result<ArrayRef> {
     match target {
         DataType::Utf8View => {
             let mut writer = Writer::of(column, zone)?;
             writer.limit_digits(declared);
+            if is_legacy {
+                writer.use_legacy_formats();
+            }
             writer.write_all()
         }
         _ if target.is_nested() => map_children(column, target, &|position, child, target| {
-            format(child, declared.child(position).unwrap_or(&SqlType::Null), target, zone)
+            format(child, declared.child(position).unwrap_or(&SqlType::Null), target, zone, is_legacy)
         }),
         _ => conversion::cast(column, target, &Session { zone, lenient: false }),
     }

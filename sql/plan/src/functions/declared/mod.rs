@@ -8,6 +8,7 @@ mod lossy_casts;
 mod calls;
 mod infer;
 mod uuids;
+mod legacy_casts;
 mod apply;
 
 pub use calls::{TypedCall, checked_value, narrowed};

@@ -16,6 +16,7 @@ mod interval;
 mod interval_order;
 mod timestamps;
 mod xor;
+mod hive_floors;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -33,6 +34,7 @@ use super::{argument::Kind, builtin::Builtin, temporal};
 pub use comparison_casts::{COMPARISON_CAST, CheckedComparisons, ExactComparisons, exact_comparisons};
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
+pub use hive_floors::floor_exactly;
 pub use interval_order::IntervalOrder;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};
 pub(super) use timestamps::FinerConstants;
@@ -48,6 +50,7 @@ pub fn functions() -> Vec<Builtin> {
             .returns_by(decimal::product_type),
         products::function(),
         xor::function(),
+        hive_floors::function(),
         text_choices::function(),
         number_texts::function(),
         comparison_casts::function(),
