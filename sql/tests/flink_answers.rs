@@ -82,8 +82,9 @@ async fn frame(state: &SessionState, sql: &str) -> Result<DataFrame, String> {
     }
     let statement = Statement::Statement(Box::new(statement));
     let plan = state.statement_to_plan(statement).await.map_err(|error| error.to_string())?;
-    let plan =
-        FloatRules { retypes: true, kept_text: None }.apply(plan).map_err(|error| error.to_string())?;
+    let plan = FloatRules { retypes: true, retypes_nested: true, kept_text: None }
+        .apply(plan)
+        .map_err(|error| error.to_string())?;
     let plan = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
     let plan =
         plan.and_then(|plan| DeclaredTypes::default().apply(plan)).map_err(|error| error.to_string())?;

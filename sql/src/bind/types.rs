@@ -43,7 +43,12 @@ impl Binder<'_> {
 
     /// State from before these rules holds decimals, so its job keeps them.
     pub(super) fn float_rules(&self) -> FloatRules<'_> {
-        FloatRules { retypes: !self.has_legacy_state(), kept_text: self.kept_text() }
+        let retypes = !self.has_legacy_state();
+        FloatRules {
+            retypes,
+            retypes_nested: retypes && !self.has_legacy_plan(),
+            kept_text: self.kept_text(),
+        }
     }
 
     pub(super) fn declared(&self) -> Arc<DeclaredTypes> {

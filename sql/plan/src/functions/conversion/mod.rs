@@ -135,6 +135,15 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
         (DataType::Timestamp(..) | DataType::Date32 | DataType::Time32(_) | DataType::Time64(_), _) => {
             from_date_time(column, target, session)
         }
+        (DataType::Float32 | DataType::Float64, DataType::Decimal128(..)) if !session.lenient => {
+            let decimals = number::cast(column, target)?;
+            if decimals.null_count() > column.null_count() {
+                crate::guarantees::warn(
+                    "NaN, an infinity or too large a number is NULL as a DECIMAL; TRY_CAST does not warn",
+                );
+            }
+            Ok(decimals)
+        }
         _ => number::cast(column, target),
     }
 }

@@ -80,7 +80,7 @@ pub(super) fn check(column: &ArrayRef, target: &SqlType, place: &ScalarValue, re
 }
 
 fn check_numbers(column: &ArrayRef, target: &SqlType, place: &ScalarValue, refuses: bool) -> Result<()> {
-    let converted = cast(column, &target.to_arrow(), &Session { zone: Zone::UTC, lenient: false })?;
+    let converted = cast(column, &target.to_arrow(), &Session { zone: Zone::UTC, lenient: true })?;
     if converted.null_count() == column.null_count() {
         return Ok(());
     }

@@ -19,6 +19,7 @@ use datafusion::{
 
 use super::{
     floats::{FloatRules, cast_columns, type_of, unify, widened_type},
+    nested_floats,
     number_texts::order_as_numbers,
 };
 use crate::tree::{LogicalTree as _, Tree as _};
@@ -44,6 +45,8 @@ impl FloatRules<'_> {
         let plan = plan.transform_data(|plan| self.expressions(plan, outer))?;
         let has_choices = self.kept_text.is_some_and(|flag| flag.load(Ordering::Relaxed));
         let plan = if has_choices { plan.transform_data(order_as_numbers)? } else { plan };
+        let plan =
+            if self.retypes_nested { plan.transform_data(nested_floats::unify_columns)? } else { plan };
         let plan = if self.retypes { plan.transform_data(unify_columns)? } else { plan };
         if plan.transformed { plan.map_data(LogicalPlan::recompute_schema) } else { Ok(plan) }
     }
@@ -56,7 +59,11 @@ impl FloatRules<'_> {
         plan.rewrite_expressions(|expr| {
             let name = names.save(&expr);
             let expr = expr.transform_up(|part| Ok(retype_outer_reference(part, outer)))?;
-            let expr = expr.transform_data(|expr| rules.rewrite(expr, &schema))?;
+            let mut expr = expr.transform_data(|expr| rules.rewrite(expr, &schema))?;
+            if self.retypes_nested {
+                let unify_nested = |part| Ok(nested_floats::unify_operands(part, &schema));
+                expr = expr.transform_data(|expr| expr.transform_up(unify_nested))?;
+            }
             Ok(expr.update_data(|expr| name.restore(expr)))
         })
     }

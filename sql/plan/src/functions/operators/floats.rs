@@ -38,6 +38,8 @@ const CHOICES: [&str; 6] = ["coalesce", "ifnull", "nullif", "if", "greatest", "l
 pub struct FloatRules<'a> {
     /// Whether the types of results and join keys may change, which state depends on.
     pub retypes: bool,
+    /// Whether the types inside arrays, maps and rows may change too.
+    pub retypes_nested: bool,
     /// If present, choices between strings and numbers become strings, and this is set when one does.
     pub kept_text: Option<&'a AtomicBool>,
 }

@@ -11,6 +11,7 @@ mod products;
 mod comparisons;
 mod comparison_casts;
 mod number_texts;
+mod nested_floats;
 mod float_plans;
 mod interval;
 mod interval_order;

@@ -123,6 +123,22 @@ impl Pattern {
         Ok(Pattern { items, is_simple })
     }
 
+    /// Fails for a letter that keeps the pattern from matching, as in `MON` or `yyyyxMM`. Flink refuses these too.
+    pub fn check_readable(&self) -> Result<()> {
+        let unreadable = (0..self.items.len()).find_map(|index| match self.items[index..] {
+            [Item::Field(letter @ ('A' | 'N'), _), ..]
+            | [Item::Field(letter @ 'x', _), Item::Field(..), ..] => Some(letter),
+            _ => None,
+        });
+        match unreadable {
+            Some(letter) if self.is_simple => exec_err!(
+                "the date pattern's letter `{letter}` cannot be read; use Java's letters, as in 'MMM dd yyyy', and \
+                 quote other text"
+            ),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the finest resolution of the fields.
     pub fn resolution(&self) -> Resolution {
         let resolutions = self.items.iter().map(|item| match item {
@@ -391,7 +407,13 @@ impl Reader<'_> {
                 {
                     return None;
                 }
-                fields.set(letter, count, digits.parse().ok()?)?;
+                let number = digits.parse().ok()?;
+                let is_short_year = letter == 'Y' && matches!(count, 1 | 3) && digits.len() < 4;
+                fields.set(
+                    letter,
+                    count,
+                    if is_short_year { fields.completed_year(number) } else { number },
+                )?;
             }
         }
         Some(())
@@ -425,10 +447,28 @@ impl Fields {
         Some(())
     }
 
-    /// Reads `YYYY-MM-DD` as other databases do. Flink makes an unrelated date of it.
+    /// Reads `Y`, `YYY` and `Y,YYY` as PostgreSQL does. Flink ignores them, or makes an unrelated date.
+    fn completed_year(&self, last_digits: u32) -> u32 {
+        let start = match (self.year, last_digits) {
+            (Some(thousands), _) => thousands.unsigned_abs() % 10 * 1000,
+            (None, 70..100) => 1900,
+            (None, 520..) => 1000,
+            (None, _) => 2000,
+        };
+        start + last_digits
+    }
+
+    /// Reads `DD`, `W` and `WW` beside `YYYY` as other databases do. Flink makes an unrelated date of them.
     fn correct_upper_case_day(&mut self) {
         if self.is_week_year && self.month.is_some() && self.day.is_none() {
             self.day = self.day_of_year.take_if(|day| *day <= 31);
+        }
+        if self.is_week_year
+            && [self.day, self.day_of_year, self.week, self.weekday] == [None; 4]
+            && let Some(week @ 1..=53) = self.week_of_month
+        {
+            let day = if self.month.is_some() { &mut self.day } else { &mut self.day_of_year };
+            *day = Some(week * 7 - 6);
         }
     }
 

@@ -124,7 +124,12 @@ fn reader<'a>(
                     (Dialect::DateTimeFormatter, Some(4)) => default(text),
                     _ => None,
                 };
-                Ok(pattern.and_then(|pattern| pattern.parse_text(text).or_else(standard)))
+                let Some(pattern) = pattern else { return Ok(None) };
+                let parsed = pattern.parse_text(text).or_else(standard);
+                if parsed.is_none() {
+                    pattern.check_readable()?;
+                }
+                Ok(parsed)
             }
         }
     })
