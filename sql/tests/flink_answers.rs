@@ -86,8 +86,9 @@ async fn frame(state: &SessionState, sql: &str) -> Result<DataFrame, String> {
         .apply(plan)
         .map_err(|error| error.to_string())?;
     let plan = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {});
-    let plan =
-        plan.and_then(|plan| DeclaredTypes::default().apply(plan)).map_err(|error| error.to_string())?;
+    let plan = plan
+        .and_then(|plan| DeclaredTypes::default().apply(plan, false))
+        .map_err(|error| error.to_string())?;
     SessionContext::new_with_state(state.clone())
         .execute_logical_plan(plan)
         .await

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The functions that divide their first argument by their second.
-pub(crate) const DIVISIONS: &[&str] = &["decimal_divide", "mod"];
+pub(crate) const DIVISIONS: &[&str] = &["decimal_divide", "floor_divide", "mod"];
 
 /// The built-in functions that refuse some values. Most others return NULL instead.
 const CHECK_VALUES: &[&str] = &[
@@ -35,6 +35,7 @@ const CHECK_VALUES: &[&str] = &[
     "like_pattern",
     "map_from_arrays",
     "rand_integer",
+    "shifted_number",
     "refuse_loss",
     "scalar_subquery_value",
 ];

@@ -22,6 +22,7 @@ use crate::functions::{
     builtin::Builtin,
     conversion::fits,
     json::write_string,
+    window::shifted_number,
 };
 
 /// The minimum scale of a decimal average.
@@ -43,7 +44,7 @@ pub fn functions() -> Vec<Builtin> {
         Builtin::internal("json_array_of", json_array_of).takes(&[Text]),
         Builtin::internal("json_member", json_member).takes(&[Text, Text]).returns(member_type()),
         Builtin::internal("json_object_of", json_object_of).takes(&[Any]),
-        Builtin::internal("shifted_number", crate::functions::window::shifted_number)
+        Builtin::internal("shifted_number", shifted_number)
             .takes(&[Any, Any])
             .returns_by(|types| Ok(types.last().cloned().unwrap_or(DataType::Null))),
         Builtin::internal("percentile_entry", percentile::entry)
