@@ -13,7 +13,6 @@ use krafka::{
         protocol::{ApiKey, EndTxnRequest, EndTxnResponse},
     },
     KrafkaError,
-    admin::{DescribeTransactionsOptions, TransactionDescription},
     error::ErrorCode,
 };
 use thalweg_connector_core::{
@@ -30,7 +29,7 @@ use tokio::time::sleep;
 
 use super::{
     committable::Transaction,
-    coordinator::{coordinator, fence},
+    coordinator::{coordinator, describe, fence},
     ids,
     outcome::{self, Outcome},
     probing::fence_job,
@@ -91,7 +90,8 @@ pub async fn commit(sink: &SinkDescriptor, committables: &[Committable]) -> Resu
 fn report_lost(sink: &SinkDescriptor, Transaction { id, rows, .. }: &Transaction) -> Result<()> {
     let reported = LossPolicy::of(&sink.table).found(format!(
         "{rows} rows of transaction `{id}` are lost: Kafka has aborted it before it could be committed, because \
-         it was open for longer than `properties.transaction.timeout.ms`, or because someone asked for that"
+         it was open for longer than `properties.transaction.timeout.ms`, because another job has the same \
+         `sink.transactional-id-prefix`, or because someone asked for that"
     ));
     reported.map_err(|error| KafkaError::LostTransaction(error.to_string()).into())
 }
@@ -264,15 +264,6 @@ fn status(transaction: &Transaction, state: &str, (producer, epoch): (i64, i16))
 
 fn concurrent(id: &str) -> KrafkaError {
     KrafkaError::broker(ErrorCode::ConcurrentTransactions, format!("transaction {id} is being ended"))
-}
-
-async fn describe(client: &Client, id: &str) -> Result<Option<TransactionDescription>, KrafkaError> {
-    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
-    match client.admin().describe_transactions([id], options).await?.remove(id) {
-        Some(Ok(description)) => Ok(Some(description)),
-        Some(Err(KrafkaError::Broker { code: ErrorCode::TransactionalIdNotFound, .. })) | None => Ok(None),
-        Some(Err(error)) => Err(error),
-    }
 }
 
 async fn send_end_txn(

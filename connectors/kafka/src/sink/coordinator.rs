@@ -12,13 +12,14 @@ use krafka::{
         },
     },
     Kafka, KrafkaError,
+    admin::{DescribeTransactionsOptions, TransactionDescription},
     error::ErrorCode,
 };
 use thalweg_connector_core::error::Result;
 use thalweg_net::Backoff;
 
 use crate::{
-    client::{Client, RETRY_DELAY, failed},
+    client::{ADMIN_TIMEOUT, Client, RETRY_DELAY, failed},
     versions::call,
 };
 
@@ -54,6 +55,16 @@ async fn initialize(kafka: &Kafka, id: &str) -> Result<ProducerEpoch, KrafkaErro
     match response.error_code {
         ErrorCode::None => Ok(ProducerEpoch { id: response.producer_id, epoch: response.producer_epoch }),
         code => Err(KrafkaError::broker(code, "InitProducerId was refused")),
+    }
+}
+
+/// Returns the state of an id, unless Kafka has forgotten it. Needs Kafka 3.0.
+pub async fn describe(client: &Client, id: &str) -> Result<Option<TransactionDescription>, KrafkaError> {
+    let options = DescribeTransactionsOptions::default().timeout(ADMIN_TIMEOUT);
+    match client.admin().describe_transactions([id], options).await?.remove(id) {
+        Some(Ok(description)) => Ok(Some(description)),
+        Some(Err(KrafkaError::Broker { code: ErrorCode::TransactionalIdNotFound, .. })) | None => Ok(None),
+        Some(Err(error)) => Err(error),
     }
 }
 

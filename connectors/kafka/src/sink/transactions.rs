@@ -3,6 +3,8 @@
 //! A producer alternates between writing and prepared. It can write again once the JobManager has committed
 //! its transaction. These producers only begin and end transactions: the records go through `producer`.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use krafka::{
     KrafkaError,
     admin::{DescribeTransactionsOptions, ListTransactionsOptions},
@@ -13,20 +15,24 @@ use thalweg_connector_core::{
     error::{Error, Result},
     guarantees::LossPolicy,
 };
+use thalweg_net::Backoff;
 
 use super::{
     committable::{SampleRecord, Transaction},
-    coordinator::fence,
+    coordinator::{describe, fence},
     ids::{IdOwner, IdSpace},
     probing::ProbedIds,
 };
 use crate::{
-    client::{ADMIN_TIMEOUT, Client, failed},
+    client::{ADMIN_TIMEOUT, Client, RETRY_DELAY, failed},
     versions::Release,
 };
 
 /// The Kafka states of a transaction that is neither committed nor aborted.
 pub const OPEN_STATES: [&str; 2] = ["Ongoing", "PrepareEpochFence"];
+
+/// How long another job with the same prefix has to end its open transactions, and so to show that it runs.
+const OTHER_JOB_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The highest epoch that Kafka gives to a producer.
 const LAST_EPOCH: i16 = i16::MAX - 1;
@@ -52,12 +58,14 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    /// Creates the pool, after aborting the transactions left open by earlier attempts.
+    /// Creates the pool, after aborting the transactions left open by earlier attempts and earlier jobs.
     /// Fails if a later attempt of the subtask has already started.
     ///
     /// Aborting is safe because the transactions of completed checkpoints are committed before a new attempt
     /// starts.
     pub async fn open(client: Client, ids: IdSpace, policy: &LossPolicy) -> Result<Self> {
+        // If this process stalls, it must not abort the transactions that have begun in the meantime.
+        let opened = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         if !client.has(Release::V3_0).await? {
             if !client.has(Release::V2_5).await? {
                 return Err(Error::Unsupported(format!(
@@ -77,6 +85,7 @@ impl Transactions {
         });
         // The previous attempt may still be running, so fence its idle ids too.
         let last = earlier.max();
+        let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(OTHER_JOB_TIMEOUT);
         for (id, state) in known {
             let is_open = OPEN_STATES.contains(&state.as_str());
             let must_fence = match classify(&id) {
@@ -89,15 +98,20 @@ impl Transactions {
                     return Err(failed("begin transactions at", &client.servers, fenced));
                 }
                 Some(IdOwner::Earlier(attempt)) => is_open || Some(attempt) == last,
-                // That job may still run or be restored, and an abort would lose its rows.
+                // A killed job's transaction would hide this job's rows until its timeout.
                 Some(IdOwner::OtherJob) if is_open => {
+                    let is_abandoned = stays_open(&client, &id, opened, &mut backoff).await?;
+                    let finding = match is_abandoned {
+                        true => {
+                            "stays open and is aborted; if that job still runs or is restored, it may fail with lost rows"
+                        }
+                        false => "was open just now, so the two jobs may abort each other's transactions",
+                    };
                     policy.possible(format!(
-                        "transaction `{id}` of another job with this `sink.transactional-id-prefix` is open, and \
-                         hides later rows of its partitions from `read_committed` consumers until it ends or \
-                         times out; once no job needs the prefix's transactions, `thalweg transactions abort` \
-                         ends them"
+                        "transaction `{id}` of another job {finding}; give each job its own \
+                         `sink.transactional-id-prefix`"
                     ));
-                    false
+                    is_abandoned
                 }
                 Some(IdOwner::Own | IdOwner::OtherJob) | None => false,
             };
@@ -218,6 +232,21 @@ impl Transactions {
             }
         }
         Ok(free)
+    }
+}
+
+/// Returns whether a transaction that began before `time`, since the Unix epoch, outlasts the backoff.
+async fn stays_open(client: &Client, id: &str, time: Duration, backoff: &mut Backoff) -> Result<bool> {
+    loop {
+        let described =
+            describe(client, id).await.map_err(|error| failed("describe transaction", id, error))?;
+        let is_open = described.is_some_and(|transaction| {
+            OPEN_STATES.contains(&transaction.state.as_str())
+                && transaction.start_time_ms <= time.as_millis() as i64
+        });
+        if !is_open || !backoff.try_wait().await {
+            return Ok(is_open);
+        }
     }
 }
 

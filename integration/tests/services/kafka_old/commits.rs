@@ -1,6 +1,6 @@
 //! Tests the exactly-once sink with brokers that cannot describe transactions (2.5) and that can (3.4).
 
-use std::slice::from_ref;
+use std::{slice::from_ref, time::Duration};
 
 use thalweg_connectors::sink::SinkWriter;
 use thalweg_graph::{CheckpointId, FailureKind, table::Committable};
@@ -65,13 +65,37 @@ async fn a_failed_job_aborts_only_its_own_transactions() {
         let mut other = failed.clone();
         other.job.0 += 1;
         let mut writer = other.writer(schema(), 0).await.unwrap();
+        let mut failing = failed.writer(schema(), 2).await.unwrap();
         let before = prepare(writer.as_mut(), 1).await;
-        prepare(failed.writer(schema(), 2).await.unwrap().as_mut(), 2).await;
+        prepare(failing.as_mut(), 2).await;
         let after = prepare(writer.as_mut(), 3).await;
         failed.abort().await.unwrap();
         other.commit(&[before, after]).await.unwrap();
         assert_eq!(other.rows().await.unwrap(), ["1,a", "3,a"]);
     }
+}
+
+#[tokio::test]
+async fn a_job_without_state_aborts_the_transaction_of_its_killed_run() {
+    let mut table = exactly_once(&KAFKA_3_4, "rerun");
+    prepare(table.writer(schema(), 0).await.unwrap().as_mut(), 1).await;
+    table.job.0 += 1;
+    let mut writer = table.writer(schema(), 0).await.unwrap();
+    table.commit(&[prepare(writer.as_mut(), 2).await]).await.unwrap();
+    assert_eq!(table.rows().await.unwrap(), ["2,a"]);
+}
+
+#[tokio::test]
+async fn a_new_job_lets_a_running_one_commit() {
+    let running = exactly_once(&KAFKA_3_4, "running");
+    let prepared = prepare(running.writer(schema(), 0).await.unwrap().as_mut(), 1).await;
+    let mut new = running.clone();
+    new.job.0 += 1;
+    let mut opening = Box::pin(new.writer(schema(), 0));
+    assert!(tokio::time::timeout(Duration::from_secs(2), &mut opening).await.is_err());
+    running.commit(&[prepared]).await.unwrap();
+    opening.await.unwrap();
+    assert_eq!(running.rows().await.unwrap(), ["1,a"]);
 }
 
 #[tokio::test]
