@@ -179,20 +179,10 @@ fn too_old(error: &KrafkaError) -> Option<String> {
         }
         KrafkaError::Broker { code: ErrorCode::UnsupportedForMessageFormat, .. } => Some(
             "the topic has the message format of Kafka 0.10 or earlier, which has no idempotence, transactions \
-             or timestamp search; set its `message.format.version` to 0.11 or later"
+             or timestamp search; set its `message.format.version` to 0.11 or later, or write with \
+             `properties.enable.idempotence` set to `false`"
                 .to_owned(),
         ),
-        // A small record of the old format is shorter than the header of a batch.
-        KrafkaError::Protocol { kind, message }
-            if *kind == ProtocolErrorKind::UnsupportedMagic || message.contains("invalid record batch length") =>
-        {
-            Some(
-                "the topic has records in the message format of Kafka 0.10 or earlier, which cannot be read; set \
-                 its `message.format.version` to 0.11 or later, and start after those records with \
-                 `scan.startup.mode`"
-                    .to_owned(),
-            )
-        }
         _ => None,
     }
 }
@@ -203,24 +193,5 @@ pub fn is_missing(error: &KrafkaError) -> bool {
         KrafkaError::UnknownTopic { .. } => true,
         KrafkaError::Broker { code, .. } => *code == ErrorCode::UnknownTopicOrPartition,
         _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use krafka::__private::protocol::RecordBatchHeader;
-
-    use super::*;
-
-    #[test]
-    fn records_of_an_old_format_are_not_called_corrupt() {
-        for length in [30_u8, 100] {
-            let mut record = vec![0; 12 + usize::from(length)];
-            record[11] = length;
-            // The magic byte of Kafka 0.10.
-            record[16] = 1;
-            let error = failed("read from", "t", RecordBatchHeader::peek(&record).unwrap_err());
-            assert!(error.to_string().contains("`message.format.version`"), "{error}");
-        }
     }
 }

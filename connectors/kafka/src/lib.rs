@@ -18,6 +18,7 @@ mod format;
 mod options;
 mod inference;
 mod client;
+mod message_set;
 mod metadata;
 mod columns;
 mod topics;

@@ -15,6 +15,8 @@ use thalweg_connector_core::error::{Error, Result};
 use thalweg_graph::table::{MetadataColumn, TableDescriptor, nearest};
 use thalweg_plan::sql_type::{self, SqlType};
 
+use crate::message_set::NO_TIMESTAMP;
+
 /// A record attribute that `METADATA FROM` can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Metadata {
@@ -26,7 +28,7 @@ pub enum Metadata {
     LeaderEpoch,
     Offset,
     Timestamp,
-    /// Either `CreateTime` or `LogAppendTime`.
+    /// `CreateTime`, `LogAppendTime` or `NoTimestampType`.
     TimestampType,
 }
 
@@ -97,6 +99,9 @@ impl Metadata {
             Metadata::TimestampType => {
                 let kind = |record: &ConsumerRecord| match record.timestamp_type {
                     TimestampType::LogAppendTime => "LogAppendTime",
+                    _ if record.timestamp == NO_TIMESTAMP && record.leader_epoch.is_none() => {
+                        "NoTimestampType"
+                    }
                     _ => "CreateTime",
                 };
                 Arc::new(StringViewArray::from_iter_values(records.iter().map(kind)))

@@ -12,6 +12,7 @@ use krafka::{
     KrafkaError,
     admin::{ListOffsetsOptions, OffsetSpec},
     consumer::{Consumer, ConsumerRecord, TopicPartition},
+    error::ErrorCode,
 };
 use thalweg_connector_core::{
     error::{Error, Result},
@@ -25,6 +26,7 @@ use tokio::{
 use crate::{
     client::{Client, RETRY_DELAY, failed, is_missing},
     error::KafkaError,
+    message_set,
     offsets::{self, Range},
     options::KafkaOptions,
     topics,
@@ -32,6 +34,8 @@ use crate::{
 
 /// How long one poll waits for records.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often to fetch a quiet partition that has an old message format.
+const MESSAGE_SET_INTERVAL: Duration = Duration::from_millis(100);
 /// After this long without records, the poller checks that the brokers still respond.
 const PROBE_AFTER: Duration = Duration::from_secs(10);
 /// The number of poll results that can wait for the reader.
@@ -55,6 +59,7 @@ pub struct Poller {
     consumer: Consumer,
     partitions: BTreeMap<(String, i32), Progress>,
     last_response: Instant,
+    batch_rows: usize,
 }
 
 struct Progress {
@@ -62,6 +67,8 @@ struct Progress {
     reported: i64,
     stop: Option<i64>,
     done: bool,
+    /// The partition's end offset, while the consumer is paused there because it cannot decode message sets.
+    message_set_end: Option<i64>,
 }
 
 impl Poller {
@@ -77,8 +84,15 @@ impl Poller {
         let consumer = consumer.map_err(|error| failed("read from", &client.servers, error))?;
         let subtask = subtask.filter(|_| options.bounded.is_none());
         let partitions = BTreeMap::new();
-        let mut poller =
-            Self { client, options, subtask, consumer, partitions, last_response: Instant::now() };
+        let mut poller = Self {
+            client,
+            options,
+            subtask,
+            consumer,
+            partitions,
+            last_response: Instant::now(),
+            batch_rows,
+        };
         poller.add_ranges(ranges).await?;
         let (sender, receiver) = mpsc::channel(PREFETCHED_POLLS);
         tokio::spawn(async move {
@@ -96,7 +110,8 @@ impl Poller {
     async fn add_ranges(&mut self, ranges: &[Range]) -> Result<()> {
         for Range { partition, start, stop } in ranges {
             let key = (partition.topic.clone(), partition.partition);
-            self.partitions.insert(key, Progress { reported: *start, stop: *stop, done: false });
+            self.partitions
+                .insert(key, Progress { reported: *start, stop: *stop, done: false, message_set_end: None });
         }
         let mut by_topic: HashMap<&str, Vec<i32>> = HashMap::new();
         for (topic, partition) in self.partitions.keys() {
@@ -119,6 +134,7 @@ impl Poller {
         let mut discover_at = interval.map(|interval| TokioInstant::now() + interval);
         let mut reported_lag = None;
         loop {
+            let timeout = self.read_message_sets(sender).await?;
             self.pause_finished().await;
             if self.options.bounded.is_some() && self.partitions.values().all(|progress| progress.done) {
                 return Ok(());
@@ -134,10 +150,18 @@ impl Poller {
                     discover_at = interval.map(|interval| TokioInstant::now() + interval);
                     continue;
                 }
-                polled = self.consumer.poll(POLL_TIMEOUT) => polled,
+                polled = self.consumer.poll(timeout) => polled,
             };
             let records = match polled {
                 Ok(records) => records,
+                Err(error) if message_set::is_cause_of(&error) => {
+                    // The error has no field for its partition. The others resume at their first batch.
+                    for ((topic, partition), progress) in &mut self.partitions {
+                        progress.message_set_end = Some(progress.reported);
+                        self.consumer.pause(topic, &[*partition]).await;
+                    }
+                    continue;
+                }
                 Err(error) => {
                     self.retry_or_fail(error).await?;
                     continue;
@@ -157,6 +181,56 @@ impl Poller {
                 return Ok(());
             }
         }
+    }
+
+    /// Fetches once from each partition with an old message format. Returns how long the next poll may wait.
+    async fn read_message_sets(&mut self, sender: &mpsc::Sender<Result<Fetched>>) -> Result<Duration> {
+        let mut timeout = POLL_TIMEOUT;
+        let mut failure = None;
+        let lag = match self.partitions.values().any(|progress| progress.message_set_end.is_some()) {
+            true => self.lag().await,
+            false => return Ok(timeout),
+        };
+        for ((topic, partition), progress) in &mut self.partitions {
+            if progress.done || progress.message_set_end.take().is_none() {
+                continue;
+            }
+            let offset = self.consumer.position(topic, *partition).await.unwrap_or(progress.reported);
+            if offset < progress.reported && self.client.properties.offset_reset().is_none() {
+                return Err(offsets::out_of_range(topic, *partition, progress.reported));
+            }
+            let mut records = Vec::new();
+            match message_set::fetch(&self.client, topic, *partition, offset).await {
+                Ok((set, end)) => {
+                    progress.message_set_end = (!set.has_ended).then_some(end);
+                    records = set.records;
+                }
+                // After an error the consumer takes over, because it resets offsets and finds new leaders.
+                Err(KrafkaError::Broker { code: ErrorCode::OffsetOutOfRange, .. }) => {}
+                Err(error) => failure = Some(error),
+            }
+            timeout = timeout.min(MESSAGE_SET_INTERVAL);
+            for chunk in records.chunks(self.batch_rows.max(1)) {
+                // The caller notices a dropped reader.
+                let _ = sender
+                    .send(Ok(Fetched::Records { records: chunk.to_vec(), positions: Vec::new(), lag }))
+                    .await;
+            }
+            if let Some(last) = records.last() {
+                timeout = Duration::ZERO;
+                self.last_response = Instant::now();
+                progress.reported = last.offset + 1;
+                let sought = self.consumer.seek(topic, *partition, progress.reported).await;
+                sought.map_err(|error| failed("read from", topic, error))?;
+            }
+            if progress.message_set_end.is_none() {
+                self.consumer.resume(topic, &[*partition]).await;
+            }
+        }
+        if let Some(error) = failure {
+            self.retry_or_fail(error).await?;
+        }
+        Ok(timeout)
     }
 
     /// Returns the consumer positions that have advanced further than `records` imply.
@@ -188,9 +262,11 @@ impl Poller {
     async fn lag(&self) -> Option<u64> {
         let lags = self.consumer.lag().await;
         let unfinished = self.partitions.iter().filter(|(_, progress)| !progress.done);
-        let left = unfinished.map(|((topic, partition), progress)| match progress.stop {
-            Some(stop) => Some(u64::try_from(stop - progress.reported).unwrap_or(0)),
-            None => lags.get(&TopicPartition::new(topic.clone(), *partition))?.lag,
+        let left = unfinished.map(|((topic, partition), progress)| {
+            match progress.stop.or(progress.message_set_end) {
+                Some(stop) => Some(u64::try_from(stop - progress.reported).unwrap_or(0)),
+                None => lags.get(&TopicPartition::new(topic.clone(), *partition))?.lag,
+            }
         });
         left.sum()
     }

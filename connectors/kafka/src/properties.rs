@@ -55,7 +55,8 @@ impl Properties {
         self.number(name).and_then(|number| usize::try_from(number).ok())
     }
 
-    fn size(&self, name: &str) -> Option<i32> {
+    /// Returns a number, limited to what a request can hold.
+    pub fn size(&self, name: &str) -> Option<i32> {
         self.number(name).map(|number| i32::try_from(number).unwrap_or(i32::MAX))
     }
 

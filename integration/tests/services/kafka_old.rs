@@ -2,6 +2,7 @@
 
 mod logins;
 mod commits;
+mod message_sets;
 
 use std::sync::LazyLock;
 
