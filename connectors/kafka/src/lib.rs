@@ -27,6 +27,7 @@ mod offsets;
 mod progress;
 mod rows;
 mod dead_letters;
+mod group_offsets;
 mod poller;
 mod reader;
 mod table;

@@ -553,7 +553,7 @@ mod tests {
     #[test]
     fn options_that_change_no_result_are_accepted() {
         let java_client = [
-            ("properties.enable.auto.commit", "true"),
+            ("properties.max.poll.interval.ms", "1000"),
             ("properties.session.timeout.ms", "30000"),
             ("properties.retries", "3"),
         ];

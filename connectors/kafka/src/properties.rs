@@ -70,6 +70,11 @@ impl Properties {
         self.duration("default.api.timeout.ms").unwrap_or(Duration::from_millis(API_TIMEOUT_MS))
     }
 
+    /// Returns how long to wait for one response.
+    pub fn request_timeout(&self) -> Duration {
+        self.duration("request.timeout.ms").unwrap_or(Duration::from_secs(30))
+    }
+
     /// Returns how long a transaction may stay open before Kafka aborts it.
     pub fn transaction_timeout(&self) -> Duration {
         self.duration("transaction.timeout.ms").unwrap_or(Duration::from_millis(TRANSACTION_TIMEOUT_MS))
@@ -90,6 +95,12 @@ impl Properties {
         self.text("group.id").filter(|_| !self.is_off("commit.offsets.on.checkpoint"))
     }
 
+    /// Returns how often to commit offsets regardless of checkpoints. As in Flink, the default is never.
+    pub fn auto_commit_interval(&self) -> Option<Duration> {
+        let is_on = self.text("enable.auto.commit")?.trim().eq_ignore_ascii_case("true");
+        is_on.then(|| self.duration("auto.commit.interval.ms").unwrap_or(Duration::from_secs(5)))
+    }
+
     fn is_off(&self, name: &str) -> bool {
         self.text(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
     }
@@ -105,10 +116,15 @@ impl Properties {
 
     /// Returns a connection builder with the timeouts applied, and without security.
     pub fn connection(&self, servers: &str) -> KafkaBuilder {
-        let mut builder = Kafka::builder(servers).client_id(self.text("client.id").unwrap_or("thalweg"));
-        if let Some(timeout) = self.duration("request.timeout.ms") {
-            builder = builder.request_timeout(timeout).connect_timeout(timeout.min(Duration::from_secs(10)));
-        }
+        let request_timeout = self.request_timeout();
+        let connect_timeout =
+            self.duration("socket.connection.setup.timeout.ms").unwrap_or(Duration::from_secs(10));
+        let mut builder = Kafka::builder(servers)
+            .client_id(self.text("client.id").or(self.text("client.id.prefix")).unwrap_or("thalweg"))
+            .request_timeout(request_timeout)
+            .connect_timeout(connect_timeout.min(request_timeout))
+            .socket_send_buffer(self.bytes("send.buffer.bytes"))
+            .socket_receive_buffer(self.bytes("receive.buffer.bytes"));
         if let Some(age) = self.duration("metadata.max.age.ms") {
             builder = builder.metadata_max_age(age);
         }

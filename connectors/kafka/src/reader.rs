@@ -8,21 +8,20 @@ use futures::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
-use krafka::{
-    admin::AlterConsumerGroupOffsetsOptions,
-    consumer::{ConsumerRecord, TopicPartition},
-};
+use krafka::consumer::{ConsumerRecord, TopicPartition};
 use serde::{Deserialize, Serialize};
 use thalweg_connector_core::{
     error::{Error, Result},
     source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
 };
+use thalweg_graph::table::TableDescriptor;
 use tokio::sync::mpsc;
 
 use crate::{
-    client::{ADMIN_TIMEOUT, Client},
+    client::Client,
     dead_letters::DeadLetters,
     error::KafkaError,
+    group_offsets::{self, AutoCommit},
     offsets::{self, Range},
     options::{KafkaOptions, Malformed},
     poller::{Fetched, Poller, missing_partition},
@@ -96,6 +95,7 @@ pub struct KafkaReader {
     by_partition: HashMap<TopicPartition, usize>,
     pending: VecDeque<Pending>,
     dead_letters: Option<DeadLetters>,
+    auto_commit: Option<AutoCommit>,
     malformed_count: u64,
     /// As of the latest poll that was decoded.
     lag: Option<u64>,
@@ -116,7 +116,7 @@ pub async fn open_reader(request: OpenReader<'_>) -> Result<Box<dyn SourceReader
     let ranges = offsets::check_start_offsets(&client, ranges, &request.scan.table).await?;
     let rows = RowDecoder::new(table, &options, request.scan.projection.as_deref(), &request.schema)?;
     let subtask = Some(request.subtask);
-    Ok(Box::new(KafkaReader::open(client, options, rows, ranges, subtask, request.batch_rows).await?))
+    Ok(Box::new(KafkaReader::open(client, table, options, rows, ranges, subtask, request.batch_rows).await?))
 }
 
 /// Returns the ranges of this subtask's partitions after a restore. Partitions added since the checkpoint
@@ -169,6 +169,7 @@ impl KafkaReader {
     /// Starts reading `ranges`. If `subtask` is given, also discovers new partitions for that subtask.
     pub async fn open(
         client: Client,
+        table: &TableDescriptor,
         options: KafkaOptions,
         rows: RowDecoder,
         ranges: Vec<Range>,
@@ -181,6 +182,7 @@ impl KafkaReader {
         };
         let fetched = Poller::start(client.clone(), options.clone(), subtask, &ranges, batch_rows).await?;
         let mut reader = Self {
+            auto_commit: AutoCommit::start(&client, &options, table),
             client,
             options,
             fetched: with_schemas(fetched, rows.schema_loader()),
@@ -279,13 +281,22 @@ impl KafkaReader {
                 Some(SourceEvent::Begin { split: number as u32, name: self.splits[number].name() })
             }
             Pending::Advance { split, next } => {
-                self.splits[split].next = next;
+                self.advance(split, next);
                 None
             }
             Pending::Rows { split, batch, next } => {
-                self.splits[split].next = next;
+                self.advance(split, next);
                 Some(SourceEvent::Rows { split: split as u32, batch })
             }
+        }
+    }
+
+    fn advance(&mut self, number: usize, next: i64) {
+        let split = &mut self.splits[number];
+        // A fetch may pass the stop offset. The group's next reader must still get those records.
+        split.next = next.min(split.stop.unwrap_or(i64::MAX));
+        if let Some(auto_commit) = &self.auto_commit {
+            auto_commit.advance(&split.partition, split.next);
         }
     }
 
@@ -315,6 +326,9 @@ impl SourceReader for KafkaReader {
                 return Ok(Some(event));
             }
             if self.options.bounded.is_some() && self.splits.iter().all(|split| split.ended) {
+                if let Some(auto_commit) = &mut self.auto_commit {
+                    auto_commit.finish().await;
+                }
                 return Ok(None);
             }
             match self.fetched.next().await {
@@ -339,25 +353,17 @@ impl SourceReader for KafkaReader {
         self.lag
     }
 
-    /// Commits the offsets to the consumer group, for monitoring only. Recovery uses the checkpoint.
     async fn checkpoint_completed(&mut self, positions: &[SplitPosition]) -> Result<()> {
         let Some(group) = self.options.properties.commit_group() else { return Ok(()) };
-        let mut offsets = Vec::with_capacity(positions.len());
+        let mut offsets = HashMap::new();
         for position in positions {
             let Position { topic, partition, next, .. } = Position::decode(position)?;
             let partition = TopicPartition::new(topic, partition);
             if self.by_partition.contains_key(&partition) {
-                offsets.push((partition, next));
+                offsets.insert(partition, next);
             }
         }
-        let options = AlterConsumerGroupOffsetsOptions::default().timeout(ADMIN_TIMEOUT);
-        let failure = match self.client.admin().alter_consumer_group_offsets(group, offsets, options).await {
-            Ok(results) => results.into_values().find_map(|result| result.err()),
-            Err(error) => Some(error),
-        };
-        if let Some(error) = failure {
-            tracing::warn!(group, %error, "could not commit offsets to the consumer group");
-        }
+        group_offsets::commit(&self.client, group, offsets).await;
         Ok(())
     }
 }

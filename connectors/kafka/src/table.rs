@@ -173,7 +173,7 @@ pub fn open(
     let opened = async move {
         let client = Client::connect(&options).await?;
         let rows = RowDecoder::new(&scan.table, &options, scan.projection.as_deref(), &columns)?;
-        let reader = KafkaReader::open(client, options, rows, ranges, None, batch_rows).await?;
+        let reader = KafkaReader::open(client, &scan.table, options, rows, ranges, None, batch_rows).await?;
         let rows = stream::try_unfold(reader, |mut reader| async move {
             loop {
                 match reader.next().await.map_err(DataFusionError::from)? {

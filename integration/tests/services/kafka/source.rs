@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use thalweg_connectors::source::{SourceEvent, SplitPosition, Subtask};
-use thalweg_integration::kafka::{Kafka, Topics};
+use thalweg_integration::{
+    kafka::{Kafka, Topics},
+    wait,
+};
 
 use super::table::{ONLY_SUBTASK, Table, drain, next, rows, take};
 
@@ -177,6 +180,28 @@ async fn group_offsets_are_committed_and_resumed_from() {
     assert_eq!(committed, [(0, Some(5)), (1, Some(5))]);
     write_numbers(&topics, "groups", 2, 10..13).await;
     assert_eq!(table.with(BOUNDED.0, BOUNDED.1).rows().await.unwrap(), ["10", "11", "12"]);
+}
+
+#[tokio::test]
+async fn automatic_commits_need_no_checkpoint_and_end_at_the_stop_offset() {
+    let topics = numbers("automatic", 1, 5).await;
+    let table = table(
+        "automatic",
+        &[("properties.group.id", "automatic"), ("properties.enable.auto.commit", "true")],
+    );
+    let bounded = table.clone().with(BOUNDED.0, "specific-offsets");
+    let bounded = bounded.with("scan.bounded.specific-offsets", "partition:0,offset:3");
+    assert_eq!(bounded.rows().await.unwrap(), texts(0..3));
+    let rest =
+        table.with("scan.startup.mode", "group-offsets").with("properties.auto.commit.interval.ms", "50");
+    let mut reader = rest.reader(ONLY_SUBTASK, None).await.unwrap();
+    assert_eq!(take(reader.as_mut(), 2).await.unwrap(), texts(3..5));
+    let committed = wait::until("the commit", async || {
+        let offsets =
+            topics.kafka.admin().list_consumer_group_offsets("automatic", Default::default()).await?;
+        Ok(offsets.into_values().flatten().any(|found| found.offset == Some(5)))
+    });
+    committed.await.unwrap();
 }
 
 #[tokio::test]

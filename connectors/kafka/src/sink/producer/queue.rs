@@ -157,7 +157,9 @@ impl Queue {
     }
 
     fn retry(&mut self, error: KrafkaError, now: Instant, settings: &Settings) -> Result<(), KrafkaError> {
-        if !error.is_retriable() {
+        // An idempotent retry cannot duplicate records, and it is how a transaction waits for its coordinator.
+        let is_exhausted = self.stamp == BatchSequence::NONE && self.failures >= settings.retries;
+        if !error.is_retriable() || is_exhausted {
             return Err(error);
         }
         self.failures += 1;
@@ -239,6 +241,19 @@ mod tests {
         assert_eq!(f.send(), (0, 1, 3));
         f.answer(ErrorCode::None, 0).unwrap();
         assert_eq!((f.queue.bytes, f.due_after(true)), (0, None));
+    }
+
+    #[test]
+    fn retries_are_counted_only_where_they_may_duplicate() {
+        for stamp in [BatchSequence::NONE, STAMP] {
+            let mut f =
+                Fixture { settings: Settings::with(&[("retries", "1")]).unwrap(), ..Fixture::new(stamp) };
+            f.push(1);
+            for is_retried in [true, stamp == STAMP] {
+                f.send();
+                assert_eq!(f.answer(ErrorCode::NotLeaderForPartition, 0).is_ok(), is_retried);
+            }
+        }
     }
 
     #[test]

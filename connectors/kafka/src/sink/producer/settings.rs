@@ -14,7 +14,6 @@ const BATCH_BYTES: usize = 256 << 10;
 const KAFKA_BATCH_BYTES: usize = 16 << 10;
 /// The most that the headers of a request, of a batch and of a record take, with the longest topic name.
 const HEADER_BYTES: usize = 512;
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// How a producer batches, waits and retries.
 #[derive(Debug, Clone)]
@@ -38,7 +37,10 @@ pub struct Settings {
     pub request_timeout: Duration,
     /// How long a batch may take from its first record to its acknowledgement, retries included.
     pub delivery_timeout: Duration,
+    /// How often a batch is sent again, unless brokers drop repeats.
+    pub retries: u32,
     first_backoff: Duration,
+    backoff_max: Duration,
 }
 
 impl Settings {
@@ -64,9 +66,11 @@ impl Settings {
             linger: duration("linger.ms", 5),
             is_linger_set: properties.duration("linger.ms").is_some(),
             block_timeout: duration("max.block.ms", 60_000),
-            request_timeout: duration("request.timeout.ms", 30_000),
+            request_timeout: properties.request_timeout(),
             delivery_timeout: duration("delivery.timeout.ms", 120_000),
-            first_backoff: duration("retry.backoff.ms", 100).min(BACKOFF_MAX),
+            retries: properties.size("retries").map_or(u32::MAX, i32::unsigned_abs),
+            first_backoff: duration("retry.backoff.ms", 100),
+            backoff_max: duration("retry.backoff.max.ms", 1_000),
         };
         match settings.contradiction() {
             None => Ok(settings),
@@ -111,7 +115,9 @@ impl Settings {
 
     /// Returns how long to wait after the given number of failed attempts.
     pub fn backoff(&self, failures: u32) -> Duration {
-        self.first_backoff.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(BACKOFF_MAX)
+        self.first_backoff
+            .saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)))
+            .min(self.backoff_max)
     }
 }
 
