@@ -24,7 +24,7 @@ mod look_back;
 mod signature;
 pub mod text;
 mod sample;
-mod varint;
+pub mod varint;
 mod epoch_time;
 mod spelling;
 mod rebase;

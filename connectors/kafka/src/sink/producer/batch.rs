@@ -8,6 +8,7 @@ use krafka::{
     },
     Compression, KrafkaError,
 };
+use thalweg_formats::{avro::binary::put_long, varint::zigzag};
 use tokio::time::Instant;
 
 const HEADER_BYTES: usize = 61;
@@ -101,13 +102,13 @@ impl Batch {
                 .map(varint_bytes);
         let out = &mut self.records;
         // The attributes take one byte.
-        put_varint((1 + varints.iter().sum::<usize>() + record.bytes()) as i64, out);
+        put_long(out, (1 + varints.iter().sum::<usize>() + record.bytes()) as i64);
         out.push(0);
-        put_varint(delay_ms, out);
-        put_varint(offset, out);
+        put_long(out, delay_ms);
+        put_long(out, offset);
         put_part(record.key.as_deref(), out);
         put_part(record.value.as_deref(), out);
-        put_varint(headers, out);
+        put_long(out, headers);
         for header in &record.headers {
             put_part(Some(&header.key[..]), out);
             put_part(header.value.as_deref(), out);
@@ -170,26 +171,12 @@ fn length(part: Option<&[u8]>) -> i64 {
 
 #[inline]
 fn put_part(part: Option<&[u8]>, out: &mut Vec<u8>) {
-    put_varint(length(part), out);
+    put_long(out, length(part));
     out.extend_from_slice(part.unwrap_or_default());
-}
-
-fn zigzag(number: i64) -> u64 {
-    ((number << 1) ^ (number >> 63)) as u64
 }
 
 fn varint_bytes(number: i64) -> usize {
     (zigzag(number) | 1).ilog2() as usize / 7 + 1
-}
-
-#[inline]
-fn put_varint(number: i64, out: &mut Vec<u8>) {
-    let mut rest = zigzag(number);
-    while rest >= 0x80 {
-        out.push(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.push(rest as u8);
 }
 
 #[cfg(test)]
