@@ -44,6 +44,7 @@ zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $ha
 kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
 kafka-old        | services |  3 | services 2 kafka_old::         | java kafka-old | $harness
 schema-registry  | services |  2 | services 3 schema_registry::   | kafka schema-registry python-tools | $harness $python
+hive-metastore   | services |  2 | services 2 hive_metastore::    | hive-metastore | $harness
 flume            | services |  3 | services 3 flume::             | flume hadoop openssl | $harness
 postgres         | services |  3 | services 2 postgres::          | postgres pgbouncer openssl | $harness
 hbase            | services |  3 | services 3 hbase::             | hbase javac openssl | $harness

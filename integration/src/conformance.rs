@@ -6,6 +6,7 @@
 
 mod sinks;
 mod sources;
+mod stored;
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -13,7 +14,7 @@ use tempfile::TempDir;
 use thalweg::{Client, Execution};
 use thalweg_graph::JobId;
 
-pub use self::{sinks::*, sources::*};
+pub use self::{sinks::*, sources::*, stored::*};
 use crate::{
     deployment::{Deployment, Exchange},
     expect::{assert_contains, failure, text, unwrapped},
@@ -60,6 +61,12 @@ pub trait Subject: Sync {
     /// Returns the ROW column that holds the [`COLUMNS`], for a system with column families.
     fn family(&self) -> Option<&str> {
         None
+    }
+
+    /// Returns whether the tables exist only in a catalog. [`create`](Self::create) then returns a script that
+    /// selects the database `name`, which has the table as `t`, with `_` for spaces in its columns' names.
+    fn is_catalog(&self) -> bool {
+        false
     }
 
     /// Returns the secrets in the options, which no plan or error may show.
@@ -171,15 +178,18 @@ impl<'a> Session<'a> {
         let fields = subject.family().map_or(fields.clone(), |family| format!("{family} ROW<{fields}>"));
         let key = if subject.can(Capability::Upsert) { ", PRIMARY KEY (id) NOT ENFORCED" } else { "" };
         let shown = COLUMNS.map(|(name, _)| format!("{} AS `{name}`", session.column(name))).join(", ");
-        let script = format!(
-            "CREATE TABLE t (id BIGINT NOT NULL, {fields} {key}) WITH ({}); CREATE VIEW v AS SELECT id, {shown} FROM t;",
-            session.options
-        );
-        session.run(&script).await;
+        let table = match subject.is_catalog() {
+            true => session.options.clone(),
+            false => {
+                format!("CREATE TABLE t (id BIGINT NOT NULL, {fields} {key}) WITH ({})", session.options)
+            }
+        };
+        session.run(&format!("{table}; CREATE TEMPORARY VIEW v AS SELECT id, {shown} FROM t")).await;
         session
     }
 
     fn column(&self, name: &str) -> String {
+        let name = name.replace(' ', if self.subject.is_catalog() { "_" } else { " " });
         self.subject.family().map_or(format!("t.`{name}`"), |family| format!("t.{family}.`{name}`"))
     }
 
@@ -267,7 +277,10 @@ impl<'a> Session<'a> {
         });
         let (rows, names) = (rows.collect::<Vec<_>>(), COLUMNS.map(|(name, _)| format!("`{name}`")));
         let (rows, names) = (rows.join(", "), names.join(", "));
-        self.run(&format!("CREATE VIEW samples AS SELECT * FROM (VALUES {rows}) AS s (id, {names})")).await;
+        self.run(&format!(
+            "CREATE TEMPORARY VIEW samples AS SELECT * FROM (VALUES {rows}) AS s (id, {names})"
+        ))
+        .await;
         self.insert("samples").await;
         samples.sort();
         samples
@@ -276,7 +289,7 @@ impl<'a> Session<'a> {
     /// Declares the table `numbers`, whose column `i` counts from 1.
     async fn declare_numbers(&mut self, count: u32) {
         self.run(&format!(
-            "CREATE TABLE numbers (i BIGINT NOT NULL, pt AS PROCTIME()) WITH ('connector' = 'datagen',
+            "CREATE TEMPORARY TABLE numbers (i BIGINT NOT NULL, pt AS PROCTIME()) WITH ('connector' = 'datagen',
                'fields.i.kind' = 'sequence', 'fields.i.start' = '1', 'fields.i.end' = '{count}')"
         ))
         .await;

@@ -20,7 +20,7 @@ pub mod tpch_data;
 pub mod http;
 pub mod web_hdfs;
 pub mod namespaces;
-mod service;
+pub mod service;
 pub mod hadoop;
 #[cfg(feature = "drivers")]
 pub mod kafka;

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 
 /// Waits until the service is ready. Returns its data directory, and the process that keeps it running.
-pub(crate) fn start(name: &str, mut run_script: Command) -> Result<(PathBuf, Child)> {
+pub fn start(name: &str, mut run_script: Command) -> Result<(PathBuf, Child)> {
     let mut guard = run_script
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -72,10 +72,13 @@ pub async fn a_copy_with_inferred_columns_keeps_every_value(subject: &dyn Subjec
     source.insert_samples().await;
     source.insert(&rows_of("99", "1", "'new'", "(VALUES (1))")).await;
     target.insert_samples().await;
-    let script = format!(
-        "CREATE TABLE a WITH ({}); CREATE TABLE b WITH ({}); INSERT INTO b SELECT * FROM a",
-        source.options, target.options
-    );
+    let script = match subject.is_catalog() {
+        true => format!("INSERT INTO t SELECT * FROM {}.t", source.name),
+        false => format!(
+            "CREATE TABLE a WITH ({}); CREATE TABLE b WITH ({}); INSERT INTO b SELECT * FROM a",
+            source.options, target.options
+        ),
+    };
     target.run(&script).await;
     let expected = source.run("SELECT * FROM v ORDER BY id").await;
     assert_eq!(target.run("SELECT DISTINCT * FROM v ORDER BY id").await, expected);

@@ -1,6 +1,8 @@
 //! Changes a table during a scan and before a restore. The guarantees that `EXPLAIN` shows decide which rows
 //! the scan may return.
 
+use std::time::UNIX_EPOCH;
+
 use anyhow::Result;
 use tempfile::TempDir;
 use thalweg_graph::JobId;
@@ -13,15 +15,23 @@ use crate::{
 
 /// More than one batch.
 const ROWS: u32 = 20_000;
-const SCAN: &str = "INSERT INTO scanned SELECT id, n FROM v";
+const SCAN: &str = "INSERT INTO scanned SELECT id, n, CURRENT_ROW_TIMESTAMP() FROM v";
 
-/// Writes a new version of the table after the scan's first rows.
+/// Writes a new version of the table after the scan's first rows. If that comes too late, tries a slower scan.
 pub async fn a_scan_of_a_changing_table_reads_as_declared(subject: &dyn Subject) {
-    let mut scan = Scan::start(subject, "conformance_changed", 3_000).await;
-    scan.change_table().await;
-    let ended = scan.reader.client.wait(scan.job).await;
-    let is_one_version = scan.guarantees.contains("reads one version");
-    scan.check(ended, is_one_version).await;
+    for (name, rows_per_second) in
+        [("conformance_changed", 2_000), ("conformance_slower", 500), ("conformance_slowest", 120)]
+    {
+        let mut scan = Scan::start(subject, name, rows_per_second).await;
+        scan.change_table().await;
+        let changed_ms = now_ms();
+        let ended = scan.reader.client.wait(scan.job).await;
+        let is_one_version = scan.guarantees.contains("reads one version");
+        if scan.check(ended, is_one_version, changed_ms).await {
+            return;
+        }
+    }
+    panic!("every scan was nearly over before its table had changed");
 }
 
 /// Writes a new version between a savepoint and its restore, unless the source resumes by row count.
@@ -31,9 +41,17 @@ pub async fn a_restored_scan_resumes_as_declared(subject: &dyn Subject) {
     if !scan.guarantees.contains("resumes by row count") {
         scan.change_table().await;
     }
+    let restored_ms = now_ms();
     let ended = scan.reader.client.sql(SCAN).await.map(drop);
     let is_one_version = scan.guarantees.contains("resumes exactly");
-    scan.check(ended, is_one_version).await;
+    assert!(
+        scan.check(ended, is_one_version, restored_ms).await,
+        "the scan was nearly over at its savepoint"
+    );
+}
+
+fn now_ms() -> u128 {
+    UNIX_EPOCH.elapsed().unwrap().as_millis()
 }
 
 /// A stream that copies the table into local files. The column `n` holds the table's version.
@@ -58,7 +76,8 @@ impl<'a> Scan<'a> {
         let mut reader = Session::connect(subject, name, writer.options.clone(), EMBEDDED).await;
         let folder = reader.throttle(rows_per_second).await;
         let ddl = format!(
-            "CREATE TABLE scanned (id BIGINT, n INT) WITH ('connector' = 'filesystem', 'format' = 'csv',
+            "CREATE TEMPORARY TABLE scanned (id BIGINT, n INT, read_at TIMESTAMP_LTZ(3))
+             WITH ('connector' = 'filesystem', 'format' = 'csv',
                'path' = 'file://{}/scanned', 'sink.rolling-policy.rollover-interval' = '1 ms')",
             folder.path().display()
         );
@@ -80,16 +99,20 @@ impl<'a> Scan<'a> {
         self.writer.run(&format!("INSERT {verb} t {rows}")).await;
     }
 
-    async fn check(&mut self, ended: Result<()>, is_one_version: bool) {
+    /// Checks the rows. Returns whether the scan noticed the change, or read a third of them after `since_ms`.
+    async fn check(&mut self, ended: Result<()>, is_one_version: bool, since_ms: u128) -> bool {
         if is_one_version {
             assert_eq!(self.writer.run("SELECT MAX(n) FROM scanned").await, "1", "{}", self.guarantees);
             // The version may be gone. The error then names the table or its file.
             if let Err(error) = &ended {
-                return assert_contains(&format!("{error:#}"), &[self.writer.name]);
+                assert_contains(&format!("{error:#}"), &[self.writer.name]);
+                return true;
             }
         }
         ended.unwrap();
         let counts = self.writer.run("SELECT COUNT(*), COUNT(DISTINCT id) FROM scanned WHERE id > 0").await;
         assert_eq!(counts, format!("{ROWS},{ROWS}"), "{}", self.guarantees);
+        let late = format!("SELECT COUNT(*) FROM scanned WHERE read_at > TO_TIMESTAMP_LTZ({since_ms}, 3)");
+        self.writer.run(&late).await.parse::<u32>().unwrap() > ROWS / 3
     }
 }

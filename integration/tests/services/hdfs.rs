@@ -2,6 +2,7 @@
 
 mod closing;
 mod commits;
+mod conformance;
 mod data_node;
 mod file_system;
 mod impersonation;

@@ -11,6 +11,7 @@ mod flume;
 mod hadoop_sites;
 mod hbase;
 mod hdfs;
+mod hive_metastore;
 mod kafka;
 mod kafka_old;
 mod kerberos;

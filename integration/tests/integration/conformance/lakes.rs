@@ -4,28 +4,24 @@
 use std::fs;
 
 use anyhow::Result;
-use arrow::{
-    array::AsArray as _,
-    compute::cast,
-    datatypes::{DataType, Int64Type},
-};
 use async_trait::async_trait;
 use serde_json::json;
 use tempfile::TempDir;
 use thalweg_integration::{
-    conformance::{COLUMNS, Capability, Subject},
+    conformance::{COLUMNS, Capability, Subject, stored_in_batches},
     deployment::Deployment,
 };
 
 enum Lake {
     Iceberg(TempDir),
+    KeyedIceberg(TempDir),
     Delta(TempDir),
 }
 
 impl Lake {
     fn options(&self, name: &str) -> String {
         match self {
-            Self::Iceberg(folder) => format!(
+            Self::Iceberg(folder) | Self::KeyedIceberg(folder) => format!(
                 "'connector' = 'iceberg', 'catalog-type' = 'hadoop', 'warehouse' = '{}',
                  'catalog-database' = 'd', 'catalog-table' = '{name}'",
                 folder.path().display()
@@ -47,8 +43,9 @@ impl Subject for Lake {
             fs::write(log.join("00000000000000000000.json"), first_delta_version())?;
         } else {
             let columns = COLUMNS.map(|(name, data_type)| format!("`{name}` {data_type}")).join(", ");
+            let key = if self.can(Capability::Upsert) { ", PRIMARY KEY (id) NOT ENFORCED" } else { "" };
             let script = format!(
-                "CREATE TABLE t (id BIGINT NOT NULL, {columns}) WITH ({options});
+                "CREATE TABLE t (id BIGINT NOT NULL, {columns} {key}) WITH ({options});
                  INSERT INTO t (id) SELECT 1 WHERE FALSE"
             );
             Deployment::Embedded(1).client().await.sql(&script).await?;
@@ -58,17 +55,11 @@ impl Subject for Lake {
 
     async fn stored(&self, name: &str) -> Result<Vec<(i64, Option<String>)>> {
         let script = format!("CREATE TABLE t WITH ({}); SELECT id, txt FROM t", self.options(name));
-        let mut rows = Vec::new();
-        for batch in Deployment::Embedded(1).client().await.sql(&script).await? {
-            let texts = cast(&batch["txt"], &DataType::Utf8)?;
-            let texts = texts.as_string::<i32>().iter().map(|text| text.map(str::to_owned));
-            rows.extend(batch["id"].as_primitive::<Int64Type>().values().iter().copied().zip(texts));
-        }
-        Ok(rows)
+        stored_in_batches(&Deployment::Embedded(1).client().await.sql(&script).await?)
     }
 
     fn can(&self, capability: Capability) -> bool {
-        capability != Capability::Upsert
+        capability != Capability::Upsert || matches!(self, Self::KeyedIceberg(_))
     }
 }
 
@@ -90,6 +81,12 @@ mod iceberg {
     use super::{Lake, TempDir};
 
     thalweg_integration::conformance_tests!(Lake::Iceberg(TempDir::new().unwrap()); sources sinks copies);
+}
+
+mod keyed_iceberg {
+    use super::{Lake, TempDir};
+
+    thalweg_integration::conformance_tests!(Lake::KeyedIceberg(TempDir::new().unwrap()); sinks);
 }
 
 mod delta {

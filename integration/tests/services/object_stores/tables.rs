@@ -1,17 +1,11 @@
 //! Reads and writes tables in each store.
 
 use anyhow::Result;
-use arrow::{
-    array::AsArray as _,
-    compute::cast,
-    datatypes::{DataType, Int64Type},
-};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use thalweg::Client;
 use thalweg_integration::{
-    conformance::{Capability, Subject},
+    conformance::{Capability, Subject, stored_in_files},
     deployment::Deployment,
     expect::{assert_contains, failure},
     object_stores::{Minio, REQUEST_LOG, Store, azurite, count_requests, gcs},
@@ -36,17 +30,7 @@ impl Subject for ParquetTables {
     }
 
     async fn stored(&self, name: &str) -> Result<Vec<(i64, Option<String>)>> {
-        let mut rows = Vec::new();
-        for file in self.0.files(name).await? {
-            for batch in ParquetRecordBatchReader::try_new(file, 1024)? {
-                let batch = batch?;
-                let (ids, texts) =
-                    (batch["id"].as_primitive::<Int64Type>(), cast(&batch["txt"], &DataType::Utf8)?);
-                let texts = texts.as_string::<i32>().iter().map(|text| text.map(str::to_owned));
-                rows.extend(ids.values().iter().copied().zip(texts));
-            }
-        }
-        Ok(rows)
+        stored_in_files(self.0.files(name).await?)
     }
 
     fn can(&self, capability: Capability) -> bool {
