@@ -17,7 +17,7 @@ use thalweg_connector_core::{
         Capabilities, Committer, Mutator, TableCatalog, TableLookup, TableSink, TableSource, UndoableCommit,
     },
     error::{Error, Result},
-    guarantees::{LossPolicy, SinkGuarantees, SourceGuarantees},
+    guarantees::{LossPolicy, Resume, SinkGuarantees, SourceGuarantees},
     lookup::{FULL_CACHE_OPTIONS, FullCache},
     options::{COMMON_OPTIONS, DeclaredOptions, TableOptions},
     provider::Provider,
@@ -140,8 +140,9 @@ impl TableCatalog for FilesystemConnector {
 
 #[async_trait]
 impl TableSource for FilesystemConnector {
-    fn source_guarantees(&self, _table: &TableDescriptor) -> SourceGuarantees {
-        SourceGuarantees::EXACT
+    fn source_guarantees(&self, table: &TableDescriptor) -> SourceGuarantees {
+        let resume = if is_watched(table) { Resume::Exact } else { Resume::ByFile };
+        SourceGuarantees { resume, ..SourceGuarantees::EXACT }
     }
 
     fn is_bounded(&self, table: &TableDescriptor) -> bool {

@@ -35,7 +35,7 @@ use crate::sql_type::SqlType;
 pub use super::exact::fits;
 pub(crate) use common_decimals::{CommonDecimals, guarded_cast};
 pub use decimal::parse_decimal;
-pub use fit::fit;
+pub use fit::{fit, pad};
 pub use from_text::{parse_date, parse_timestamp};
 pub use named::NamedCasts;
 pub use nested::map_children;
@@ -134,6 +134,15 @@ pub fn cast(column: &ArrayRef, target: &DataType, session: &Session) -> Result<A
         }
         (DataType::Timestamp(..) | DataType::Date32 | DataType::Time32(_) | DataType::Time64(_), _) => {
             from_date_time(column, target, session)
+        }
+        (DataType::Float32 | DataType::Float64, DataType::Decimal128(..)) if !session.lenient => {
+            let decimals = number::cast(column, target)?;
+            if decimals.null_count() > column.null_count() {
+                crate::guarantees::warn(
+                    "NaN, an infinity or too large a number is NULL as a DECIMAL; TRY_CAST does not warn",
+                );
+            }
+            Ok(decimals)
         }
         _ => number::cast(column, target),
     }

@@ -7,14 +7,17 @@ mod unscaled;
 mod decimal;
 mod text_choices;
 mod floats;
-mod float_plans;
 mod products;
 mod comparisons;
 mod comparison_casts;
+mod number_texts;
+mod nested_floats;
+mod float_plans;
 mod interval;
 mod interval_order;
 mod timestamps;
 mod xor;
+mod hive_floors;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -32,6 +35,7 @@ use super::{argument::Kind, builtin::Builtin, temporal};
 pub use comparison_casts::{COMPARISON_CAST, CheckedComparisons, ExactComparisons, exact_comparisons};
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
+pub use hive_floors::floor_exactly;
 pub use interval_order::IntervalOrder;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};
 pub(super) use timestamps::FinerConstants;
@@ -47,6 +51,9 @@ pub fn functions() -> Vec<Builtin> {
             .returns_by(decimal::product_type),
         products::function(),
         xor::function(),
+        hive_floors::function(),
+        text_choices::function(),
+        number_texts::function(),
         comparison_casts::function(),
         Builtin::internal("interval_times", interval::times)
             .takes(&[Kind::Any, Kind::Integer])
