@@ -127,7 +127,8 @@ impl Worker {
             let ending = ShutdownSignals::default();
             let resources = (server, compute, tmp_dirs);
             let running = tokio::spawn({
-                let (tasks, ending) = (Arc::clone(&tasks), ending.clone());
+                let tasks = Arc::clone(&tasks);
+                let ending = ending.clone();
                 async move {
                     let reclaiming = tokio::spawn(reclaim::run(Arc::clone(&tasks)));
                     let stopped = leader_link::run_until(
@@ -152,6 +153,11 @@ impl Worker {
     /// Lets the leader read the process's log lines about a job. Only the first call has an effect.
     pub fn serve_log(&self, read: impl Fn(JobId) -> JobLog + Send + Sync + 'static) {
         let _ = self.tasks.log.set(Box::new(read));
+    }
+
+    /// Sends the leader the log lines that `take` returns, with each heartbeat and before a task's new state.
+    pub fn forward_warnings(&self, take: fn() -> String) {
+        let _ = self.tasks.leader.warnings.set(take);
     }
 
     /// Starts a graceful shutdown: the worker notifies the leader and cancels its tasks.

@@ -7,7 +7,7 @@ use thalweg_graph::{
     JobGraph, SqlError,
     checkpoint::{Aspect, Aspects, Manifest, StateMeaning},
     options::{MAX_PARALLELISM, RECOVERY_ALLOW_CHANGED_FILTERS, RECOVERY_IGNORE_UNCLAIMED},
-    source::{ReplacedFile, SourceSplits},
+    source::{ReplacedFile, SourceSplits, file_of},
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::stream::ChainInput;
@@ -19,6 +19,9 @@ const UNCHECKED: &str = "unchecked";
 const REBUILT: &str = "rebuilt";
 const REFUSED: &str = "refused";
 const DROPPED: &str = "dropped";
+
+/// The first format in which a sum can retract a NaN or an infinity.
+const NON_FINITE_COUNTS_VERSION: u32 = 6;
 
 /// The first word of a change that concerns only filters.
 const FILTER: &str = "filter";
@@ -92,7 +95,25 @@ pub fn restore(graph: &mut JobGraph, manifest: &Manifest) -> Result<(), SqlError
             );
         }
     }
+    if manifest.version < NON_FINITE_COUNTS_VERSION {
+        for state in graph.state_meanings().iter().filter(|state| may_retract_floats(state)) {
+            tracing::warn!(
+                job = %graph.job,
+                "if a restored sum of `{}` is NaN or infinite, no retraction makes it finite again: start such a job \
+                 without state",
+                state.uid
+            );
+        }
+    }
     Ok(())
+}
+
+fn may_retract_floats(state: &StateMeaning) -> bool {
+    let calls = items(&state.aspects, Aspect::Aggregates);
+    let types = items(&state.aspects, Aspect::Types);
+    state.uid.starts_with("GroupAggregate")
+        && calls.iter().any(|call| call.starts_with("sum(") || call.starts_with("avg("))
+        && types.iter().any(|value| value.ends_with(" DOUBLE") || value.ends_with(" FLOAT"))
 }
 
 /// Counts the `stored` states that the job would restore.
@@ -266,6 +287,15 @@ fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
         // A position starts with the number of rows that were emitted.
         let read = positions.clone().filter(|at| !at.position.starts_with(b"0")).map(|at| at.split.as_str());
         let planned = vertex.sources.iter().flat_map(SourceSplits::names);
+        let files: BTreeSet<_> =
+            vertex.sources.iter().flat_map(SourceSplits::names).filter_map(file_of).collect();
+        for at in positions.clone().filter(|at| is_partly_read(&at.position)) {
+            if let Some(file) = file_of(&at.split).filter(|file| !files.contains(file)) {
+                tracing::warn!(
+                    "`{file}` was read in part, and has left the scan; its other rows are missing"
+                );
+            }
+        }
         if let Some(replaced) = ReplacedFile::find(read, positions.map(|at| at.split.as_str()), planned) {
             return Err(invalid(format!(
                 "`{uid}` was stopped in the middle of its table. Since then, {replaced}. Read the table's \
@@ -276,6 +306,10 @@ fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
         }
     }
     Ok(())
+}
+
+fn is_partly_read(position: &[u8]) -> bool {
+    !position.starts_with(b"0") && !String::from_utf8_lossy(position).contains(" end")
 }
 
 fn invalid(message: String) -> SqlError {
