@@ -7,16 +7,19 @@ mod unscaled;
 mod decimal;
 mod text_choices;
 mod floats;
-mod float_plans;
 mod products;
 mod comparisons;
 mod comparison_casts;
+mod number_texts;
+mod nested_floats;
+mod float_plans;
 mod interval;
 mod interval_order;
 mod timestamps;
 mod xor;
 mod checked_integers;
 mod overflow_checks;
+mod hive_floors;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -35,6 +38,7 @@ pub use checked_integers::Checked;
 pub use comparison_casts::{COMPARISON_CAST, CheckedComparisons, ExactComparisons, exact_comparisons};
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
+pub use hive_floors::floor_exactly;
 pub use interval_order::IntervalOrder;
 pub use overflow_checks::OverflowChecks;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};
@@ -51,6 +55,9 @@ pub fn functions() -> Vec<Builtin> {
             .returns_by(decimal::product_type),
         products::function(),
         xor::function(),
+        hive_floors::function(),
+        text_choices::function(),
+        number_texts::function(),
         comparison_casts::function(),
         Builtin::internal("interval_times", interval::times)
             .takes(&[Kind::Any, Kind::Integer])
