@@ -395,8 +395,10 @@ impl Server {
         if progress.try_next().await?.is_some_and(|now| !now.status.is_terminal()) {
             requested?;
             progress.count().await;
-            self.print_warnings(job).await;
+        } else if requested.is_err() {
+            return Ok(());
         }
+        self.print_warnings(job).await;
         Ok(())
     }
 }
