@@ -568,6 +568,41 @@ class Streams(HiveTest):
         job = self.follow(FOLLOW)
         self.other.sql("INSERT INTO t VALUES (2, 'b')")
         self.wait_for(1, 2)
+        # A compaction moves its output in before it deletes its inputs.
+        inputs = list(self.directory.glob("part-*"))
+        (self.directory / ".new").write_bytes(b"".join(file.read_bytes() for file in inputs))
+        (self.directory / ".new").rename(self.directory / "compacted")
+        self.spark(f"INSERT INTO {self.t} VALUES (3, 'c')")
+        for file in inputs:
+            file.unlink()
+        self.wait_for(1, 2, 3)
+        self.other.sql("INSERT OVERWRITE t VALUES (4, 'd')")
+        self.wait_for(1, 2, 3, 4)
+        job.cancel()
+
+    def test_a_table_without_partitions_keeps_the_positions_of_a_watched_directory(self) -> None:
+        self.sql("CREATE TABLE t (id INT, p STRING); INSERT INTO t VALUES (1, 'a')")
+        job = self.follow(f"{FOLLOW}, 'scan.parallelism' = '2'")
+        self.wait_for(1)
+        savepoint = job.stop_with_savepoint(str(self.folder / "savepoints"))
+        job = self.session.submit(f"INSERT INTO seen SELECT * FROM t /*+ OPTIONS({FOLLOW}) */", savepoint)
+        self.other.sql("INSERT INTO t VALUES (2, 'b')")
+        self.wait_for(1, 2)
+        job.cancel()
+
+    def test_subtasks_share_their_watermark(self) -> None:
+        self.sql(f"""CREATE TABLE t (ts TIMESTAMP(3), h INT) PARTITIONED BY (h);
+            CREATE TABLE seen (id INT) WITH ('sink.rolling-policy.rollover-interval' = '1 ms');
+            {STREAMING} SET 'execution.checkpointing.dir' = '{self.folder.as_uri()}';
+            CREATE TEMPORARY TABLE timed (WATERMARK FOR ts AS ts) WITH ({FOLLOW}, 'scan.parallelism' = '4') LIKE t""")
+        job = self.session.submit("""INSERT INTO seen SELECT MAX(h)
+            FROM TABLE(TUMBLE(TABLE timed, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end""")
+        self.other = self.new_session()
+        self.other.sql(f"{create_catalog('hive')} USE CATALOG hive; USE {self.db}")
+        for first in (0, 8, 16):
+            rows = (f"(TIMESTAMP '2026-01-01 {hour:02}:30:00', {hour})" for hour in range(first, first + 8))
+            self.other.sql(f"INSERT INTO t VALUES {', '.join(rows)}")
+            self.wait_for(*range(first + 7))
         job.cancel()
 
     def test_a_changed_column_fails_the_job(self):

@@ -359,6 +359,7 @@ async fn serve_commands(
                 // If the queue is full, the leader is still busy with earlier messages, so this heartbeat can
                 // be skipped.
                 let _ = session.sender.try_send(ToLeader::Heartbeat { tasks: sample, memory_used_bytes });
+                tasks.leader.send_warnings();
             }
             _ = probe.tick(), if watch.should_probe(last_received.elapsed()) => {
                 if watch.is_replaced().await {
@@ -422,7 +423,9 @@ async fn handle_command(
                 tasks.checkpoint(&attempts, &barrier);
             }
         }
-        ToWorker::TableWatermark { attempt, watermark_ms } => tasks.share_watermark(attempt, watermark_ms),
+        ToWorker::TableWatermark { attempt, highest_ms, polled_ms } => {
+            tasks.share_watermark(attempt, highest_ms, polled_ms)
+        }
         ToWorker::AlignSource { attempt, allowed_ms } => tasks.align_source(attempt, allowed_ms),
         ToWorker::ResultTaken { attempt, chunks } => tasks.result_taken(attempt, chunks),
         ToWorker::CheckpointCompleted { term, attempts, checkpoint } => {

@@ -34,9 +34,10 @@ fn replace(site: &Site, file: &str, old: &str, new: &str) {
 }
 
 /// Delivers twelve hours a day, each in its own file, and expects a window for all but the last two.
-fn assert_no_row_is_late(site: &Site, options: &str, deliver: impl Fn(u32)) {
+fn assert_no_row_is_late(site: &Site, options: &str, idle_ms: u32, deliver: impl Fn(u32)) {
     let script = format!(
-        "CREATE TABLE s (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE) WITH ({options});
+        "SET 'table.exec.source.idle-timeout' = '{idle_ms} ms';
+         CREATE TABLE s (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE) WITH ({options});
          SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(ts), INTERVAL '1' HOUR))
          GROUP BY window_start, window_end;"
     );
@@ -52,10 +53,19 @@ fn assert_no_row_is_late(site: &Site, options: &str, deliver: impl Fn(u32)) {
 
 #[test]
 fn subtasks_that_poll_an_iceberg_table_make_no_row_late() {
+    follow_iceberg(0);
+}
+
+#[test]
+fn subtasks_that_are_idle_between_polls_make_no_row_late() {
+    follow_iceberg(50);
+}
+
+fn follow_iceberg(idle_ms: u32) {
     let site = Site::new();
     sql(&site, &format!("{LAKE} CREATE TABLE t (ts TIMESTAMP(3), p INT) PARTITIONED BY (p)"));
     let options = format!("{ICEBERG}, 'streaming' = 'true', 'monitor-interval' = '200 ms'");
-    assert_no_row_is_late(&site, &options, |day| {
+    assert_no_row_is_late(&site, &options, idle_ms, |day| {
         let rows = (10..22).map(|hour| format!("(TIMESTAMP '2024-01-0{day} {hour}:00:00', {hour})"));
         sql(&site, &format!("{LAKE} INSERT INTO t VALUES {}", Vec::from_iter(rows).join(", ")));
     });
@@ -66,7 +76,7 @@ fn subtasks_that_watch_a_directory_make_no_row_late() {
     let site = Site::new();
     let options = "'connector' = 'filesystem', 'path' = '$SITE/in', 'format' = 'csv',
         'source.monitor-interval' = '100 ms', 'scan.parallelism' = '4'";
-    assert_no_row_is_late(&site, options, |day| {
+    assert_no_row_is_late(&site, options, 0, |day| {
         for hour in 10..22 {
             site.write(&format!("in/.new/{hour}.csv"), &format!("2024-01-0{day} {hour}:00:00\n"));
         }
@@ -98,6 +108,8 @@ fn a_uuid_equals_its_text() {
          SELECT i FROM t WHERE u = {text} AND s = u AND u IN ('other', {text})"
     );
     assert_eq!(sql(&site, &script), "1");
+    let legacy = "SET 'execution.runtime-mode' = 'streaming'; SET 'table.exec.legacy-plan' = 'true';";
+    assert!(!sql(&site, &format!("{LAKE} {legacy} EXPLAIN SELECT s = u FROM t")).contains("uuid_bytes"));
 }
 
 #[test]
@@ -159,4 +171,60 @@ fn an_overwrite_does_not_erase_a_column_that_the_data_has_gained() {
         assert_refused(&site, &format!("{catalog} {rewrite}"), "has the column `note`");
         assert_eq!(sql(&site, &format!("{catalog} ALTER TABLE t ADD note STRING; {rewrite}")), "2,paid");
     }
+}
+
+#[test]
+fn only_a_fixed_version_of_a_delta_table_resumes_exactly() {
+    let site = Site::new();
+    sql(&site, &format!("CREATE TABLE t (i INT) WITH ({DELTA}); INSERT INTO t VALUES (1)"));
+    for (option, words) in [("", "resumes by file"), (", 'versionAsOf' = '0'", "resumes exactly")] {
+        let plan = sql(&site, &format!("CREATE TABLE t WITH ({DELTA}{option}); EXPLAIN SELECT * FROM t"));
+        assert!(plan.contains(words), "{plan}");
+    }
+}
+
+#[test]
+fn a_scan_reads_the_appends_between_two_tags() {
+    let site = Site::new();
+    let inserts = [0, 1, 2, 3].map(|i| format!("INSERT INTO t VALUES ({i});")).concat();
+    sql(&site, &format!("{LAKE} CREATE TABLE t (i INT); {inserts}"));
+    let file = "lake/d/t/metadata/v5.metadata.json";
+    let mut metadata: Value = fs::read_to_string(site.path(file)).unwrap().parse().unwrap();
+    for (tag, index) in [("a", 0), ("c", 2)] {
+        let id = metadata["snapshots"][index]["snapshot-id"].clone();
+        metadata["refs"][tag] = json!({"type": "tag", "snapshot-id": id});
+    }
+    site.write(file, &metadata.to_string());
+    let query = |hint: &str| format!("{LAKE} SELECT i FROM t /*+ OPTIONS({hint}) */ ORDER BY i");
+    assert_eq!(sql(&site, &query("'start-tag' = 'a', 'end-tag' = 'c'")), "1|2");
+    assert_eq!(sql(&site, &query("'start-tag' = 'c'")), "3");
+    assert_eq!(sql(&site, &query("'end-tag' = 'a'")), "0");
+    assert_refused(&site, &query("'start-tag' = 'c', 'end-tag' = 'a'"), "no ancestor");
+    let delete = format!("CREATE TABLE t WITH ({ICEBERG}, 'start-tag' = 'a'); DELETE FROM t WHERE i = 0");
+    assert_refused(&site, &delete, "only for reading");
+}
+
+#[test]
+fn a_hint_sets_the_compression() {
+    let site = Site::new();
+    let insert = |hint: &str| {
+        format!(
+            "{LAKE} CREATE TABLE IF NOT EXISTS t (s STRING);
+             INSERT INTO t /*+ OPTIONS({hint}) */ SELECT REPEAT('a', 50000)"
+        )
+    };
+    sql(&site, &insert("'compression-codec' = 'uncompressed'"));
+    let file = fs::read_dir(site.path("lake/d/t/data")).unwrap().next().unwrap().unwrap();
+    assert!(file.metadata().unwrap().len() > 50_000);
+    assert_refused(&site, &insert("'compression-level' = '99'"), "no such compression level");
+}
+
+#[test]
+fn a_table_with_some_columns_fills_one_partition_from_another() {
+    let script = format!(
+        "CREATE TABLE a (i INT, note STRING, p INT) PARTITIONED BY (p) WITH ({ICEBERG});
+         INSERT INTO a VALUES (1, 'paid', 1); CREATE TABLE b (i INT, p INT) PARTITIONED BY (p) WITH ({ICEBERG});
+         INSERT OVERWRITE b SELECT i, 2 FROM b; SELECT * FROM a ORDER BY p"
+    );
+    assert_eq!(sql(&Site::new(), &script), "1,paid,1|1,,2");
 }

@@ -15,12 +15,15 @@ use datafusion::{
 };
 
 use crate::{
-    functions::{operators::COMPARISON_CAST, user::ExternalFunction},
+    functions::{
+        operators::{COMPARISON_CAST, Checked},
+        user::ExternalFunction,
+    },
     tree::Tree as _,
 };
 
 /// The functions that divide their first argument by their second.
-pub(crate) const DIVISIONS: &[&str] = &["decimal_divide", "mod"];
+pub(crate) const DIVISIONS: &[&str] = &["decimal_divide", "floor_divide", "mod"];
 
 /// The built-in functions that refuse some values. Most others return NULL instead.
 const CHECK_VALUES: &[&str] = &[
@@ -35,6 +38,7 @@ const CHECK_VALUES: &[&str] = &[
     "like_pattern",
     "map_from_arrays",
     "rand_integer",
+    "shifted_number",
     "refuse_loss",
     "scalar_subquery_value",
 ];
@@ -132,7 +136,7 @@ fn checks_arguments(expr: &PhysicalExprRef, input: &Schema) -> bool {
     }
 }
 
-/// Arithmetic on numbers wraps around or gives NULL. Adding a constant interval does not count: it fails only
+/// Unchecked arithmetic wraps around or gives NULL. Adding a constant interval does not count: it fails only
 /// at the end of a type's range, and the bounds of interval joins must move freely.
 fn may_overflow(expr: &PhysicalExprRef, input: &Schema) -> bool {
     let type_of = |value: &PhysicalExprRef| value.data_type(input).unwrap_or(DataType::Null);
@@ -153,7 +157,8 @@ fn may_overflow(expr: &PhysicalExprRef, input: &Schema) -> bool {
         // A checked cast to the common type of several decimals.
         Some(("cast_to" | COMPARISON_CAST, [_, _, _])) => matches!(type_of(expr), DataType::Decimal128(..)),
         Some(("timestampadd", [_, count, _])) => reads_columns(count),
-        _ => false,
+        Some((name, _)) => Checked::named(name).is_some(),
+        None => false,
     }
 }
 

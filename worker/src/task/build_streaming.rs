@@ -44,13 +44,14 @@ use thalweg_plan::{
     },
 };
 use tokio::sync::{mpsc, watch};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     checkpointing::Checkpointing,
     ended::TaskError,
     input::{
-        Alignment, EdgeInput, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput, Timing,
-        check_ranges,
+        Alignment, EdgeInput, FileCheck, PlanReader, PlannedSplit, SourceInput, TableWatermark, TaskInput,
+        Timing, check_ranges,
     },
     lookups,
     streaming::StreamingTask,
@@ -96,8 +97,8 @@ pub struct StreamingParts<'a> {
     pub completed: mpsc::Receiver<CheckpointId>,
     /// The highest watermark that watermark alignment allows.
     pub allowed: watch::Receiver<i64>,
-    /// The highest watermark among the subtasks of a source that polls a table.
-    pub table_watermark: watch::Receiver<i64>,
+    /// The leader's replies to a [`TableWatermark`].
+    pub table_watermark: watch::Receiver<(Option<i64>, Option<i64>)>,
     /// Receives the task's final snapshot.
     pub last: Arc<OnceLock<SubtaskSnapshot>>,
 }
@@ -149,7 +150,8 @@ impl StreamingParts<'_> {
             manifest.as_ref(),
             &connectors,
             &context,
-        )?;
+        )
+        .await?;
         let checkpointing = Checkpointing::new(
             self.descriptor.attempt,
             Arc::clone(&self.leader),
@@ -370,18 +372,19 @@ impl InputOpener<'_> {
         }
         let policy = self.policy_unless_exact(&plan).map_err(rejected)?;
         let whole = put_splits(plan, &self.descriptor.splits).map_err(rejected)?;
-        let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy)?;
+        let files = FileCheck::of(&whole, self.descriptor)?.filter(|_| !has_finished);
+        let reader = PlanReader::new(splits, batch_rows, Arc::clone(&self.context), restored, policy, files)?;
         let plan = Some((whole, self.context));
         Ok(SourceInput::new(uid.to_owned(), Box::new(reader), barriers, timing, plan, counters))
     }
 
-    /// Returns the loss policy of the scanned table, unless its connector declares that it resumes exactly.
+    /// Returns the loss policy of the scanned table, unless its splits always have the same rows.
     fn policy_unless_exact(&self, plan: &Plan) -> Result<Option<LossPolicy>, DataFusionError> {
         let mut policy = None;
         for_each_scan(plan, &mut |scan| {
             if let Scan::Connector(source) = scan
                 && let Some(declared) = self.connectors.source_guarantees(&source.scan.table)
-                && declared.resume != Resume::Exact
+                && !matches!(declared.resume, Resume::Exact | Resume::ByFile)
             {
                 policy = Some(LossPolicy::of(&source.scan.table));
             }
@@ -433,11 +436,16 @@ impl InputOpener<'_> {
                 let single_split =
                     TaskSplits { scan: scan.scan, partitions: vec![(own, vec![split.clone()])] };
                 let plan = put_splits(Arc::clone(plan), &[single_split])?;
-                planned.push(planned_split(split.display.clone(), plan, own as usize)?);
+                planned.push(planned_split(
+                    split.display.clone(),
+                    xxh3_64(&split.descriptor),
+                    plan,
+                    own as usize,
+                )?);
             }
         }
         if self.descriptor.splits.is_empty() {
-            planned.push(planned_split(format!("rows {own}"), Arc::clone(plan), own as usize)?);
+            planned.push(planned_split(format!("rows {own}"), 0, Arc::clone(plan), own as usize)?);
         }
         Ok(planned)
     }
@@ -459,9 +467,14 @@ impl InputOpener<'_> {
     }
 }
 
-fn planned_split(name: String, plan: Plan, partition: usize) -> Result<PlannedSplit, DataFusionError> {
+fn planned_split(
+    name: String,
+    version: u64,
+    plan: Plan,
+    partition: usize,
+) -> Result<PlannedSplit, DataFusionError> {
     Ok(match own_partition(&plan, partition)? {
-        Some(plan) => PlannedSplit { name, plan, partition: 0 },
-        None => PlannedSplit { name, plan, partition },
+        Some(plan) => PlannedSplit { name, version, plan, partition: 0 },
+        None => PlannedSplit { name, version, plan, partition },
     })
 }

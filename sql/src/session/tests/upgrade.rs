@@ -49,6 +49,7 @@ fn checkpoint(graph: &JobGraph) -> Manifest {
         job: graph.job,
         checkpoint: CheckpointId(1),
         triggered_ms: 0,
+        stops_job: false,
         key_groups: graph.options.get(&options::MAX_PARALLELISM).unwrap() as u16,
         statement: graph.statement.clone(),
         savepoint: true,
@@ -363,7 +364,6 @@ async fn a_corrected_query_keeps_the_plan_of_its_state() {
 #[tokio::test]
 async fn a_running_statement_is_not_refused() {
     for statement in [
-        "SELECT MAX(ABS(DISTINCT num)) FROM sales",
         "SELECT MAX(ABS(num) WITHIN GROUP (ORDER BY num)) FROM sales",
         "SELECT SUM(3)(num) FROM sales",
         "SELECT COUNT(DISTINCT s.*) FROM sales s",
@@ -385,6 +385,22 @@ async fn the_integers_of_a_python_table_keep_their_stored_type() {
     let widened = edited(query, "-1", "CAST(-1L AS BIGINT)");
     let script = format!("SET 'table.exec.narrow-bigint' = 'true'; {widened}");
     assert!(needs_legacy_plan(&plan(query).await, &script).await);
+}
+
+#[tokio::test]
+async fn integers_stay_checked_unless_the_state_needs_another_plan() {
+    for (query, stays_checked) in [
+        (BY_ITEM, true),
+        (NESTED, true),
+        (INTERVAL_JOIN, true),
+        ("SELECT MAX(ABS(num + shop + 1) * -num) FROM sales WHERE shop - 1 > 0 GROUP BY item + 1", true),
+        ("SELECT SUM(num * 3000000000) FROM sales", false),
+    ] {
+        let script = format!("SET 'table.exec.checked-integers' = 'true'; {query}");
+        let restored = rescaled(&plan(query).await, &script).await;
+        assert_eq!(restored.options.get(&options::CHECKED_INTEGERS).unwrap(), stays_checked, "{query}");
+        assert!(!restored.options.get(&options::LEGACY_PLAN).unwrap(), "{query}");
+    }
 }
 
 #[tokio::test]

@@ -1,20 +1,25 @@
 //! The arithmetic operators that behave differently in Flink and DataFusion: those on decimals,
 //! floating-point numbers, intervals and times.
 //!
-//! Integers need no changes. In both engines, overflow wraps around and division by zero fails.
+//! In both engines, integers wrap around and division by zero fails. [`OverflowChecks`] makes overflow fail too.
 
 mod unscaled;
 mod decimal;
 mod text_choices;
 mod floats;
-mod float_plans;
 mod products;
 mod comparisons;
 mod comparison_casts;
+mod number_texts;
+mod nested_floats;
+mod float_plans;
 mod interval;
 mod interval_order;
 mod timestamps;
 mod xor;
+mod checked_integers;
+mod overflow_checks;
+mod hive_floors;
 
 use arrow::datatypes::{DataType, IntervalUnit};
 use datafusion::{
@@ -29,10 +34,13 @@ use sqlparser::ast::BinaryOperator;
 
 use super::{argument::Kind, builtin::Builtin, temporal};
 
+pub use checked_integers::Checked;
 pub use comparison_casts::{COMPARISON_CAST, CheckedComparisons, ExactComparisons, exact_comparisons};
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
+pub use hive_floors::floor_exactly;
 pub use interval_order::IntervalOrder;
+pub use overflow_checks::OverflowChecks;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};
 pub(super) use timestamps::FinerConstants;
 pub use xor::XOR_OPERAND;
@@ -40,20 +48,27 @@ pub use xor::XOR_OPERAND;
 /// Returns the internal functions that replace operators.
 pub fn functions() -> Vec<Builtin> {
     let two = [Kind::Number, Kind::Number];
-    vec![
+    let mut functions = vec![
         Builtin::internal("decimal_divide", decimal::divide).takes(&two).returns_by(decimal::quotient_type),
         Builtin::internal("decimal_multiply", decimal::multiply)
             .takes(&two)
             .returns_by(decimal::product_type),
         products::function(),
         xor::function(),
+        hive_floors::function(),
+        text_choices::function(),
+        number_texts::function(),
         comparison_casts::function(),
         Builtin::internal("interval_times", interval::times)
             .takes(&[Kind::Any, Kind::Integer])
             .returns(interval::INTERVAL),
         Builtin::internal("decimal_plus", decimal::plus).takes(&two).returns_by(decimal::sum_type),
         Builtin::internal("decimal_minus", decimal::minus).takes(&two).returns_by(decimal::sum_type),
-    ]
+    ];
+    for operation in Checked::ALL {
+        functions.extend([operation.function(false), operation.function(true)]);
+    }
+    functions
 }
 
 /// Plans an arithmetic operator as a call of an internal function if DataFusion's operator would differ from

@@ -8,18 +8,21 @@ use datafusion::{
 
 use crate::{
     fallible::{DIVISIONS, is_fallible},
-    functions::conversion::{cast_call, cast_parts},
+    functions::{
+        conversion::{cast_call, cast_parts},
+        operators::Checked,
+    },
     tree::Tree as _,
 };
 
-/// Returns a condition that keeps all rows that `condition` keeps, if only casts and divisions can fail in it.
+/// Returns a condition that keeps all rows that `condition` keeps, if only casts and arithmetic can fail in it.
 pub(super) fn lenient_copy(condition: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
     let copy = condition.clone().transform_up(|part| lenient(part, schema).map(Transformed::yes))?;
     let copy = copy.data.is_not_false();
     Ok((!is_fallible(&copy, schema)).then_some(copy))
 }
 
-/// Makes a cast or a division return NULL where it would fail.
+/// Makes a cast, a division or checked arithmetic return NULL where it would fail.
 fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
     if !is_fallible(&expr, schema) {
         return Ok(expr);
@@ -29,6 +32,12 @@ fn lenient(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
             Expr::ScalarFunction(_) => cast_call(value, &target, true)?.unwrap_or_else(|| expr.clone()),
             _ => try_cast(value.clone(), target),
         });
+    }
+    if let Expr::ScalarFunction(call) = &expr
+        && let Some(operation) = Checked::named(call.name())
+        && !expr.get_type(schema)?.is_nested()
+    {
+        return Ok(operation.function(true).into_udf().call(call.args.clone()));
     }
     let divisor = match &mut expr {
         Expr::BinaryExpr(binary) if matches!(binary.op, Operator::Divide | Operator::Modulo) => {
