@@ -68,6 +68,12 @@ pub trait ScanPlanner: Debug + Send + Sync + 'static {
         false
     }
 
+    /// Returns how many partitions should process the rows of a scan's only split. See `RebalancedScans`.
+    #[doc(hidden)]
+    fn rebalanced_partitions(&self, _split: &Split) -> usize {
+        1
+    }
+
     /// Divides a scan into splits.
     async fn plan(&self, request: ScanRequest<'_>) -> Result<ScanPlan>;
 }
@@ -151,7 +157,12 @@ impl PlanScan for DatabaseTable {
         let num_rows = plan.rows.map_or(Precision::Absent, Precision::Inexact);
         let statistics = Statistics { num_rows, ..Statistics::new_unknown(&columns) };
         let assign = if is_streaming { assign_by_name } else { assign_by_size };
-        let splits = assign(plan.splits, parallelism);
+        let partitions_min = match &plan.splits[..] {
+            [only] if limit.is_none() => self.planner.rebalanced_partitions(only),
+            _ => 1,
+        };
+        let mut splits = assign(plan.splits, parallelism);
+        splits.resize(splits.len().max(partitions_min), Vec::new());
         Ok(Arc::new(ConnectorSourceExec::new(scan, columns, splits).with_statistics(statistics)))
     }
 }

@@ -46,6 +46,10 @@ impl ScanPlanner for JdbcPlanner {
         self.options.pushes_filters && filter::is_exact(filter, schema, self.options.database.dialect)
     }
 
+    fn rebalanced_partitions(&self, split: &Split) -> usize {
+        String::from_utf8_lossy(&split.descriptor).matches(SEPARATOR).count()
+    }
+
     async fn plan(&self, request: ScanRequest<'_>) -> Result<ScanPlan> {
         let options = JdbcOptions::of(&*self.keyring.revealed(request.table)?)?;
         let (connection, relation) = Relation::open(&options, "read table").await?;

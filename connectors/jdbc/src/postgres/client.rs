@@ -3,7 +3,16 @@
 //! A pool such as PgBouncer may give each transaction another server connection, which other clients use too.
 //! So no prepared statement and no setting may outlast a transaction.
 
-use std::{error::Error as _, io, sync::Arc, time::Duration};
+use std::{
+    error::Error as _,
+    io,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use thalweg_plan::functions::zone::Zone;
 use tokio::{sync::Mutex, task::JoinSet, time::timeout};
@@ -51,8 +60,12 @@ pub struct Session {
     pub server: Arc<Server>,
     /// Sets `currentSchema` for one transaction. Empty unless a pool has not passed it on at the login.
     pub local_settings: String,
-    /// Serializes lookups. A pool may release its server connection in the middle of pipelined requests.
-    pub lookups: Mutex<()>,
+    /// Held by the lookup that is sending. It is `true` while a transaction of pipelined lookups is open.
+    pub pipeline: Mutex<bool>,
+    /// The number of lookups that wait for `pipeline`.
+    pub waiting_lookups: AtomicUsize,
+    /// Counts the answers if there is a `socketTimeout`.
+    answers: AtomicUsize,
     _socket: JoinSet<()>,
 }
 
@@ -88,20 +101,35 @@ impl Session {
             // A connection error also fails the client's requests, which report it.
             let _ = connection.await;
         });
-        Ok(Self { client, server, local_settings: String::new(), lookups: Mutex::default(), _socket: socket })
+        Ok(Self {
+            client,
+            server,
+            local_settings: String::new(),
+            pipeline: Mutex::default(),
+            waiting_lookups: AtomicUsize::new(0),
+            answers: AtomicUsize::new(0),
+            _socket: socket,
+        })
     }
 
-    /// Waits for the server, for at most `socketTimeout`.
+    /// Waits for the server, until it has answered no request of the pipeline for `socketTimeout`.
     pub async fn answer<T>(
         &self,
         request: impl Future<Output = Result<T, tokio_postgres::Error>>,
     ) -> DriverResult<T> {
         let Some(limit) = self.server.url.socket_timeout else { return Ok(request.await?) };
-        let Ok(answer) = timeout(limit, request).await else {
-            let message = format!("no answer within {} s (`socketTimeout` in `url`)", limit.as_secs());
-            return Err(DriverError::new(ErrorKind::Transient, message));
-        };
-        Ok(answer?)
+        let mut request = pin!(request);
+        loop {
+            let answers = self.answers.load(Ordering::Relaxed);
+            if let Ok(answer) = timeout(limit, request.as_mut()).await {
+                self.answers.fetch_add(1, Ordering::Relaxed);
+                return Ok(answer?);
+            }
+            if answers == self.answers.load(Ordering::Relaxed) {
+                let message = format!("no answer within {} s (`socketTimeout` in `url`)", limit.as_secs());
+                return Err(DriverError::new(ErrorKind::Transient, message));
+            }
+        }
     }
 
     /// Runs statements in one request.

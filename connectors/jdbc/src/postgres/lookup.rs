@@ -1,10 +1,21 @@
-//! Fetches rows by key. The keys are array parameters.
+//! Fetches rows by key. The keys are array parameters, and concurrent requests are pipelined.
+//!
+//! A pool may release its server connection whenever the server reports that no transaction is open, even in the
+//! middle of the next request. So within a pipeline, one message ends a lookup's transaction and begins the next:
+//!
+//! ```text
+//! BEGIN | SELECT | COMMIT; BEGIN | SELECT | COMMIT
+//! ```
+//!
+//! The next pipeline waits for the last answer. `COMMIT` also ends a failed transaction.
+
+use std::sync::atomic::Ordering;
 
 use arrow::{
     array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch},
     compute::nullif,
 };
-use futures::TryStreamExt as _;
+use futures::{TryStreamExt as _, future::join4};
 
 use super::{
     client::Session,
@@ -25,7 +36,6 @@ pub async fn rows(
 ) -> DriverResult<Vec<RecordBatch>> {
     let values = key.iter().zip(values).map(|(mapped, values)| without_invalid(mapped, values));
     let values = values.collect::<DriverResult<Vec<_>>>()?;
-    let _guard = session.lookups.lock().await;
     let found = fetch(session, select, &query(select, key, false)?, &values).await;
     // A key may be no value of its column's type. Comparing texts cannot fail, but uses no index.
     if found.as_ref().is_err_and(|error| error.kind == ErrorKind::Permanent) && key.iter().any(has_text_form)
@@ -45,19 +55,36 @@ fn without_invalid(mapped: &Mapped, values: &ArrayRef) -> DriverResult<ArrayRef>
     nullif(texts, &invalid).map_err(|error| DriverError::new(ErrorKind::Permanent, error.to_string()))
 }
 
+/// It is not cancel safe: a lookup is cancelled only when its task ends, which closes the session.
 async fn fetch(
     session: &Session,
     select: &Select,
     sql: &str,
     values: &[ArrayRef],
 ) -> DriverResult<Vec<RecordBatch>> {
-    if session.local_settings.is_empty() {
-        return decoded(session, select, sql, values).await;
+    session.waiting_lookups.fetch_add(1, Ordering::Relaxed);
+    let mut is_open = session.pipeline.lock().await;
+    let is_last = session.waiting_lookups.fetch_sub(1, Ordering::Relaxed) == 1;
+    let is_first = !*is_open;
+    *is_open = !is_last;
+    if is_first && is_last && session.local_settings.is_empty() {
+        let found = decoded(session, select, sql, values).await;
+        // An error arrives before the end of its answer.
+        if found.as_ref().is_err_and(|error| error.kind != ErrorKind::Transient) {
+            session.run("").await?;
+        }
+        return found;
     }
-    session.run("BEGIN").await?;
-    let found = decoded(session, select, sql, values).await;
-    session.answer(session.client.batch_execute("ROLLBACK")).await?;
-    found
+    let begin = format!("{}BEGIN; {}", if is_first { "" } else { "COMMIT; " }, session.local_settings);
+    // The first poll sends the requests in this order, and then unlocks the pipeline unless it ends here.
+    let (begun, found, ended, _guard) = join4(
+        session.answer(session.client.batch_execute(&begin)),
+        decoded(session, select, sql, values),
+        async { if is_last { session.answer(session.client.batch_execute("COMMIT")).await } else { Ok(()) } },
+        async move { is_last.then_some(is_open) },
+    )
+    .await;
+    begun.and(ended).and(found)
 }
 
 async fn decoded(

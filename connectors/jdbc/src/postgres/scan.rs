@@ -8,7 +8,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 use arrow::array::RecordBatch;
 use futures::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
-    future::join_all,
+    future::{join_all, try_join_all},
     stream::{self, BoxStream},
 };
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
@@ -67,9 +67,10 @@ pub async fn open(session: Session, select: Select) -> DriverResult<Batches> {
         };
         let mut select = select.clone();
         select.conditions.push(condition);
-        ranges.push(copy(session, &select).await?);
+        ranges.push(async move { copy(session, &select).await }.boxed());
     }
-    Ok(merged(ranges))
+    // The server confirms a `COPY` only with its first rows, which a selective filter delays to the end.
+    Ok(merged(try_join_all(ranges).await?))
 }
 
 fn query(select: &Select) -> DriverResult<String> {
@@ -103,11 +104,12 @@ async fn divisible_pages(session: &Session, select: &Select) -> DriverResult<i64
 /// Opens up to `count` sessions in the snapshot of `first`. The scan does without those that fail.
 async fn share_snapshot(first: &Session, select: &Select, count: usize) -> DriverResult<Vec<Session>> {
     let snapshot = first.text("SELECT pg_export_snapshot()").await?.unwrap_or_default();
-    // Without `NOWAIT`, a session could queue behind an `ALTER TABLE` that waits for the first session.
+    // Without the timeout, a session could queue behind an `ALTER TABLE` that waits for the first session.
+    // `EXPLAIN` takes the locks. `LOCK TABLE` would refuse materialized views, and privileges on single columns.
     let begin = format!(
-        "{BEGIN_COPY}; SET TRANSACTION SNAPSHOT '{snapshot}'; LOCK TABLE {} IN ACCESS SHARE MODE NOWAIT;
-         SET LOCAL max_parallel_workers_per_gather = 0",
-        select.table.sql
+        "{BEGIN_COPY}; SET TRANSACTION SNAPSHOT '{snapshot}'; SET LOCAL max_parallel_workers_per_gather = 0;
+         SET LOCAL lock_timeout = 100; EXPLAIN {}; SET LOCAL lock_timeout TO DEFAULT",
+        query(select)?
     );
     let join = || async {
         let session = Session::open(Arc::clone(&first.server)).await.ok()?;

@@ -46,6 +46,14 @@ async fn nothing_outlasts_a_transaction() {
             numbers(100, "")
         );
         assert_eq!(text(&Deployment::Embedded(2).client().await.sql(&script).await.unwrap()), "5050");
+        // Many batches are pending at once. The key `b` fails the first query of each.
+        let pipelined = format!(
+            "{tables} {STREAMING} {} SELECT COUNT(*)
+             FROM (SELECT n % 100 + 1 AS n, IF(n % 2 = 0, 'a', 'b') AS s, pt FROM numbers) AS a
+             JOIN keyed FOR SYSTEM_TIME AS OF a.pt AS k ON a.n = k.n AND a.s = k.s",
+            numbers(100_000, "")
+        );
+        assert_eq!(text(&Deployment::Embedded(2).client().await.sql(&pipelined).await.unwrap()), "50000");
         pool.kill().await.unwrap();
     }
 }

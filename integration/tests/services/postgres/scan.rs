@@ -182,3 +182,18 @@ async fn the_connections_of_a_large_scan_share_one_snapshot() {
     assert_eq!(text(&rows.unwrap()), expected);
 }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ranges_have_their_own_connections_and_are_aggregated_in_parallel() {
+    let ddl = "CREATE VIEW backends AS SELECT n, pg_backend_pid() AS pid FROM generate_series(1, 100) AS n";
+    Postgres::shared().sql(ddl).await.unwrap();
+    let more = ", 'scan.partition.column' = 'n', 'scan.partition.num' = '2'";
+    for deployment in DEPLOYMENTS {
+        let mut client = deployment.client().await;
+        client.sql(&table("backends", "n INT, pid INT", more)).await.unwrap();
+        let rows = client.sql("SELECT SUM(n), COUNT(DISTINCT pid) FROM backends").await.unwrap();
+        assert_eq!(text(&rows), "5050,2", "{deployment}");
+        let plan = text(&client.sql("EXPLAIN SELECT SUM(n) FROM backends").await.unwrap());
+        assert!(plan.contains("Repartition") || plan.contains("REBALANCE"), "{plan}");
+    }
+}

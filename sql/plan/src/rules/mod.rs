@@ -10,6 +10,7 @@ mod join_hints;
 mod join_order;
 mod partition_totals;
 mod partitionwise_union;
+mod rebalanced_scans;
 mod runtime_filters;
 mod shared_aggregates;
 mod unmatched_build_rows;
@@ -137,6 +138,10 @@ fn common_rules() -> Vec<Rule> {
     rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
     rules.insert(before_requirements(&rules), Arc::new(guards::SoundWindows));
+    rules.insert(
+        rules.len().min(before_requirements(&rules) + 1),
+        Arc::new(rebalanced_scans::RebalancedScans),
+    );
     if let Some(rule) = rules.iter_mut().find(|rule| rule.name() == "LimitPushPastWindows") {
         *rule = Arc::new(guards::GuardedWindowLimits::default());
     }
