@@ -157,11 +157,11 @@ impl Recovery {
         completed: u64,
         writer: &mut dyn SinkWriter,
     ) -> Result<()> {
-        if self.last_progress.elapsed() >= self.repair_delay || self.replayed.len() == self.dirty.len() {
-            self.repair(writer).await?;
-        }
+        // A sink cannot tell a complete replay from a stalled one.
+        let seems_replayed =
+            self.last_progress.elapsed() >= self.repair_delay || self.replayed.len() == self.dirty.len();
         // The log ends with the job, so the table must be right before the savepoint is complete.
-        if barrier.then != AfterBarrier::GoOn {
+        if seems_replayed || barrier.then != AfterBarrier::GoOn {
             self.repair_early(writer).await?;
         }
         self.logged.clear();
@@ -191,7 +191,7 @@ impl Recovery {
         writer.prepare(checkpoint).await.map(drop)
     }
 
-    /// Repairs without waiting for the replay, and warns if that deletes a key which it has not reached.
+    /// Repairs before the end of the input, and warns if that deletes a key which the replay has not reached.
     async fn repair_early(&mut self, writer: &mut dyn SinkWriter) -> Result<()> {
         if self.dirty.is_empty() {
             return Ok(());
@@ -203,8 +203,9 @@ impl Recovery {
             .any(|row| changelog::weight(&weights, row) < 0 && !self.replayed.contains(&keys[row]))
         {
             self.policy.possible(
-                "the job was stopped or rescaled soon after a failure, so keys from after its checkpoint are deleted \
-                 until they are written again; check their undeclared columns and the rows that referred to them",
+                "keys that were written before a failure are deleted, because the replay has not written them again; \
+                 if it was stalled, stopped or rescaled, they return without their undeclared columns, so check \
+                 those and the rows that referred to them",
             );
         }
         self.repair(writer).await

@@ -177,3 +177,21 @@ async fn a_second_job_from_one_savepoint_is_noticed() {
         assert_eq!(claim_upserts(&FileSystems::default(), &url, JobId(job)).await.unwrap(), is_first);
     }
 }
+
+#[tokio::test]
+async fn a_repair_warns_if_the_replay_may_have_stalled() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    // With a single dispatcher, another test's thread could cache that nobody wants the warning.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
+    let _default = tracing::subscriber::set_default(subscriber);
+    for (replayed, warns) in [(&[[3, 30, 1], [4, 40, 1]][..], false), (&[[3, 30, 1]][..], true)] {
+        let job = Job::killed().await;
+        let mut restored = recovery(job.log("a", 1), 1, 1);
+        restored.repair_delay = Duration::ZERO;
+        let mut writer = job.open(restored).await;
+        write(&mut writer, replayed).await;
+        barrier(&mut writer, 3).await;
+        assert_eq!(std::fs::read_to_string(log.path()).unwrap().contains("stalled"), warns);
+    }
+}
