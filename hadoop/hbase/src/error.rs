@@ -45,6 +45,8 @@ pub enum Error {
     Authentication(String),
     #[error("HBase sent an invalid response: {0}; check that the cluster runs HBase 2")]
     Protocol(String),
+    #[error("the region server `{server}` is too old to report the end of a region; upgrade it to HBase 2")]
+    TooOld { server: String },
     #[error("{0}")]
     Remote(Exception),
     #[error("gave up after {seconds} s: {last}")]

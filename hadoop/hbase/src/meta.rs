@@ -78,7 +78,11 @@ pub async fn is_disabled(cluster: &Arc<Cluster>, table: &str) -> Result<bool> {
     let column = vec![column("table", &["state"])];
     let scan =
         Scan { column, start_row: row.clone(), stop_row: row, include_stop_row: true, ..Scan::default() };
-    let block = read(cluster, scan, Some(1)).await?;
+    let block = match read(cluster, scan, Some(1)).await {
+        // HBase 1 has the states of tables in ZooKeeper.
+        Err(error) if error.is("NoSuchColumnFamilyException") => return Ok(false),
+        block => block?,
+    };
     let Some(cell) = Cells(&block).next().transpose()? else { return Ok(false) };
     Ok(TableState::decode(cell.value)?.state == DISABLED)
 }

@@ -37,10 +37,13 @@ impl RegionScanner {
         let (response, cells): (ScanResponse, _) =
             self.cluster.call(&self.server, "Scan", &self.request, &[]).await?;
         // Taking the empty answer for a closed scanner as the region's end would lose rows.
-        let has_more = response.more_results_in_region.ok_or_else(|| Error::Unreachable {
-            server: self.server.clone(),
-            reason: "it has closed the scanner, or is older than HBase 2".to_owned(),
-        })?;
+        let Some(has_more) = response.more_results_in_region else {
+            let server = self.server.clone();
+            return Err(match self.request.scanner_id {
+                None => Error::TooOld { server },
+                Some(_) => Error::Unreachable { server, reason: "it has closed the scanner".to_owned() },
+            });
+        };
         let is_last = !has_more || response.more_results == Some(false) || self.request.close_scanner;
         let request = &mut self.request;
         (request.region, request.scan) = (None, None);

@@ -105,7 +105,14 @@ impl Scanner {
         let page = scanner.next().await?;
         // A server before HBase 1.4 ignores `include_start_row`.
         if Cells(&page.cells).next().transpose()?.is_some_and(|cell| *cell.row == self.last_row[..]) {
-            return Err(Error::Protocol("a resumed scanner repeats a row".to_owned()));
+            if rest.include_start_row.take().is_none() {
+                return Err(Error::Protocol("a resumed scanner repeats a row".to_owned()));
+            }
+            rest.start_row = [&self.last_row[..], &[0u8][..]].concat().into();
+            self.rest.take_if(|rest| rest.start_row == rest.stop_row);
+            self.open = None;
+            self.assembler = RowAssembler::default();
+            return Ok(Vec::new());
         }
         let (blocks, last_row) = self.assembler.add(&page)?;
         if let Some(row) = last_row {
