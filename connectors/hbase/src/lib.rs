@@ -11,6 +11,7 @@ mod shape;
 mod options;
 mod table;
 mod key_ranges;
+mod copy_check;
 mod rows;
 mod scan;
 mod reader;

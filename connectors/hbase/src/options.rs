@@ -16,7 +16,10 @@ use thalweg_hbase_client::{
     Table,
     settings::{FILE_PROPERTIES, QUORUM, ZNODE_PARENT, is_secure},
 };
-use thalweg_plan::{connect::INFERRED_COLUMNS, inferred_columns::UNLISTED};
+use thalweg_plan::{
+    connect::INFERRED_COLUMNS,
+    inferred_columns::{COPIES_CELLS, IS_COPIED, UNLISTED},
+};
 
 const PROPERTIES: &str = "properties.";
 
@@ -57,7 +60,9 @@ pub fn declared(given: TableOptions<'_>) -> DeclaredOptions {
 /// Checks all options, and returns the name of the table in HBase.
 pub fn checked_name(table: &TableDescriptor) -> Result<String> {
     let mut given = table.options.clone();
-    given.retain(|name, _| !name.starts_with(PROPERTIES) && name != UNLISTED);
+    given.retain(|name, _| {
+        !name.starts_with(PROPERTIES) && ![COPIES_CELLS, IS_COPIED, UNLISTED].contains(&name.as_str())
+    });
     options::check(table.connector(), &given, &[OPTIONS, KEYED_OPTIONS].concat())?;
     let name = TableOptions(&table.options).required(table.connector(), "table-name")?.to_owned();
     if !Table::is_valid_name(&name) {

@@ -15,6 +15,7 @@ use thalweg_hbase_client::{
 };
 
 use crate::{
+    copy_check::CopyCheck,
     decoder::Decoder,
     shape::{Shape, type_name},
     table::{Table, shown},
@@ -31,12 +32,13 @@ pub struct RowDecoder {
     columns: Vec<Column>,
     /// The indices of the columns that are NOT NULL.
     required: Vec<usize>,
+    pub copy_check: Option<CopyCheck>,
 }
 
 struct Column {
     family: String,
     field: FieldRef,
-    /// The value that stands for NULL. A column that is NOT NULL has none.
+    /// The value that stands for NULL. A column that is NOT NULL has none, and neither has a copy of cells.
     null: Option<Vec<u8>>,
     decoder: Decoder,
     /// The rows in the decoder. The NULLs of missing cells are added only before the next value.
@@ -79,16 +81,19 @@ impl RowDecoder {
             columns.extend(read.into_iter().map(|field| Column {
                 family: family.clone(),
                 field: Arc::clone(field),
-                null: field.is_nullable().then(|| null_value(table, field).to_vec()),
+                null: (field.is_nullable() && !table.copies_cells).then(|| null_value(table, field).to_vec()),
                 decoder: decoder(field),
                 rows: 0,
             }));
         }
         columns.sort_by(|a, b| a.name().cmp(&b.name()));
-        let required = (0..columns.len()).filter(|index| columns[*index].null.is_none()).collect();
+        let required = (0..columns.len()).filter(|index| !columns[*index].field.is_nullable()).collect();
         let keys = schema.index_of(shape.key.name()).ok().map(|_| decoder(&shape.key));
         let key = Arc::clone(&shape.key);
-        (Self { table: table.clone(), schema, key, keys, columns, required }, Selection::new(&families))
+        (
+            Self { table: table.clone(), schema, key, keys, columns, required, copy_check: None },
+            Selection::new(&families),
+        )
     }
 
     /// Decodes blocks that together hold whole rows. The decoder is of no use after an error.
@@ -97,6 +102,11 @@ impl RowDecoder {
         for block in blocks {
             for cell in Cells(block) {
                 let cell = cell.map_err(|error| self.table.failed("read", &error))?;
+                if let Some(check) = &mut self.copy_check
+                    && !check.has_column(&cell, &self.schema)?
+                {
+                    continue;
+                }
                 if row != Some(cell.row) {
                     self.end_row(row, rows)?;
                     (row, rows, next_column) = (Some(cell.row), rows + 1, 0);
@@ -138,6 +148,12 @@ impl RowDecoder {
     /// Ends the last of `rows`, if there is one.
     fn end_row(&mut self, row: Option<&[u8]>, rows: usize) -> Result<()> {
         let Some(row) = row else { return Ok(()) };
+        if let Some(check) = &mut self.copy_check
+            && !self.table.copies_cells
+            && self.columns.iter().any(|column| column.rows < rows)
+        {
+            check.warn_of_nulls();
+        }
         let is_bad_key = self.keys.as_mut().is_some_and(|keys| keys.append(row).is_none());
         let missing =
             self.required.iter().map(|index| &self.columns[*index]).find(|column| column.rows < rows);

@@ -21,10 +21,10 @@ use thalweg_connector_core::{
 };
 use thalweg_database::table::{ScanPlan, ScanPlanner, ScanRequest, read_splits};
 use thalweg_graph::source::Split;
-use thalweg_hbase_client::{KeyRange, Scanner};
+use thalweg_hbase_client::{KeyRange, Scanner, Selection};
 use thalweg_plan::exec::ConnectorScan;
 
-use crate::{key_ranges, rows::RowDecoder, shape::Shape, table::Table};
+use crate::{copy_check::CopyCheck, key_ranges, rows::RowDecoder, shape::Shape, table::Table};
 
 #[derive(Message)]
 struct Descriptor {
@@ -91,6 +91,7 @@ pub fn open(env: &Environment, request: &OpenScan<'_>) -> Result<SendableRecordB
 pub struct Scan {
     table: Table,
     shape: Shape,
+    copy_check: Option<CopyCheck>,
     schema: SchemaRef,
     read_fields: Vec<Option<Vec<String>>>,
     limit: usize,
@@ -112,13 +113,16 @@ impl Scan {
     ) -> Result<Self> {
         let (table, shape) = (Table::open(env, &scan.table)?, Shape::of(&scan.table)?);
         let (read_fields, limit) = (scan.read_fields.clone(), scan.limit.unwrap_or(usize::MAX));
-        Ok(Self { table, shape, schema, read_fields, limit, batch_rows: batch_rows.min(limit) })
+        let copy_check = CopyCheck::of(&scan.table, &shape);
+        Ok(Self { table, shape, copy_check, schema, read_fields, limit, batch_rows: batch_rows.min(limit) })
     }
 
     /// Reads the ranges of one split, in the order of their keys.
     pub fn pages(&self, ranges: &[KeyRange]) -> BoxStream<'static, Result<Page>> {
-        let (decoder, selection) =
+        let (mut decoder, selection) =
             RowDecoder::new(&self.table, &self.shape, self.schema.clone(), &self.read_fields);
+        decoder.copy_check = self.copy_check.clone();
+        let selection = if self.copy_check.is_some() { Selection::default() } else { selection };
         let scanner = Scanner::new(self.table.client.clone(), &selection, ranges, self.batch_rows);
         let reader = SplitReader { table: self.table.clone(), scanner, decoder, rows_left: self.limit };
         stream::try_unfold(reader, SplitReader::next).boxed()

@@ -1,4 +1,4 @@
-//! The at-least-once sink. Each flush has at most one put or delete for a key, and ends before the next begins.
+//! The at-least-once sink. Each flush has at most one put or delete for a cell, and ends before the next begins.
 //!
 //! The region servers set the timestamps, so the clocks of the workers do not matter.
 
@@ -124,7 +124,8 @@ impl FlushTarget for Target {
             client::Error::Remote(client::Exception { row: Some(row), .. }) => self.bad_row(row, &error),
             _ => self.table.failed("write", &error),
         })?;
-        self.next_write = (changes.deletes.num_rows() > 0).then(|| Instant::now() + AFTER_DELETE);
+        let has_deletes = mutations.rows.iter().any(|row| matches!(row.kind, Kind::DeleteColumn));
+        self.next_write = has_deletes.then(|| Instant::now() + AFTER_DELETE);
         Ok(bytes.len() as u64)
     }
 }
@@ -141,6 +142,10 @@ impl Target {
         for same_key in order.chunk_by(|a, b| keys[*a] == keys[*b]) {
             let key = keys[same_key[0]];
             let candidates = if self.ignores_nulls { same_key } else { &same_key[same_key.len() - 1..] };
+            let is_null =
+                |column: &Column<'_>| column.nulls.as_ref().is_some_and(|it| it.is_null(candidates[0]));
+            // HBase stores no row without a cell.
+            let deletes_nulls = self.table.copies_cells && !columns.iter().all(is_null);
             out.begin(Kind::Put, key);
             for (Column { family, field, nulls, .. }, encoder) in columns.iter().zip(&encoders) {
                 let bad = |problem: &str| {
@@ -149,7 +154,7 @@ impl Target {
                 let is_valid = |row: &&usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(**row));
                 let value = match candidates.iter().rfind(is_valid) {
                     Some(row) => encoder.encode(*row, &mut scratch),
-                    None if self.ignores_nulls => continue,
+                    None if self.ignores_nulls || deletes_nulls => continue,
                     None if field.is_nullable() => null_value(&self.table, field),
                     None => return Err(bad("is NOT NULL, and the query gives NULL for it")),
                 };
@@ -168,6 +173,13 @@ impl Target {
                 });
             }
             out.rows.pop_if(|row| row.cell_count == 0);
+            if deletes_nulls && columns.iter().any(is_null) {
+                out.begin(Kind::DeleteColumn, key);
+                for Column { family, field, .. } in columns.iter().filter(|column| is_null(column)) {
+                    let qualifier = field.name().as_bytes();
+                    out.add(Cell { row: key, family: family.as_bytes(), qualifier, value: &[] });
+                }
+            }
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use thalweg_hbase_client::{
     self as client, Cluster,
     settings::{self, Settings},
 };
+use thalweg_plan::inferred_columns::COPIES_CELLS;
 
 use crate::{decoder::Decoder, options};
 
@@ -25,6 +26,8 @@ pub struct Table {
     pub name: String,
     /// `null-string-literal`.
     pub null_string: String,
+    /// See [`COPIES_CELLS`].
+    pub copies_cells: bool,
     pub cell_bytes_max: usize,
 }
 
@@ -48,6 +51,7 @@ impl Table {
             cell_bytes_max: settings.cell_bytes_max,
             client: client::Table::new(Cluster::new(settings, outage::warn), &name),
             name,
+            copies_cells: table.options.contains_key(COPIES_CELLS),
             null_string: table.options.get("null-string-literal").map_or("null", String::as_str).to_owned(),
         })
     }

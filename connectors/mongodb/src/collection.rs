@@ -209,6 +209,11 @@ impl Collection {
             return Ok(());
         }
         for document in documents {
+            if self.loss_check.is_first_with_missing_field(columns, document) {
+                self.loss.possible(
+                    "fields that a document lacks are null in its copy; check queries with `$exists`, and sparse indexes",
+                );
+            }
             if let Err(error) = self.loss_check.check(columns, &self.options.stored_types, document) {
                 let what = self.bad_document(document, &error);
                 match self.loss_check.is_certain {

@@ -30,6 +30,7 @@ pub struct LossCheck {
     /// The number of columns, if they were inferred.
     inferred_columns: Option<usize>,
     has_warned: AtomicBool,
+    has_missed_field: AtomicBool,
 }
 
 impl LossCheck {
@@ -42,6 +43,7 @@ impl LossCheck {
             is_written_back: given.is_set(IS_WRITTEN_BACK),
             inferred_columns: given.is_set(INFERRED_COLUMNS).then_some(table.columns.len()),
             has_warned: AtomicBool::new(false),
+            has_missed_field: AtomicBool::new(false),
         }
     }
 
@@ -52,7 +54,8 @@ impl LossCheck {
 
     /// Returns whether a scan of these columns is to be checked.
     pub fn is_needed(&self, columns: &Fields) -> bool {
-        (self.is_written_back || self.needs_all_fields(columns)) && !self.has_warned.load(Ordering::Relaxed)
+        (self.is_copied || self.is_written_back || self.needs_all_fields(columns))
+            && !self.has_warned.load(Ordering::Relaxed)
     }
 
     /// Ends the checks after a warning.
@@ -60,10 +63,32 @@ impl LossCheck {
         self.has_warned.store(true, Ordering::Relaxed);
     }
 
+    /// Returns whether this is the first copied document that lacks a field, which the sink writes as null.
+    pub fn is_first_with_missing_field(&self, columns: &Fields, document: &RawDocument) -> bool {
+        if !self.is_copied || self.has_missed_field.load(Ordering::Relaxed) {
+            return false;
+        }
+        // Each value that is visited was expected by its parent.
+        let mut expected = columns.len();
+        let mut found = 0;
+        let visited = visit_fields(columns, document, &mut Vec::new(), &mut |_, value, data_type| {
+            found += usize::from(data_type.is_some());
+            expected += match (value, data_type) {
+                (RawBsonRef::Document(_), Some(DataType::Struct(fields))) => fields.len(),
+                (RawBsonRef::Document(map), Some(DataType::Map(..))) => map.into_iter().count(),
+                (RawBsonRef::Array(array), Some(DataType::List(_))) => array.into_iter().count(),
+                _ => 0,
+            };
+            Ok(())
+        });
+        visited.is_ok() && found < expected && !self.has_missed_field.swap(true, Ordering::Relaxed)
+    }
+
     /// Fails with the first value that is lost or changed.
     pub fn check(&self, columns: &Fields, types: &StoredTypes, document: &RawDocument) -> Visited {
         visit_fields(columns, document, &mut Vec::new(), &mut |path, value, data_type| match data_type {
             None if matches!(value, RawBsonRef::Null) => Ok(()),
+            None if path.len() == 1 && !self.needs_all_fields(columns) => Ok(()),
             None if self.is_written_back && is_kept_by_upsert(columns, path) => Ok(()),
             None => Err(BadValue::new(
                 "is not in the table's columns, and is left out; declare it, or raise `infer.sample-size`",
@@ -90,6 +115,9 @@ impl LossCheck {
         let stored = StoredType::of(value, of);
         let is_kept = match (value, of, stored) {
             (RawBsonRef::Timestamp(_), ..) => of.is_string(),
+            (RawBsonRef::Binary(binary), ..) if listed.is_some() && listed == stored => {
+                binary.bytes.len() == 16
+            }
             // Ids with missing or reordered fields are different ids.
             (RawBsonRef::Document(id), DataType::Struct(fields), _) if is_id => {
                 let names = id.into_iter().flatten().map(|(name, _)| name.as_str());

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Fields};
 use bson::{RawBsonRef, RawDocument, oid::ObjectId, spec::BinarySubtype};
+use thalweg_plan::inferred_columns::escaped_field;
 
 use crate::{error::BadValue, types::key_and_value};
 
@@ -86,14 +87,12 @@ impl StoredTypes {
 
     /// Adds the options that the table does not have yet.
     pub fn add_to(&self, options: &mut BTreeMap<String, String>) {
-        let escaped =
-            |name: &str| name.replace('%', "%25").replace('.', "%2E").replace(',', "%2C").replace(' ', "%20");
         for (option, stored) in OPTIONS {
             let mut paths = Vec::new();
             for (path, found) in &self.0 {
                 let path: Vec<&str> = path.iter().map(String::as_str).collect();
                 if *found == Some(stored) && !stored.is_default(&path) {
-                    paths.push(path.into_iter().map(escaped).collect::<Vec<_>>().join("."));
+                    paths.push(path.into_iter().map(escaped_field).collect::<Vec<_>>().join("."));
                 }
             }
             if !paths.is_empty() {

@@ -2,6 +2,7 @@
 
 mod cells;
 mod conformance;
+mod copies;
 mod errors;
 mod faults;
 mod scanner;

@@ -68,10 +68,20 @@ pub(super) struct NameScope<'a> {
     pub written: Option<&'a TablePath>,
     /// Whether an `INSERT` copies the values that are read.
     pub is_copy: bool,
-    /// The `mongodb` table whose documents are copied, and whether all of them are.
-    pub copied: Option<(&'a TablePath, bool)>,
+    pub copied: Option<CopiedTable<'a>>,
     /// The table whose computed columns are being planned.
     pub table: Option<&'a TablePath>,
+}
+
+/// The table of MongoDB or HBase that a statement copies.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CopiedTable<'a> {
+    pub path: &'a TablePath,
+    pub has_all_rows: bool,
+    /// Whether `*` selects the columns.
+    pub has_all_columns: bool,
+    /// See `COPIES_CELLS`.
+    pub copies_cells: bool,
 }
 
 impl Binder<'_> {
@@ -286,7 +296,12 @@ impl Binder<'_> {
                 let message = format!("in view `{path}`: {}", error.sql.message);
                 PlanError::new(error.sql.code, message).about(path.to_string())
             })?;
-            let plan = mark::named(full_name(path).to_quoted_string(), Arc::new(plan))?;
+            // A copy of cells reads other NULLs than the view's other readers.
+            let id = match self.name_scope.copied {
+                Some(copied) if copied.copies_cells => mark::new_id(),
+                _ => full_name(path).to_quoted_string(),
+            };
+            let plan = mark::named(id, Arc::new(plan))?;
             Ok(Arc::new(ViewTable::new(plan, Some(view.query.clone()))) as Arc<dyn TableProvider>)
         })
     }
@@ -300,6 +315,9 @@ impl Binder<'_> {
         };
         let mut inner = Binder { catalogs: &catalogs, view_depth: self.view_depth + 1, ..*self };
         inner.name_scope.is_copy = false;
+        if let Some(copied) = &mut inner.name_scope.copied {
+            copied.has_all_columns &= selects_all(&query.ast);
+        }
         inner.name_scope.known_columns = self.name_scope.view_inputs.and_then(|inputs| inputs.of(view));
         if self.catalogs.is_external_path(path) {
             return Box::pin(inner.bind_hive_view(&query, view)).await;

@@ -21,7 +21,7 @@ pub fn may_change(table: &TableDescriptor) -> bool {
 
 /// Marks the provider if its table [`may_change`].
 pub fn mark(provider: Arc<dyn TableProvider>, table: &TableDescriptor) -> Arc<dyn TableProvider> {
-    if may_change(table) { Arc::new(ChangingTable(provider)) } else { provider }
+    if may_change(table) { Arc::new(ChangingTable(provider, table.clone())) } else { provider }
 }
 
 /// Returns whether a scan of a bound plan reads a marked table.
@@ -29,8 +29,13 @@ pub fn is_marked(scan: &TableScan) -> bool {
     source_as_provider(&scan.source).is_ok_and(|provider| provider.is::<ChangingTable>())
 }
 
+/// Returns the marked table that a scan of a bound plan reads.
+pub fn descriptor(scan: &TableScan) -> Option<TableDescriptor> {
+    Some(source_as_provider(&scan.source).ok()?.downcast_ref::<ChangingTable>()?.1.clone())
+}
+
 #[derive(Debug)]
-struct ChangingTable(Arc<dyn TableProvider>);
+struct ChangingTable(Arc<dyn TableProvider>, TableDescriptor);
 
 impl TableProvider for ChangingTable {
     fn schema(&self) -> SchemaRef {

@@ -93,3 +93,17 @@ async fn a_rejected_merge_leaves_no_rows() {
     );
     assert_eq!(server.documents("undone").await.unwrap(), old);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_through_a_view_or_a_list_is_checked_too() {
+    let server = MongoDb::shared();
+    let owner = ObjectId::new();
+    server.insert("owned", [doc! { "_id": 1_i64, "a": owner }]).await.unwrap();
+    let mut client = session(&(table("owned", "", "") + "CREATE VIEW v AS SELECT * FROM owned")).await;
+    server.insert("owned", [doc! { "_id": 2_i64, "a": owner, "extra": 1 }]).await.unwrap();
+    let target = table("owned_copy", "", "").replace(';', "");
+    rows(&mut client, &format!("{target} AS SELECT a AS b FROM v")).await;
+    assert_eq!(server.documents("owned_copy").await.unwrap()[1].get("b"), Some(&Bson::ObjectId(owner)));
+    let all = "INSERT INTO owned /*+ OPTIONS('collection' = 'owned_copy') */ SELECT * FROM v";
+    assert_contains(&failure(&mut client, all).await, &["`extra`", "`on-data-loss`"]);
+}

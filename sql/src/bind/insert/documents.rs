@@ -1,95 +1,123 @@
-//! The rules for copies between `mongodb` tables. SQL's types do not tell an ObjectId from a string, so the
-//! target takes the BSON types that were inferred for the source, and the source checks that nothing is lost.
+//! The rules for copies within MongoDB or HBase from a table whose columns were inferred. The source checks that
+//! nothing is lost. SQL's types do not tell an ObjectId from a string, so the target takes the source's BSON types.
 
 use std::collections::BTreeMap;
 
+use arrow::datatypes::DataType;
 use datafusion::logical_expr::LogicalPlan;
-use sqlparser::ast::{Expr, SelectItem, SetExpr, TableFactor};
 use thalweg_graph::table::{TableDescriptor, TablePath};
 use thalweg_plan::{
     connect::INFERRED_COLUMNS,
-    inferred_columns::{IS_COPIED, IS_WRITTEN_BACK},
+    inferred_columns::{COPIES_CELLS, IS_COPIED, IS_WRITTEN_BACK, escaped_field},
 };
 
+use super::selection::Selection;
 use crate::{
-    bind::{Binder, relations::to_name},
-    catalog::Table,
+    bind::{Binder, paths::selects_all, tables::CopiedTable},
     error::PlanError,
     parser::command::Query,
 };
 
 type Options = BTreeMap<String, String>;
 
-/// A query that only selects columns of a table whose columns were inferred.
-struct DocumentCopy {
-    source: TableDescriptor,
-    has_all_columns: bool,
-    has_all_rows: bool,
-}
+/// The options that say which collection or HBase table is meant.
+const LOCATION: [&str; 5] = ["uri", "database", "collection", "zookeeper.quorum", "table-name"];
 
 impl Binder<'_> {
-    /// Binds the query that fills `target`. For a copy of documents, adds their types to the target's `options`.
-    /// There is no `target` yet in `CREATE TABLE AS`.
+    /// Binds the query that fills the `target` columns, of which `CREATE TABLE AS` has none yet. For a copy of
+    /// documents, adds their types to the target's `options`.
     pub(crate) async fn bind_written_query(
         &self,
         query: &Query,
-        target: Option<&Table>,
+        target: Option<&[(String, DataType)]>,
         options: &mut Options,
     ) -> Result<LogicalPlan, PlanError> {
-        let copy = self.document_copy(query, options).filter(|copy| {
-            target.is_none_or(|target| {
-                let names = target.physical_columns().into_iter().map(|column| column.name);
-                copy.has_all_columns
-                    && names.eq(copy.source.columns.iter().map(|column| column.name.as_str()))
-            })
-        });
-        let mut reader = *self;
-        if let Some(copy) = &copy {
-            for (name, fields) in &copy.source.options {
-                // An existing collection's validator may demand the width of its own integers.
-                if name.starts_with("bson.") && (target.is_none() || name != "bson.int32-fields") {
-                    let own = options.get(name).map(|own| format!("{own},")).unwrap_or_default();
-                    options.insert(name.clone(), format!("{own}{fields}"));
-                }
-            }
-            reader.name_scope.copied = copy.has_all_columns.then_some((&copy.source.path, copy.has_all_rows));
+        let plan = self.bind_query(query).await?;
+        if !(is_mongodb(options) || is_hbase(options)) || self.has_legacy_plan() {
+            return Ok(plan);
         }
-        reader.bind_query(query).await
+        let Some(Selection { source, columns, has_all_rows }) = Selection::of(&plan) else { return Ok(plan) };
+        let mut selected = Vec::new();
+        for field in plan.schema().fields() {
+            selected.push((field.name().clone(), field.data_type().clone()));
+        }
+        let written = target.unwrap_or(&selected);
+        let mut copied = Vec::new();
+        for (from, (to, _)) in columns.iter().zip(written) {
+            // An `_id` has its own rules for ObjectIds.
+            if let Some(from) = from.as_deref().filter(|from| (*from == "_id") == (to == "_id")) {
+                copied.push((from, to.as_str()));
+            }
+        }
+        // Other declared columns are a conversion that the user has chosen.
+        let is_alike = target.is_none()
+            || options.contains_key(INFERRED_COLUMNS)
+            || (copied.len() == source.columns.len() && copied.iter().all(|(from, to)| from == to));
+        let is_copy = is_alike
+            && has_sampled_columns(&source)
+            && is_mongodb(&source.options) == is_mongodb(options)
+            && LOCATION.iter().any(|name| source.options.get(*name) != options.get(*name));
+        if !is_copy {
+            return Ok(plan);
+        }
+        copy_types(&source.options, &copied, target.is_none(), options);
+        if copied.len() < selected.len() {
+            return Ok(plan);
+        }
+        let copies_cells = is_hbase(options)
+            && has_all_rows
+            && source.options.get("null-string-literal") == options.get("null-string-literal")
+            && !options.contains_key("sink.ignore-null-value")
+            && selected.iter().zip(written).all(|(from, to)| from.1 == to.1);
+        let has_all_columns = selects_all(&query.ast) && copied.len() == source.columns.len();
+        let mut reader = *self;
+        reader.name_scope.copied =
+            Some(CopiedTable { path: &source.path, has_all_rows, has_all_columns, copies_cells });
+        Box::pin(reader.bind_query(query)).await
     }
 
-    /// Tells a `mongodb` source whether the statement writes its values to MongoDB again.
+    /// Tells a source whether the statement writes its values to the same kind of database again.
     pub(in crate::bind) fn mark_document_source(&self, path: &TablePath, options: &mut Options) {
-        if let Some((_, has_all_rows)) = self.name_scope.copied.filter(|(copied, _)| *copied == path) {
-            options.insert(IS_COPIED.to_owned(), has_all_rows.to_string());
+        if let Some(copied) = self.name_scope.copied.filter(|copied| copied.path == path) {
+            options.insert(IS_COPIED.to_owned(), copied.has_all_rows.to_string());
+            if copied.copies_cells {
+                options.insert(COPIES_CELLS.to_owned(), true.to_string());
+            }
+            // A list of columns leaves the others out on purpose.
+            if !copied.has_all_columns {
+                options.remove(INFERRED_COLUMNS);
+            }
         } else if is_mongodb(options) && self.name_scope.written == Some(path) {
             options.insert(IS_WRITTEN_BACK.to_owned(), true.to_string());
         }
     }
+}
 
-    fn document_copy(&self, query: &Query, target: &Options) -> Option<DocumentCopy> {
-        if !is_mongodb(target) || query.ast.with.is_some() {
-            return None;
+/// Tells an HBase sink that the NULLs of `plan` are missing cells.
+pub(super) fn mark_cell_sink(plan: &LogicalPlan, options: &mut Options) {
+    if is_hbase(options) && Selection::of(plan).is_some_and(|it| it.source.options.contains_key(COPIES_CELLS))
+    {
+        options.insert(COPIES_CELLS.to_owned(), true.to_string());
+    }
+}
+
+/// Adds the BSON types of the `copied` columns under their names in the target.
+fn copy_types(source: &Options, copied: &[(&str, &str)], is_new: bool, target: &mut Options) {
+    for (option, paths) in source {
+        if option == "mixed-types" && paths.eq_ignore_ascii_case("extended-json") {
+            target.entry(option.clone()).or_insert_with(|| paths.clone());
         }
-        let SetExpr::Select(select) = query.ast.body.as_ref() else { return None };
-        let [from] = &select.from[..] else { return None };
-        let TableFactor::Table { name, .. } = &from.relation else { return None };
-        let (path, table) = self.catalogs.get_table(&to_name(name)).ok()?;
-        let source = table.descriptor(&path, &Options::new());
-        let has_all_columns =
-            matches!(select.projection[..], [SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..)]);
-        let is_column = |item: &SelectItem| matches!(item, SelectItem::UnnamedExpr(Expr::Identifier(_)));
-        let is_copy = is_mongodb(&source.options)
-            && has_sampled_columns(&source)
-            && from.joins.is_empty()
-            && (has_all_columns || select.projection.iter().all(is_column))
-            && ["uri", "database", "collection"]
-                .into_iter()
-                .any(|name| source.options.get(name) != target.get(name));
-        let has_all_rows = select.selection.is_none()
-            && select.qualify.is_none()
-            && query.ast.limit_clause.is_none()
-            && query.ast.fetch.is_none();
-        is_copy.then_some(DocumentCopy { source, has_all_columns, has_all_rows })
+        // An existing collection's validator may demand the width of its own integers.
+        if !option.starts_with("bson.") || (!is_new && option == "bson.int32-fields") {
+            continue;
+        }
+        for path in paths.split(',').map(str::trim) {
+            let (column, rest) = path.split_at(path.find('.').unwrap_or(path.len()));
+            for (_, to) in copied.iter().filter(|(from, _)| escaped_field(from) == column) {
+                let own = target.get(option).map(|own| format!("{own},")).unwrap_or_default();
+                target.insert(option.clone(), format!("{own}{}{rest}", escaped_field(to)));
+            }
+        }
     }
 }
 
@@ -101,4 +129,8 @@ pub(super) fn has_sampled_columns(table: &TableDescriptor) -> bool {
 
 fn is_mongodb(options: &Options) -> bool {
     options.get("connector").is_some_and(|connector| connector == "mongodb")
+}
+
+fn is_hbase(options: &Options) -> bool {
+    options.get("connector").is_some_and(|connector| connector.starts_with("hbase-"))
 }

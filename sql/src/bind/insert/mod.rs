@@ -2,6 +2,7 @@
 //! columns with static partition values or NULL.
 
 mod assignment;
+mod selection;
 mod documents;
 mod inferred;
 mod stale_columns;
@@ -76,16 +77,18 @@ impl Binder<'_> {
         reader.name_scope.written = Some(&path).filter(|_| !insert.hint.contains_key("path"));
         let is_inferred = self.has_database_columns(&path, &table);
         reader.name_scope.is_copy = is_inferred && inferred::is_copy(&insert.query.ast, &table);
-        let plan =
-            reader.bind_written_query(&insert.query, Some(table.as_ref()), &mut descriptor.options).await?;
-        if insert.overwrite {
-            Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
-        }
         let partition = static_partition(&path, &table, &insert.partition)?;
         let given = match &insert.columns {
             Some(columns) => by_name(&table, columns, &partition)?,
             None => by_position(&table, &partition),
         };
+        let filled = filled_columns(&table, &given);
+        let plan = reader
+            .bind_written_query(&insert.query, Some(filled.as_slice()), &mut descriptor.options)
+            .await?;
+        if insert.overwrite {
+            Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
+        }
         let marked = (is_inferred || documents::has_sampled_columns(&descriptor))
             .then(|| inferred::mark_unlisted(&table, &given, &mut descriptor));
         let plan = project_to_table(self, &descriptor, marked.as_ref().unwrap_or(&table), plan, &given)
@@ -111,8 +114,9 @@ impl Binder<'_> {
         self.sink(plan, SinkDescriptor { table: descriptor, overwrite, static_partition: BTreeMap::new() })
     }
 
-    fn sink(&self, plan: LogicalPlan, sink: SinkDescriptor) -> Result<InsertInto, PlanError> {
+    fn sink(&self, plan: LogicalPlan, mut sink: SinkDescriptor) -> Result<InsertInto, PlanError> {
         self.connectors.validate_sink(&sink, plan.schema().as_arrow())?;
+        documents::mark_cell_sink(&plan, &mut sink.table.options);
         Ok(InsertInto { plan, sink })
     }
 }
@@ -132,6 +136,18 @@ fn writable(table: &Table) -> Vec<(String, SqlType, bool)> {
         }
     }
     columns
+}
+
+/// Returns the name and type of the column that each column of the query fills.
+fn filled_columns(table: &Table, given: &[ColumnSource]) -> Vec<(String, DataType)> {
+    let width = given.iter().filter(|given| matches!(given, ColumnSource::Query(_))).count();
+    let mut filled = vec![(String::new(), DataType::Null); width];
+    for ((name, sql_type, _), source) in writable(table).into_iter().zip(given) {
+        if let ColumnSource::Query(position) = source {
+            filled[*position] = (name, sql_type.to_arrow());
+        }
+    }
+    filled
 }
 
 fn by_position(table: &Table, partition: &BTreeMap<String, Option<String>>) -> Vec<ColumnSource> {
