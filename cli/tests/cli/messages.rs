@@ -1,5 +1,10 @@
 //! Tests that the messages about files and queries name the cause and a remedy that works.
 
+use std::{
+    io::{self, Write as _},
+    net::{Shutdown, TcpListener},
+};
+
 use crate::site::Site;
 
 /// Runs statements, and returns the result as CSV and what was written to stderr.
@@ -23,6 +28,23 @@ pub fn assert_says(output: &str, parts: &[&str]) {
     for part in parts {
         rest = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` at its place in:\n{output}")).1;
     }
+}
+
+#[test]
+fn an_old_name_node_is_not_called_an_outage() {
+    let name_node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let query = format!("TABLE 'hdfs://{}/a.csv'", name_node.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for socket in name_node.incoming() {
+            let mut socket = socket.unwrap();
+            // The call id and the status of a refusal before version 9 of Hadoop RPC.
+            _ = socket.peek(&mut [0]);
+            _ = socket.write_all(&[0xff; 8]);
+            _ = socket.shutdown(Shutdown::Write);
+            std::thread::spawn(move || io::copy(&mut socket, &mut io::sink()));
+        }
+    });
+    assert_says(&sql(&Site::new(), &query).1, &["too old", "Hadoop 2.7"]);
 }
 
 #[test]

@@ -323,6 +323,18 @@ async fn a_sink_retries_each_batch_and_a_checkpoint_waits_for_the_last() {
 }
 
 #[tokio::test]
+async fn an_agent_without_batches_is_called_too_old() {
+    let agent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let writer = sink(agent.local_addr().unwrap().port(), &[("sink.retry-timeout", "0 s")], &["a"]).await;
+    let mut socket = agent.accept().await.unwrap().0;
+    response(&mut socket).await;
+    // The match `CLIENT`, and a protocol without `appendBatch`.
+    frame::write(&mut socket, 1, b"\x02\x02\x04{}\0\0").await.unwrap();
+    let error = writer.finish().await.unwrap_err().to_string();
+    assert!(error.contains("older than 1.0"), "{error}");
+}
+
+#[tokio::test]
 async fn a_sink_gives_up_with_the_reason() {
     for (answer, reason) in [
         (Some(FAILED), "`transactionCapacity`"),

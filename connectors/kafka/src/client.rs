@@ -74,6 +74,12 @@ impl Client {
                     if let Some(relay) = relay {
                         relay.keep_for(&kafka);
                     }
+                    // Such brokers hang up at each fetch, which the library would retry without end.
+                    if Release::V0_11.is_on_none(&kafka).await {
+                        return Err(Error::Unsupported(format!(
+                            "Kafka at `{servers}` is older than 0.11; upgrade its brokers to 2.0 or later"
+                        )));
+                    }
                     return Ok(Self { kafka, properties: properties.clone(), servers: servers.to_owned() });
                 }
                 Ok(Err(error)) => error,
@@ -193,5 +199,53 @@ pub fn is_missing(error: &KrafkaError) -> bool {
         KrafkaError::UnknownTopic { .. } => true,
         KrafkaError::Broker { code, .. } => *code == ErrorCode::UnknownTopicOrPartition,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::{TcpListener, TcpStream},
+    };
+
+    use super::*;
+
+    /// Answers `ApiVersions` 0 and `Metadata` 1 as the only broker of a cluster without topics.
+    async fn serve(mut socket: TcpStream, fetch_version: u8) -> std::io::Result<()> {
+        let port = u32::from(socket.local_addr()?.port()).to_be_bytes();
+        loop {
+            let mut request = vec![0; socket.read_u32().await? as usize];
+            socket.read_exact(&mut request).await?;
+            let body = match request[..4] {
+                [0, 18, 0, 0] => vec![0, 0, 0, 0, 0, 2, 0, 1, 0, 0, 0, fetch_version, 0, 3, 0, 0, 0, 1],
+                // `UNSUPPORTED_VERSION`.
+                [0, 18, ..] => vec![0, 35, 0, 0, 0, 0],
+                _ => [&[0_u8, 0, 0, 1, 0, 0, 0, 0, 0, 9][..], b"127.0.0.1", &port, &[0xff; 2], &[0; 8]]
+                    .concat(),
+            };
+            socket.write_u32(4 + body.len() as u32).await?;
+            socket.write_all(&[&request[4..8], &body[..]].concat()).await?;
+        }
+    }
+
+    async fn connect(fetch_version: u8) -> Result<Client> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                tokio::spawn(serve(socket, fetch_version));
+            }
+        });
+        Client::connect_to(&address, &Properties::of(&BTreeMap::new())?).await
+    }
+
+    #[tokio::test]
+    async fn only_brokers_without_record_batches_are_refused() {
+        let error = connect(3).await.unwrap_err().to_string();
+        assert!(error.contains("older than 0.11"), "{error}");
+        connect(5).await.unwrap();
     }
 }

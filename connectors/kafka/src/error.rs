@@ -13,8 +13,8 @@ pub enum KafkaError {
     MalformedRecord { topic: String, partition: i32, offset: i64, format: &'static str, reason: String },
     /// No Kafka broker responded before the timeout.
     #[error(
-        "cannot reach Kafka at `{servers}`: gave up after {seconds} s; check that it is running and that this \
-         machine can reach the addresses that its brokers advertise, or raise \
+        "cannot reach Kafka at `{servers}`: gave up after {seconds} s; check that it is running and not older than \
+         0.11, and that this machine can reach the addresses that its brokers advertise, or raise \
          `properties.default.api.timeout.ms`"
     )]
     NoBroker {

@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use futures::future::join_all;
+use futures::future::{join_all, select_ok};
 use krafka::{
     __private::{
-        kafka_metadata,
+        kafka_metadata, kafka_pool,
         network::BrokerConnection,
         protocol::{ApiKey, VersionedDecode, VersionedEncode},
     },
@@ -18,6 +18,8 @@ use krafka::{
 pub struct Release(ApiKey, i16);
 
 impl Release {
+    /// Has record batches (KIP-98). Without them, the client library can neither fetch nor produce.
+    pub const V0_11: Self = Self(ApiKey::Fetch, 4);
     /// Keeps a producer's state after retention has removed its records (KIP-360).
     pub const V2_5: Self = Self(ApiKey::InitProducerId, 3);
     /// Lists and describes transactions (KIP-664).
@@ -26,6 +28,27 @@ impl Release {
     /// Returns whether the broker has this release or a later one.
     pub fn is_on(self, broker: &BrokerConnection) -> bool {
         broker.negotiate_api_version(self.0, i16::MAX, self.1).is_some()
+    }
+
+    /// Returns whether every broker that answers is older. A newer bootstrap server decides that at once,
+    /// because its connection is open.
+    pub async fn is_on_none(self, kafka: &Kafka) -> bool {
+        let metadata = kafka_metadata(kafka);
+        let servers = metadata.bootstrap_servers();
+        let mut connections = Vec::new();
+        for server in &servers {
+            connections.push(Box::pin(kafka_pool(kafka).get_connection(server)));
+        }
+        // A client cannot be built without a bootstrap server, so the list is not empty.
+        let is_older = select_ok(connections).await.is_ok_and(|(broker, _)| !self.is_on(&broker));
+        if is_older {
+            for broker in metadata.brokers() {
+                if metadata.get_broker_connection(broker.id()).await.is_ok_and(|broker| self.is_on(&broker)) {
+                    return false;
+                }
+            }
+        }
+        is_older
     }
 
     /// Returns whether all brokers that answer have this release or a later one. Fails if none answers.

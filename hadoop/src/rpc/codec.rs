@@ -119,6 +119,13 @@ fn take_frame(buffer: &mut BytesMut) -> Result<Option<Bytes>, Fault> {
     let length = match buffer.first_chunk() {
         None => return Ok(None),
         Some(b"HTTP") => return Err(Fault::Protocol("it is a web server".into())),
+        // Older versions have no frames. Their refusal begins with the call id -1.
+        Some([0xff, 0xff, 0xff, 0xff]) => {
+            return Err(Fault::Remote(RemoteException::new(
+                "VersionMismatch",
+                "Hadoop RPC version 9 was refused",
+            )));
+        }
         Some(&prefix) => u32::from_be_bytes(prefix) as usize,
     };
     if length > FRAME_BYTES_MAX {

@@ -56,6 +56,8 @@ impl RemoteException {
             "; check that the hosts' clocks agree and that the server's keytab is current"
         } else if self.message.starts_with("SIMPLE authentication is not enabled") {
             "; check the port, and that `hadoop.security.authentication` is the same as on the server"
+        } else if matches!(self.simple_name(), "VersionMismatch" | "RpcNoSuchMethodException") {
+            "; the server is too old for this call, so upgrade it; Hadoop 2.7 is the oldest that is tested"
         } else {
             ""
         }

@@ -196,7 +196,9 @@ async fn refusals_and_invalid_responses_are_not_retried() {
         (exception(RpcStatusProto::Error, "yarn.YarnException"), "YarnException: refused"),
         (exception(RpcStatusProto::Fatal, "SecretManager$InvalidToken"), "InvalidToken: refused"),
         (b"HTTP/1.1 400 Bad Request".into(), "web server"),
-        (vec![0xff; 4], "exceeds the limit"),
+        (vec![0x7f; 4], "exceeds the limit"),
+        (vec![0xff; 8], "too old"),
+        (exception(RpcStatusProto::Error, "ipc.RpcNoSuchMethodException"), "too old"),
         (vec![0, 0, 0, 1, 9], "failed to decode"),
         (success(7, ()), "call 7 was never made"),
     ] {

@@ -118,7 +118,9 @@ pub fn check_handshake(mut response: &[u8]) -> io::Result<()> {
     let is_flume = protocol.is_none_or(|text| String::from_utf8_lossy(text).contains("\"appendBatch\""));
     match matched {
         BOTH_KNOWN | CLIENT_KNOWN if is_flume => Ok(()),
-        _ => Err(invalid("the server does not speak Flume's protocol")),
+        _ => Err(invalid(
+            "the server does not speak Flume's protocol; upgrade an agent that is older than 1.0",
+        )),
     }
 }
 

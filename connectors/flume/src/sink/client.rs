@@ -25,7 +25,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(2);
 /// The largest response is a handshake with the protocol's text.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const CHECK_SETTINGS: &str =
-    "check that the port is an Avro source, with the table's `ssl` and `compression-type`";
+    "check that the port is an Avro source of Flume 1.x, with the table's `ssl` and `compression-type`";
 
 /// The client of one agent.
 pub struct Client {

@@ -243,6 +243,12 @@ impl Registry {
             for url in &self.options.urls {
                 cause = match self.send(url, path, body).await {
                     Ok(answer) if !is_transient(answer.status) => return Ok(answer),
+                    // Of several servers, another may have the call.
+                    Ok(answer)
+                        if answer.status == StatusCode::NOT_IMPLEMENTED && self.options.urls.len() == 1 =>
+                    {
+                        return Ok(answer);
+                    }
                     Ok(answer) => answer.text(),
                     Err(error) => match root_cause(&error).downcast_ref::<rustls::Error>() {
                         Some(tls) => {
@@ -304,7 +310,10 @@ impl Registry {
                  a compatible one, or write to another `avro-confluent.subject`"
             }
             StatusCode::UNPROCESSABLE_ENTITY => "check `avro-confluent.schema` and `avro-confluent.subject`",
-            _ => "check that `avro-confluent.url` is the root of a schema registry's API",
+            _ => {
+                "check that `avro-confluent.url` is the root of a schema registry's API, and upgrade a registry that \
+                 lacks this call of Confluent's API v1"
+            }
         };
         let (registry, action) = (self.address(), action.to_owned());
         KafkaError::RegistryRefused { registry, action, answer: answer.text(), advice }.into()

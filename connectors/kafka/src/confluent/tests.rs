@@ -171,6 +171,18 @@ async fn a_schema_is_only_looked_up_if_it_may_not_be_registered() {
 }
 
 #[tokio::test]
+async fn a_registry_that_lacks_a_call_is_not_retried() {
+    for status in [404, 405, 415, 501] {
+        let registry = ScriptedRegistry::start(vec![(status, json!({}))]).await;
+        let error = registry.client(&[]).register("s", "\"int\"").await.unwrap_err();
+        assert!(
+            error.kind() == FailureKind::Deterministic && error.to_string().contains("upgrade"),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn records_of_many_schemas_keep_their_order_and_get_defaults() {
     let list =
         json!({"type": "record", "name": "list", "fields": [{"name": "next", "type": ["null", "list"]}]});

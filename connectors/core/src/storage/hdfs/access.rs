@@ -74,6 +74,9 @@ fn refusal(error: rpc::Error) -> Option<HdfsError> {
             return Some(source.into());
         }
         rpc::Error::Remote(exception) if exception.class.ends_with("SaslException") => exception.message,
+        rpc::Error::Remote(exception) if exception.class.ends_with("VersionMismatch") => {
+            return Some(HdfsError::FatalRPCError(exception.class, exception.message));
+        }
         rpc::Error::Authentication { reason, .. } => reason,
         _ if error.is(rpc::Exception::InvalidToken) => format!(
             "the NameNode refuses the delegation token ({error}); submit long-running applications with \

@@ -3,7 +3,7 @@
 use std::{future::Future, time::Duration};
 
 use hdfs_native::HdfsError;
-use thalweg_hadoop::{hdfs::CALL_TIMEOUT_MAX, impersonation};
+use thalweg_hadoop::{hdfs::CALL_TIMEOUT_MAX, impersonation, rpc::RemoteException};
 use thalweg_net::Backoff;
 use tokio::time::timeout;
 
@@ -192,6 +192,10 @@ pub fn final_error(call: Call<'_>, error: HdfsError) -> Error {
         },
         class if class.starts_with("Quota") || class.ends_with("QuotaExceededException") => {
             Error::QuotaExceeded { path, source: first_line(error).into() }
+        }
+        "VersionMismatch" | "RpcNoSuchMethodException" => {
+            let refusal = RemoteException::new(&exception, &first_line(error));
+            Error::Unsupported(format!("cannot {} `{path}`: {refusal}", call.action))
         }
         "PathComponentTooLongException"
         | "MaxDirectoryItemsExceededException"
