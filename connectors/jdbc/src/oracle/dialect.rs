@@ -98,9 +98,7 @@ impl Dialect for Oracle {
     }
 
     fn find_references(&self, table: &Table, _name: &TableName, _only_own: bool) -> String {
-        // Unlike the declared name, this one is no synonym.
-        let escaped = table.sql.replace('\'', "''");
-        let (owner, name) = escaped.trim_matches('"').split_once("\".\"").unwrap_or_default();
+        let (owner, name) = escaped_name(table);
         format!(
             "SELECT c.owner, c.table_name, c.constraint_name, f.column_name, p.column_name referred, \
              CASE WHEN c.delete_rule = 'NO ACTION' THEN 0 ELSE 1 END cascades, \
@@ -112,6 +110,25 @@ impl Dialect for Oracle {
              WHERE c.constraint_type = 'R' AND p.owner = '{owner}' AND p.table_name = '{name}' ORDER BY 1, 2, 3"
         )
     }
+
+    fn find_unique_columns(&self, table: &Table) -> Option<String> {
+        let (owner, name) = escaped_name(table);
+        // An index lists an expression as a hidden column. A unique constraint may use an index that is not unique.
+        Some(format!(
+            "SELECT CASE WHEN i.index_type NOT LIKE 'FUNCTION%' THEN c.column_name END FROM all_indexes i \
+             JOIN all_ind_columns c ON c.index_owner = i.owner AND c.index_name = i.index_name \
+             WHERE i.uniqueness = 'UNIQUE' AND i.table_owner = '{owner}' AND i.table_name = '{name}' \
+             UNION ALL SELECT k.column_name FROM all_constraints c \
+             JOIN all_cons_columns k ON k.owner = c.owner AND k.constraint_name = c.constraint_name \
+             WHERE c.constraint_type = 'U' AND c.owner = '{owner}' AND c.table_name = '{name}'"
+        ))
+    }
+}
+
+/// Returns the table's owner and name, escaped for literals. Unlike the declared name, this one is no synonym.
+fn escaped_name(table: &Table) -> (String, String) {
+    let (owner, name) = table.sql.trim_matches('"').split_once("\".\"").unwrap_or_default();
+    (owner.replace('\'', "''"), name.replace('\'', "''"))
 }
 
 #[cfg(test)]
