@@ -33,6 +33,10 @@ pub const COLUMNS: [(&str, &str); 9] = [
     ("data", "BYTES"),
 ];
 
+/// The [`Subject::split_options`] of `jdbc`.
+pub const JDBC_RANGES: &str = "'scan.partition.column' = 'id', 'scan.partition.num' = '4',
+    'scan.partition.lower-bound' = '-100', 'scan.partition.upper-bound' = '20000'";
+
 /// A part of the suite that a system may lack. The suite then checks that the request is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Capability {
@@ -67,6 +71,11 @@ pub trait Subject: Sync {
     /// selects the database `name`, which has the table as `t`, with `_` for spaces in its columns' names.
     fn is_catalog(&self) -> bool {
         false
+    }
+
+    /// Returns the options that split a stream's scan, if the table's own give only one split.
+    fn split_options(&self) -> Option<&str> {
+        None
     }
 
     /// Returns the secrets in the options, which no plan or error may show.

@@ -85,6 +85,29 @@ fn subtasks_that_watch_a_directory_make_no_row_late() {
 }
 
 #[test]
+fn a_serializable_update_fails_only_if_a_new_row_matches_its_filter() {
+    for (added, code, expected) in [(1, 1, "1|1"), (5, 0, "2|5")] {
+        let site = Site::new();
+        let create = "CREATE TABLE t (v INT) WITH ('write.update.isolation-level' = 'serializable')";
+        sql(&site, &format!("{LAKE} {create}; INSERT INTO t VALUES (1)"));
+        // A commit waits while another engine has such a file.
+        let pending = "lake/d/t/metadata/00000000-0000-4000-8000-000000000000.metadata.json";
+        site.write(pending, "");
+        site.write("update.sql", &format!("{LAKE} UPDATE t SET v = 2 WHERE v = 1"));
+        let update = site.start("update", &["sql", "-f", "update.sql"]);
+        let files = || fs::read_dir(site.path("lake/d/t/data")).unwrap().count();
+        wait_until("the update's files", files, |files| *files > 1);
+        update.signal(libc::SIGSTOP);
+        fs::remove_file(site.path(pending)).unwrap();
+        sql(&site, &format!("{LAKE} INSERT INTO t VALUES ({added})"));
+        update.signal(libc::SIGCONT);
+        let (ended, output) = update.wait();
+        assert_eq!((ended, output.contains("isolation-level")), (Some(code), code == 1), "{output}");
+        assert_eq!(sql(&site, &format!("{LAKE} SELECT v FROM t ORDER BY v")), expected);
+    }
+}
+
+#[test]
 fn a_row_may_have_none_of_its_old_fields() {
     let site = Site::new();
     sql(&site, &format!("{LAKE} CREATE TABLE t (i INT, o ROW<x INT>); INSERT INTO t SELECT 1, ROW(5)"));

@@ -112,6 +112,10 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     lockout.configure(0)
     postgres._HELPER_FUNCTIONS_DDL = postgres._HELPER_FUNCTIONS_DDL.replace("$1 IS JSON", "true")
+    # seerdb reports the same rule for every foreign key.
+    postgres._ORACLE_DICTIONARY_DDL = postgres._ORACLE_DICTIONARY_DDL.replace(
+        "'NO ACTION' AS delete_rule", "rc.delete_rule::text AS delete_rule"
+    )
     postgres._ORAFCE_HELPERS_DDL = INSTEAD_OF_ORAFCE
     # seerdb offers thin drivers a password verifier of version 11G, which the Rust driver lacks.
     session.make_challenge = partial(auth.make_challenge, verifier_type=crypto.VFR_12C_SHA2)

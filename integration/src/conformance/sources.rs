@@ -19,10 +19,16 @@ const SCAN: &str = "INSERT INTO scanned SELECT id, n, CURRENT_ROW_TIMESTAMP() FR
 
 /// Writes a new version of the table after the scan's first rows. If that comes too late, tries a slower scan.
 pub async fn a_scan_of_a_changing_table_reads_as_declared(subject: &dyn Subject) {
-    for (name, rows_per_second) in
-        [("conformance_changed", 2_000), ("conformance_slower", 500), ("conformance_slowest", 120)]
-    {
-        let mut scan = Scan::start(subject, name, rows_per_second).await;
+    change_during_scan(subject, "conformance_changed", "").await;
+    if let Some(options) = subject.split_options() {
+        change_during_scan(subject, "conformance_split", &format!(", {options}")).await;
+    }
+}
+
+async fn change_during_scan(subject: &dyn Subject, name: &str, more: &str) {
+    for (suffix, rows_per_second) in [("", 2_000), ("_slower", 500), ("_slowest", 120)] {
+        let name = format!("{name}{suffix}");
+        let mut scan = Scan::start(subject, &name, more, rows_per_second).await;
         scan.change_table().await;
         let changed_ms = now_ms();
         let ended = scan.reader.client.wait(scan.job).await;
@@ -36,7 +42,14 @@ pub async fn a_scan_of_a_changing_table_reads_as_declared(subject: &dyn Subject)
 
 /// Writes a new version between a savepoint and its restore, unless the source resumes by row count.
 pub async fn a_restored_scan_resumes_as_declared(subject: &dyn Subject) {
-    let mut scan = Scan::start(subject, "conformance_resumed", 200).await;
+    change_before_restore(subject, "conformance_resumed", "").await;
+    if let Some(options) = subject.split_options() {
+        change_before_restore(subject, "conformance_split_resumed", &format!(", {options}")).await;
+    }
+}
+
+async fn change_before_restore(subject: &dyn Subject, name: &str, more: &str) {
+    let mut scan = Scan::start(subject, name, more, 200).await;
     scan.reader.stop(scan.job).await;
     if !scan.guarantees.contains("resumes by row count") {
         scan.change_table().await;
@@ -66,8 +79,8 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// Returns once the stream has committed some rows.
-    async fn start(subject: &'a dyn Subject, name: &'a str, rows_per_second: u32) -> Self {
+    /// Returns once the stream has committed some rows. `more` is appended to the options of its table.
+    async fn start(subject: &'a dyn Subject, name: &'a str, more: &str, rows_per_second: u32) -> Self {
         let mut writer = Session::open(subject, name, EMBEDDED).await;
         writer.declare_numbers(ROWS + 100).await;
         // A table of files gets several, so that the scan opens some after the change.
@@ -75,7 +88,7 @@ impl<'a> Scan<'a> {
             let numbers = format!("numbers WHERE i <= {ROWS} AND MOD(i, 4) = {part}");
             writer.insert(&rows_of("i", "1", "'old'", &numbers)).await;
         }
-        let mut reader = Session::connect(subject, name, writer.options.clone(), EMBEDDED).await;
+        let mut reader = Session::connect(subject, name, writer.options.clone() + more, EMBEDDED).await;
         let folder = reader.throttle(rows_per_second).await;
         let ddl = format!(
             "CREATE TEMPORARY TABLE scanned (id BIGINT, n INT, read_at TIMESTAMP_LTZ(3))

@@ -6,6 +6,7 @@ use crate::{
     expect::{assert_contains, failure},
 };
 
+const COLUMNS: &str = "id BIGINT, v BIGINT, PRIMARY KEY (id) NOT ENFORCED";
 const STREAMING: &str = "SET 'execution.runtime-mode' = 'STREAMING';";
 
 /// Creates the keys 1 to 3, and a row of `<name>_orders` that refers to the first. Returns the DDL of `t`.
@@ -14,12 +15,14 @@ async fn create_users(database: &dyn Database, name: &str, more: &str) -> String
     for statement in [
         format!("CREATE TABLE {name} (id BIGINT PRIMARY KEY, v BIGINT UNIQUE, note VARCHAR(9))"),
         format!("CREATE TABLE {name}_orders (id BIGINT, {reference})"),
-        format!("INSERT INTO {name} VALUES (1, 10, 'a'), (2, 20, 'b'), (3, 30, 'c')"),
+        format!("INSERT INTO {name} VALUES (1, 10, 'a')"),
+        format!("INSERT INTO {name} VALUES (2, 20, 'b')"),
+        format!("INSERT INTO {name} VALUES (3, 30, 'c')"),
         format!("INSERT INTO {name}_orders VALUES (1)"),
     ] {
         database.run(&statement).await;
     }
-    database.declare("t", "id BIGINT, v BIGINT, PRIMARY KEY (id) NOT ENFORCED", name, more)
+    database.declare("t", COLUMNS, name, more)
 }
 
 pub async fn changes_keep_their_order(database: &dyn Database) {
@@ -40,6 +43,7 @@ pub async fn a_commit_deletes_no_key_that_survives(database: &dyn Database) {
     );
     rows(&mut Deployment::Embedded(1).client().await, &script).await;
     assert_eq!(database.run("SELECT * FROM shared_survivors WHERE id = 1").await, "1,5,a");
+    assert_eq!(database.run("SELECT * FROM shared_survivors_orders").await, "1");
 }
 
 pub async fn overwriting_and_truncating_change_no_other_table(database: &dyn Database) {
@@ -47,7 +51,8 @@ pub async fn overwriting_and_truncating_change_no_other_table(database: &dyn Dat
     let mut client = Deployment::Embedded(2).client().await;
     rows(&mut client, &format!("{ddl} INSERT OVERWRITE t VALUES (1, 20), (4, 40)")).await;
     for statement in ["INSERT OVERWRITE t VALUES (4, 41)", "TRUNCATE TABLE t"] {
-        assert_contains(&failure(&mut client, statement).await, &["foreign key", "shared_reloaded_orders"]);
+        let error = failure(&mut client, statement).await.to_lowercase();
+        assert_contains(&error, &["foreign key", "shared_reloaded_orders"]);
     }
     let set =
         "EXECUTE STATEMENT SET BEGIN INSERT OVERWRITE t VALUES (1, 1); INSERT INTO t VALUES (2, 2); END";
@@ -58,14 +63,42 @@ pub async fn overwriting_and_truncating_change_no_other_table(database: &dyn Dat
     assert_eq!(database.run("SELECT COUNT(*) FROM shared_reloaded_orders").await, "0");
 }
 
-/// Declares these tests. The stand-in for Oracle cannot run them, because it hides the rules of foreign keys.
-#[macro_export]
-macro_rules! jdbc_constraint_tests {
-    ($database:expr) => {
-        $crate::jdbc_tests!($database =>
-            constraints::changes_keep_their_order
-            constraints::a_commit_deletes_no_key_that_survives
-            constraints::overwriting_and_truncating_change_no_other_table
-        );
-    };
+/// The foreign key refuses a delete instead of cascading.
+pub async fn an_overwrite_keeps_the_keys_that_others_refer_to(database: &dyn Database) {
+    database.run("CREATE TABLE shared_parent (id BIGINT PRIMARY KEY, v BIGINT)").await;
+    database
+        .run("CREATE TABLE shared_child (id BIGINT, FOREIGN KEY (id) REFERENCES shared_parent (id))")
+        .await;
+    let mut client = Deployment::Embedded(1).client().await;
+    let ddl = database.declare("t", COLUMNS, "shared_parent", "");
+    rows(&mut client, &format!("{ddl} INSERT INTO t VALUES (1, 1), (2, 2)")).await;
+    database.run("INSERT INTO shared_child VALUES (1)").await;
+    rows(&mut client, "INSERT OVERWRITE t VALUES (1, 10), (3, 30)").await;
+    assert_eq!(database.run("SELECT * FROM shared_parent ORDER BY id").await, "1,10\n3,30");
+}
+
+pub async fn an_overwrite_may_swap_unique_values(database: &dyn Database) {
+    database
+        .run("CREATE TABLE shared_swapped (id BIGINT PRIMARY KEY, v BIGINT UNIQUE, note VARCHAR(9))")
+        .await;
+    let script = database.declare("t", COLUMNS, "shared_swapped", "")
+        + "INSERT INTO t VALUES (1, 1), (2, 2); INSERT OVERWRITE t VALUES (1, 2), (2, 1)";
+    rows(&mut Deployment::Embedded(1).client().await, &script).await;
+    assert_eq!(database.run("SELECT v FROM shared_swapped ORDER BY id").await, "2\n1");
+}
+
+pub async fn a_commit_whose_update_is_refused_resets_no_column(database: &dyn Database) {
+    let ddl = "CREATE TABLE shared_noted (id BIGINT PRIMARY KEY, v BIGINT, note VARCHAR(9),
+        CONSTRAINT noted_check CHECK (v < 3 OR note IS NULL))";
+    database.run(ddl).await;
+    database.run("INSERT INTO shared_noted VALUES (1, 0, 'a')").await;
+    let options = format!("{EXACTLY_ONCE}, 'sink.buffer-flush.max-rows' = '1'");
+    let script = format!(
+        "{STREAMING} {} {} INSERT INTO t SELECT 1, COUNT(*) FROM numbers HAVING MOD(COUNT(*), 2) = 1",
+        database.declare("t", COLUMNS, "shared_noted", &options),
+        numbers(3, ", 'rows-per-second' = '1'")
+    );
+    let error = failure(&mut Deployment::Embedded(1).client().await, &script).await;
+    assert_contains(&error.to_lowercase(), &["noted_check"]);
+    assert_eq!(database.run("SELECT note FROM shared_noted").await, "a");
 }

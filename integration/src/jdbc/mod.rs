@@ -3,6 +3,7 @@
 
 mod database;
 pub mod tables;
+pub mod snapshots;
 pub mod restores;
 pub mod writes;
 pub mod constraints;
@@ -11,7 +12,8 @@ pub mod drill;
 
 pub use self::database::Database;
 
-/// Declares the tests for the `&'static` [`Database`] that the expression returns.
+/// Declares the tests for the `&'static` [`Database`] that the expression returns. With `; any_case`, leaves
+/// out those that expect names in lower case.
 #[macro_export]
 macro_rules! jdbc_tests {
     ($database:expr) => {
@@ -26,10 +28,22 @@ macro_rules! jdbc_tests {
             writes::a_number_that_is_too_large_is_not_stored_as_null
             writes::a_batch_job_writes_all_or_nothing
             writes::readers_see_an_overwrite_all_at_once
-            commits::a_repeated_commit_changes_nothing
             commits::a_staging_table_that_is_dropped_early_fails_the_commit
             commits::a_batch_job_that_has_lost_all_its_staged_rows_fails
             commits::the_error_for_a_lost_staging_table_says_what_to_repeat
+        );
+        $crate::jdbc_tests!($database; any_case);
+    };
+    ($database:expr; any_case) => {
+        $crate::jdbc_tests!($database =>
+            snapshots::splits_share_a_snapshot_or_warn
+            constraints::changes_keep_their_order
+            constraints::a_commit_deletes_no_key_that_survives
+            constraints::overwriting_and_truncating_change_no_other_table
+            constraints::an_overwrite_keeps_the_keys_that_others_refer_to
+            constraints::an_overwrite_may_swap_unique_values
+            constraints::a_commit_whose_update_is_refused_resets_no_column
+            commits::a_repeated_commit_changes_nothing
             drill::a_stream_is_exact_across_rescaling_and_savepoints
         );
     };

@@ -30,6 +30,10 @@ impl Subject for Collections {
         capability != Capability::Overwrite
     }
 
+    fn split_options(&self) -> Option<&str> {
+        Some("'scan.partition.record-size' = '5000'")
+    }
+
     fn secrets(&self) -> Vec<String> {
         vec!["alice-secret".to_owned()]
     }

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use thalweg_integration::{
-    conformance::{Capability, Subject},
+    conformance::{Capability, JDBC_RANGES, Subject},
     jdbc::Database as _,
     mysql::{MySql, Product},
 };
@@ -41,6 +41,10 @@ impl Subject for Tables {
         true
     }
 
+    fn split_options(&self) -> Option<&str> {
+        Some(JDBC_RANGES)
+    }
+
     fn secrets(&self) -> Vec<String> {
         vec!["alice-secret".to_owned()]
     }
@@ -51,7 +55,6 @@ mod on_mysql {
 
     thalweg_integration::conformance_tests!(Tables(Product::MySql));
     thalweg_integration::jdbc_tests!(MySql::shared(Product::MySql));
-    thalweg_integration::jdbc_constraint_tests!(MySql::shared(Product::MySql));
 }
 
 mod on_mariadb {
@@ -59,5 +62,4 @@ mod on_mariadb {
 
     thalweg_integration::conformance_tests!(Tables(Product::MariaDb));
     thalweg_integration::jdbc_tests!(MySql::shared(Product::MariaDb));
-    thalweg_integration::jdbc_constraint_tests!(MySql::shared(Product::MariaDb));
 }

@@ -2,7 +2,7 @@
 
 use thalweg_integration::{jdbc::Database as _, mysql::MySql, wait::until};
 
-use super::{PRODUCTS, STREAMING, Session, numbers, wait_for_request};
+use super::{PRODUCTS, STREAMING, Session, numbers, options, wait_for_request};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_value_that_does_not_fit_is_refused_even_if_the_server_is_not_strict() {
@@ -191,5 +191,40 @@ async fn of_two_overwrites_at_once_only_one_remains() {
             release
         );
         first.stores("SELECT COUNT(*), MAX(id) < 5 FROM replaced", "1,1").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_does_not_merge_the_keys_of_a_tinyint() {
+    let setup = "CREATE TABLE phases (phase TINYINT(1) PRIMARY KEY); INSERT INTO phases VALUES (1), (2);
+        CREATE TABLE phases_copied LIKE phases";
+    for product in PRODUCTS {
+        let mut session = Session::open(MySql::shared(product), setup).await;
+        let copy = "INSERT INTO t SELECT * FROM s";
+        for parameters in ["", "tinyInt1isBit=false"] {
+            session.declare_as("s", "phases", "", parameters).await;
+            session.declare("phases_copied", "", parameters).await;
+            if parameters.is_empty() {
+                session.fails(copy, &["`phase`", "tinyInt1isBit=false"]).await;
+            }
+        }
+        session.run(copy).await;
+        session.stores("SELECT * FROM phases_copied ORDER BY 1", "1\n2").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn staging_needs_no_privilege_to_drop() {
+    // The staging tables stay, so they get a database of their own.
+    let setup = "CREATE DATABASE undropped; CREATE TABLE undropped.t (id INT PRIMARY KEY);
+        CREATE USER keeper IDENTIFIED BY 'alice-secret';
+        GRANT SELECT, INSERT, UPDATE, DELETE, CREATE ON undropped.* TO keeper";
+    for product in PRODUCTS {
+        let mut session = Session::open(MySql::shared(product), setup).await;
+        let options =
+            options(session.server, "t", "").replace("/shop", "/undropped").replace("'alice'", "'keeper'");
+        session.run(&format!("CREATE TABLE t WITH ({options})")).await;
+        session.run("INSERT OVERWRITE t VALUES (1), (2); DELETE FROM t WHERE id = 1").await;
+        session.stores("SELECT id FROM undropped.t", "2").await;
     }
 }

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use thalweg_integration::{
-    conformance::{Capability, Subject},
+    conformance::{Capability, JDBC_RANGES, Subject},
     jdbc::Database as _,
     oracle_db::OracleStandIn,
 };
@@ -36,13 +36,14 @@ impl Subject for Tables {
         capability != Capability::EmptyStrings
     }
 
+    fn split_options(&self) -> Option<&str> {
+        Some(JDBC_RANGES)
+    }
+
     fn secrets(&self) -> Vec<String> {
         vec!["alice-secret".to_owned()]
     }
 }
 
 thalweg_integration::conformance_tests!(Tables);
-thalweg_integration::jdbc_tests!(OracleStandIn::shared() =>
-    commits::a_repeated_commit_changes_nothing
-    drill::a_stream_is_exact_across_rescaling_and_savepoints
-);
+thalweg_integration::jdbc_tests!(OracleStandIn::shared(); any_case);

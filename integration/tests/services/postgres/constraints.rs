@@ -6,9 +6,7 @@ use thalweg_integration::{
     postgres::Postgres,
 };
 
-use super::{STREAMING, numbers, table};
-
-thalweg_integration::jdbc_constraint_tests!(Postgres::shared());
+use super::table;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_overwrite_that_may_not_delete_does_not_append() {
@@ -28,19 +26,15 @@ async fn an_overwrite_that_may_not_delete_does_not_append() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_overwrite_takes_a_deferrable_key_and_swapped_unique_values() {
+async fn an_overwrite_takes_a_deferrable_key() {
     let postgres = Postgres::shared();
-    for (name, key) in [("deferred_key", "DEFERRABLE"), ("swapped_values", "")] {
-        let ddl = format!(
-            "CREATE TABLE {name} (k int PRIMARY KEY {key}, v int UNIQUE, note text);
-             INSERT INTO {name} VALUES (1, 1), (2, 2)"
-        );
-        postgres.sql(&ddl).await.unwrap();
-        let ddl = table(name, "k INT, v INT, PRIMARY KEY (k) NOT ENFORCED", "");
-        let mut client = Deployment::Embedded(1).client().await;
-        client.sql(&format!("{ddl} INSERT OVERWRITE {name} VALUES (1, 2), (2, 1)")).await.unwrap();
-        assert_eq!(postgres.sql(&format!("SELECT v FROM {name} ORDER BY k")).await.unwrap(), "2\n1");
-    }
+    let ddl = "CREATE TABLE deferred_key (k int PRIMARY KEY DEFERRABLE, v int UNIQUE, note text);
+        INSERT INTO deferred_key VALUES (1, 1), (2, 2)";
+    postgres.sql(ddl).await.unwrap();
+    let script = table("deferred_key", "k INT, v INT, PRIMARY KEY (k) NOT ENFORCED", "")
+        + "INSERT OVERWRITE deferred_key VALUES (1, 2), (2, 1)";
+    Deployment::Embedded(1).client().await.sql(&script).await.unwrap();
+    assert_eq!(postgres.sql("SELECT v FROM deferred_key ORDER BY k").await.unwrap(), "2\n1");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -54,20 +48,4 @@ async fn an_overwrite_needs_no_privilege_on_a_referring_table() {
         + "INSERT OVERWRITE referred VALUES (2)";
     Deployment::Embedded(1).client().await.sql(&script).await.unwrap();
     assert_eq!(postgres.sql("SELECT k FROM referred").await.unwrap(), "2");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_commit_whose_update_is_refused_resets_no_column() {
-    let postgres = Postgres::shared();
-    let ddl = "CREATE TABLE noted (k int PRIMARY KEY, v int8, note text, CHECK (v < 3 OR note IS NULL));
-        INSERT INTO noted VALUES (1, 0, 'a')";
-    postgres.sql(ddl).await.unwrap();
-    let options = ", 'sink.delivery-guarantee' = 'exactly-once', 'sink.buffer-flush.max-rows' = '1'";
-    let script = format!(
-        "{STREAMING} {} {} INSERT INTO noted SELECT 1, COUNT(*) FROM numbers HAVING MOD(COUNT(*), 2) = 1",
-        table("noted", "k INT, v BIGINT, PRIMARY KEY (k) NOT ENFORCED", options),
-        numbers(3, ", 'rows-per-second' = '1'")
-    );
-    assert_contains(&failure(&mut Deployment::Embedded(1).client().await, &script).await, &["noted_check"]);
-    assert_eq!(postgres.sql("SELECT note FROM noted").await.unwrap(), "a");
 }

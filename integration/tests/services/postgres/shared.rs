@@ -3,7 +3,7 @@
 use anyhow::Result;
 use async_trait::async_trait;
 use thalweg_integration::{
-    conformance::{Capability, Subject},
+    conformance::{Capability, JDBC_RANGES, Subject},
     jdbc::Database as _,
     postgres::Postgres,
 };
@@ -33,6 +33,10 @@ impl Subject for Tables {
 
     fn can(&self, _capability: Capability) -> bool {
         true
+    }
+
+    fn split_options(&self) -> Option<&str> {
+        Some(JDBC_RANGES)
     }
 
     fn secrets(&self) -> Vec<String> {
