@@ -253,8 +253,7 @@ impl FileReader {
             let in_file = self.stored_columns(split).await?;
             let mapping =
                 self.columns.mapping.fields(table.fields(), in_file.iter().map(|field| field.name.as_str()));
-            let fields =
-                schema::with_stored_names(url, table.fields(), &mapping.unwrap_or_default(), &in_file)?;
+            let fields = schema::with_stored_names(table.fields(), &mapping.unwrap_or_default(), &in_file);
             table = Arc::new(Schema::new(fields));
         }
         let tolerates = malformed::is_tolerated(layout.format, TableOptions(&layout.options));

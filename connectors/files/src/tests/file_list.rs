@@ -236,3 +236,22 @@ async fn files_of_several_formats_are_united_and_pruned_by_their_constants() {
     let (_, rows) = scan(&columns, &[0, 1, 2, 3], &[col("p").lt(lit(4))], &files).await;
     assert_eq!(rows, ["0|parquet|1|", "1|orc|1|", "2|avro|1|", "3|hive-text|1|"]);
 }
+
+#[tokio::test]
+async fn a_row_may_have_none_of_its_old_fields() {
+    let t = fixture(&[], &[], &[]);
+    let batch = json("i INT, o ROW<x INT>", r#"{"i": 1, "o": {"x": 5}} {"i": 2}"#);
+    let row = MappedField { names: vec!["o".to_owned()], ..field("o", 2, vec![field("y", 9, vec![])]) };
+    for format in [FileFormat::Parquet, FileFormat::Orc, FileFormat::Avro] {
+        let mut encoder = encoder(format, TableOptions(&BTreeMap::new()), &batch.schema()).unwrap();
+        encoder.write(&batch).unwrap();
+        let content = [encoder.take(), encoder.finish().unwrap()].concat();
+        t.file(format.name(), &content);
+        let url = format!("{}/{}", t.location().url(), format.name());
+        let files = [DataFile::new(url, content.len() as u64, &layout(format, &[]))];
+        for table in ["o ROW<y INT>", "o ROW<y STRING>"] {
+            let columns = columns(table, ColumnMapping::ByField(vec![row.clone()]));
+            assert_eq!(scan(&columns, &[0], &[], &files).await.1, ["", "{y: }"], "{}", format.name());
+        }
+    }
+}

@@ -119,11 +119,11 @@ fn with_annotations(field: &Field, declared: &OrcType, footer: &Footer) -> Field
 }
 
 /// Gives a field, and the fields within it, the table's names. Rows that have the same number of fields but
-/// no name in common match by position.
+/// no name in common match by position, unless a mapping has ruled that out.
 fn renamed(file: &Field, table: &Field) -> FieldRef {
     let (from, to) = (schema::children(file.data_type()), schema::children(table.data_type()));
     let mut positions = schema::match_fields(&from.into(), &to.into());
-    if from.len() == to.len() && positions.iter().all(Option::is_none) {
+    if from.len() == to.len() && positions.iter().all(Option::is_none) && !schema::has_unmatched(to) {
         positions = (0..to.len()).map(Some).collect();
     }
     let mut children = from.to_vec();

@@ -6,7 +6,7 @@ use thalweg_graph::table::TablePath;
 use thalweg_plan::sql_type::SqlType;
 
 use super::{
-    names::{UNMATCHED, match_columns, match_fields},
+    names::{UNMATCHED, has_unmatched, match_columns, match_fields},
     types::{can_read, children, type_text},
 };
 
@@ -104,7 +104,7 @@ impl Check<'_> {
     fn types(&mut self, name: &str, file: &DataType, table: &DataType) -> Result<()> {
         if let (DataType::Struct(file), DataType::Struct(table)) = (file, table)
             && let positions = match_fields(file, table)
-            && positions.iter().any(Option::is_some)
+            && (positions.iter().any(Option::is_some) || has_unmatched(file) || has_unmatched(table))
         {
             return table.iter().zip(positions).try_for_each(|(field, found)| {
                 self.field(&format!("{name}.{}", field.name()), file, found, field)

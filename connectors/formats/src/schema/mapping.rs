@@ -8,7 +8,6 @@ use arrow::{
     error::ArrowError,
 };
 use serde::{Deserialize, Serialize};
-use thalweg_connector_core::error::{Error, Result};
 
 use super::{
     convert::cast,
@@ -93,47 +92,35 @@ pub fn unmatched_name(position: usize) -> String {
     format!("{UNMATCHED}{position}")
 }
 
-/// Returns `table` under the names that the file at `url` has for its fields.
-pub fn with_stored_names(
-    url: &str,
-    table: &Fields,
-    mapping: &[MappedField],
-    file: &[StoredField],
-) -> Result<Fields> {
+/// Returns `table` under the names that a file has for its fields.
+pub fn with_stored_names(table: &Fields, mapping: &[MappedField], file: &[StoredField]) -> Fields {
     let field = |(position, field): (usize, &FieldRef)| {
         let mapped = mapping.iter().find(|mapped| mapped.name == *field.name());
         match mapped.and_then(|mapped| Some((mapped, mapped.find(file)?))) {
-            Some((mapped, stored)) => Ok(nested(url, field, mapped, stored)?.with_name(&stored.name)),
-            None => Ok(Field::clone(field).with_name(unmatched_name(position))),
+            Some((mapped, stored)) => nested(field, mapped, stored).with_name(&stored.name),
+            None => Field::clone(field).with_name(unmatched_name(position)),
         }
     };
     table.iter().enumerate().map(field).collect()
 }
 
-fn nested(url: &str, field: &Field, mapped: &MappedField, stored: &StoredField) -> Result<Field> {
+fn nested(field: &Field, mapped: &MappedField, stored: &StoredField) -> Field {
     let parts = children(field.data_type());
     let data_type = match field.data_type() {
-        _ if mapped.children.is_empty() => return Ok(field.clone()),
+        _ if mapped.children.is_empty() => return field.clone(),
         DataType::Struct(fields) => {
-            // A reader would match such a row by position.
-            if mapped.children.iter().all(|child| child.find(&stored.children).is_none()) {
-                return Err(Error::Unsupported(format!(
-                    "`{url}` has none of the fields that the row `{}` has now; rewrite the file",
-                    field.name()
-                )));
-            }
-            DataType::Struct(with_stored_names(url, fields, &mapped.children, &stored.children)?)
+            DataType::Struct(with_stored_names(fields, &mapped.children, &stored.children))
         }
         _ if parts.len() != mapped.children.len() || parts.len() != stored.children.len() => {
-            return Ok(field.clone());
+            return field.clone();
         }
         list_or_map => {
             let parts = parts.iter().zip(&mapped.children).zip(&stored.children);
-            let parts = parts.map(|((part, mapped), stored)| nested(url, part, mapped, stored).map(Arc::new));
-            with_children(list_or_map, parts.collect::<Result<_>>()?)
+            let parts = parts.map(|((part, mapped), stored)| Arc::new(nested(part, mapped, stored)));
+            with_children(list_or_map, parts.collect())
         }
     };
-    Ok(field.clone().with_data_type(data_type))
+    field.clone().with_data_type(data_type)
 }
 
 /// Casts an array, and matches its nested fields with those of `to` by position.

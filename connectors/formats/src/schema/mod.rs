@@ -18,6 +18,6 @@ pub use self::{
     check::{check_columns, has_sql_type, listed, missing_columns, warn_missing},
     convert::{cast, convert, convert_batch, unfit},
     mapping::{ColumnMapping, MappedField, StoredField, cast_by_position, unmatched_name, with_stored_names},
-    names::{match_columns, match_fields},
+    names::{has_unmatched, match_columns, match_fields},
     types::{children, map_leaves, with_children},
 };

@@ -2,10 +2,15 @@
 
 use std::collections::HashMap;
 
-use arrow::datatypes::Fields;
+use arrow::datatypes::{FieldRef, Fields};
 
 /// How the names begin that are to match nothing.
 pub const UNMATCHED: &str = "$unmatched-";
+
+/// Returns whether a mapping has decided that one of the fields matches nothing.
+pub fn has_unmatched(fields: &[FieldRef]) -> bool {
+    fields.iter().any(|field| field.name().starts_with(UNMATCHED))
+}
 
 /// Returns the position in `file` of each field of `table`.
 ///

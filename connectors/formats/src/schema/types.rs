@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, Schema};
 
-use super::names::{UNMATCHED, match_fields};
+use super::names::{has_unmatched, match_fields};
 
 /// Returns whether the type `file` can be read as `table`. Numbers may widen but never narrow, and a date
 /// may become a `TIMESTAMP`. Strings, times and lists may change their representation or unit. Rows may gain
@@ -44,7 +44,7 @@ pub fn can_read(file: &DataType, table: &DataType) -> bool {
             .all(|(file, table)| can_read(file.data_type(), table.data_type())),
         (Struct(file), Struct(table)) => {
             let positions = match_fields(file, table);
-            let is_mapped = file.iter().any(|field| field.name().starts_with(UNMATCHED));
+            let is_mapped = has_unmatched(file) || has_unmatched(table);
             (is_mapped || positions.iter().any(Option::is_some))
                 && table.iter().zip(positions).all(|(field, found)| match found {
                     Some(position) => can_read(file[position].data_type(), field.data_type()),

@@ -55,14 +55,19 @@ fn assert_same_csv(batch: &RecordBatch, delimiter: u8) {
 fn assert_same_json(batch: &RecordBatch, timestamp_format: &'static str) {
     let mut ours = Vec::new();
     let writer = JsonWriter { timestamp_format, ..JsonWriter::of(TableOptions(&BTreeMap::new()), "json") };
-    writer.write(batch, &mut ours).unwrap();
+    let written = writer.write(batch, &mut ours);
     let mut arrow = json::WriterBuilder::new()
         .with_explicit_nulls(true)
         .with_timestamp_format(timestamp_format.to_owned())
         .with_timestamp_tz_format(format!("{timestamp_format}Z"))
         .build::<_, json::writer::LineDelimited>(Vec::new());
     arrow.write(batch).unwrap();
-    assert_eq!(String::from_utf8(ours), String::from_utf8(arrow.into_inner()));
+    let theirs = String::from_utf8(arrow.into_inner()).unwrap();
+    match written {
+        Ok(()) => assert_eq!(String::from_utf8(ours).unwrap(), theirs),
+        // Arrow writes its error message as the value.
+        Err(error) => assert!(theirs.contains("ERROR: "), "{error}: {theirs}"),
+    }
 }
 
 /// Gives integers another type. Those that do not fit become NULL.
