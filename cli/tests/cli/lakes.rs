@@ -27,6 +27,13 @@ fn assert_refused(site: &Site, script: &str, words: &str) {
     assert!(run.code == 1 && run.stderr.contains(words), "{}", run.stderr);
 }
 
+fn warns(site: &Site, script: &str, words: &str) -> bool {
+    site.write("script.sql", script);
+    let run = site.run(&RUN);
+    assert_eq!(run.code, 0, "{}", run.stderr);
+    run.stderr.contains(words)
+}
+
 fn replace(site: &Site, file: &str, old: &str, new: &str) {
     let text = fs::read_to_string(site.path(file)).unwrap();
     assert!(text.contains(old), "{text}");
@@ -94,6 +101,15 @@ fn a_row_may_have_none_of_its_old_fields() {
         json!([{"id": 4, "name": "y", "required": false, "type": "string"}]);
     site.write(file, &metadata.to_string());
     assert_eq!(sql(&site, &format!("{LAKE} SELECT i, o.y FROM t WHERE o IS NOT NULL")), "1,");
+}
+
+#[test]
+fn delete_files_in_a_copy_on_write_table_are_warned_of() {
+    let site = Site::new();
+    let table = "CREATE TABLE t (i INT) WITH ('write.delete.mode' = 'copy-on-write')";
+    let update = format!("{LAKE} {table}; INSERT INTO t VALUES (1), (2); UPDATE t SET i = i + 1");
+    assert!(!warns(&site, &update, "writes delete files"));
+    assert!(warns(&site, &format!("{LAKE} DELETE FROM t WHERE i = 2"), "writes delete files"));
 }
 
 #[test]

@@ -10,6 +10,7 @@ pub mod panes;
 pub mod memory;
 pub mod lanes;
 pub mod time_range;
+pub mod warning_log;
 pub mod inferred_columns;
 pub mod unchecked;
 pub mod words;

@@ -8,6 +8,7 @@ use thalweg_connector_core::{
     ConnectorsConfig, Environment, commit,
     connector::{Committer as _, UndoableCommit},
 };
+use thalweg_plan::warning_log::WarningLog;
 use tokio::time::timeout;
 
 use super::{
@@ -94,6 +95,7 @@ on_each_storage!(concurrent_overwrites_leave_the_rows_of_one, a_former_leader_ca
 /// These wait for leases, so they run at once.
 #[tokio::test]
 async fn slow_and_abandoned_commits() {
+    let log = WarningLog::start();
     let on = |storage| async move {
         tokio::join!(
             Box::pin(scans_and_commits_wait_for_a_slow_commit_beyond_its_lease(storage)),
@@ -102,4 +104,8 @@ async fn slow_and_abandoned_commits() {
         )
     };
     tokio::join!(on(Storage::Disk), on(Storage::Objects));
+    for warning in ["that has stopped during its commit", "whose commit has stopped", "may still add a file"]
+    {
+        assert!(log.count(warning) > 0, "{warning}");
+    }
 }

@@ -12,6 +12,7 @@ use thalweg_graph::table::{SinkDescriptor, SinkOutput};
 use thalweg_plan::{
     Connectors as _,
     mutation::{ID_COLUMN, Mutation},
+    warning_log::WarningLog,
 };
 
 use super::{
@@ -130,11 +131,13 @@ async fn requests_grow_with_pages_and_new_files_but_not_with_directories() {
 
 #[tokio::test]
 async fn a_partition_of_a_very_large_directory_is_looked_up_by_name() {
+    let log = WarningLog::start();
     let t = table(&["n INT", "k INT"], &["k"], "csv");
     (0..10_100).for_each(|k| t.file(&format!("k={k}/f"), "1\n"));
     // A whole listing would refuse this file.
     t.file("stray", "2\n");
     assert_eq!(t.query("SELECT n FROM t WHERE k = 9999").await.unwrap(), ["1"]);
+    assert!(log.count("its partitions are looked up by name") > 0);
 }
 
 #[tokio::test]

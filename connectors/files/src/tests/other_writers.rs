@@ -6,6 +6,7 @@ use arrow::array::Int32Array;
 use datafusion::physical_plan::collect;
 use thalweg_connector_core::commit;
 use thalweg_graph::table::SinkOutput;
+use thalweg_plan::warning_log::WarningLog;
 
 use super::{
     bad_input::parquet,
@@ -53,9 +54,11 @@ async fn an_append_leaves_the_listed_rows() {
 
 #[tokio::test]
 async fn a_touched_file_is_read() {
+    let log = WarningLog::start();
     let t = Storage::Disk.fixture(&["a INT"], &[], &[("format", "csv")]);
     let text = b"1000000\n".repeat(600);
     assert_eq!(scan_replaced(&t, &text, &text).await.unwrap().len(), 600);
+    assert_eq!(log.count("was modified after it was listed"), 1);
     let t = Storage::Disk.fixture(&["a INT"], &[], &[("format", "parquet")]);
     let file = parquet("a", Arc::new(Int32Array::from(vec![1, 2])));
     assert_eq!(scan_replaced(&t, &file, &file).await.unwrap(), ["1", "2"]);
@@ -109,6 +112,20 @@ async fn patterns_and_partitions_skip_the_files_that_a_commit_has_replaced() {
     for path in ["t/*", "t/b=x", "t/b=x/*", "*/b=x"] {
         set_path(&mut t, format!("s3://b/{path}"));
         assert_eq!(t.query(ALL).await.unwrap(), ["2"], "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_pattern_warns_of_too_many_tables() {
+    let log = WarningLog::start();
+    let mut t = Storage::Disk.fixture(&["a INT"], &[], &[("format", "csv")]);
+    let pattern = format!("{}/*/*.csv", t.table.options["path"]);
+    set_path(&mut t, pattern);
+    t.file("0/f.csv", "1\n");
+    for tables in [256, 257] {
+        (0..tables).for_each(|table| t.file(&format!("{table}/.staging-1/f"), "2\n"));
+        assert_eq!(t.query(ALL).await.unwrap(), ["1"]);
+        assert_eq!(log.count("more than 256 tables") > 0, tables > 256);
     }
 }
 

@@ -10,6 +10,8 @@ mod signer;
 mod other_services;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod conditional_tests;
 
 use std::sync::Arc;
 

@@ -75,6 +75,9 @@ impl Connectors for StubConnectors {
     }
 
     async fn checkpoint(&self, url: &str) -> Result<Manifest, SqlError> {
+        if url == "/legacy" {
+            return Ok(upgrade::legacy_checkpoint().await);
+        }
         Err(SqlError::new(SqlErrorCode::Invalid, format!("there is no checkpoint `{url}`")))
     }
 

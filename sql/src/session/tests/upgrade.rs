@@ -4,6 +4,7 @@ use thalweg_graph::{
     CheckpointId, SubtaskId, VertexId,
     checkpoint::{Aspect, OperatorState, SubtaskSnapshot},
 };
+use thalweg_plan::warning_log::WarningLog;
 
 use super::*;
 use crate::planner::{growing, restore, restore_outcomes};
@@ -77,6 +78,35 @@ async fn a_filter_keeps_the_text_of_its_interval() {
     let query = "SELECT COUNT(*) FROM sales WHERE ts - TIMESTAMP '2020-01-01 00:00:00' > INTERVAL '24' HOUR";
     let meanings = format!("{:?}", plan(query).await.state_meanings());
     assert!(meanings.contains("> 24 hours"), "{meanings}");
+}
+
+/// Returns a checkpoint without state, in a format that needs `table.exec.legacy-state`.
+pub(super) async fn legacy_checkpoint() -> Manifest {
+    let current = checkpoint(&plan(BY_ITEM).await);
+    Manifest {
+        version: Manifest::LEGACY_STATE_VERSION,
+        subtasks: Vec::new(),
+        meanings: Vec::new(),
+        ..current
+    }
+}
+
+#[tokio::test]
+async fn legacy_state_is_warned_of() {
+    let log = WarningLog::start();
+    plan(&format!("SET '{}' = '/legacy'; {BY_ITEM}", options::RECOVERY_PATH.name)).await;
+    assert_eq!(log.count("`table.exec.legacy-state` is on"), 1);
+}
+
+#[tokio::test]
+async fn only_old_sums_of_floats_are_warned_of() {
+    for (version, of, warns) in [(5, "DOUBLE", true), (6, "DOUBLE", false), (5, "BIGINT", false)] {
+        let log = WarningLog::start();
+        let mut graph = plan(&edited(NESTED, "MAX(n)", &format!("SUM(CAST(n AS {of}))"))).await;
+        let manifest = Manifest { version, ..checkpoint(&graph) };
+        restore(&mut graph, &manifest).unwrap();
+        assert_eq!(log.count("is NaN or infinite") > 0, warns, "{version} {of}");
+    }
 }
 
 fn edited(query: &str, from: &str, to: &str) -> String {

@@ -306,6 +306,7 @@ mod tests {
     };
     use datafusion::datasource::memory::MemorySourceConfig;
     use thalweg_files::digest::Digester;
+    use thalweg_plan::warning_log::WarningLog;
 
     use super::*;
 
@@ -349,6 +350,20 @@ mod tests {
             assert_eq!(take(&mut open(&changed, Some(&saved), false), 9).await.ok(), expected);
             let opted_in = take(&mut open(&changed, Some(&saved), true), 9).await.unwrap();
             assert_eq!(opted_in, expected.unwrap_or(changed));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_position_without_hashes_resumes_with_a_warning() {
+        for (bytes, position, expected, warning) in [
+            (3, "2", vec![3], "resumes by row count"),
+            (4, "2", vec![3], "has changed its size; going on"),
+            (2, "2 end", vec![1, 2, 3], "counts as a new file"),
+        ] {
+            let log = WarningLog::start();
+            let saved = [SplitPosition { split: format!("file:/a[0..{bytes}]"), position: position.into() }];
+            assert_eq!(take(&mut open(&[1, 2, 3], Some(&saved), false), 9).await.unwrap(), expected);
+            assert_eq!(log.count(warning), 1, "{warning}");
         }
     }
 
