@@ -289,13 +289,7 @@ fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
         let planned = vertex.sources.iter().flat_map(SourceSplits::names);
         let files: BTreeSet<_> =
             vertex.sources.iter().flat_map(SourceSplits::names).filter_map(file_of).collect();
-        for at in positions.clone().filter(|at| is_partly_read(&at.position)) {
-            if let Some(file) = file_of(&at.split).filter(|file| !files.contains(file)) {
-                tracing::warn!(
-                    "`{file}` was read in part, and has left the scan; its other rows are missing"
-                );
-            }
-        }
+        warn_of_removed(positions.clone().map(|at| (at.split.as_str(), &at.position[..])), &files);
         if let Some(replaced) = ReplacedFile::find(read, positions.map(|at| at.split.as_str()), planned) {
             return Err(invalid(format!(
                 "`{uid}` was stopped in the middle of its table. Since then, {replaced}. Read the table's \
@@ -308,8 +302,18 @@ fn check_files(graph: &JobGraph, manifest: &Manifest) -> Result<(), SqlError> {
     Ok(())
 }
 
-fn is_partly_read(position: &[u8]) -> bool {
-    !position.starts_with(b"0") && !String::from_utf8_lossy(position).contains(" end")
+/// Warns of the unfinished splits whose files are not `planned` any more.
+fn warn_of_removed<'a>(positions: impl Iterator<Item = (&'a str, &'a [u8])>, planned: &BTreeSet<&str>) {
+    let unfinished = positions.filter(|(_, position)| !String::from_utf8_lossy(position).contains(" end"));
+    let files = unfinished.filter_map(|(split, _)| file_of(split));
+    let removed: BTreeSet<_> = files.filter(|file| !planned.contains(file)).collect();
+    if let Some(first) = removed.first() {
+        tracing::warn!(
+            "the restored scan lacks {} of its unfinished files, such as `{first}`, so their unread rows are \
+             missing; unless other files hold those rows now, put the files back and restore again",
+            removed.len()
+        );
+    }
 }
 
 fn invalid(message: String) -> SqlError {
@@ -323,4 +327,22 @@ fn checkpoint_uids(manifest: &Manifest) -> BTreeSet<&str> {
     let sinks = subtasks.clone().filter_map(|subtask| subtask.sink.as_ref()).map(|sink| &sink.uid);
     let sources = subtasks.filter_map(|subtask| subtask.source.as_ref()).map(|source| &source.uid);
     operators.chain(sources).chain(sinks).map(String::as_str).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_plan::warning_log::WarningLog;
+
+    use super::*;
+
+    #[test]
+    fn a_removed_file_is_warned_of_unless_it_was_finished() {
+        for (position, warnings) in [("0", 1), ("7;a;b;c", 1), ("0 end", 0), ("7 end;a;b;c", 0)] {
+            let log = WarningLog::start();
+            let positions =
+                ["file:/kept[0..9]", "file:/gone[0..9]"].map(|split| (split, position.as_bytes()));
+            warn_of_removed(positions.into_iter(), &BTreeSet::from(["/kept"]));
+            assert_eq!(log.count("lacks 1 of its unfinished files, such as `/gone`"), warnings, "{position}");
+        }
+    }
 }

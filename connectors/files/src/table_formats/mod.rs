@@ -110,17 +110,29 @@ pub async fn check_adding(table: &Location, policy: &LossPolicy) -> Result<()> {
     policy.found(reason)
 }
 
-/// Like [`owner_of`], but also finds Hive's directories, and needs one request for an ordinary table.
+/// Like [`owner_of`], but also finds Hive's directories, and needs one request for each level of an ordinary table.
 async fn listed_owner(file_system: &dyn FileSystem, folder: &str) -> Result<Option<Owner>> {
     let Contents { files, folders, is_partial } = file_system.contents(folder, PAGE_ENTRIES).await?;
     let owner =
         folders.iter().chain(files.iter().map(|file| &file.path)).find_map(|path| Owner::of_entry(path));
     let is_unclear = is_partial || folders.iter().any(|path| file_name(path) == "metadata");
-    match owner {
-        None if is_unclear => owner_of(file_system, folder).await,
-        None => owner_above(file_system, folder).await,
-        owner => Ok(owner),
+    let owner = match owner {
+        None if is_unclear => owner_of(file_system, folder).await?,
+        None => owner_above(file_system, folder).await?,
+        owner => owner,
+    };
+    if owner.is_none() && has_acid_partition(file_system, folders).await? {
+        return Ok(Some(Owner { root: folder.to_owned(), format: TableFormat::HiveAcid }));
     }
+    Ok(owner)
+}
+
+/// Looks into the first partition among `folders`, because Hive leaves no mark in a partitioned table's root.
+async fn has_acid_partition(file_system: &dyn FileSystem, mut folders: Vec<String>) -> Result<bool> {
+    while let Some(partition) = folders.iter().filter(|path| file_name(path).contains('=')).min().cloned() {
+        folders = file_system.contents(&partition, PAGE_ENTRIES).await?.folders;
+    }
+    Ok(folders.iter().any(|path| write_ids(file_name(path)).is_some()))
 }
 
 /// Finds the table whose directory, partition or data directory is `folder`.

@@ -120,11 +120,11 @@ async fn requests_grow_with_pages_and_new_files_but_not_with_directories() {
     let rows = RecordBatch::try_from_iter(columns.map(|(name, values)| (name, column(values)))).unwrap();
     t.insert(&t.overwrite(), job(1), &[rows]).await;
     let made = requests(&t);
-    assert!(made["copy"] == 100 && made.values().sum::<usize>() < 2 * 100 + 80, "{made:?}");
+    assert!(made["copy"] == 100 && made.values().sum::<usize>() < 2 * 100 + 82, "{made:?}");
     assert_eq!(t.files().len(), 2500);
 
     t.insert(&Mutation::Truncate.sink(t.table.clone()), job(2), &[]).await;
-    assert!(requests(&t).values().sum::<usize>() < 70);
+    assert!(requests(&t).values().sum::<usize>() < 72);
     assert_eq!(t.query("SELECT count(*) FROM t").await.unwrap(), ["0"]);
     assert_eq!(t.bucket().state().objects.len(), 1, "only the last release of the lock stays");
 }

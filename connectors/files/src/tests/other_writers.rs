@@ -129,8 +129,16 @@ async fn a_pattern_warns_of_too_many_tables() {
     }
 }
 
+async fn a_partitioned_acid_table_takes_no_plain_files(storage: Storage) {
+    let t = storage.fixture(&["a INT", "b STRING"], &["b"], &[("format", "csv")]);
+    t.file("b=x/c=y/delta_0000001_0000001_0000/f", "1\n");
+    let added = t.stage(&t.sink(), attempt(job(1), 0, 0), &[batch(&[(9, Some("z"))])]).await;
+    assert!(added.is_err_and(|error| error.to_string().contains("(ACID) Hive table")));
+}
+
 on_each_storage!(
     [on_disk: Disk, in_objects: Objects]
+    a_partitioned_acid_table_takes_no_plain_files,
     a_replaced_file_fails_the_scan,
     a_table_format_is_read_until_it_has_obsolete_rows,
 );
