@@ -84,11 +84,13 @@ fn locked_tables<'a>(base: &str, hidden: &'a BTreeSet<String>) -> Vec<&'a str> {
     tables.iter().copied().filter(|table| !is_nested(table)).collect()
 }
 
-fn is_of_writer(path: &str) -> bool {
+/// Returns whether a hidden entry shows that a job commits to its directory, or may be about to.
+pub fn is_of_writer(path: &str) -> bool {
     file_name(path) == LOCK_NAME || file_name(path).starts_with(".staging-")
 }
 
-fn is_below(path: &str, folder: &str) -> bool {
+/// Returns whether `path` is inside `folder`, at any depth.
+pub fn is_below(path: &str, folder: &str) -> bool {
     path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
 }
 

@@ -24,7 +24,7 @@ fn table(storage: Storage) -> Fixture {
 }
 
 /// Begins an overwrite by job 1 with the row 1, and applies it.
-async fn applied(t: &Fixture) -> Box<dyn UndoableCommit> {
+pub async fn applied(t: &Fixture) -> Box<dyn UndoableCommit> {
     let staged = [t.stage(&t.overwrite(), attempt(job(1), 0, 0), &[batch(&[(1, None)])]).await.unwrap()];
     let object_stores = t.location().file_system.is_object_store().then(|| Arc::new(t.bucket().clone()) as _);
     let env = Environment::new(ConnectorsConfig { object_stores, ..Default::default() }).unwrap();

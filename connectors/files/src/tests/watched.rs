@@ -3,12 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
-use thalweg_connector_core::source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask};
-use thalweg_plan::{Connectors as _, exec::ConnectorScan, sql_type};
+use thalweg_connector_core::{
+    commit,
+    source::{OpenReader, SourceEvent, SourceReader, SplitPosition, Subtask},
+};
+use thalweg_plan::{Connectors as _, exec::ConnectorScan, sql_type, warning_log::WarningLog};
 use tokio::time::timeout;
 
 use super::{
     bad_input::parquet,
+    commit_lock::applied,
     harness::{Fixture, Storage, job, on_each_storage, rows},
     skipping::compressed,
 };
@@ -249,6 +253,61 @@ async fn a_file_that_vanishes_before_it_is_read_is_named(storage: Storage) {
     }
 }
 
+async fn assert_no_row_comes(reader: &mut dyn SourceReader) {
+    assert_eq!(timeout(Duration::from_millis(200), take(reader, 1)).await.ok(), None);
+}
+
+async fn a_commit_is_read_only_once_it_stands(storage: Storage) {
+    for (is_undone, expected) in [(false, "1|"), (true, "2|")] {
+        let folder = watched(storage, &["a INT", "b STRING"], &[], "csv");
+        let mut reader = open(&folder, (0, 1), 9, None).await;
+        let pending = applied(&folder).await;
+        assert_no_row_comes(&mut *reader).await;
+        if is_undone {
+            commit::undo(&folder.connectors, job(1), &folder.overwrite()).await.unwrap();
+            folder.file("z", "2,\n");
+        } else {
+            pending.confirm().await.unwrap();
+            pending.clean_up().await.unwrap();
+        }
+        assert_eq!(take(&mut *reader, 1).await, [expected]);
+    }
+}
+
+/// Finishes the file `f` with the rows 1 and 2, and returns the positions.
+async fn finished(folder: &Fixture) -> Vec<SplitPosition> {
+    folder.file("f", "1\n2\n");
+    folder.set_time("f", 0);
+    folder.file("g", "3\n");
+    let mut reader = open(folder, (0, 1), 9, None).await;
+    assert_eq!(take(&mut *reader, usize::MAX).await.len(), 3);
+    reader.positions().unwrap()
+}
+
+#[tokio::test]
+async fn a_finished_file_may_be_listed_while_it_is_rewritten() {
+    let folder = watched(Storage::Disk, &["a INT"], &[], "csv");
+    let positions = finished(&folder).await;
+    folder.file("f", "1\n");
+    let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
+    assert_no_row_comes(&mut *reader).await;
+    folder.file(".f", "1\n2\n4\n");
+    std::fs::rename(folder.path().join(".f"), folder.path().join("f")).unwrap();
+    assert_eq!(take(&mut *reader, 1).await, ["4"]);
+}
+
+async fn a_finished_file_may_be_modified_and_then_removed(storage: Storage) {
+    let log = WarningLog::start();
+    let folder = watched(storage, &["a INT"], &[], "csv");
+    let positions = finished(&folder).await;
+    folder.file("f", "1\n2");
+    let mut reader = open(&folder, (0, 1), 9, Some(&positions)).await;
+    folder.remove("f");
+    folder.file("h", "4\n");
+    assert_eq!(take(&mut *reader, 1).await, ["4"]);
+    assert_eq!(log.count("/f` was read, modified and then removed"), 1);
+}
+
 #[test]
 fn an_interval_of_zero_is_refused() {
     let mut folder = watched(Storage::Disk, &["a INT"], &[], "csv");
@@ -268,6 +327,8 @@ on_each_storage!(
     a_removed_file_is_resumed_if_it_returns_and_its_name_may_be_reused,
     a_finished_file_may_grow_and_return_but_not_change,
     a_file_that_is_replaced_before_it_is_read_gives_its_new_rows,
+    a_commit_is_read_only_once_it_stands,
+    a_finished_file_may_be_modified_and_then_removed,
     skipped_records_and_files_are_counted,
     a_file_that_vanishes_before_it_is_read_is_named,
 );

@@ -17,6 +17,7 @@ use datafusion::{
 use futures::{StreamExt as _, stream::BoxStream};
 use thalweg_connector_core::{
     error::{Error, Result},
+    guarantees::LossPolicy,
     source::OpenReader,
     storage::{FileStatus, Location, registry::FileSystems},
 };
@@ -28,11 +29,14 @@ use super::{
     tree::{ListingOutcome, Tree},
 };
 use crate::{
-    files::{TableFile, versions},
+    files::{TableFile, between_commits, versions},
     options::FilesystemOptions,
     reader,
     splits::FileSplit,
 };
+
+/// The most tables whose commits one look waits for. Each costs another listing.
+const TABLES_MAX: usize = 8;
 
 /// The batches of one file, in order.
 pub type Rows = BoxStream<'static, Result<RecordBatch>>;
@@ -44,6 +48,7 @@ pub struct FileRows {
     tree: Mutex<Tree>,
     file_systems: Arc<FileSystems>,
     scan: ConnectorScan,
+    policy: LossPolicy,
     /// The schema of the emitted batches.
     schema: SchemaRef,
     context: TaskContext,
@@ -67,15 +72,49 @@ impl FileRows {
             options,
             file_systems: Arc::clone(file_systems),
             scan: request.scan.clone(),
+            policy: LossPolicy::of(&request.scan.table),
             schema: Arc::clone(&request.schema),
             context: TaskContext::default().with_session_config(config).with_runtime(runtime),
             skipped: Count::new(),
         })
     }
 
-    /// Looks for changes. A directory that does not exist counts as unchanged, except on an object store,
-    /// where that is an empty directory.
+    /// Looks for changes. If a job may be committing the new files, looks again after its commit, which can
+    /// still add files or be undone.
     pub async fn look(&self) -> Result<ListingOutcome> {
+        let outcome = self.look_once().await?;
+        let ListingOutcome::Changed { new, .. } = &outcome else { return Ok(outcome) };
+        let tables = self.tree.lock().await.written_tables(new);
+        if tables.len() > TABLES_MAX {
+            self.policy.possible(format!(
+                "jobs write to more than {TABLES_MAX} tables in the watched directory, so the stream may read a \
+                 part of a commit; watch fewer tables"
+            ));
+            return Ok(outcome);
+        }
+        let outcome = Mutex::new(outcome);
+        for path in tables {
+            let table = Location { path, ..self.location.clone() };
+            match between_commits(&table, || self.look_again(&outcome)).await {
+                // The user may have access to one partition only.
+                Ok(_) | Err(Error::PermissionDenied { .. } | Error::NotAllowed { .. }) => {}
+                Err(error) => {
+                    self.policy.possible(format!("the stream may read a part of a commit: {error}"))
+                }
+            }
+        }
+        Ok(outcome.into_inner())
+    }
+
+    async fn look_again(&self, outcome: &Mutex<ListingOutcome>) -> Result<()> {
+        let next = self.look_once().await?;
+        outcome.lock().await.merge(next);
+        Ok(())
+    }
+
+    /// A directory that does not exist counts as unchanged, except on an object store, where that is an empty
+    /// directory.
+    async fn look_once(&self) -> Result<ListingOutcome> {
         match self.tree.lock().await.look(Instant::now()).await {
             Err(Error::NotFound { .. }) if self.location.file_system.is_object_store() => {
                 Ok(ListingOutcome::Changed { existing: HashSet::new(), new: Vec::new() })
@@ -88,6 +127,11 @@ impl FileRows {
     /// Makes the next look list everything, and report all files as new.
     pub async fn forget_listing(&self) {
         *self.tree.lock().await = Tree::new(self.location.clone(), Instant::now());
+    }
+
+    /// Returns a file's URL.
+    pub fn url(&self, file: &TableFile) -> String {
+        self.location.file_system.url(&file.status.path)
     }
 
     /// Adds a file's partition and metadata values.
@@ -103,10 +147,8 @@ impl FileRows {
         {
             file = self.describe(status)?;
         }
-        let url = self.location.file_system.url(&file.status.path);
-        wait_until_readable(&self.location, &file)
-            .await
-            .map_err(|error| explain_deleted_file(error, &url))?;
+        let url = self.url(&file);
+        wait_until_readable(&self.location, &file).await?;
         let bytes = file.status.bytes;
         let version = versions(&self.location, std::slice::from_ref(&file), self.options.format).await.pop();
         let split =
@@ -120,18 +162,6 @@ impl FileRows {
             &self.context,
             self.skipped.clone(),
         )?;
-        let rows =
-            rows.map(move |batch| batch.map_err(|error| explain_deleted_file(error.into(), &split.url)));
-        Ok((file.status, rows.boxed()))
-    }
-}
-
-fn explain_deleted_file(error: Error, path: &str) -> Error {
-    match error {
-        Error::NotFound { .. } | Error::Vanished { .. } => Error::Invalid(format!(
-            "`{path}` was deleted from the watched directory before it was fully read; restore the job to go \
-             on without it, and leave files in place until they are read"
-        )),
-        other => other,
+        Ok((file.status, rows.map(|batch| batch.map_err(Error::from)).boxed()))
     }
 }

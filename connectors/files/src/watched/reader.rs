@@ -24,7 +24,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use super::{
     file_rows::{FileRows, Rows},
     reading::{NextStep, Reading, is_unread},
-    tree::ListingOutcome,
+    tree::{ListingOutcome, age},
 };
 use crate::{
     bucket::{Bucket, FileId, PartlyReadFile, is_own},
@@ -37,6 +37,11 @@ use crate::{
 /// The reader fails if listings keep failing for this long. Each listing also has the file system's own
 /// retries.
 const LISTING_RETRY_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// A finished file that has changed this recently may be half rewritten, and yet get its rows back.
+const REWRITE_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Limits the wait for a file that keeps changing.
+const REWRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A second split without rows. It holds back the watermark while several files of one listing are read,
 /// because they may overlap in time.
@@ -68,6 +73,8 @@ pub struct WatchedDirectoryReader {
     idle: bool,
     listing_started: Instant,
     failing_since: Option<Instant>,
+    /// Since when the reader waits for finished files that may be half rewritten.
+    rewriting_since: Option<Instant>,
 }
 
 /// The reader's current state. It owns the pending future, which makes `next` cancel safe.
@@ -113,6 +120,7 @@ pub async fn open_reader(
         idle: false,
         listing_started: Instant::now(),
         failing_since: None,
+        rewriting_since: None,
     };
     // List at once, so that existing files hold back the watermark from the start in every subtask.
     let look = reader.files.look().await?;
@@ -171,6 +179,7 @@ impl WatchedDirectoryReader {
     /// Starts opening the next queued file, or schedules the next listing.
     fn advance(&mut self) {
         let Some(file) = self.queue.pop_front() else {
+            self.rewriting_since = None;
             self.step = Step::Waiting(Box::pin(sleep(until_next(stretched(self.interval, self.pause)))));
             return;
         };
@@ -188,6 +197,43 @@ impl WatchedDirectoryReader {
             files.forget_listing().await;
             files.look().await
         }));
+    }
+
+    /// Goes on after an error of the current file, unless it stands for rows that are lost or changed.
+    fn handle_error(&mut self, error: Error) -> Result<()> {
+        let (file, modified_ms) = match &self.step {
+            Step::Opening(file, _) => (file, file.status.modified_ms),
+            Step::Reading(file, reading, _) => (file, reading.modified_ms()),
+            Step::Waiting(_) | Step::Listing(_) => return Err(error),
+        };
+        let url = self.files.url(file);
+        let id = FileId::of(&file.status.path);
+        let was_finished = self.buckets.get(&id.bucket()).is_some_and(|bucket| bucket.finished(id).is_some());
+        if matches!(error, Error::NotFound { .. } | Error::Vanished { .. }) {
+            if !was_finished {
+                return Err(Error::Invalid(format!(
+                    "`{url}` was deleted from the watched directory before it was fully read; restore the job to \
+                     go on without it, and leave files in place until they are read"
+                )));
+            }
+            self.policy.possible(format!(
+                "`{url}` was read, modified and then removed; if it had gained rows, put it back"
+            ));
+            self.unfinished_bytes -= file.status.bytes;
+            self.advance();
+        } else if FileChanged::behind(&error).is_some()
+            || (was_finished && self.waits_for_rewrite(modified_ms))
+        {
+            self.list_again(&url);
+        } else {
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    fn waits_for_rewrite(&mut self, modified_ms: i64) -> bool {
+        age(modified_ms).is_none_or(|age| age < REWRITE_PAUSE_MAX)
+            && self.rewriting_since.get_or_insert_with(Instant::now).elapsed() < REWRITE_TIMEOUT
     }
 
     fn listed(&mut self, look: Result<ListingOutcome>) -> Result<()> {
@@ -298,23 +344,24 @@ impl SourceReader for WatchedDirectoryReader {
                     self.listed(listed)?;
                 }
                 Step::Opening(file, opening) => {
-                    let (status, rows) = opening.await?;
+                    let (status, rows) = match opening.await {
+                        Ok(opened) => opened,
+                        Err(error) => {
+                            self.handle_error(error)?;
+                            continue;
+                        }
+                    };
                     let file = file.clone();
                     let bucket = self.buckets.entry(FileId::of(&file.status.path).bucket()).or_default();
                     let reading = Reading::new(status, bucket, &self.digester, self.policy.clone());
                     self.step = Step::Reading(file, reading, rows);
                 }
                 Step::Reading(_, _, rows) => {
-                    let batch = match rows.next().await.transpose() {
-                        Ok(batch) => batch,
-                        Err(error) => {
-                            let changed = FileChanged::behind(&error).ok_or(error)?;
-                            self.list_again(&changed.url);
-                            continue;
-                        }
-                    };
-                    if let Some(batch) = self.read(batch)? {
-                        return Ok(Some(SourceEvent::Rows { split: 0, batch }));
+                    let batch = rows.next().await.transpose();
+                    match batch.and_then(|batch| self.read(batch)) {
+                        Ok(Some(batch)) => return Ok(Some(SourceEvent::Rows { split: 0, batch })),
+                        Ok(None) => {}
+                        Err(error) => self.handle_error(error)?,
                     }
                 }
             }

@@ -73,6 +73,11 @@ impl Reading {
         self.rows
     }
 
+    /// Returns the modification time of the version that is being read.
+    pub fn modified_ms(&self) -> i64 {
+        self.status.modified_ms
+    }
+
     /// Returns the progress for a checkpoint.
     pub fn progress(&self) -> PartlyReadFile {
         PartlyReadFile {

@@ -18,7 +18,11 @@ use thalweg_connector_core::{
     },
 };
 
-use crate::bucket::{FileId, version_of};
+use crate::{
+    bucket::{FileId, version_of},
+    scan_listing::{is_below, is_of_writer},
+    table_formats::above_partitions,
+};
 
 /// A change within one tick of the file system's clock leaves the time as it is. So a listing counts as final
 /// only if it began this long after the time was first seen.
@@ -48,6 +52,22 @@ pub enum ListingOutcome {
     Unchanged { pause: Duration },
 }
 
+impl ListingOutcome {
+    /// Adds the outcome of the next look.
+    pub fn merge(&mut self, next: Self) {
+        let Self::Changed { existing, mut new } = next else { return };
+        if let Self::Changed { new: earlier, .. } = self {
+            let newer: HashSet<_> = new.iter().map(|file| FileId::of(&file.path)).collect();
+            earlier.retain(|file| {
+                let id = FileId::of(&file.path);
+                existing.contains(&id) && !newer.contains(&id)
+            });
+            new.append(earlier);
+        }
+        *self = Self::Changed { existing, new };
+    }
+}
+
 /// What the last look found.
 pub struct Tree {
     location: Location,
@@ -64,6 +84,8 @@ struct Folder {
     since: Instant,
     /// Whether any change since the listing must have moved the time.
     is_final: bool,
+    /// Whether it has a lock or the staging directory of a job.
+    has_writer: bool,
     entries: usize,
     /// The files with data and their versions, sorted.
     files: Vec<(FileId, u64)>,
@@ -93,6 +115,19 @@ impl Tree {
             changed: now,
             effort: 0,
         }
+    }
+
+    /// Returns the directories of the tables to which a job may have been committing one of the `new` files.
+    pub fn written_tables(&self, new: &[FileStatus]) -> Vec<String> {
+        let written =
+            self.folders.iter().filter(|(_, folder)| folder.has_writer).map(|(path, _)| path.as_str());
+        // The listing of a partition does not show the writers of its table.
+        let table = Some(above_partitions(&self.root)).filter(|table| *table != self.root);
+        written
+            .chain(table)
+            .filter(|table| new.iter().any(|file| is_below(&file.path, table)))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Fails with `NotFound` if the path does not exist or the pattern matches nothing. After any failure,
@@ -205,7 +240,9 @@ impl Visitor<'_> {
         };
         let is_final = is_over && self.file_system.dates_changes(&path).await;
         let (files, restless) = (Vec::new(), Vec::new());
-        let mut folder = Folder { modified_ms, since, is_final, entries: entries.len(), files, restless };
+        let has_writer = entries.iter().any(|entry| is_of_writer(&entry.path));
+        let mut folder =
+            Folder { modified_ms, since, is_final, has_writer, entries: entries.len(), files, restless };
         let calls = usize::from(!self.listing.is_complete());
         let mut visit = Visit { effort: calls * CALL_EFFORT + entries.len(), ..Visit::default() };
         let before = known.map(|known| known.files).unwrap_or_default();
@@ -229,7 +266,7 @@ impl Visitor<'_> {
 }
 
 /// Returns `None` for a time in the future.
-fn age(modified_ms: i64) -> Option<Duration> {
+pub fn age(modified_ms: i64) -> Option<Duration> {
     let modified = UNIX_EPOCH.checked_add(Duration::from_millis(modified_ms.try_into().ok()?))?;
     SystemTime::now().duration_since(modified).ok()
 }
