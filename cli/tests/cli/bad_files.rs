@@ -165,7 +165,7 @@ fn a_restored_bounded_scan_warns_of_a_removed_file() {
     wait_for_id(&site, &start(&site, SLOW), 1);
     fs::remove_file(site.path("in/1.json")).unwrap();
     let (code, output) = start(&site, FAST).wait();
-    assert!(code == Some(0) && output.contains("1.json` was read in part"), "{output}");
+    assert!(code == Some(0) && output.contains("1.json`, so their unread rows"), "{output}");
 }
 
 #[test]

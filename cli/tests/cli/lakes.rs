@@ -183,9 +183,35 @@ fn an_overwrite_does_not_erase_a_column_that_the_data_has_gained() {
         fs::remove_dir_all(site.path(folder)).unwrap();
         let wider = format!("CREATE TABLE a (i INT, note STRING) WITH ({options});");
         sql(&site, &format!("{wider} INSERT INTO a VALUES (2, 'paid')"));
+        for (query, is_partial) in [("TABLE t", true), ("SELECT i FROM t", false)] {
+            assert_eq!(
+                warns(&site, &format!("{catalog} {query}"), "`note`, which `*` leaves out"),
+                is_partial
+            );
+        }
         let rewrite = "INSERT OVERWRITE t SELECT * FROM t; SELECT * FROM t";
         assert_refused(&site, &format!("{catalog} {rewrite}"), "has the column `note`");
         assert_eq!(sql(&site, &format!("{catalog} ALTER TABLE t ADD note STRING; {rewrite}")), "2,paid");
+    }
+}
+
+/// Release 03d0e91 stores inferred columns like declared ones.
+#[test]
+fn a_lasting_table_of_files_erases_only_the_columns_that_it_has_dropped() {
+    let catalog = "CREATE CATALOG c WITH ('type' = 'thalweg', 'path' = '$SITE/catalog'); USE CATALOG c;";
+    for format in ["parquet", "orc", "avro"] {
+        let site = Site::new();
+        let rest = format!(
+            "PARTITIONED BY (p) WITH ('connector' = 'filesystem', 'path' = '$SITE/t', 'format' = '{format}');"
+        );
+        let wide =
+            format!("CREATE TABLE a (i INT, note STRING, p INT) {rest} INSERT INTO a VALUES (1, 'x', 1);");
+        let fill = |p: u32| format!("INSERT OVERWRITE t PARTITION (p = {p}) SELECT i FROM t WHERE p = 1");
+        sql(&site, &format!("{wide} {catalog} CREATE TABLE t (i INT, p INT) {rest} {}", fill(2)));
+        assert_refused(&site, &format!("{catalog} {}", fill(1)), "erases its values");
+        let dropped =
+            format!("{catalog} ALTER TABLE t ADD note STRING; ALTER TABLE t DROP note; {}", fill(1));
+        assert!(!warns(&site, &dropped, "`note`"));
     }
 }
 

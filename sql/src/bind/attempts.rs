@@ -131,7 +131,11 @@ impl Binder<'_> {
             let error = match self.bind_query_once(query, attempt).await {
                 // A view has made its own attempts.
                 Err(error) if !error.sql.message.starts_with("in view") => error,
-                bound => return bound,
+                Err(error) => return Err(error),
+                Ok(plan) => {
+                    Box::pin(self.warn_of_omitted_columns(&query.ast)).await;
+                    return Ok(plan);
+                }
             };
             if !attempt.marks_windows && error.sql.message.contains(COLUMN_CONFLICT) {
                 attempt.marks_windows = true;

@@ -9,7 +9,8 @@ use std::{
 
 use sqlparser::{
     ast::{
-        Expr, Ident, ObjectName, Query, Spanned, TableAlias, TableFactor, TableVersion, Visitor, VisitorMut,
+        Expr, Ident, ObjectName, Query, Select, Spanned, TableAlias, TableFactor, TableVersion, Visitor,
+        VisitorMut,
     },
     tokenizer::Location,
 };
@@ -19,7 +20,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::walk;
 
-use super::{query_hints::wrap_in_subquery, table_functions::table_argument};
+use super::{names::is_wildcard, query_hints::wrap_in_subquery, table_functions::table_argument};
 use crate::{
     catalog::Name,
     error::PlanError,
@@ -218,6 +219,32 @@ impl Collector {
         if !self.found.iter().any(|known| known.parts == name.parts) {
             self.found.push(name);
         }
+    }
+}
+
+/// Returns the distinct table names in the `FROM` clause of each `SELECT` with a `*`, but no `WITH` queries.
+pub fn wildcard_tables(query: &Query) -> Vec<Name> {
+    let mut collector = WildcardCollector(Collector { found: Vec::new() });
+    let _: ControlFlow<()> = walk::nodes(query, &mut collector);
+    let with = cte_names(query);
+    collector.0.found.retain(|name| !matches!(&name.parts[..], [only] if with.contains(only)));
+    collector.0.found
+}
+
+struct WildcardCollector(Collector);
+
+impl Visitor for WildcardCollector {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        for from in select.from.iter().filter(|_| select.projection.iter().any(is_wildcard)) {
+            for factor in from.joins.iter().map(|join| &join.relation).chain([&from.relation]) {
+                if let TableFactor::Table { name, args: None, .. } = factor {
+                    self.0.add(name);
+                }
+            }
+        }
+        ControlFlow::Continue(())
     }
 }
 

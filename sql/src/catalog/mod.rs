@@ -34,7 +34,10 @@ pub use self::{
     name::Name,
     show_create::{show_create_catalog, show_create_model, show_create_table, show_create_view},
     store::{CatalogStore, CatalogStores},
-    table::{ColumnKind, Distribution, INFERRED_BASE, PrimaryKey, Table, TableColumn, View, Watermark},
+    table::{
+        ColumnKind, DROPPED_COLUMNS, Distribution, INFERRED_BASE, PrimaryKey, Table, TableColumn, View,
+        Watermark,
+    },
 };
 
 pub(crate) use self::{

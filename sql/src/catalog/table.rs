@@ -15,6 +15,9 @@ use super::{Name, statistics::is_statistic};
 /// for `LIKE`, and expect only its options.
 pub const INFERRED_BASE: &str = "columns.inferred";
 
+/// Lists the columns that `ALTER TABLE` has dropped from a lasting table of files, which an overwrite may erase.
+pub const DROPPED_COLUMNS: &str = "columns.dropped";
+
 /// The option that marks a table whose folder was chosen in `table.warehouse.dir`.
 const IN_WAREHOUSE: &str = "warehouse.managed";
 
@@ -231,7 +234,9 @@ impl Table {
     /// declared ones.
     pub fn descriptor(&self, path: &TablePath, hint: &BTreeMap<String, String>) -> TableDescriptor {
         let mut options = self.options.clone();
-        options.retain(|key, _| !is_statistic(key) && key != INFERRED_BASE && key != IN_WAREHOUSE);
+        options.retain(|key, _| {
+            !is_statistic(key) && ![INFERRED_BASE, IN_WAREHOUSE, DROPPED_COLUMNS].contains(&key.as_str())
+        });
         options.extend(hint.iter().map(|(key, value)| (key.clone(), value.clone())));
         // Translate the legacy option names of Flink 1.10 and earlier.
         if let Some(connector) = options.remove("connector.type") {

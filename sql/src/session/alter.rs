@@ -7,7 +7,7 @@ use thalweg_graph::{SqlError, sql_error::SqlErrorCode, table::TablePath};
 
 use super::{DONE, Outcome, Session};
 use crate::{
-    catalog::{ColumnKind, Entry, Name, PrimaryKey, Table, View},
+    catalog::{ColumnKind, DROPPED_COLUMNS, Entry, Name, PrimaryKey, Table, View},
     error::PlanError,
     parser::command::{
         AlterCatalogAction, AlterTable, AlterTableAction, AlterView, AlterViewAction, TablePart,
@@ -25,6 +25,15 @@ impl Session {
             return self.rename(&path, to);
         }
         let mut changed = (*table).clone();
+        if let AlterTableAction::DropColumns(names) = &alter.action
+            && self.catalogs.is_lasting(&path.catalog)
+            && table.options.get("connector").is_some_and(|connector| connector == "filesystem")
+            && table.warehouse_folder().is_none()
+        {
+            let mut dropped = Vec::from_iter(table.options.get(DROPPED_COLUMNS).map(String::as_str));
+            dropped.extend(names.iter().map(Name::last));
+            changed.options.insert(DROPPED_COLUMNS.to_owned(), dropped.join(","));
+        }
         change(&mut changed, alter.action)?;
         self.check(&changed)?;
         self.replace(path, Entry::Table(Arc::new(changed)))

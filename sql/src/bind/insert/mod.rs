@@ -78,10 +78,10 @@ impl Binder<'_> {
         reader.name_scope.is_copy = is_inferred && inferred::is_copy(&insert.query.ast, &table);
         let plan =
             reader.bind_written_query(&insert.query, Some(table.as_ref()), &mut descriptor.options).await?;
-        if insert.overwrite {
-            Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
-        }
         let partition = static_partition(&path, &table, &insert.partition)?;
+        if insert.overwrite {
+            Box::pin(self.check_erased_columns(&table, &descriptor, &partition)).await.map_err(at)?;
+        }
         let given = match &insert.columns {
             Some(columns) => by_name(&table, columns, &partition)?,
             None => by_position(&table, &partition),
