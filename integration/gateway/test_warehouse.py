@@ -55,20 +55,18 @@ class WarehouseTest(unittest.TestCase):
         self.assertEqual(rows(self.bob, "SELECT * FROM prices"), [("y",)])
         self.assertEqual(len(list(FOLDER.glob("data/ada/thalweg/default/prices-*"))), 1)
 
-    def test_an_empty_frame_is_appended_and_replaces(self):
-        for if_exists, left in [("append", [(1,)]), ("replace", []), ("delete_rows", [])]:
-            save(self.ada, "emptied", "replace", n=[1])
-            save(self.ada, "emptied", if_exists, n=[])
-            self.assertEqual(rows(self.bob, "SELECT n FROM emptied"), left, if_exists)
-
-    def test_only_an_empty_batch_has_the_columns_for_a_new_table(self):
-        with self.assertRaises(pd.errors.DatabaseError) as refused:
-            save(self.ada, "blank", n=[])
-        self.assertIn("pass an empty batch", str(refused.exception.__cause__))
-        with self.ada.cursor() as cursor:
-            for mode in ("create", "append", "replace"):
-                cursor.adbc_ingest("blank", pa.RecordBatch.from_pandas(pd.DataFrame({"n": []})), mode=mode)
-        self.assertEqual(rows(self.bob, "SELECT n FROM blank"), [])
+    def test_an_empty_frame_is_refused_and_an_empty_batch_is_ingested(self):
+        save(self.ada, "emptied", n=[1])
+        for if_exists in ("append", "replace"):
+            with self.assertRaises(pd.errors.DatabaseError) as refused:
+                save(self.ada, "emptied", if_exists, n=[])
+            self.assertIn("pass an empty batch", str(refused.exception.__cause__))
+            self.assertEqual(rows(self.bob, "SELECT n FROM emptied"), [(1,)])
+        batch = pa.RecordBatch.from_pandas(pd.DataFrame({"n": []}))
+        for table, mode in [("blank", "create"), ("blank", "append"), ("emptied", "replace")]:
+            with self.ada.cursor() as cursor:
+                cursor.adbc_ingest(table, batch, mode=mode)
+            self.assertEqual(rows(self.bob, f"SELECT n FROM {table}"), [])
 
     def test_a_failed_replacement_leaves_the_table(self):
         save(self.ada, "stock", n=[1])

@@ -14,7 +14,6 @@ mod statements;
 mod parameters;
 mod prepared;
 mod ingest;
-mod empty_ingest;
 mod session_options;
 mod service;
 

@@ -29,8 +29,6 @@ pub struct Session {
     pub closed: CancellationToken,
     /// What a protocol keeps for the session.
     pub attachments: Attachments,
-    /// The name of the table that the client has just looked up and found, as pandas does before it writes.
-    pub looked_up: Mutex<Option<String>>,
     /// Statements queue for this lock.
     runner: Arc<tokio::sync::Mutex<Runner>>,
     /// The SQL session after the latest statement, for calls that must not wait for a running one.
@@ -66,7 +64,6 @@ impl Session {
             cluster,
             closed,
             attachments,
-            looked_up: Mutex::default(),
             runner,
             latest,
             operations,
@@ -108,13 +105,8 @@ impl Session {
                 };
                 session.cluster.dispatcher.on_behalf_of(&session.owner).audit_statement(&request.text, None);
                 session.check_rules().await?;
-                let deletes_rows = request.text.starts_with("DELETE FROM ");
                 let span = tracing::warn_span!("planning", operation = %operation.handle);
                 let answer = tracing::Instrument::instrument(runner.run(&operation, request), span).await;
-                // Between its look-up and its ingestion, pandas sends only these statements.
-                if !deletes_rows && runner.dropped.is_none() {
-                    *session.looked_up.lock() = None;
-                }
                 *session.latest.lock() = Arc::new(runner.session().clone());
                 if let Ok((outcome, _)) = &answer
                     && let Kind::Insert { job, .. } | Kind::Query { job, .. } = outcome.kind

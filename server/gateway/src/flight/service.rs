@@ -26,8 +26,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     catalog,
     connection::Connection,
-    empty_ingest::{ingest_nothing, note_lookup},
-    ingest::ingest,
+    ingest::{ingest, restore},
     prepared, session_options, statements,
     status::{self, malformed, unsupported},
 };
@@ -137,8 +136,7 @@ impl Service {
                 let asked = Arc::clone(&session);
                 session.start(None, |_| {
                     Box::pin(async move {
-                        let rows = catalog::metadata(asked.rehearsal().await?, other.clone()).await?;
-                        note_lookup(&asked, other, &rows);
+                        let rows = catalog::metadata(asked.rehearsal().await?, other).await?;
                         Ok((Outcome { kind: Kind::Listing, schema: rows.schema() }, vec![rows]))
                     })
                 })?
@@ -220,15 +218,18 @@ fn execute_prepared(session: &Arc<Session>, handle: &Bytes) -> Result<Arc<Operat
 /// Runs the command in the first message with the rows in all, and returns its encoded result.
 async fn put(session: InUse, mut messages: Streaming<FlightData>) -> Result<Vec<u8>> {
     let Some(first) = messages.message().await.map_err(malformed)? else {
-        ingest_nothing(&session).await?;
-        return Ok(DoPutUpdateResult { record_count: 0 }.encode_to_vec());
+        if let Some(dropped) = session.take_dropped().await {
+            restore(&session, &dropped).await?;
+        }
+        let text = "the client has sent no table name, mode or columns, as ADBC does for a frame without rows: \
+                    pass an empty batch to `adbc_ingest`, such as `pyarrow.RecordBatch.from_pandas(frame)`";
+        return Err(Error::bad_request("malformed-body", text));
     };
     let command =
         command(first.flight_descriptor.as_ref().ok_or_else(|| malformed("it has no descriptor"))?)?;
     let messages = stream::iter([Ok(first)]).chain(messages).map_err(FlightError::from);
     let with_rows = messages.try_filter(|data| future::ready(!data.data_header.is_empty()));
     let rows = FlightRecordBatchStream::new_from_flight_data(with_rows);
-    *session.looked_up.lock() = None;
     let mut count = 0;
     match command {
         Command::CommandStatementUpdate(update) => {
