@@ -1,7 +1,10 @@
 //! The passes over the logical plan that surround DataFusion's analyzer.
 
 use datafusion::{
-    common::{Result, tree_node::Transformed},
+    common::{
+        Result,
+        tree_node::{Transformed, TreeNodeRecursion},
+    },
     logical_expr::{InvariantLevel, LogicalPlan},
     optimizer::{AnalyzerRule as _, analyzer::function_rewrite::ApplyFunctionRewrites},
 };
@@ -9,6 +12,7 @@ use thalweg_graph::{RuntimeMode, job_graph::has_legacy_plan, options};
 use thalweg_plan::{
     functions::{operators::OverflowChecks, user::UserCalls},
     rules::FallibleOperands,
+    tree::LogicalTree as _,
 };
 
 use super::{
@@ -58,6 +62,9 @@ impl Binder<'_> {
 
     /// Leaves only the subqueries that DataFusion's optimizer turns into the right joins.
     pub(super) fn rewrite_subqueries(&self, plan: LogicalPlan) -> Result<LogicalPlan, PlanError> {
+        // To keep excluded rows from an overflow, these passes must see the checks. Later ones expect operators.
+        let has_checks = OverflowChecks::is_on(self.state) && has_subqueries(&plan)?;
+        let plan = if has_checks { OverflowChecks::add_to(plan)? } else { plan };
         let plan = if self.has_legacy_state() {
             plan.check_invariants(InvariantLevel::Executable)?;
             plan
@@ -80,7 +87,7 @@ impl Binder<'_> {
         let plan = mark_joins::rewrite(lateral::rewrite(plan, self.state)?, self.state, job)?;
         let plan = copies::unmark_single(plan)?;
         plan.check_invariants(InvariantLevel::Executable)?;
-        Ok(plan)
+        Ok(if has_checks { OverflowChecks::remove_from(plan)? } else { plan })
     }
 
     /// Returns whether the job continues from state that was written without the rewrites that add operators.
@@ -107,4 +114,13 @@ impl Binder<'_> {
     fn analyze_if_changed(&self, plan: Transformed<LogicalPlan>) -> Result<LogicalPlan, PlanError> {
         if plan.transformed { self.analyze(plan.data) } else { Ok(plan.data) }
     }
+}
+
+fn has_subqueries(plan: &LogicalPlan) -> Result<bool> {
+    let mut found = false;
+    plan.visit_plans(|node| {
+        found |= matches!(node, LogicalPlan::Subquery(_));
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(found)
 }

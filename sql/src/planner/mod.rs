@@ -322,7 +322,7 @@ fn optimize_batch(
             _ => plan?,
         });
     }
-    shared.optimize(&plans, &|plan| physical::optimized(plan, state))?;
+    shared.optimize(&plans, state, &|plan| physical::optimized(plan, state))?;
     Ok((plans, shared))
 }
 

@@ -22,7 +22,7 @@ use datafusion::{
     physical_planner::is_window_frame_bound_valid,
 };
 use thalweg_plan::{
-    functions::date_time::per_second,
+    functions::{date_time::per_second, operators::Checked},
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -216,9 +216,11 @@ fn frame_bound(value: &Expr, bound: &Comparison) -> Option<WindowFrameBound> {
         let inward = if bound.is_upper() { Preceding(step) } else { Following(step) };
         return Some(if bound.is_strict() { inward } else { CurrentRow });
     }
-    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = &bound.outer else { return None };
+    let plain = |expr: &Expr| Checked::remove_from(expr.clone()).data().ok();
+    let outer = plain(&bound.outer)?;
+    let Expr::BinaryExpr(BinaryExpr { left, op, right }) = &outer else { return None };
     let outward = if bound.is_upper() { Operator::Plus } else { Operator::Minus };
-    if **left != *value || *op != outward || right.any_column_refs() {
+    if **left != plain(value)? || *op != outward || right.any_column_refs() {
         return None;
     }
     let distance = ExprSimplifier::new(SimplifyContext::builder().build()).simplify(*right.clone()).ok()?;

@@ -15,11 +15,13 @@ use datafusion::{
         Result,
         tree_node::{Transformed, TransformedResult as _, TreeNodeRecursion},
     },
+    execution::SessionState,
     logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Projection, TableScan, utils::split_conjunction},
     physical_plan::ExecutionPlan,
 };
 use thalweg_graph::RuntimeMode;
 use thalweg_plan::{
+    functions::operators::OverflowChecks,
     tree::{LogicalTree as _, Tree as _},
     versions::AsOf,
 };
@@ -94,6 +96,7 @@ impl SharedQueries {
     pub fn optimize(
         &mut self,
         readers: &[LogicalPlan],
+        state: &SessionState,
         optimize: &dyn Fn(LogicalPlan) -> Result<LogicalPlan>,
     ) -> Result<()> {
         let mut scans = vec![Vec::new(); self.plans.len()];
@@ -104,8 +107,12 @@ impl SharedQueries {
                 continue;
             }
             let at = scans.len();
-            let (plan, columns) =
-                demand::apply(self.plans[at].clone(), &own, self.tables[at].rows_max.is_none())?;
+            let mut plan = self.plans[at].clone();
+            // The demand depends on which columns may fail.
+            if OverflowChecks::is_on(state) {
+                plan = OverflowChecks::add_to(plan)?;
+            }
+            let (plan, columns) = demand::apply(plan, &own, self.tables[at].rows_max.is_none())?;
             self.plans[at] = optimize(plan)?;
             self.columns[at] = columns;
             collect_scans(&self.plans[at], &mut scans)?;

@@ -255,14 +255,7 @@ fn window_columns(function: &WindowTableFunction, inputs: &Inputs<'_>, lineage: 
 /// result can be an operand. DataFusion would print `a - (b - c)` and `(a - b) - c` alike.
 fn render(expr: &Expr, column: impl Fn(&Column) -> String) -> Result<String> {
     // A check for overflow does not change what state means.
-    let unchecked = expr.clone().transform_up(|part| {
-        Ok(match &part {
-            Expr::ScalarFunction(call) if let Some(plain) = Checked::wrapping_form(call) => {
-                Transformed::yes(plain)
-            }
-            _ => Transformed::no(part),
-        })
-    });
+    let unchecked = Checked::remove_from(expr.clone());
     let rendered = unchecked.data()?.transform_up(|expr| {
         let text = match expr {
             Expr::Column(named) => column(&named),

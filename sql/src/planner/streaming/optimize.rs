@@ -92,7 +92,7 @@ impl Optimization<'_> {
 
     fn apply_to_all(&self, plans: Vec<LogicalPlan>, mut shared: SharedQueries) -> Result<Vec<LogicalPlan>> {
         let plans = plans.into_iter().map(|plan| self.apply_rules(plan)).collect::<Result<Vec<_>>>()?;
-        shared.optimize(&plans, &|plan| self.apply_rules(plan))?;
+        shared.optimize(&plans, self.state, &|plan| self.apply_rules(plan))?;
         plans.into_iter().map(|plan| shared.inline(plan)).collect()
     }
 

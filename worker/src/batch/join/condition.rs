@@ -18,7 +18,11 @@ use datafusion::{
     physical_expr_common::physical_expr::is_volatile,
     physical_plan::joins::utils::JoinFilter,
 };
-use thalweg_plan::{fallible::has_user_call, functions::operators::Checked, tree::Tree as _};
+use thalweg_plan::{
+    fallible::has_user_call,
+    functions::operators::{Checked, DIFFERENCE_FORMULA},
+    tree::Tree as _,
+};
 
 use super::{
     disjuncts::{binary, disjuncts, literal, without_truth_test},
@@ -314,8 +318,11 @@ impl Filter<'_> {
             let unit = ticks(literal(unit)?.try_as_str()??, &minuend.data_type)?;
             return Some(Difference { minuend, subtrahend, unit, rounding: 1.0, wraps_at: i32::MAX.into() });
         }
-        let (left, right) = match (binary(expression), arguments(expression, Checked::Minus.name())) {
-            (Some((left, Operator::Minus, right)), _) | (_, Some([left, right])) => (left, right),
+        let (left, right) = match (binary(expression), arguments(expression, Checked::Chain.name())) {
+            (Some((left, Operator::Minus, right)), _) => (left, right),
+            (_, Some([formula, left, right])) if literal(formula)?.try_as_str()?? == DIFFERENCE_FORMULA => {
+                (left, right)
+            }
             _ => return None,
         };
         let (minuend, subtrahend) = self.operands(left, right)?;

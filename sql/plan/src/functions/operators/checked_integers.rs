@@ -4,42 +4,44 @@
 use std::sync::Arc;
 
 use arrow::{
-    array::{Array as _, ArrayRef, AsArray as _, Datum},
-    compute::{self, kernels::numeric},
+    array::{Array as _, ArrayRef, AsArray as _},
+    compute,
     datatypes::{DataType, Decimal128Type},
-    error::ArrowError,
     util::display::array_value_to_string,
 };
 use datafusion::{
-    common::{Result, exec_err},
-    logical_expr::{Expr, Operator, binary_expr, expr::ScalarFunction},
+    common::{Result, exec_err, tree_node::Transformed},
+    logical_expr::{Expr, expr::ScalarFunction},
 };
 use thalweg_graph::options::CHECKED_INTEGERS;
 
-use crate::functions::{
-    argument::{Call, Kind, type_name},
-    builtin::{Builtin, Kernel},
-    conversion::{self, Session, cast_call, map_children},
-    math,
-    zone::Zone,
+use super::integer_chains;
+use crate::{
+    functions::{
+        argument::{Call, Kind, type_name},
+        builtin::{Builtin, Kernel},
+        conversion::{self, Session, cast_call, map_children},
+        math,
+        zone::Zone,
+    },
+    tree::Tree as _,
 };
 
-/// Holds the product of any two integers.
+/// Holds the absolute or rounded value of any integer.
 pub(super) const WIDE: DataType = DataType::Decimal128(38, 0);
 
 /// An operation whose result may not fit its integer type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checked {
-    Plus,
-    Minus,
-    Multiply,
+    /// A chain of `+`, `-` and `*`. Its first argument is the formula.
+    Chain,
     Abs,
     /// Its second argument is a NULL of the target type.
     Cast,
 }
 
 impl Checked {
-    pub(super) const ALL: [Self; 5] = [Self::Plus, Self::Minus, Self::Multiply, Self::Abs, Self::Cast];
+    pub(super) const ALL: [Self; 3] = [Self::Chain, Self::Abs, Self::Cast];
 
     /// Returns the name of the function that fails.
     pub fn name(self) -> &'static str {
@@ -51,13 +53,18 @@ impl Checked {
         Self::ALL.into_iter().find(|operation| operation.name() == name)
     }
 
-    /// Returns the expression that wraps around where `call` fails, if it is a checked operation.
-    pub fn wrapping_form(call: &ScalarFunction) -> Option<Expr> {
-        let fold = |op| call.args.iter().cloned().reduce(|left, right| binary_expr(left, op, right));
+    /// Replaces each checked operation in `expr` with the one that wraps around.
+    pub fn remove_from(expr: Expr) -> Result<Transformed<Expr>> {
+        expr.transform_up(|part| {
+            let Expr::ScalarFunction(call) = &part else { return Ok(Transformed::no(part)) };
+            let plain = Self::wrapping_form(call);
+            Ok(plain.map_or(Transformed::no(part), Transformed::yes))
+        })
+    }
+
+    fn wrapping_form(call: &ScalarFunction) -> Option<Expr> {
         match Self::named(call.name())? {
-            Self::Plus => fold(Operator::Plus),
-            Self::Minus => fold(Operator::Minus),
-            Self::Multiply => fold(Operator::Multiply),
+            Self::Chain => integer_chains::operators(&call.args),
             Self::Abs => {
                 let abs = math::functions().into_iter().find(|function| function.name == "abs")?;
                 Some(abs.into_udf().call(call.args.clone()))
@@ -79,12 +86,10 @@ impl Checked {
 
     fn kernel(self, is_lenient: bool) -> (&'static str, Kernel) {
         match (self, is_lenient) {
-            (Self::Plus, false) => ("integer_plus", |call| arithmetic(call, numeric::add, false)),
-            (Self::Plus, true) => ("try_integer_plus", |call| arithmetic(call, numeric::add, true)),
-            (Self::Minus, false) => ("integer_minus", |call| arithmetic(call, numeric::sub, false)),
-            (Self::Minus, true) => ("try_integer_minus", |call| arithmetic(call, numeric::sub, true)),
-            (Self::Multiply, false) => ("integer_multiply", |call| arithmetic(call, numeric::mul, false)),
-            (Self::Multiply, true) => ("try_integer_multiply", |call| arithmetic(call, numeric::mul, true)),
+            (Self::Chain, false) => (integer_chains::NAME, |call| {
+                integer_chains::evaluate(call, &|value| refuse(value, call.return_type))
+            }),
+            (Self::Chain, true) => ("try_integer_chain", |call| integer_chains::evaluate(call, &|_| Ok(()))),
             (Self::Abs, false) => ("integer_abs", |call| abs(call, false)),
             (Self::Abs, true) => ("try_integer_abs", |call| abs(call, true)),
             (Self::Cast, false) => ("integer_cast", |call| {
@@ -95,24 +100,6 @@ impl Checked {
             }
         }
     }
-}
-
-type Arithmetic = fn(&dyn Datum, &dyn Datum) -> Result<ArrayRef, ArrowError>;
-
-/// Combines the arguments from left to right. Only a batch that overflows is computed in 128 bits.
-fn arithmetic(call: &Call, combine: Arithmetic, is_lenient: bool) -> Result<ArrayRef> {
-    let mut result = call.column(0)?;
-    for index in 1..call.count() {
-        let operand = call.column(index)?;
-        result = match combine(&result, &operand) {
-            Err(ArrowError::ArithmeticOverflow(_)) => {
-                let exact = combine(&compute::cast(&result, &WIDE)?, &compute::cast(&operand, &WIDE)?)?;
-                narrow(&exact, call.return_type, is_lenient)?
-            }
-            other => other?,
-        };
-    }
-    Ok(result)
 }
 
 fn abs(call: &Call, is_lenient: bool) -> Result<ArrayRef> {
@@ -152,14 +139,17 @@ fn narrow(exact: &ArrayRef, target: &DataType, is_lenient: bool) -> Result<Array
         && narrowed.null_count() > exact.null_count()
         && let Some(row) = (0..exact.len()).find(|row| exact.is_valid(*row) && narrowed.is_null(*row))
     {
-        return exec_err!(
-            "integer overflow: {} does not fit {}; cast the operand to {}, or set `{}` to `false` to let \
-             integers wrap around",
-            array_value_to_string(exact, row)?,
-            type_name(target),
-            if *target == DataType::Int64 { "DECIMAL(38, 0)" } else { "BIGINT" },
-            CHECKED_INTEGERS.name
-        );
+        refuse(&array_value_to_string(exact, row)?, target)?;
     }
     Ok(narrowed)
+}
+
+fn refuse(value: &str, target: &DataType) -> Result<()> {
+    exec_err!(
+        "integer overflow: {value} does not fit {}; cast the operand to {}, or set `{}` to `false` to let \
+         integers wrap around",
+        type_name(target),
+        if *target == DataType::Int64 { "DECIMAL(38, 0)" } else { "BIGINT" },
+        CHECKED_INTEGERS.name
+    )
 }

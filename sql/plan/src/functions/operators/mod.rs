@@ -17,6 +17,7 @@ mod interval;
 mod interval_order;
 mod timestamps;
 mod xor;
+mod integer_chains;
 mod checked_integers;
 mod overflow_checks;
 mod hive_floors;
@@ -39,6 +40,7 @@ pub use comparison_casts::{COMPARISON_CAST, CheckedComparisons, ExactComparisons
 pub(super) use comparisons::ComparisonTypes;
 pub use floats::FloatRules;
 pub use hive_floors::floor_exactly;
+pub use integer_chains::DIFFERENCE_FORMULA;
 pub use interval_order::IntervalOrder;
 pub use overflow_checks::OverflowChecks;
 pub use products::{CHECKED_MULTIPLY, CheckedProducts};

@@ -4,6 +4,7 @@
 use arrow::datatypes::DataType;
 use datafusion::{
     common::{DFSchema, Result, ScalarValue, config::ConfigOptions, tree_node::Transformed},
+    execution::SessionState,
     logical_expr::{
         BinaryExpr, Expr, LogicalPlan, Operator, cast, expr_rewriter::NamePreserver, lit, utils::merge_schema,
     },
@@ -13,6 +14,7 @@ use datafusion::{
 use super::{
     checked_integers::{Checked, WIDE, may_wrap},
     floats::type_of,
+    integer_chains,
 };
 use crate::{
     bare_expr::unaliased,
@@ -24,22 +26,51 @@ use crate::{
 #[derive(Debug)]
 pub struct OverflowChecks;
 
+impl OverflowChecks {
+    /// Returns whether the session's analyzer has this rule.
+    pub fn is_on(state: &SessionState) -> bool {
+        state.analyzer().rules.iter().any(|rule| rule.name() == OverflowChecks.name())
+    }
+
+    /// Adds the checks to a plan whose types are coerced. A second run changes nothing.
+    pub fn add_to(plan: LogicalPlan) -> Result<LogicalPlan> {
+        let checked = rewrite_all(plan, |expr, schema| expr.transform_up(|part| check(part, schema)))?;
+        lower_calls(checked, false, checked_sum)
+    }
+
+    /// Takes the checks out, until the rule runs again.
+    pub fn remove_from(plan: LogicalPlan) -> Result<LogicalPlan> {
+        rewrite_all(plan, |expr, _| Checked::remove_from(expr))
+    }
+}
+
 impl AnalyzerRule for OverflowChecks {
     fn name(&self) -> &str {
         "overflow_checks"
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
-        let checked = plan.rewrite_plans_up(|plan| {
-            let schema = merge_schema(&plan.inputs());
-            let names = NamePreserver::new(&plan);
-            plan.rewrite_expressions(|expr| {
-                let name = names.save(&expr);
-                Ok(expr.transform_up(|part| check(part, &schema))?.update_data(|expr| name.restore(expr)))
-            })
-        })?;
-        lower_calls(checked.data, false, checked_sum)
+        Self::add_to(plan)
     }
+}
+
+fn rewrite_all(
+    plan: LogicalPlan,
+    rewrite: fn(Expr, &DFSchema) -> Result<Transformed<Expr>>,
+) -> Result<LogicalPlan> {
+    let rewritten = plan.rewrite_plans_up(|node| {
+        let schema = merge_schema(&node.inputs());
+        let names = NamePreserver::new(&node);
+        let keep_name = |expr: Expr| -> Result<Transformed<Expr>> {
+            let name = names.save(&expr);
+            Ok(rewrite(expr, &schema)?.update_data(|expr| name.restore(expr)))
+        };
+        node.rewrite_expressions(|expr| match expr {
+            Expr::GroupingSet(_) => expr.map_children(keep_name),
+            _ => keep_name(expr),
+        })
+    })?;
+    Ok(rewritten.data)
 }
 
 fn check(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
@@ -56,17 +87,8 @@ fn check(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             left,
             op: op @ (Operator::Plus | Operator::Minus | Operator::Multiply),
             right,
-        }) if is_integer(&right) && is_integer(&left) => {
-            match (op, *left) {
-                // The sum of many columns is one call, because planning time grows fast with the depth of calls.
-                (Operator::Plus, Expr::ScalarFunction(mut sum)) if sum.name() == Checked::Plus.name() => {
-                    sum.args.push(*right);
-                    (Checked::Plus, sum.args)
-                }
-                (Operator::Plus, left) => (Checked::Plus, vec![left, *right]),
-                (Operator::Minus, left) => (Checked::Minus, vec![left, *right]),
-                (_, left) => (Checked::Multiply, vec![left, *right]),
-            }
+        }) if is_integer(&right) && type_of(&left, schema) == type_of(&right, schema) => {
+            (Checked::Chain, integer_chains::arguments(*left, op, *right))
         }
         Expr::ScalarFunction(mut call)
             if matches!(call.name(), "abs" | "round")
