@@ -44,7 +44,7 @@ pub struct Attempt {
     pub marks_windows: bool,
     /// The subqueries of `ANY` and `ALL` return rows in one column.
     pub has_row_column: bool,
-    /// Aggregates of outer columns stay in their subqueries, because the outer query cannot be grouped. The
+    /// Aggregates of outer columns stay in their subqueries where the outer `SELECT` cannot be grouped. The
     /// standard refuses such a query, but released scripts run it.
     pub keeps_aggregates: bool,
     /// The rows go to the client, which sees their order.
@@ -141,7 +141,7 @@ impl Binder<'_> {
                 attempt.keeps_aggregates = true;
                 let plan = Box::pin(self.bind_query_once(query, attempt)).await.or(Err(error))?;
                 tracing::warn!(
-                    "the query has ungrouped columns, so all its aggregates of outer columns run over the rows \
+                    "a `SELECT` has ungrouped columns, so the aggregates of its columns run over the rows \
                      of their subqueries: to aggregate the outer rows, add `GROUP BY`"
                 );
                 return Ok(plan);

@@ -193,8 +193,7 @@ impl<'a> Binder<'a> {
         }
         let planner = SqlToRel::new_with_options(&context, context::parser_options());
         let suggest = |error| suggest_function(error, self.catalogs);
-        let moves_aggregates = !is_legacy && !attempt.keeps_aggregates;
-        self.resolve_names(&mut ast, &planner, &functions, moves_aggregates).map_err(suggest)?;
+        self.resolve_names(&mut ast, &planner, &functions, attempt.keeps_aggregates).map_err(suggest)?;
         let names = if written_names.is_empty() { names::output_names(&ast) } else { written_names };
         sort_aliases::hide(&mut ast)?;
         if !self.has_legacy_state() {

@@ -32,19 +32,20 @@ impl Binder<'_> {
         query: &mut Query,
         planner: &SqlToRel<'_, Context<'_>>,
         functions: &UserFunctions,
-        moves_aggregates: bool,
+        keeps_aggregates: bool,
     ) -> Result<(), PlanError> {
         // Legacy state has the columns of such a join as DataFusion chooses and orders them.
         if self.has_legacy_state() && any_select(query, has_implicit_join) {
             return Ok(());
         }
         let planned = PlannedSubqueries::default();
+        let moves_aggregates = !self.has_legacy_plan();
         let is_aggregate = |call: &Function| {
             let is_builtin =
                 self.state.aggregate_functions().contains_key(&call.name.to_string().to_lowercase());
             moves_aggregates && call.over.is_none() && (is_builtin || functions.is_aggregate(call))
         };
-        let aggregates = OuterAggregates::new(&is_aggregate);
+        let aggregates = OuterAggregates::new(&is_aggregate, keeps_aggregates);
         Scope::new(planner, &planned, &aggregates).query(query)?;
         planned.restore(query);
         Ok(())

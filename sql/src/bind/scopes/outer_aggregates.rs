@@ -11,8 +11,8 @@ use datafusion::{
     logical_expr::{Case, Expr as LogicalExpr, LogicalPlan},
 };
 use sqlparser::ast::{
-    CaseWhen, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, Select,
-    SelectItem, Value, Visit, Visitor, helpers::attached_token::AttachedToken,
+    CaseWhen, Expr, Function, Ident, Query, Select, SelectItem, Value, Visit, Visitor,
+    helpers::attached_token::AttachedToken,
 };
 use thalweg_plan::{tree::LogicalTree as _, walk};
 
@@ -31,14 +31,16 @@ const PREFIX: &str = "__outer_aggregate_";
 /// the visible schemas, outermost first.
 pub struct OuterAggregates<'a> {
     is_aggregate: &'a dyn Fn(&Function) -> bool,
+    /// Whether a `SELECT` that cannot be grouped leaves its calls in their subqueries.
+    pub may_stay: bool,
     /// Each call with the level of its query, until that query takes it. The position gives its name.
     calls: RefCell<Vec<Option<(usize, Expr)>>>,
 }
 
 impl<'a> OuterAggregates<'a> {
     /// Creates an empty list.
-    pub fn new(is_aggregate: &'a dyn Fn(&Function) -> bool) -> Self {
-        Self { is_aggregate, calls: RefCell::default() }
+    pub fn new(is_aggregate: &'a dyn Fn(&Function) -> bool, may_stay: bool) -> Self {
+        Self { is_aggregate, may_stay, calls: RefCell::default() }
     }
 
     /// Returns whether a clause that may aggregate has a subquery with an aggregate call.
@@ -60,7 +62,7 @@ impl<'a> OuterAggregates<'a> {
         // A call around a placeholder stays, because one query cannot nest aggregate calls.
         if !(self.is_aggregate)(function)
             || !levels.iter().any(is_enclosing)
-            || counts_table(function)
+            || !has_name_in_arguments(function)
             || function.to_string().contains(PREFIX)
         {
             return Ok(());
@@ -82,8 +84,19 @@ impl<'a> OuterAggregates<'a> {
         Ok(())
     }
 
-    /// Adds the calls that belong to a `SELECT` to its `HAVING`.
-    pub fn add_to(&self, select: &mut Select, level: usize) {
+    /// Returns how many calls have been taken out.
+    pub fn count(&self) -> usize {
+        self.calls.borrow().len()
+    }
+
+    /// Forgets all but the first `count` calls.
+    pub fn truncate(&self, count: usize) {
+        self.calls.borrow_mut().truncate(count);
+    }
+
+    /// Adds the calls that belong to a `SELECT` to its `HAVING`, and returns whether there are any.
+    pub fn add_to(&self, select: &mut Select, level: usize) -> bool {
+        let mut has_calls = false;
         for (at, entry) in self.calls.borrow_mut().iter_mut().enumerate() {
             let Some((_, condition)) = entry.take_if(|(owner, _)| *owner == level) else { continue };
             let result = select.having.take().unwrap_or_else(|| Expr::value(Value::Boolean(true)));
@@ -94,7 +107,9 @@ impl<'a> OuterAggregates<'a> {
                 conditions: vec![CaseWhen { condition, result }],
                 else_result: None,
             });
+            has_calls = true;
         }
+        has_calls
     }
 }
 
@@ -136,10 +151,11 @@ fn added_call(predicate: &LogicalExpr) -> Option<(String, LogicalExpr, LogicalEx
     Some((name.to_owned(), LogicalExpr::clone(result).unalias(), LogicalExpr::clone(condition)))
 }
 
-/// Returns whether the call is `COUNT(t.*)`, which reads its own query's table without naming a column.
-fn counts_table(call: &Function) -> bool {
-    let FunctionArguments::List(list) = &call.args else { return false };
-    matches!(list.args[..], [FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(_))])
+/// A call without one, such as `COUNT(*)`, is about its own query's rows, whatever its `FILTER` reads. The
+/// standard differs, but released scripts rely on it.
+fn has_name_in_arguments(call: &Function) -> bool {
+    let find_name = |part: &Expr| found(matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_)));
+    walk::expressions(&call.args, find_name).is_break()
 }
 
 /// Returns copies of the subqueries of a call, each after those within it.

@@ -94,6 +94,32 @@ impl<'a> Scope<'a> {
     }
 
     fn select(&self, select: &mut Select, order_by: &mut Option<OrderBy>) -> Result<(), PlanError> {
+        let written = self.aggregates.may_stay.then(|| (select.clone(), order_by.clone()));
+        let earlier_calls = self.aggregates.count();
+        if self.rewrite_select(select, order_by, true)?
+            && let Some(written) = written
+            && !self.can_plan(select, order_by.clone())?
+        {
+            (*select, *order_by) = written;
+            self.aggregates.truncate(earlier_calls);
+            self.rewrite_select(select, order_by, false)?;
+        }
+        Ok(())
+    }
+
+    fn can_plan(&self, select: &Select, order_by: Option<OrderBy>) -> Result<bool, PlanError> {
+        let mut subquery = query_with(|empty| empty.clone_from(select))?;
+        subquery.order_by = order_by;
+        Ok(self.plan(TableFactor::Derived { lateral: false, subquery, alias: None, sample: None }).is_ok())
+    }
+
+    /// Returns whether the `SELECT` has taken aggregate calls from its subqueries.
+    fn rewrite_select(
+        &self,
+        select: &mut Select,
+        order_by: &mut Option<OrderBy>,
+        takes_calls: bool,
+    ) -> Result<bool, PlanError> {
         let may_repeat_names = may_repeat_names(select);
         let mut from = std::mem::take(&mut select.from);
         let mut namespace = Namespace::of(DFSchema::empty());
@@ -117,7 +143,7 @@ impl<'a> Scope<'a> {
         let mut selection = select.selection.take();
         scope.expressions(&mut selection)?;
         let level = self.context.outer_queries_schemas().len();
-        scope.aggregating.push(level);
+        scope.aggregating.extend(takes_calls.then_some(level));
         scope.expressions(select)?;
         select.selection = selection;
         select.from = from;
@@ -125,8 +151,7 @@ impl<'a> Scope<'a> {
         let outputs: Vec<&str> = select.projection.iter().filter_map(names::given_name).collect();
         scope.merged.retain(|key| !outputs.contains(&key.field.name().as_str()));
         scope.expressions(order_by)?;
-        self.aggregates.add_to(select, level);
-        Ok(())
+        Ok(self.aggregates.add_to(select, level))
     }
 
     /// Replaces each remaining `t.*` with the columns of the nearest enclosing query's `t`.
