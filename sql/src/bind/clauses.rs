@@ -1,5 +1,9 @@
 //! Refuses the clauses that would be dropped for some kinds of function, or in some sessions. The parser's
 //! `support` check knows neither. Under `table.exec.legacy-plan` they are dropped, as an earlier release did.
+//!
+//! A clause that cannot change its call is removed with a warning, because released scripts run with it.
+
+use std::ops::ControlFlow;
 
 use datafusion::execution::SessionState;
 use sqlparser::ast::{
@@ -7,7 +11,7 @@ use sqlparser::ast::{
     FunctionArguments, NullTreatment,
 };
 use thalweg_graph::sql_error::SqlErrorCode;
-use thalweg_plan::{functions::zone::Zone, words::NOT_YET};
+use thalweg_plan::{functions::zone::Zone, walk, words::NOT_YET};
 
 use super::{functions::UserFunctions, table_functions::is_table_function};
 use crate::error::PlanError;
@@ -15,9 +19,11 @@ use crate::error::PlanError;
 /// Calls that the binder or DataFusion replaces by name, reading only their arguments.
 const REPLACED: [&str; 5] = ["grouping", "grouping_id", "group_id", "descriptor", "unnest"];
 const SKIPPING_NULLS: [&str; 5] = ["array_max", "array_min", "coalesce", "concat_ws", "ifnull"];
+/// Parts of the names of scalar functions that combine several values, and so could skip NULLs.
+const COMBINING: [&str; 7] = ["array", "cardinality", "concat", "greatest", "json", "least", "map"];
 
 /// Checks one expression, whose user function is resolved if it calls one.
-pub fn check(expr: &Expr, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
+pub fn check(expr: &mut Expr, state: &SessionState, functions: &UserFunctions) -> Result<(), PlanError> {
     match expr {
         Expr::Function(call) => check_arguments(call).and_then(|()| {
             clauses(call).into_iter().try_for_each(|clause| check_call(call, clause, state, functions))
@@ -61,7 +67,7 @@ fn is_wildcard(argument: &FunctionArg) -> bool {
 }
 
 fn check_call(
-    call: &Function,
+    call: &mut Function,
     clause: &str,
     state: &SessionState,
     functions: &UserFunctions,
@@ -78,16 +84,15 @@ fn check_call(
         false
     } else if state.window_functions().contains_key(&name) {
         clause == "DISTINCT"
-    } else if clause == "DISTINCT" && state.scalar_functions().contains_key(&name) {
-        // The function sees one row, which has no duplicates, and released scripts run so.
-        tracing::warn!(
-            "`DISTINCT` has no effect in `{name}`: remove it, or move it to `SELECT` or an aggregate"
-        );
-        false
     } else {
         state.scalar_functions().contains_key(&name) || is_table_function(&call.name)
     };
     if !is_dropped {
+        return Ok(());
+    }
+    if has_no_effect(call, &name, clause, state, functions) {
+        tracing::warn!("`{clause}` has no effect in `{name}`: remove it, or move it to an aggregate");
+        remove(call, clause);
         return Ok(());
     }
     let message = format!(
@@ -96,6 +101,54 @@ fn check_call(
         written.value
     );
     Err(PlanError::new(SqlErrorCode::Invalid, message).about(&written.value))
+}
+
+/// A scalar function sees one row, which has neither duplicates nor an order.
+fn has_no_effect(
+    call: &Function,
+    name: &str,
+    clause: &str,
+    state: &SessionState,
+    functions: &UserFunctions,
+) -> bool {
+    let is_scalar = state.scalar_functions().contains_key(name) || matches!(name, "grouping" | "grouping_id");
+    match clause {
+        "FILTER" => false,
+        "DISTINCT" => is_scalar || state.window_functions().contains_key(name) && name != "nth_value",
+        "IGNORE NULLS" if COMBINING.iter().any(|part| name.contains(part)) => false,
+        _ => is_scalar && !has_call_over_rows(&call.args, state, functions),
+    }
+}
+
+/// In `COALESCE(SUM(n), 0) OVER ()`, the clause is meant for the inner call, whose result it would change.
+fn has_call_over_rows(
+    arguments: &FunctionArguments,
+    state: &SessionState,
+    functions: &UserFunctions,
+) -> bool {
+    let found = walk::expressions(arguments, |part| {
+        let Expr::Function(inner) = part else { return ControlFlow::Continue(()) };
+        let name = inner.name.to_string().to_lowercase();
+        let reads_rows = functions.is_aggregate(inner)
+            || state.aggregate_functions().contains_key(&name)
+            || state.window_functions().contains_key(&name);
+        if reads_rows { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    found.is_break()
+}
+
+fn remove(call: &mut Function, clause: &str) {
+    let FunctionArguments::List(list) = &mut call.args else { return };
+    match clause {
+        "DISTINCT" => list.duplicate_treatment = None,
+        "ORDER BY" => list.clauses.retain(|it| !matches!(it, FunctionArgumentClause::OrderBy(_))),
+        "WITHIN GROUP" => call.within_group.clear(),
+        "OVER" => call.over = None,
+        _ => {
+            call.null_treatment = None;
+            list.clauses.retain(|it| !matches!(it, FunctionArgumentClause::IgnoreOrRespectNulls(_)));
+        }
+    }
 }
 
 /// `ALL` and `RESPECT NULLS` do not count, because they state the default.
