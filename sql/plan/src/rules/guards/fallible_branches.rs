@@ -18,6 +18,7 @@ use datafusion::{
 use super::fallible_filters::is_plain;
 use crate::{
     fallible::is_fallible,
+    functions::user::calls_user,
     tree::{LogicalTree as _, Tree as _},
 };
 
@@ -74,7 +75,32 @@ fn may_test_too_early(case: &Case, schema: &DFSchema) -> bool {
 
 /// Rewrites an `OR` whose sides share a condition that may fail, which the simplifier would put first.
 fn ordered_or(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<Expr> {
-    common_condition_last(left, right, schema).or_else(|| common_conditions_in_place(left, right, schema))
+    common_condition_last(left, right, schema)
+        .or_else(|| common_key_after_guards(left, right, schema))
+        .or_else(|| common_conditions_in_place(left, right, schema))
+}
+
+/// Turns `a AND x AND y OR b AND x AND z` into `(a OR b) AND x AND (a AND y OR b AND z)`, so that a join can
+/// still take `x` as a key.
+fn common_key_after_guards(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<Expr> {
+    let of_left = split_conjunction(left);
+    let of_right = split_conjunction(right);
+    let keys = of_left.iter().copied().filter(|operand| may_be_key(operand) && of_right.contains(operand));
+    keys.filter(|key| is_plain(key) && is_fallible(key, schema)).find_map(|key| {
+        let (left_guard, left_rest) = guard_and_rest(&of_left, key)?;
+        let (right_guard, right_rest) = guard_and_rest(&of_right, key)?;
+        let either =
+            |left: Expr, right: Expr| ordered_or(&left, &right, schema).unwrap_or_else(|| left.or(right));
+        (left_guard != right_guard)
+            .then(|| either(left_guard, right_guard).and(key.clone()).and(either(left_rest, right_rest)))
+    })
+}
+
+/// Returns the operands before `key`, if they can be evaluated twice, and all operands but `key`.
+fn guard_and_rest(operands: &[&Expr], key: &Expr) -> Option<(Expr, Expr)> {
+    let guard = conjunction(operands.iter().copied().take_while(|operand| *operand != key).cloned());
+    let rest = conjunction(operands.iter().copied().filter(|operand| *operand != key).cloned());
+    guard.filter(|guard| is_plain(guard) && !calls_user(guard)).zip(rest)
 }
 
 /// Wraps the second `x` of `a AND x AND y OR b AND x AND z` in a `CASE`, so that the two differ.
