@@ -4,7 +4,7 @@
 use std::ops::ControlFlow;
 
 use datafusion::{
-    common::{DFSchema, tree_node::TreeNodeRecursion},
+    common::{Column, DFSchema, tree_node::TreeNodeRecursion},
     logical_expr::{Expr as PlanExpr, ExprSchemable as _, LogicalPlan, Operator, utils::merge_schema},
 };
 use sqlparser::ast::{self, AccessExpr, BinaryOperator, CastKind, Expr, LimitClause, Subscript, Value};
@@ -15,12 +15,13 @@ use thalweg_graph::{
     sql_error::SqlErrorCode,
 };
 use thalweg_plan::{
+    bare_expr::unaliased,
     functions::operators::floor_exactly,
     tree::{LogicalTree as _, Tree as _},
     walk,
 };
 
-use super::{Binder, relations};
+use super::{Binder, names::given_name, relations};
 use crate::{
     catalog::{ColumnKind, Entry},
     error::PlanError,
@@ -102,7 +103,7 @@ impl Binder<'_> {
         }
         // A view was checked in the dialect in which it was created.
         if is(DIALECT, "hive") && self.view_depth == 0 {
-            if contains(query, is_index) && total(plan, &mut array_indexes)? > 0 {
+            if contains(query, is_index) && indexes_arrays(plan)? {
                 return refuse(DIALECT, "count this query's array indexes from 0");
             }
             if contains(query, is_division) && loses_fractions(plan)? {
@@ -117,7 +118,7 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// Finds a metadata column that the strategies exclude, and that the query returns without naming it.
+    /// Finds a metadata column that the strategies exclude, and that the query returns only through a `*`.
     fn excluded_column(&self, query: &Query, plan: &LogicalPlan, strategies: &str) -> Option<String> {
         let written: Vec<String> = parser::words(&query.ast.to_string()).collect();
         for name in relations::references(&query.ast) {
@@ -126,7 +127,10 @@ impl Binder<'_> {
                 if let ColumnKind::Metadata { key, is_virtual: true, .. } = &column.kind
                     && strategies.contains(if key.is_some() { "EXCLUDE_ALIASED" } else { "EXCLUDE_DEFAULT" })
                     && plan.schema().has_column_with_unqualified_name(&column.name)
-                    && !written.contains(&column.name)
+                    && (!written.contains(&column.name)
+                        || walk::nodes(&*query.ast, &mut SelectedName(&column.name)).is_continue()
+                            && (0..plan.schema().fields().len())
+                                .any(|at| is_column_of(plan, at, name.last(), &column.name)))
                 {
                     return Some(column.name.clone());
                 }
@@ -134,6 +138,36 @@ impl Binder<'_> {
         }
         None
     }
+}
+
+/// Finds an item of a select list that has this name.
+struct SelectedName<'a>(&'a str);
+
+impl ast::Visitor for SelectedName<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &ast::Select) -> ControlFlow<()> {
+        let is_selected = select.projection.iter().any(|item| given_name(item) == Some(self.0));
+        if is_selected { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+}
+
+/// Returns whether the output column `at` is the column `name` of `table`, and was never renamed.
+fn is_column_of(plan: &LogicalPlan, at: usize, table: &str, name: &str) -> bool {
+    let column = Column::from(plan.schema().qualified_field(at));
+    let comes_from = |input: &LogicalPlan| {
+        let source = match plan {
+            LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => Some(at),
+            LogicalPlan::Projection(node) => unaliased(&node.expr[at])
+                .try_as_col()
+                .and_then(|read| input.schema().maybe_index_of_column(read)),
+            _ => input.schema().maybe_index_of_column(&column),
+        };
+        source.is_some_and(|source| is_column_of(input, source, table, name))
+    };
+    column.name == name
+        && (column.relation.as_ref().is_some_and(|relation| relation.table() == table)
+            || plan.inputs().into_iter().any(comes_from))
 }
 
 fn contains(query: &Query, is_wanted: fn(&Expr) -> bool) -> bool {
@@ -165,33 +199,37 @@ fn is_division(expr: &Expr) -> bool {
     matches!(expr, Expr::BinaryOp { op: BinaryOperator::Divide, .. }) || calls(expr, "AVG")
 }
 
-/// Sums `count` over all parts of the plan's expressions.
-fn total(plan: &LogicalPlan, count: &mut dyn FnMut(&PlanExpr, &DFSchema) -> i64) -> Result<i64, PlanError> {
-    let mut sum = 0;
+/// Calls `visit` on all parts of the plan's expressions.
+fn visit_parts(plan: &LogicalPlan, visit: &mut dyn FnMut(&PlanExpr, &DFSchema)) -> Result<(), PlanError> {
     plan.visit_plans(|node| {
         let schema = merge_schema(&node.inputs());
         node.visit_expressions(|expr| {
             expr.apply(|part| {
-                sum += count(part, &schema);
+                visit(part, &schema);
                 Ok(TreeNodeRecursion::Continue)
             })
         })
     })?;
-    Ok(sum)
+    Ok(())
 }
 
-fn array_indexes(expr: &PlanExpr, _: &DFSchema) -> i64 {
-    i64::from(matches!(expr, PlanExpr::ScalarFunction(call) if call.name() == "array_item"))
+fn indexes_arrays(plan: &LogicalPlan) -> Result<bool, PlanError> {
+    let mut found = false;
+    visit_parts(plan, &mut |expr, _| {
+        found |= matches!(expr, PlanExpr::ScalarFunction(call) if call.name() == "array_item");
+    })?;
+    Ok(found)
 }
 
 fn loses_fractions(plan: &LogicalPlan) -> Result<bool, PlanError> {
     // A cast of an average is in a later node, which reads the call's column.
     let mut averages = Vec::new();
-    total(plan, &mut |expr, schema| {
+    visit_parts(plan, &mut |expr, schema| {
         averages.extend(is_integer_average(expr, schema).then(|| expr.schema_name().to_string()));
-        0
     })?;
-    Ok(total(plan, &mut |expr, schema| lost_fractions(expr, schema, &averages))? > 0)
+    let mut lost: i64 = 0;
+    visit_parts(plan, &mut |expr, schema| lost += lost_fractions(expr, schema, &averages))?;
+    Ok(lost > 0)
 }
 
 fn is_integer_average(expr: &PlanExpr, schema: &DFSchema) -> bool {
