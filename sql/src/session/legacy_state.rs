@@ -60,20 +60,18 @@ impl Session {
             }
             stored = manifest.meanings;
         }
-        let (legacy, warning) = Box::pin(self.with_fitting_option(command, job, &stored)).await?;
-        tracing::warn!(%job, "{warning}");
-        Some(legacy)
+        Box::pin(self.with_fitting_options(command, job, &stored)).await
     }
 
     /// No format version tells which plan wrote the state, so all are tried. The newest wins a tie.
-    async fn with_fitting_option(
+    async fn with_fitting_options(
         &self,
         command: &Command,
         job: JobId,
         stored: &[StateMeaning],
-    ) -> Option<(Self, &'static str)> {
+    ) -> Option<Self> {
         let mut best = Box::pin(self.try_plan(command, job)).await;
-        let mut chosen: Option<(Self, &'static str)> = None;
+        let mut chosen: Option<Self> = None;
         for (name, warning) in [
             (CHECKED_INTEGERS.name, UNCHECKED_WARNING),
             (LEGACY_PLAN.name, LEGACY_PLAN_WARNING),
@@ -84,7 +82,7 @@ impl Session {
             if best_fit == Some((stored.len(), true)) {
                 break;
             }
-            let session = chosen.as_ref().map_or(self, |(session, _)| session);
+            let session = chosen.as_ref().unwrap_or(self);
             let legacy = if name == CHECKED_INTEGERS.name {
                 session.without_checks()
             } else {
@@ -99,7 +97,8 @@ impl Session {
             };
             if is_better {
                 best = Some(older);
-                chosen = Some((legacy, warning));
+                chosen = Some(legacy);
+                tracing::warn!(%job, "{warning}");
             }
         }
         chosen
