@@ -264,7 +264,8 @@ impl TaskTable {
         let update = match &result {
             Ok(committables) => {
                 let last = task.last_snapshot().map(Box::new);
-                let (metrics, exchanges) = (task.metrics(), task.exchanges());
+                let metrics = task.metrics();
+                let exchanges = task.exchanges();
                 TaskUpdate::Finished { metrics, committables: committables.clone(), last, exchanges }
             }
             Err(TaskError::Canceled) => TaskUpdate::Canceled,

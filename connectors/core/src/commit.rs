@@ -75,7 +75,8 @@ pub async fn commit_all<'a>(
     let of = |sink: &'a SinkDescriptor| move |error| SinkError { sink, error };
     let (mut undoable, mut others, mut outcomes) = (Vec::new(), Vec::new(), Vec::new());
     for SinkOutput { sink, committables } in outputs {
-        let (sink, connector) = (&**sink, connectors.committer(&sink.table).map_err(of(sink))?);
+        let connector = connectors.committer(&sink.table).map_err(of(sink))?;
+        let sink = &**sink;
         match connector.begin_commit(&connectors.env, job, sink, committables).await.map_err(of(sink))? {
             Some(commit) => undoable.push((sink, commit)),
             None => others.push((sink, committables)),

@@ -134,7 +134,8 @@ impl TableCatalog for IcebergConnector {
     }
 
     async fn partitions(&self, env: &Environment, descriptor: &TableDescriptor) -> Result<Vec<Partition>> {
-        let (table, mut names) = (Table::load(env, descriptor).await?, BTreeSet::new());
+        let table = Table::load(env, descriptor).await?;
+        let mut names = BTreeSet::new();
         let entries = table.all_entries(PinnedSnapshot::select(&table, descriptor, None)?.snapshot).await?;
         let data = entries.iter().map(|entry| &entry.file).filter(|file| file.content == FileContent::Data);
         for (spec_id, partition) in data.map(|file| (file.spec_id, &file.partition)).collect::<BTreeSet<_>>()

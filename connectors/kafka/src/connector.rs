@@ -94,7 +94,8 @@ impl TableCatalog for KafkaConnector {
         table: &TableDescriptor,
         time_ms: i64,
     ) -> Result<TopicProgress> {
-        let (env, table) = (env.clone(), table.clone());
+        let env = env.clone();
+        let table = table.clone();
         // Both steps read local files, which blocks for as long as a mount hangs.
         let revealed = spawn_blocking(move || {
             let table = env.keyring.revealed(&table)?.into_owned();

@@ -211,8 +211,8 @@ impl Source {
 }
 
 fn batches(session: Session, source: Source, select: &Select) -> DriverResult<Batches> {
-    let (state, batch_rows) =
-        ((session, source, Decoder::new(&select.schema, select.is_copy)?), select.batch_rows);
+    let state = (session, source, Decoder::new(&select.schema, select.is_copy)?);
+    let batch_rows = select.batch_rows;
     let batches = stream::try_unfold(state, move |(session, mut source, mut decoder)| async move {
         source.fill(&session, &mut decoder, batch_rows).await?;
         Ok(decoder.finish()?.map(|batch| (batch, (session, source, decoder))))

@@ -73,7 +73,8 @@ async fn with_kerberos(session: &mut Session, settings: &Settings, host: &str) -
 
 /// Gets a ticket for the broker. Returns the security context and its first token.
 async fn initiate(settings: &Settings, host: &str) -> Result<(Context, Vec<u8>), Failure> {
-    let (login, service) = (settings.login(), &settings.service);
+    let login = settings.login();
+    let service = &settings.service;
     let mut initiated = login.initiate(service, host).await;
     if let Err(kerberos::Error::NoTicket { .. } | kerberos::Error::Other { .. }) = initiated {
         sleep(REWRITE_TIME).await;

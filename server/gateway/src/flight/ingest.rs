@@ -211,7 +211,8 @@ fn staging_parent(
 
 /// Fits the values to the table's columns with the same names.
 fn for_columns(batch: &RecordBatch, targets: &[Column]) -> Result<RecordBatch> {
-    let (mut fields, mut columns) = (Vec::new(), Vec::new());
+    let mut fields = Vec::new();
+    let mut columns = Vec::new();
     for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
         let target = targets.iter().find(|column| column.name == *field.name());
         let target = target.and_then(|column| column.data_type.parse().ok());
