@@ -27,6 +27,13 @@ fn assert_refused(site: &Site, script: &str, words: &str) {
     assert!(run.code == 1 && run.stderr.contains(words), "{}", run.stderr);
 }
 
+fn warns(site: &Site, script: &str, words: &str) -> bool {
+    site.write("script.sql", script);
+    let run = site.run(&RUN);
+    assert_eq!(run.code, 0, "{}", run.stderr);
+    run.stderr.contains(words)
+}
+
 fn replace(site: &Site, file: &str, old: &str, new: &str) {
     let text = fs::read_to_string(site.path(file)).unwrap();
     assert!(text.contains(old), "{text}");
@@ -120,6 +127,15 @@ fn a_row_may_have_none_of_its_old_fields() {
 }
 
 #[test]
+fn delete_files_in_a_copy_on_write_table_are_warned_of() {
+    let site = Site::new();
+    let table = "CREATE TABLE t (i INT) WITH ('write.delete.mode' = 'copy-on-write')";
+    let update = format!("{LAKE} {table}; INSERT INTO t VALUES (1), (2); UPDATE t SET i = i + 1");
+    assert!(!warns(&site, &update, "writes delete files"));
+    assert!(warns(&site, &format!("{LAKE} DELETE FROM t WHERE i = 2"), "writes delete files"));
+}
+
+#[test]
 fn a_uuid_equals_its_text() {
     let site = Site::new();
     sql(&site, &format!("{LAKE} CREATE TABLE t (i INT, u BYTES, s STRING)"));
@@ -190,9 +206,35 @@ fn an_overwrite_does_not_erase_a_column_that_the_data_has_gained() {
         fs::remove_dir_all(site.path(folder)).unwrap();
         let wider = format!("CREATE TABLE a (i INT, note STRING) WITH ({options});");
         sql(&site, &format!("{wider} INSERT INTO a VALUES (2, 'paid')"));
+        for (query, is_partial) in [("TABLE t", true), ("SELECT i FROM t", false)] {
+            assert_eq!(
+                warns(&site, &format!("{catalog} {query}"), "`note`, which `*` leaves out"),
+                is_partial
+            );
+        }
         let rewrite = "INSERT OVERWRITE t SELECT * FROM t; SELECT * FROM t";
         assert_refused(&site, &format!("{catalog} {rewrite}"), "has the column `note`");
         assert_eq!(sql(&site, &format!("{catalog} ALTER TABLE t ADD note STRING; {rewrite}")), "2,paid");
+    }
+}
+
+/// Release 03d0e91 stores inferred columns like declared ones.
+#[test]
+fn a_lasting_table_of_files_erases_only_the_columns_that_it_has_dropped() {
+    let catalog = "CREATE CATALOG c WITH ('type' = 'thalweg', 'path' = '$SITE/catalog'); USE CATALOG c;";
+    for format in ["parquet", "orc", "avro"] {
+        let site = Site::new();
+        let rest = format!(
+            "PARTITIONED BY (p) WITH ('connector' = 'filesystem', 'path' = '$SITE/t', 'format' = '{format}');"
+        );
+        let wide =
+            format!("CREATE TABLE a (i INT, note STRING, p INT) {rest} INSERT INTO a VALUES (1, 'x', 1);");
+        let fill = |p: u32| format!("INSERT OVERWRITE t PARTITION (p = {p}) SELECT i FROM t WHERE p = 1");
+        sql(&site, &format!("{wide} {catalog} CREATE TABLE t (i INT, p INT) {rest} {}", fill(2)));
+        assert_refused(&site, &format!("{catalog} {}", fill(1)), "erases its values");
+        let dropped =
+            format!("{catalog} ALTER TABLE t ADD note STRING; ALTER TABLE t DROP note; {}", fill(1));
+        assert!(!warns(&site, &dropped, "`note`"));
     }
 }
 
