@@ -27,6 +27,13 @@ fn assert_refused(site: &Site, script: &str, words: &str) {
     assert!(run.code == 1 && run.stderr.contains(words), "{}", run.stderr);
 }
 
+fn warns(site: &Site, script: &str, words: &str) -> bool {
+    site.write("script.sql", script);
+    let run = site.run(&RUN);
+    assert_eq!(run.code, 0, "{}", run.stderr);
+    run.stderr.contains(words)
+}
+
 fn replace(site: &Site, file: &str, old: &str, new: &str) {
     let text = fs::read_to_string(site.path(file)).unwrap();
     assert!(text.contains(old), "{text}");
@@ -85,6 +92,29 @@ fn subtasks_that_watch_a_directory_make_no_row_late() {
 }
 
 #[test]
+fn a_serializable_update_fails_only_if_a_new_row_matches_its_filter() {
+    for (added, code, expected) in [(1, 1, "1|1"), (5, 0, "2|5")] {
+        let site = Site::new();
+        let create = "CREATE TABLE t (v INT) WITH ('write.update.isolation-level' = 'serializable')";
+        sql(&site, &format!("{LAKE} {create}; INSERT INTO t VALUES (1)"));
+        // A commit waits while another engine has such a file.
+        let pending = "lake/d/t/metadata/00000000-0000-4000-8000-000000000000.metadata.json";
+        site.write(pending, "");
+        site.write("update.sql", &format!("{LAKE} UPDATE t SET v = 2 WHERE v = 1"));
+        let update = site.start("update", &["sql", "-f", "update.sql"]);
+        let files = || fs::read_dir(site.path("lake/d/t/data")).unwrap().count();
+        wait_until("the update's files", files, |files| *files > 1);
+        update.signal(libc::SIGSTOP);
+        fs::remove_file(site.path(pending)).unwrap();
+        sql(&site, &format!("{LAKE} INSERT INTO t VALUES ({added})"));
+        update.signal(libc::SIGCONT);
+        let (ended, output) = update.wait();
+        assert_eq!((ended, output.contains("isolation-level")), (Some(code), code == 1), "{output}");
+        assert_eq!(sql(&site, &format!("{LAKE} SELECT v FROM t ORDER BY v")), expected);
+    }
+}
+
+#[test]
 fn a_row_may_have_none_of_its_old_fields() {
     let site = Site::new();
     sql(&site, &format!("{LAKE} CREATE TABLE t (i INT, o ROW<x INT>); INSERT INTO t SELECT 1, ROW(5)"));
@@ -94,6 +124,15 @@ fn a_row_may_have_none_of_its_old_fields() {
         json!([{"id": 4, "name": "y", "required": false, "type": "string"}]);
     site.write(file, &metadata.to_string());
     assert_eq!(sql(&site, &format!("{LAKE} SELECT i, o.y FROM t WHERE o IS NOT NULL")), "1,");
+}
+
+#[test]
+fn delete_files_in_a_copy_on_write_table_are_warned_of() {
+    let site = Site::new();
+    let table = "CREATE TABLE t (i INT) WITH ('write.delete.mode' = 'copy-on-write')";
+    let update = format!("{LAKE} {table}; INSERT INTO t VALUES (1), (2); UPDATE t SET i = i + 1");
+    assert!(!warns(&site, &update, "writes delete files"));
+    assert!(warns(&site, &format!("{LAKE} DELETE FROM t WHERE i = 2"), "writes delete files"));
 }
 
 #[test]
@@ -167,9 +206,35 @@ fn an_overwrite_does_not_erase_a_column_that_the_data_has_gained() {
         fs::remove_dir_all(site.path(folder)).unwrap();
         let wider = format!("CREATE TABLE a (i INT, note STRING) WITH ({options});");
         sql(&site, &format!("{wider} INSERT INTO a VALUES (2, 'paid')"));
+        for (query, is_partial) in [("TABLE t", true), ("SELECT i FROM t", false)] {
+            assert_eq!(
+                warns(&site, &format!("{catalog} {query}"), "`note`, which `*` leaves out"),
+                is_partial
+            );
+        }
         let rewrite = "INSERT OVERWRITE t SELECT * FROM t; SELECT * FROM t";
         assert_refused(&site, &format!("{catalog} {rewrite}"), "has the column `note`");
         assert_eq!(sql(&site, &format!("{catalog} ALTER TABLE t ADD note STRING; {rewrite}")), "2,paid");
+    }
+}
+
+/// Release 03d0e91 stores inferred columns like declared ones.
+#[test]
+fn a_lasting_table_of_files_erases_only_the_columns_that_it_has_dropped() {
+    let catalog = "CREATE CATALOG c WITH ('type' = 'thalweg', 'path' = '$SITE/catalog'); USE CATALOG c;";
+    for format in ["parquet", "orc", "avro"] {
+        let site = Site::new();
+        let rest = format!(
+            "PARTITIONED BY (p) WITH ('connector' = 'filesystem', 'path' = '$SITE/t', 'format' = '{format}');"
+        );
+        let wide =
+            format!("CREATE TABLE a (i INT, note STRING, p INT) {rest} INSERT INTO a VALUES (1, 'x', 1);");
+        let fill = |p: u32| format!("INSERT OVERWRITE t PARTITION (p = {p}) SELECT i FROM t WHERE p = 1");
+        sql(&site, &format!("{wide} {catalog} CREATE TABLE t (i INT, p INT) {rest} {}", fill(2)));
+        assert_refused(&site, &format!("{catalog} {}", fill(1)), "erases its values");
+        let dropped =
+            format!("{catalog} ALTER TABLE t ADD note STRING; ALTER TABLE t DROP note; {}", fill(1));
+        assert!(!warns(&site, &dropped, "`note`"));
     }
 }
 

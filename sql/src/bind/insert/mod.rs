@@ -87,7 +87,7 @@ impl Binder<'_> {
             .bind_written_query(&insert.query, Some(filled.as_slice()), &mut descriptor.options)
             .await?;
         if insert.overwrite {
-            Box::pin(self.check_erased_columns(&table, &descriptor)).await.map_err(at)?;
+            Box::pin(self.check_erased_columns(&table, &descriptor, &partition)).await.map_err(at)?;
         }
         let marked = (is_inferred || documents::has_sampled_columns(&descriptor))
             .then(|| inferred::mark_unlisted(&table, &given, &mut descriptor));
