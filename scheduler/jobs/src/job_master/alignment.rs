@@ -78,7 +78,7 @@ impl JobMaster {
         let table = self.alignment.tables.entry(vertex).or_default();
         table.highest_ms = table.highest_ms.max(highest_ms);
         table.polled_ms.insert(index, polled_ms);
-        let polled_ms = table.polled_by_all(self.graph.vertices[vertex.index()].parallelism);
+        let polled_ms = table.polled_by_all(self.execution.graph.vertices[vertex.index()].parallelism);
         self.actions.push(Action::ShareWatermark {
             worker,
             attempt,

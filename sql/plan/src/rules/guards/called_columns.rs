@@ -189,7 +189,7 @@ impl Calc {
 
     /// Computes each value just before the first condition or output that reads it.
     fn build(&self, mut rows: LogicalPlan, names: &DFSchema) -> Result<LogicalPlan> {
-        let mut reads = HashMap::new();
+        let mut reads = datafusion::common::HashMap::new();
         for expr in self.values.iter().map(|(_, value)| value).chain(&self.conditions).chain(&self.outputs) {
             expr.add_column_ref_counts(&mut reads);
         }
