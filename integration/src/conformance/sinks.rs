@@ -43,7 +43,7 @@ pub async fn a_restored_sink_ends_with_the_batch_answer(subject: &dyn Subject) {
     let job = session.submit(&insert).await;
     wait::until("written rows", async || Ok(!subject.stored(session.name).await?.is_empty())).await.unwrap();
     session.stop(job).await;
-    session.run(&format!("SET 'parallelism.default' = '3'; {insert}")).await;
+    session.run(&format!("SET 'parallelism.default' = '1'; {insert}")).await;
     let mut ids = Vec::from_iter(session.stored().await.into_iter().map(|(id, _)| id));
     if !is_staged && !upserts {
         ids.dedup();

@@ -249,9 +249,7 @@ impl<'a> Commit<'a> {
             return self.insert(&target).await.map_err(failed);
         }
         let overwrite = self.overwrite().await?;
-        // PostgreSQL refuses an upsert in both cases, even into an empty table.
-        let updates_identity = target.value_columns().any(|(_, mapped)| mapped.column.is_always_identity);
-        if overwrite.constraints.has_deferrable_key || updates_identity {
+        if overwrite.constraints.forbid_upserts(&target) {
             target.key.clear();
         }
         let has_key = !sink.table.primary_key.is_empty() || overwrite.merge_target(&target).is_some();

@@ -59,6 +59,11 @@ impl Constraints {
         Ok(found)
     }
 
+    /// True if PostgreSQL refuses every upsert, even into an empty table.
+    pub fn forbid_upserts(&self, target: &Target) -> bool {
+        self.has_deferrable_key || target.value_columns().any(|(_, mapped)| mapped.column.is_always_identity)
+    }
+
     pub fn is_self_referencing(&self) -> bool {
         self.references.iter().any(|reference| reference.is_from_itself)
     }

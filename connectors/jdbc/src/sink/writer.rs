@@ -65,7 +65,7 @@ pub async fn open(options: JdbcOptions, request: OpenWriter<'_>) -> Result<Box<d
             // A trigger, or the table behind a view, may still refuse the order of the keys.
             None => (!is_staged).then(WriteOrder::default),
         };
-        if sink.overwrite && constraints.has_deferrable_key {
+        if sink.overwrite && constraints.forbid_upserts(&writer.target) {
             writer.target.key.clear();
         }
     }

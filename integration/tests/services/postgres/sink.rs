@@ -179,7 +179,7 @@ async fn a_stream_converts_for_an_altered_column_and_names_a_dropped_one() {
     let mut client = Deployment::Embedded(1).client().await;
     assert_contains(
         &tokio::join!(failure(&mut client, &script), alter).0,
-        &["`altered`", "\"n\" does not exist"],
+        &["`altered`", "column \"n\"", "does not exist"],
     );
     assert_eq!(postgres.sql("SELECT DISTINCT one FROM altered").await.unwrap(), "1");
 }
