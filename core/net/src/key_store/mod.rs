@@ -2,6 +2,7 @@
 
 mod contents;
 mod der;
+mod ec;
 mod encryption;
 mod jks;
 mod pkcs12;
@@ -55,13 +56,16 @@ impl<'a> KeyStore<'a> {
     /// Reads and decrypts the first private key.
     pub fn private_key(self) -> Result<PrivateKeyDer<'static>, Error> {
         let password = self.key_password.or(self.password).unwrap_or_default();
-        match self.read()?.key.ok_or_else(|| self.error("holds no private key in PEM, JKS or PKCS12"))? {
-            Key::Plain(key) => Ok(key),
+        let Contents { key, chain, .. } = self.read()?;
+        let key = match key.ok_or_else(|| self.error("holds no private key in PEM, JKS or PKCS12"))? {
+            Key::Plain(key) => key,
             Key::Encrypted(key) => match encryption::decrypt_key(&key, password) {
-                Ok(key) => Ok(PrivateKeyDer::Pkcs8(key.into())),
-                Err(problem) => Err(self.error(format!("has a private key that {problem}"))),
+                Ok(key) => PrivateKeyDer::Pkcs8(key.into()),
+                Err(problem) => return Err(self.error(format!("has a private key that {problem}"))),
             },
-        }
+        };
+        let completed = chain.first().and_then(|own| ec::with_public_key(key.secret_der(), own));
+        Ok(completed.map_or(key, |completed| PrivateKeyDer::Pkcs8(completed.into())))
     }
 
     /// Returns [`certificates`](Self::certificates) for a library that reads only PEM.
