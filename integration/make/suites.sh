@@ -41,7 +41,7 @@ hadoop-sites     | services | 15 | services 2 hadoop_sites::      | hadoop java8
 mapreduce        | services |  3 | services 2 mapreduce::         | hadoop mapreduce javac python-tools | $harness $python
 object-stores    | services |  3 | services 3 object_stores::     | minio azurite curl openssl faketime | $harness
 zookeeper        | services |  1 | services 1 zookeeper::         | hadoop | $harness deploy/mesos
-kafka            | services |  5 | services 4 kafka::             | kafka ss | $harness
+kafka            | services |  5 | services 4 kafka::             | kafka openssl ss | $harness
 kafka-old        | services |  3 | services 2 kafka_old::         | java kafka-old | $harness
 schema-registry  | services |  2 | services 3 schema_registry::   | kafka schema-registry python-tools | $harness $python
 hive-metastore   | services |  2 | services 2 hive_metastore::    | hive-metastore | $harness

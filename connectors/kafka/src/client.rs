@@ -54,7 +54,7 @@ impl Client {
         let mut backoff = Backoff::fixed(RETRY_DELAY).with_timeout(api_timeout);
         let mut relay = None;
         let mut security = None;
-        if properties.kerberos()?.is_some() || tls::skips_host_check(properties) {
+        if properties.kerberos()?.is_some() || tls::needs_relay(properties) {
             relay = Some(start_relay(servers, properties).await?);
         } else {
             security = properties

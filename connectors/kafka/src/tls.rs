@@ -19,10 +19,15 @@ const KEY: &str = "properties.ssl.key.location";
 /// The options that name local files.
 pub const FILE_OPTIONS: [&str; 5] = [TRUSTSTORE, KEYSTORE, AUTHORITIES, CERTIFICATE, KEY];
 
-/// Returns whether the brokers' certificates need not name their hosts. Only the relay can do that.
-pub fn skips_host_check(properties: &Properties) -> bool {
+/// True for settings that the client library lacks or refuses.
+pub fn needs_relay(properties: &Properties) -> bool {
+    let has_old_certificate = || identity(properties).is_some_and(|(chain, _)| chain.is_of_version_1());
+    properties.has_tls() && (skips_host_check(properties) || has_old_certificate())
+}
+
+fn skips_host_check(properties: &Properties) -> bool {
     let algorithm = properties.text("ssl.endpoint.identification.algorithm");
-    properties.has_tls() && algorithm.is_some_and(|name| name.is_empty() || name.eq_ignore_ascii_case("none"))
+    algorithm.is_some_and(|name| name.is_empty() || name.eq_ignore_ascii_case("none"))
 }
 
 /// Returns the client library's settings.
@@ -40,8 +45,9 @@ pub fn for_library(properties: &Properties) -> Result<TlsConfig, thalweg_net::Er
 /// Returns the settings for the relay's connections to brokers.
 pub async fn for_relay(properties: &Properties) -> Result<Arc<ClientConfig>, KrafkaError> {
     let invalid = |error: thalweg_net::Error| KrafkaError::config(error.to_string());
-    if skips_host_check(properties) {
-        let config = client_config(Trust::Authority, authorities(properties), identity(properties));
+    if needs_relay(properties) {
+        let trust = if skips_host_check(properties) { Trust::Authority } else { Trust::AuthorityAndHost };
+        let config = client_config(trust, authorities(properties), identity(properties));
         return config.map(Arc::new).map_err(invalid);
     }
     let tls = for_library(properties).map_err(invalid)?;

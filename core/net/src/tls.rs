@@ -15,6 +15,7 @@ use rustls::{
     },
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _},
     server::ParsedCertificate,
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 
 use crate::{error::Error, key_store::KeyStore};
@@ -94,7 +95,17 @@ pub fn client_config(
     }
     let builder = client_builder(DEFAULT_VERSIONS, trust, roots);
     let Some((chain, key)) = identity else { return Ok(builder.with_no_client_auth()) };
-    let config = builder.with_client_auth_cert(chain.chain()?, key.private_key()?);
+    let certificates = chain.chain()?;
+    let key = key.private_key()?;
+    let config = if chain.is_of_version_1() {
+        // rustls cannot parse it to compare the keys, but only the server has to read it.
+        provider().key_provider.load_private_key(key).map(|key| {
+            let identity = SingleCertAndKey::from(CertifiedKey::new(certificates, key));
+            builder.with_client_cert_resolver(Arc::new(identity))
+        })
+    } else {
+        builder.with_client_auth_cert(certificates, key)
+    };
     config.map_err(|error| chain.error(format!("cannot be used with its key: {error}")))
 }
 

@@ -53,6 +53,12 @@ impl<'a> KeyStore<'a> {
         self.at_least_one(self.read()?.chain)
     }
 
+    /// True if the key's certificate is of X.509 version 1, as `openssl x509 -req` before 3.2 signs them.
+    pub fn is_of_version_1(self) -> bool {
+        // Later versions start with their number, and this one with the serial number.
+        self.chain().is_ok_and(|chain| matches!(der::at(&chain[0], &[0, 0]), Ok([0x02, ..])))
+    }
+
     /// Reads and decrypts the first private key.
     pub fn private_key(self) -> Result<PrivateKeyDer<'static>, Error> {
         let password = self.key_password.or(self.password).unwrap_or_default();

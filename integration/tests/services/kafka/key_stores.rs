@@ -6,23 +6,24 @@ use thalweg_integration::kafka::Kafka;
 
 use super::table::Table;
 
-/// Both sides use one certificate, which does not name the broker's address.
-const KEYTOOL: [&str; 4] = [
-    "-genkeypair -alias a -keyalg EC -dname CN=other -ext san=dns:other.invalid -keystore own.p12",
-    "-exportcert -alias a -keystore own.p12 -file own.der",
-    "-importcert -noprompt -alias a -file own.der -storetype JKS -keystore trusted.jks",
-    "-genkeypair -alias a -keyalg EC -dname CN=stranger -keystore stranger.p12",
-];
+/// Both sides use `own.p12`, which does not name the broker's address. OpenSSL before 3.2 gives `old.pem` the
+/// version 1.
+const SCRIPT: &str = "
+    tool() { keytool \"$@\" -storepass changeit; }
+    tool -genkeypair -alias a -keyalg EC -dname CN=other -ext san=dns:other.invalid -keystore own.p12
+    tool -exportcert -alias a -keystore own.p12 -file own.der
+    tool -importcert -noprompt -alias a -file own.der -storetype JKS -keystore trusted.jks
+    tool -genkeypair -alias a -keyalg EC -dname CN=stranger -keystore stranger.p12
+    openssl req -newkey rsa:2048 -nodes -subj /CN=old -keyout old.key -out old.csr
+    openssl x509 -req -in old.csr -signkey old.key -out old.pem
+    tool -importcert -noprompt -alias b -file old.pem -keystore trusted.jks
+    openssl pkcs12 -export -in old.pem -inkey old.key -passout pass:changeit -out old.p12";
 
 #[tokio::test]
 async fn the_host_check_can_be_turned_off_but_not_that_of_the_authority() {
     let folder = tempfile::tempdir().unwrap();
-    for arguments in KEYTOOL {
-        let mut keytool = Command::new("keytool");
-        keytool.args(arguments.split(' ')).args(["-storepass", "changeit"]).current_dir(folder.path());
-        let output = keytool.output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-    }
+    let made = Command::new("sh").args(["-ec", SCRIPT]).current_dir(&folder).output().unwrap();
+    assert!(made.status.success(), "{made:?}");
     let path = |name: &str| folder.path().join(name).display().to_string();
     let stores = [
         ("ssl.keystore.location", path("own.p12")),
@@ -50,6 +51,8 @@ async fn the_host_check_can_be_turned_off_but_not_that_of_the_authority() {
     let error = table.rows().await.unwrap_err().chain();
     assert!(error.contains("not valid for name"), "{error}");
     let table = table.with("properties.ssl.endpoint.identification.algorithm", "");
+    assert_eq!(table.rows().await.unwrap(), ["1"]);
+    let table = table.with("properties.ssl.keystore.location", &path("old.p12"));
     assert_eq!(table.rows().await.unwrap(), ["1"]);
     assert!(table.with("properties.ssl.truststore.location", &path("stranger.p12")).rows().await.is_err());
 }
