@@ -3,14 +3,14 @@
 //! `text_choices` marks the choice. A sort or an inequality that reads it, through any number of operators,
 //! compares keys instead. `MAX` and the like get the number, as they do directly around a choice.
 
-use std::{fmt::Write as _, mem::take};
+use std::{fmt::Write as _, mem::take, sync::Arc};
 
 use arrow::{array::ArrayRef, datatypes::DataType};
 use datafusion::{
     common::{Column, DFSchema, Result, ScalarValue, tree_node::Transformed},
     logical_expr::{
-        BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, cast, expr_rewriter::NamePreserver, lit,
-        utils::merge_schema,
+        BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, Projection, cast, expr::SetComparison,
+        expr_rewriter::NamePreserver, lit, utils::merge_schema,
     },
 };
 
@@ -107,12 +107,22 @@ impl<'a> Scope<'a> {
             Expr::Between(test) => {
                 return Ok(self.compare_keys(vec![&mut *test.expr, &mut *test.low, &mut *test.high]));
             }
+            Expr::SetComparison(test) if matches!(test.op, Lt | LtEq | Gt | GtEq) => {
+                return self.compare_with_rows(test);
+            }
             Expr::Cast(written) if is_truth => return self.convert(&mut written.expr),
             Expr::TryCast(written) if is_truth => return self.convert(&mut written.expr),
             Expr::ScalarFunction(call) => (call.func.name(), &mut call.args, None),
             Expr::AggregateFunction(call) => {
                 let params = &mut call.params;
                 // With `DISTINCT`, the sort key must be the argument.
+                if params.distinct
+                    && call.func.name() == "array_agg"
+                    && let ([value], [key]) = (&mut params.args[..], &mut params.order_by[..])
+                    && *value == key.expr
+                {
+                    return Ok(self.convert(value)? && self.convert(&mut key.expr)?);
+                }
                 (call.func.name(), &mut params.args, (!params.distinct).then_some(&mut params.order_by))
             }
             Expr::WindowFunction(call) => {
@@ -145,6 +155,22 @@ impl<'a> Scope<'a> {
             }
         }
         needs_keys
+    }
+
+    /// Makes `ANY` or `ALL` compare keys.
+    fn compare_with_rows(&self, test: &mut SetComparison) -> Result<bool> {
+        let rows = Arc::clone(&test.subquery.subquery);
+        let Ok([column]) = <[Column; 1]>::try_from(rows.schema().columns()) else { return Ok(false) };
+        let needs_keys = self.is_text(&test.expr)
+            && rows.schema().field(0).data_type().is_string()
+            && (self.number_type(&test.expr).is_some() || output(&rows, 0).is_some());
+        if needs_keys {
+            let key = |text: Expr| function().into_udf().call(vec![text]);
+            *test.expr = key(take(&mut *test.expr));
+            let keys = Projection::try_new(vec![key(Expr::Column(column)).alias("__order")], rows)?;
+            test.subquery.subquery = Arc::new(LogicalPlan::Projection(keys));
+        }
+        Ok(needs_keys)
     }
 
     /// Converts a choice, or an array of them, to its number's type. That fails if digits would be lost.

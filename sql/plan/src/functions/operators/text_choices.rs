@@ -77,7 +77,10 @@ fn rewrite_operands(reader: &mut Expr, schema: &DFSchema) -> bool {
             call.args.iter_mut().collect()
         }
         Expr::AggregateFunction(call) if PASSING.contains(&call.func.name()) => {
-            call.params.args.iter_mut().collect()
+            let params = &mut call.params;
+            // With `DISTINCT`, the sort key must stay equal to the argument.
+            let keys = params.order_by.iter_mut().take(usize::from(params.distinct));
+            params.args.iter_mut().chain(keys.map(|key| &mut key.expr)).collect()
         }
         Expr::WindowFunction(call) => {
             let passed = usize::from(PASSING.contains(&call.fun.name()));
