@@ -6,6 +6,7 @@ mod early_aggregates;
 mod filter_constants;
 mod guards;
 mod inner_joins;
+mod join_filters;
 mod join_hints;
 mod join_order;
 mod partition_totals;
@@ -135,6 +136,7 @@ fn common_rules() -> Vec<Rule> {
     rules.insert(join_selection, Arc::new(InnerJoins));
     rules.insert(before_requirements(&rules), Arc::new(EarlyAggregates));
     rules.insert(before_requirements(&rules), Arc::new(PartitionTotals));
+    rules.insert(before_requirements(&rules), Arc::new(join_filters::JoinFilters));
     rules.insert(before_requirements(&rules), Arc::new(PaddedColumns));
     rules.insert(before_requirements(&rules), Arc::new(SoundOrderings));
     rules.insert(before_requirements(&rules), Arc::new(guards::SoundWindows));

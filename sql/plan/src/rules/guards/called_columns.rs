@@ -8,13 +8,19 @@ use std::{collections::HashMap, iter::successors, mem::take, sync::Arc};
 
 use datafusion::{
     common::{
-        Column, DFSchema, Result,
+        Column, DFSchema, JoinType, Result,
         tree_node::{Transformed, TransformedResult as _},
     },
-    logical_expr::{Expr, Filter, LogicalPlan, Projection, ident, utils::split_conjunction_owned},
+    logical_expr::{
+        Expr, Filter, LogicalPlan, Projection, build_join_schema, ident, utils::split_conjunction_owned,
+    },
     optimizer::{OptimizerConfig, OptimizerRule},
 };
 
+use super::{
+    fallible_branches::may_be_key,
+    fallible_filters::{is_plain, reads_both_sides},
+};
 use crate::{
     bare_expr::unaliased,
     functions::user::{LazyColumns, append_column, calls_user},
@@ -73,8 +79,11 @@ fn has_definition(node: &LogicalPlan, mut read: Vec<usize>, test: fn(&Expr, &DFS
 }
 
 /// Makes the keys that call users' functions columns of an aggregation's input, if a condition reads one. It
-/// can then pass the aggregation.
+/// can then pass the aggregation. Does the same for the keys of a cross product.
 pub(super) fn with_key_columns(node: &LogicalPlan, conditions: &[Expr]) -> Result<LogicalPlan> {
+    if let Some(projection) = with_side_columns(node, conditions)? {
+        return Ok(projection);
+    }
     let LogicalPlan::Aggregate(aggregate) = node else { return Ok(node.clone()) };
     // A window aggregation is recognized by its keys and its input.
     if !conditions.iter().any(|condition| copies_call(condition, node))
@@ -92,6 +101,45 @@ pub(super) fn with_key_columns(node: &LogicalPlan, conditions: &[Expr]) -> Resul
         }
     }
     Ok(LogicalPlan::Aggregate(aggregate))
+}
+
+/// Moves calls from a projection to the sides of the cross product below it, if they hold back a condition that
+/// would be its key.
+fn with_side_columns(node: &LogicalPlan, conditions: &[Expr]) -> Result<Option<LogicalPlan>> {
+    let LogicalPlan::Projection(projection) = node else { return Ok(None) };
+    let LogicalPlan::Join(join) = projection.input.as_ref() else { return Ok(None) };
+    // These joins are recognized by their right input.
+    let is_lateral = |below: &LogicalPlan| {
+        Ok(is_extension(below, "AsOf")
+            || is_extension(below, "TableFunction")
+            || matches!(below, LogicalPlan::Subquery(_)))
+    };
+    if join.join_type != JoinType::Inner || !join.on.is_empty() || join.right.as_ref().exists(is_lateral)? {
+        return Ok(None);
+    }
+    let definition =
+        |it: &Column| node.schema().maybe_index_of_column(it).map(|at| projection.expr[at].clone());
+    let last_key = conditions.iter().rposition(|condition| {
+        may_be_key(condition)
+            && replace(condition.clone(), &definition).is_ok_and(|it| reads_both_sides(join, &it))
+    });
+    let Some(last_key) = last_key else { return Ok(None) };
+    let read: Vec<usize> = conditions[..=last_key].iter().flat_map(|it| positions(it, node)).collect();
+    let mut join = join.clone();
+    let mut projection = projection.clone();
+    for (at, (value, output)) in projection.expr.iter_mut().zip(node.schema().columns()).enumerate() {
+        if read.contains(&at) && calls_user(value) && is_plain(value) && !reads_both_sides(&join, value) {
+            let name = unused_prefix("__key", &join.schema);
+            let side =
+                if positions(value, &join.right).is_empty() { &mut join.left } else { &mut join.right };
+            *side = Arc::new(append_column(LogicalPlan::clone(side), unaliased(value).clone().alias(&name))?);
+            join.schema =
+                Arc::new(build_join_schema(join.left.schema(), join.right.schema(), &JoinType::Inner)?);
+            *value = ident(name).alias_qualified(output.relation, output.name);
+        }
+    }
+    projection.input = Arc::new(LogicalPlan::Join(join));
+    Ok(Some(LogicalPlan::Projection(projection)))
 }
 
 /// Returns the expressions that filter pushdown puts in the place of the node's first columns.

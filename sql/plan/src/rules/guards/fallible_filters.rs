@@ -15,6 +15,7 @@ use datafusion::{
 
 use super::{
     called_columns::{copies_call, depends_on, with_key_columns},
+    fallible_branches::may_be_key,
     filters::GuardedPushDownFilter,
     lenient::lenient_copy,
 };
@@ -106,7 +107,9 @@ impl OrderedPushDownFilter {
         let is_wanted = is_required
             || match input {
                 LogicalPlan::TableScan(_) => earlier.is_empty() || pruning_copy(input, &condition).is_none(),
-                LogicalPlan::Join(join) => earlier.is_empty() && keeps_rows_for(join, &condition),
+                LogicalPlan::Join(join) => {
+                    earlier.is_empty() && (keeps_rows_for(join, &condition) || is_lower_key(join, &condition))
+                }
                 // It drops the rows whose arrays are empty.
                 LogicalPlan::Unnest(_) => false,
                 _ => earlier.is_empty(),
@@ -203,7 +206,19 @@ fn keeps_rows_for(join: &Join, condition: &Expr) -> bool {
         && join.on.iter().all(|(key, _)| key.column_refs().is_disjoint(&condition.column_refs()))
 }
 
-fn reads_both_sides(join: &Join, condition: &Expr) -> bool {
+/// Returns whether the condition was a key of a lower join. `FallibleKeys` has put it into that join's filter,
+/// which `eliminate_cross_join` lifts above all inner joins.
+fn is_lower_key(join: &Join, condition: &Expr) -> bool {
+    let is_its_join = |node: &LogicalPlan| {
+        Ok(matches!(node, LogicalPlan::Join(lower) if reads_both_sides(lower, condition)))
+    };
+    matches!(condition, Expr::IsTrue(test) if may_be_key(test) && !calls_user(test))
+        && join.join_type == JoinType::Inner
+        && !reads_both_sides(join, condition)
+        && [&*join.left, &*join.right].into_iter().any(|side| side.exists(is_its_join).unwrap_or(false))
+}
+
+pub(super) fn reads_both_sides(join: &Join, condition: &Expr) -> bool {
     reads(condition, join.left.schema()) && reads(condition, join.right.schema())
 }
 
