@@ -286,6 +286,11 @@ impl FileSystem for Local {
         Ok(self.entries(folder, Listing::Contents).await?.into_iter().collect())
     }
 
+    async fn link_target(&self, path: &str) -> Option<String> {
+        let target = fs::canonicalize(path).await.ok()?;
+        target.to_str().filter(|target| *target != path).map(str::to_owned)
+    }
+
     async fn dates_changes(&self, folder: &str) -> bool {
         let folder = folder.to_owned();
         spawn_blocking(move || has_reliable_times(&folder)).await.unwrap_or(false)

@@ -172,6 +172,11 @@ pub trait FileSystem: Debug + Send + Sync {
         Ok(())
     }
 
+    /// Returns where a path leads if it exists and has symbolic links.
+    async fn link_target(&self, _path: &str) -> Option<String> {
+        None
+    }
+
     /// Returns whether this is an object store. Such a file system cannot [`rename`](Self::rename), and a
     /// directory vanishes with its last file.
     fn is_object_store(&self) -> bool {

@@ -92,7 +92,8 @@ pub async fn refuse_deleting(table: &Location, names: &[String]) -> Result<()> {
         ends.map(|end| inside(&table.path, &name[..end])).find_map(|path| Owner::of_entry(&path))
     });
     if owner.is_none() {
-        owner = owner_of(file_system, &table.path).await?;
+        let linked = linked_folder(file_system, &table.path).await;
+        owner = owner_of(file_system, linked.as_deref().unwrap_or(&table.path)).await?;
     }
     owner.map_or(Ok(()), |owner| Err(owner.refusal(file_system)))
 }
@@ -100,14 +101,23 @@ pub async fn refuse_deleting(table: &Location, names: &[String]) -> Result<()> {
 /// Reports that new files would lie in a table of another format. The writer reports a failure to reach them.
 pub async fn check_adding(table: &Location, policy: &LossPolicy) -> Result<()> {
     let file_system = table.file_system.as_ref();
-    let Ok(Some(owner)) = listed_owner(file_system, &table.path).await else { return Ok(()) };
+    let linked = linked_folder(file_system, &table.path).await;
+    let folder = linked.as_deref().unwrap_or(&table.path);
+    let Ok(Some(owner)) = listed_owner(file_system, folder).await else { return Ok(()) };
     let reason = owner.explain(file_system, "which ignores plain files and may delete them");
     // Iceberg's `add_files` registers files that others have written.
-    if owner.format == TableFormat::Iceberg && owner.root != table.path {
+    if owner.format == TableFormat::Iceberg && owner.root != folder {
         policy.possible(reason);
         return Ok(());
     }
     policy.found(reason)
+}
+
+/// Returns the partition or data directory of a table to which symbolic links lead `folder`.
+async fn linked_folder(file_system: &dyn FileSystem, folder: &str) -> Option<String> {
+    let target = file_system.link_target(folder).await?;
+    let owner = owner_above(file_system, &target).await.ok()?;
+    owner.is_some().then_some(target)
 }
 
 /// Like [`owner_of`], but also finds Hive's directories, and needs one request for each level of an ordinary table.

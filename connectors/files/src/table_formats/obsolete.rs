@@ -11,7 +11,7 @@ use thalweg_connector_core::{
     storage::{FileStatus, FileSystem, concurrently, file_name, parent},
 };
 
-use super::{Owner, TableFormat, above_partitions, owner_above, write_ids};
+use super::{Owner, TableFormat, above_partitions, linked_folder, owner_above, write_ids};
 use crate::{
     job_folders::{entries, inside},
     partition::unescape,
@@ -40,6 +40,23 @@ pub async fn check(
     if files.iter().all(|file| file.path == base) {
         return Ok(());
     }
+    let Some(target) = linked_folder(file_system, base).await else {
+        return check_owners(file_system, base, files, hidden, policy).await;
+    };
+    let resolved = |path: &String| path.replacen(base.trim_end_matches('/'), &target, 1);
+    let files: Vec<_> =
+        files.iter().map(|file| FileStatus { path: resolved(&file.path), ..file.clone() }).collect();
+    let hidden: BTreeSet<_> = hidden.iter().map(resolved).collect();
+    check_owners(file_system, &target, &files, &hidden, policy).await
+}
+
+async fn check_owners(
+    file_system: &dyn FileSystem,
+    base: &str,
+    files: &[FileStatus],
+    hidden: &BTreeSet<String>,
+    policy: &LossPolicy,
+) -> Result<()> {
     let mut owners: BTreeSet<_> = hidden.iter().filter_map(|path| Owner::of_entry(path)).collect();
     let mut folders = BTreeSet::new();
     for file in files {

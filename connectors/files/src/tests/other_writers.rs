@@ -103,6 +103,21 @@ async fn a_table_format_is_read_until_it_has_obsolete_rows(storage: Storage) {
 }
 
 #[tokio::test]
+async fn a_link_to_a_partition_belongs_to_its_table_format() {
+    let mut t = Storage::Disk.fixture(&["a INT", "b STRING"], &[], &[("format", "parquet")]);
+    t.file("delta/_delta_log/0.json", r#"{"remove":{"path":"k=1/a.parquet"}}"#);
+    t.file("delta/k=1/a.parquet", parquet_of(1));
+    let link = format!("{}/latest", t.table.options["path"]);
+    std::os::unix::fs::symlink("delta/k=1", link.trim_start_matches("file://")).unwrap();
+    set_path(&mut t, link);
+    let error = t.query(ALL).await.unwrap_err();
+    assert!(error.contains("Delta table"), "{error}");
+    let staged = t.stage(&t.overwrite(), attempt(job(1), 0, 0), &[batch(&[(9, None)])]).await.unwrap();
+    let error = commit::commit(&t.connectors, job(1), &t.overwrite(), &[staged]).await.unwrap_err();
+    assert!(error.to_string().contains("Delta table"), "{error}");
+}
+
+#[tokio::test]
 async fn patterns_and_partitions_skip_the_files_that_a_commit_has_replaced() {
     let mut t = Storage::Objects.fixture(&["a INT", "b STRING"], &["b"], &[("format", "csv")]);
     t.file("b=x/old", "1\n");
