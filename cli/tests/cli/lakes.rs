@@ -293,3 +293,12 @@ fn a_table_with_some_columns_fills_one_partition_from_another() {
     );
     assert_eq!(sql(&Site::new(), &script), "1,paid,1|1,,2");
 }
+
+#[test]
+fn the_first_insert_stores_the_properties_among_the_options() {
+    let site = Site::new();
+    let name = "history.expire.min-snapshots-to-keep";
+    sql(&site, &format!("CREATE TABLE t (i INT) WITH ({ICEBERG}, '{name}' = '7'); INSERT INTO t VALUES (1)"));
+    let metadata = fs::read_to_string(site.path("lake/d/t/metadata/v2.metadata.json")).unwrap();
+    assert_eq!(metadata.parse::<Value>().unwrap()["properties"][name], "7");
+}

@@ -100,9 +100,10 @@ pub fn check(connector: &str, options: &BTreeMap<String, String>, declared: &[Op
 }
 
 /// Names that other tools use, each with ours.
-const SYNONYMS: [(&str, &str); 5] = [
+const SYNONYMS: [(&str, &str); 6] = [
     ("user", "username"),
     ("table", "table-name"),
+    ("table-path", "path"),
     ("dbtable", "table-name"),
     ("sink.semantic", "sink.delivery-guarantee"),
     ("avro.compression", "avro.codec"),

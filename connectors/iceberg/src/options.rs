@@ -110,6 +110,12 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option("write.distribution-mode", ValueType::OneOf(&["none", "hash", "range"]), NEW_PROPERTY),
     option("write.metadata.delete-after-commit.enabled", ValueType::Bool, NEW_PROPERTY),
     option("write.metadata.previous-versions-max", ValueType::Number, NEW_PROPERTY),
+    option("write.parquet.row-group-size-bytes", ValueType::Number, NEW_PROPERTY),
+    option("write.parquet.page-size-bytes", ValueType::Number, NEW_PROPERTY),
+    option("commit.retry.num-retries", ValueType::Number, NEW_PROPERTY),
+    option("history.expire.max-snapshot-age-ms", ValueType::Number, NEW_PROPERTY),
+    option("history.expire.min-snapshots-to-keep", ValueType::Number, NEW_PROPERTY),
+    option("flink.max-continuous-empty-commits", ValueType::Number, NO_EFFECT),
     option("case-sensitive", ValueType::Bool, NO_EFFECT),
     option("include-column-stats", ValueType::Bool, NO_EFFECT),
     option("split-size", ValueType::Number, NO_EFFECT),
@@ -238,6 +244,11 @@ pub fn snapshot_option(table: &TableDescriptor) -> Option<&'static str> {
         .into_iter()
         .find(|name| table.options.contains_key(*name))
         .or_else(|| incremental_option(table))
+}
+
+/// Returns whether an option becomes a property of the table that the first insert creates.
+pub fn is_property(option: &str) -> bool {
+    ["write.", "commit.", "history."].iter().any(|prefix| option.starts_with(prefix))
 }
 
 fn check_options(options: &BTreeMap<String, String>, own: &[OptionSpec]) -> Result<()> {

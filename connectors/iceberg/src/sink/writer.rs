@@ -33,7 +33,7 @@ use crate::{
     definition::new_table,
     manifest::entry::FileContent,
     operation::Operation,
-    options::{TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT, UPSERT_HINT},
+    options::{TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT, UPSERT_HINT, is_property},
     position_deletes::PositionsByFile,
     spec::{
         schema::{Field, Schema},
@@ -141,7 +141,7 @@ async fn load_or_create(env: &Environment, descriptor: &TableDescriptor) -> Resu
     if !descriptor.options.contains_key(TABLE_UUID) {
         let (name, catalog) = (TableName::of(descriptor)?, catalog_of(env, descriptor)?);
         let mut definition = ExternalTable::new(descriptor.clone());
-        definition.descriptor.options.retain(|option, _| option.starts_with("write."));
+        definition.descriptor.options.retain(|option, _| is_property(option));
         let definition = new_table(&Storage::of(env), &definition)?;
         catalog.check_writable()?;
         if !catalog.has_database(&name.database).await? {
