@@ -11,7 +11,7 @@ use thalweg_graph::{secret::is_sealed, table::TableDescriptor};
 use crate::{
     confluent,
     kerberos::{Tickets, check_login_file},
-    properties::Properties,
+    properties::{Properties, without_listener_names},
     tls,
 };
 
@@ -43,5 +43,6 @@ pub fn check_access(env: &Environment, table: &TableDescriptor) -> Result<()> {
         )));
     }
     let credentials = if uses_process_login { Credentials::Cluster } else { Credentials::Script };
-    hosts.check(properties.text("bootstrap.servers").unwrap_or_default(), credentials)
+    hosts
+        .check(&without_listener_names(properties.text("bootstrap.servers").unwrap_or_default()), credentials)
 }

@@ -12,7 +12,7 @@ use thalweg_net::Backoff;
 use crate::{
     error::KafkaError,
     options::KafkaOptions,
-    properties::Properties,
+    properties::{Properties, without_listener_names},
     relay::{self, Failure, Relay},
     tls,
     versions::Release,
@@ -41,7 +41,7 @@ impl Client {
 
     /// Connects like `connect`, for callers that have no table options.
     pub async fn connect_to(servers: &str, properties: &Properties) -> Result<Self> {
-        Self::open(servers, properties, false).await
+        Self::open(&without_listener_names(servers), properties, false).await
     }
 
     /// Connects a second client, whose requests for metadata have the broker create a missing topic.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use datafusion::{catalog::TableProvider, execution::SendableRecordBatchStream};
+use datafusion::{
+    catalog::TableProvider, common::config::ConfigOptions, execution::SendableRecordBatchStream,
+};
 use thalweg_connector_core::{
     Connector, Environment,
     condition::TopicProgress,
@@ -15,6 +17,7 @@ use thalweg_connector_core::{
     source::{OpenReader, OpenScan, SourceReader},
     writer::{CommitOutcome, OpenWriter, SinkWriter},
 };
+use thalweg_formats::options::with_session_zone;
 use thalweg_graph::{
     JobId,
     table::{Committable, SinkDescriptor, TableDescriptor},
@@ -166,6 +169,11 @@ impl TableSink for KafkaConnector {
 
     fn sink_changes(&self, table: &TableDescriptor) -> Result<ChangelogMode> {
         self.source_changes(table)
+    }
+
+    fn adapt_to_session(&self, table: &mut TableDescriptor, session: &ConfigOptions) {
+        // A record's timestamp may be declared as TIMESTAMP.
+        *table = with_session_zone(table, session);
     }
 
     async fn open_writer(&self, env: &Environment, request: OpenWriter<'_>) -> Result<Box<dyn SinkWriter>> {

@@ -20,6 +20,13 @@ const API_TIMEOUT_MS: u64 = 60_000;
 /// time.
 const TRANSACTION_TIMEOUT_MS: u64 = 15 * 60_000;
 
+/// Removes prefixes such as `SASL_SSL://` from bootstrap servers. Java's client ignores them too.
+pub fn without_listener_names(servers: &str) -> String {
+    let addresses =
+        servers.split(',').map(|server| server.rsplit_once("://").map_or(server, |(_, address)| address));
+    Vec::from_iter(addresses).join(",")
+}
+
 /// A table's SASL login. It has no `Debug`, because it holds a secret.
 pub enum Login {
     Kerberos(kerberos::Settings),
@@ -291,6 +298,11 @@ mod tests {
 
     fn properties(options: &[(&str, &str)]) -> Result<Properties> {
         Properties::of(&options.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect())
+    }
+
+    #[test]
+    fn bootstrap_servers_may_name_their_listeners() {
+        assert_eq!(without_listener_names("PLAINTEXT://a:1, SASL_SSL://[::1]:2,b:3"), "a:1,[::1]:2,b:3");
     }
 
     #[test]

@@ -50,6 +50,7 @@ mod scopes;
 mod set_operations;
 mod statistics;
 mod summary;
+mod record_times;
 mod tables;
 mod types;
 mod unnest;

@@ -26,6 +26,7 @@ use thalweg_graph::{
 };
 use thalweg_plan::{
     changelog_mode::ChangelogMode,
+    functions::zone::Zone,
     sql_type,
     stream::{ChangelogNormalizeNode, WatermarkNode, WatermarkOptions},
 };
@@ -35,6 +36,7 @@ use super::{
     context::ResolvedTable,
     hive_view,
     paths::selects_all,
+    record_times,
     relations::HintedTable,
     snapshots::is_time_travel,
     statistics::with_statistics,
@@ -189,6 +191,9 @@ impl Binder<'_> {
         if watermark.is_some() {
             self.connectors.adapt_to_watermark(&mut descriptor);
         }
+        let zone =
+            if self.has_legacy_plan() { Zone::UTC } else { Zone::of_session(self.state.config_options()) };
+        let instants = record_times::scan_as_instants(&mut descriptor, zone);
         let columns: Vec<Column> = descriptor.readable_columns().cloned().collect();
         let mut schema = sql_type::schema(&columns)?;
         let upserts = self.mode == RuntimeMode::Streaming
@@ -214,7 +219,7 @@ impl Binder<'_> {
         if watermark.is_none() && !is_normalized && table.columns.iter().all(is_physical) {
             return Ok(provider);
         }
-        let plan = self.at_table(path).with_computed(path, table, provider)?;
+        let plan = self.at_table(path).with_computed(path, table, provider, &instants)?;
         let plan = match watermark {
             Some(watermark) => self.at_table(path).with_watermark(plan, watermark, &descriptor)?,
             None => plan,
@@ -264,8 +269,10 @@ impl Binder<'_> {
         path: &TablePath,
         table: &Table,
         provider: Arc<dyn TableProvider>,
+        instants: &[String],
     ) -> Result<LogicalPlan, PlanError> {
         let scan = LogicalPlanBuilder::scan(full_name(path), provider_as_source(provider), None)?;
+        let scan = record_times::to_local(scan, instants)?;
         let exprs = table.columns.iter().map(|declared| match &declared.kind {
             ColumnKind::Computed { expression } => {
                 let expr = self.expression(&declared.name, expression, scan.schema())?;

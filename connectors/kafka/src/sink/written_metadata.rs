@@ -7,23 +7,35 @@ use arrow::{
 };
 use bytes::Bytes;
 use krafka::__private::protocol::RecordHeader;
-use thalweg_connector_core::error::{Error, Result};
+use thalweg_connector_core::{
+    error::{Error, Result},
+    options::TableOptions,
+};
+use thalweg_formats::options::session_zone;
 use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::{
+    functions::{
+        conversion::{self, Session},
+        zone::Zone,
+    },
+    sql_type::SqlType,
+};
 
 use super::producer::Record;
 use crate::metadata::Metadata;
 
 /// The positions of the metadata columns in the sink's rows.
-#[derive(Default)]
 pub struct WrittenMetadata {
     timestamp: Option<usize>,
     headers: Option<usize>,
+    zone: Zone,
 }
 
 impl WrittenMetadata {
     /// Fails if `schema` has a metadata column that cannot be written.
     pub fn of(table: &TableDescriptor, schema: &Schema) -> Result<Self> {
-        let mut written = Self::default();
+        let mut written =
+            Self { timestamp: None, headers: None, zone: session_zone(TableOptions(&table.options)) };
         for column in &table.metadata {
             let name = &column.column.name;
             let Some((position, field)) = schema.column_with_name(name) else { continue };
@@ -53,14 +65,19 @@ impl WrittenMetadata {
     /// Sets the metadata of `records`, of which there is one for each row.
     pub fn apply(&self, rows: &RecordBatch, records: &mut [Record]) -> Result<()> {
         if let Some(position) = self.timestamp {
-            set_timestamps(rows.column(position), records)?;
+            set_timestamps(rows.column(position), self.zone, records)?;
         }
         self.headers.map_or(Ok(()), |position| set_headers(rows.column(position), records))
     }
 }
 
-fn set_timestamps(column: &ArrayRef, records: &mut [Record]) -> Result<()> {
-    let times = cast(column, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
+fn set_timestamps(column: &ArrayRef, zone: Zone, records: &mut [Record]) -> Result<()> {
+    let mut times = cast(column, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
+    if matches!(column.data_type(), DataType::Timestamp(_, None)) {
+        times =
+            conversion::cast(&times, &SqlType::TimestampLtz(3).to_arrow(), &Session { zone, lenient: false })
+                .map_err(Error::Rows)?;
+    }
     for (record, time_ms) in records.iter_mut().zip(times.as_primitive::<TimestampMillisecondType>()) {
         if let Some(early_ms) = time_ms.filter(|time_ms| *time_ms < 0) {
             return Err(Error::Invalid(format!(

@@ -246,3 +246,21 @@ async fn timestamps_and_headers_are_written() {
     assert_eq!((name.as_str(), value.as_deref()), ("h", Some(&[1_u8][..])));
     assert!(client.sql("INSERT INTO t (ts) SELECT TO_TIMESTAMP_LTZ(-1, 3)").await.is_err());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timestamp_without_a_zone_is_in_the_zone_of_the_session() {
+    let topics = Kafka::shared().topics().await.unwrap();
+    topics.create("local-times", 1).await.unwrap();
+    let mut client = Deployment::Embedded(2).client().await;
+    let script = format!(
+        "SET 'table.local-time-zone' = 'Asia/Shanghai';
+         CREATE TABLE t (ts TIMESTAMP(3) METADATA FROM 'timestamp', h BIGINT, read_hour AS HOUR(ts)) {};
+         INSERT INTO t VALUES (TIMESTAMP '1970-01-01 08:00:01', 0);
+         INSERT INTO t (h) SELECT read_hour FROM t",
+        with("local-times", "")
+    );
+    client.sql(&script).await.unwrap();
+    let records = topics.read("local-times", 2).await.unwrap();
+    assert_eq!(records[0].timestamp, 1000);
+    assert_eq!(records[1].value_str(), Some(r#"{"h":8}"#));
+}

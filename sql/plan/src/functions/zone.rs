@@ -45,6 +45,9 @@ const SHORT_IDS: [(&str, &str); 27] = [
     ("SST", "Pacific/Guadalcanal"),
 ];
 
+/// The first of January and of July 2025, in milliseconds since the Unix epoch.
+const SEASONS_MS: [i64; 2] = [1_735_689_600_000, 1_751_328_000_000];
+
 impl Zone {
     /// The UTC time zone.
     pub const UTC: Zone = Zone::Region(Tz::UTC);
@@ -84,6 +87,11 @@ impl Zone {
     pub fn local_ms(self, utc_ms: i64) -> i64 {
         let instant = DateTime::from_timestamp_millis(utc_ms).map(|instant| instant.naive_utc());
         instant.map_or(utc_ms, |instant| utc_ms + i64::from(self.offset_at(instant)) * 1000)
+    }
+
+    /// Returns the offsets in January and July, which are the same for all names of one zone.
+    pub fn seasonal_offsets_min(self) -> [i64; 2] {
+        SEASONS_MS.map(|utc_ms| (self.local_ms(utc_ms) - utc_ms) / 60_000)
     }
 
     /// Converts a local time to UTC.

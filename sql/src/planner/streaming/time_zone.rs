@@ -10,9 +10,6 @@ use thalweg_plan::{functions::zone::Zone, tree::Tree as _};
 /// The functions that use the zone although they take no TIMESTAMP_LTZ.
 const EPOCH_FUNCTIONS: &[&str] = &["from_unixtime", "unix_timestamp"];
 
-/// The first of January and of July 2025, in milliseconds since the Unix epoch.
-const SEASONS_MS: [i64; 2] = [1_735_689_600_000, 1_751_328_000_000];
-
 /// Describes the zone if the plan depends on it. The text has offsets, since one zone can have many names.
 pub(super) fn used_by(plan: &LogicalPlan, config: &ConfigOptions) -> Result<Option<String>> {
     let is_used = plan.exists(|node| {
@@ -20,8 +17,7 @@ pub(super) fn used_by(plan: &LogicalPlan, config: &ConfigOptions) -> Result<Opti
         let converts = |expr: &Expr| expr.exists(|expr| Ok(converts(expr, &schema)));
         node.expressions().iter().try_fold(false, |found, expr| Ok(found || converts(expr)?))
     })?;
-    let [january, july] =
-        SEASONS_MS.map(|utc_ms| (Zone::of_session(config).local_ms(utc_ms) - utc_ms) / 60_000);
+    let [january, july] = Zone::of_session(config).seasonal_offsets_min();
     Ok(is_used.then(|| format!("local time, {january:+} min in January and {july:+} min in July")))
 }
 
