@@ -17,6 +17,8 @@ const IGNORED: &[&str] = &[
     "waitqueuemultiple",
     "streamtype",
     "safe",
+    "slaveok",
+    "gssapiservicename",
     "serverselectiontryonce",
     "socketcheckintervalms",
     "usenewurlparser",
@@ -109,6 +111,8 @@ fn for_driver(address: &str) -> String {
         match name.to_ascii_lowercase().as_str() {
             // The `@` may end a password with a `?`, which the driver must refuse.
             name if (name.is_empty() || IGNORED.contains(&name)) && !value.contains('@') => {}
+            // Studio 3T adds its own settings to the URIs that it exports.
+            name if name.starts_with("3t.") && !value.contains('@') => {}
             "timeoutms" if has_socket_timeout => {}
             "timeoutms" => kept.push(format!("socketTimeoutMS={value}")),
             "wtimeout" => kept.push(format!("wTimeoutMS={value}")),
@@ -162,6 +166,7 @@ mod tests {
         let uri = parse("uuidRepresentation=standard&replicaSet=a&timeoutMS=5&j=true&").unwrap();
         assert_eq!(uri.parsed.replica_set.as_deref(), Some("a"));
         assert_eq!(uri.request_timeout, Some(Duration::from_millis(5)));
+        assert!(parse("gssapiServiceName=mongodb&slaveOk=true&3t.uriVersion=3").is_ok());
         assert!(parse("replicaSets=a").is_err());
     }
 

@@ -29,11 +29,16 @@ const IGNORED: &str = "\
     useJDBCCompliantTimezoneShift useLegacyDatetimeCode useLocalSessionState useLocalTransactionState \
     useMysqlMetadata useOldAliasMetadataBehavior useOnlyServerErrorMessages useReadAheadInput \
     useServerPrepStmts useStreamLengthsInPrepStmts useTimezone useUnbufferedInput useUnicode useUsageAdvisor \
-    yearIsDateType \
+    yearIsDateType createDatabaseIfNotExist \
     clientCertificateKeyStoreType keyStoreType trustCertificateKeyStoreType trustStoreType";
 
 /// Returns whether a parameter has no bearing on which rows are read or written, or on security.
-pub fn is_ignored(name: &str) -> bool {
+pub fn is_ignored(name: &str, value: &str) -> bool {
+    let version_lists = ["tlsVersions", "enabledTLSProtocols", "enabledSslProtocolSuites"];
+    if version_lists.iter().any(|list| list.eq_ignore_ascii_case(name)) {
+        // No older version is ever used.
+        return value.contains("TLSv1.2");
+    }
     IGNORED.split_whitespace().any(|ignored| ignored.eq_ignore_ascii_case(name))
 }
 
@@ -44,8 +49,6 @@ pub fn advice(name: &str) -> &'static str {
         "remove it; TLS 1.2 and 1.3 are used, with ciphers that have forward secrecy"
     } else if begins(&["serverrsapublickeyfile"]) {
         "set `sslMode=VERIFY_IDENTITY`, so that the server's RSA key is not needed"
-    } else if begins(&["createdatabaseifnotexist"]) {
-        "create the database first"
     } else if begins(&["blobsarestrings"]) {
         "declare such columns STRING"
     } else if begins(&["maxrows"]) {

@@ -239,7 +239,8 @@ impl Parameters {
     }
 
     fn refuse_the_rest(self) -> Result<()> {
-        let mut rest = self.0.into_iter().filter(|(name, _)| !parameters::is_ignored(name));
+        let mut rest =
+            self.0.into_iter().filter(|(name, parameter)| !parameters::is_ignored(name, &parameter.value));
         let Some((name, parameter)) = rest.next() else { return Ok(()) };
         let which = match parameter.follows_password {
             true => "a parameter after `password` (a password with `&` goes into the option `password`)"
@@ -344,6 +345,7 @@ mod tests {
         for (product, parameters, expected) in [
             ("mysql", "", Preferred),
             ("mysql", "useSSL=true", Preferred),
+            ("mysql", "enabledTLSProtocols=TLSv1.2&createDatabaseIfNotExist=true", Preferred),
             ("mysql", "useSSL=false&requireSSL=true", Disabled),
             ("mysql", "requireSSL=true", Required(Trust::Any)),
             ("mysql", "verifyServerCertificate=true", Required(Trust::AuthorityAndHost)),
@@ -383,6 +385,7 @@ mod tests {
             ("//h/db?sslMode=on", "`VERIFY_CA`"),
             ("//h/db?socksProxyHost=x", "`socksProxyHost`"),
             ("//h/db?sslCert=x", "together"),
+            ("//h/db?tlsVersions=TLSv1.3", "`tlsVersions`"),
             ("//h/db?useSSL=false&allowPublicKeyRetrieval=false", "needs TLS"),
         ] {
             assert!(parse_error(rest).contains(expected), "{rest}: {}", parse_error(rest));

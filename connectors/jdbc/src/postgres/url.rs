@@ -12,7 +12,7 @@ const PORT: u16 = 5432;
 const FORM: &str = "`jdbc:postgresql://host:port/database`";
 
 /// Parameters that tune the Java driver, its API or its logging, or that ask for what is always done. The last
-/// line has those of MySQL's driver that users copy, and that PostgreSQL's driver ignores too.
+/// two lines have those of other drivers that users copy, and that PostgreSQL's driver ignores too.
 const IGNORED: &str = "\
     adaptiveFetch adaptiveFetchMaximum adaptiveFetchMinimum allowEncodingChanges assumeMinServerVersion autosave \
     binaryTransfer binaryTransferDisable binaryTransferEnable cancelSignalTimeout charSet cleanupSavepoints \
@@ -22,7 +22,8 @@ const IGNORED: &str = "\
     preparedStatementCacheQueries preparedStatementCacheSizeMiB prepareThreshold protocolVersion \
     quoteReturningIdentifiers readOnlyMode receiveBufferSize reWriteBatchedInserts sendBufferSize \
     sslResponseTimeout stringtype tcpKeepAlive tcpNoDelay unknownLength \
-    allowMultiQueries autoReconnect characterEncoding rewriteBatchedStatements serverTimezone useUnicode";
+    allowMultiQueries autoReconnect characterEncoding rewriteBatchedStatements serverTimezone useUnicode \
+    allowPublicKeyRetrieval nullCatalogMeansCurrent pgbouncer TimeZone tinyInt1isBit zeroDateTimeBehavior";
 
 /// The address and connection settings from a JDBC URL.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -96,7 +97,7 @@ impl JdbcUrl {
             "connectTimeout" => self.connect_timeout = timeout(name, &value)?,
             "socketTimeout" => self.socket_timeout = timeout(name, &value)?,
             "currentSchema" => self.schema = Some(value),
-            "ApplicationName" => self.application_name = Some(value),
+            "ApplicationName" | "application_name" => self.application_name = Some(value),
             "options" => self.options = Some(value),
             "sslcert" => self.certificate = Some(value.into()),
             "sslkey" => self.key = Some(value.into()),
@@ -123,6 +124,7 @@ impl JdbcUrl {
             }
             "sslfactory" if value.ends_with(".LibPQFactory") || value.ends_with(".DefaultJavaSSLFactory") => {
             }
+            "useSSL" if value.eq_ignore_ascii_case("false") => {}
             "channelBinding" | "gssEncMode" if !value.eq_ignore_ascii_case("require") => {}
             _ if IGNORED.split_whitespace().any(|ignored| ignored.eq_ignore_ascii_case(name)) => {}
             other => {
@@ -146,7 +148,7 @@ fn timeout(name: &str, value: &str) -> Result<Option<Duration>> {
 }
 
 fn encryption(mode: &str) -> Result<Encryption> {
-    Ok(match mode {
+    Ok(match mode.to_ascii_lowercase().as_str() {
         "disable" | "allow" => Encryption::Disabled,
         "prefer" => Encryption::Preferred,
         "require" => Encryption::Required,
@@ -262,6 +264,7 @@ mod tests {
             ("ssl=true", Encryption::Verified),
             ("sslfactory=org.postgresql.ssl.NonValidatingFactory&ssl=true", Encryption::Required),
             ("ssl", Encryption::Verified),
+            ("sslmode=REQUIRE&useSSL=false&pgbouncer=true&application_name=a", Encryption::Required),
             ("sslmode=verify-full&ssl=true", Encryption::Verified),
             ("sslmode=verify-full&ssl=false", Encryption::Verified),
             ("sslmode=require&ssl=true", Encryption::Required),
