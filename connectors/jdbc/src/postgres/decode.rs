@@ -43,7 +43,7 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// With `is_copy`, rounding a number or renumbering an array is an error.
+    /// With `is_copy`, rounding a number or `24:00`, or renumbering an array is an error.
     pub fn new(schema: &SchemaRef, is_copy: bool) -> DriverResult<Self> {
         let columns = schema.fields().iter().map(|field| Builder::of(field.data_type(), is_copy));
         Ok(Self {
@@ -145,8 +145,15 @@ enum Builder {
     Text(StringViewBuilder),
     Binary(BinaryBuilder),
     Date(Int32Builder),
-    Time32(Int32Builder),
-    Time64(Int64Builder, TimeUnit),
+    Time32 {
+        values: Int32Builder,
+        is_copy: bool,
+    },
+    Time64 {
+        values: Int64Builder,
+        unit: TimeUnit,
+        is_copy: bool,
+    },
     Timestamp(Int64Builder, TimeUnit),
     List {
         element: FieldRef,
@@ -173,8 +180,8 @@ impl Builder {
             DataType::Utf8 | DataType::Utf8View => Self::Text(StringViewBuilder::new()),
             DataType::Binary => Self::Binary(BinaryBuilder::new()),
             DataType::Date32 => Self::Date(Int32Builder::new()),
-            DataType::Time32(TimeUnit::Millisecond) => Self::Time32(Int32Builder::new()),
-            DataType::Time64(unit) => Self::Time64(Int64Builder::new(), *unit),
+            DataType::Time32(TimeUnit::Millisecond) => Self::Time32 { values: Int32Builder::new(), is_copy },
+            DataType::Time64(unit) => Self::Time64 { values: Int64Builder::new(), unit: *unit, is_copy },
             DataType::Timestamp(unit, _) => Self::Timestamp(Int64Builder::new(), *unit),
             DataType::List(element) => Self::List {
                 element: Arc::clone(element),
@@ -210,11 +217,11 @@ impl Builder {
             }
             Self::Binary(values) => values.append_option(value),
             Self::Date(values) => values.append_option(fixed(value)?.map(date).transpose()?),
-            Self::Time32(values) => {
-                values.append_option(fixed(value)?.map(|bytes| (time(bytes) / 1_000) as i32))
+            Self::Time32 { values, is_copy } => {
+                values.append_option(time(value, *is_copy)?.map(|micros| (micros / 1_000) as i32))
             }
-            Self::Time64(values, unit) => {
-                values.append_option(fixed(value)?.and_then(|bytes| in_unit(time(bytes), *unit)));
+            Self::Time64 { values, unit, is_copy } => {
+                values.append_option(time(value, *is_copy)?.and_then(|micros| in_unit(micros, *unit)));
             }
             Self::Timestamp(values, unit) => {
                 values.append_option(fixed(value)?.map(|bytes| timestamp(bytes, *unit)).transpose()?);
@@ -251,8 +258,10 @@ impl Builder {
         let values: ArrayRef = match self {
             Self::Boolean(values) => Arc::new(values.finish()),
             Self::Int16(values) => Arc::new(values.finish()),
-            Self::Int32(values) | Self::Date(values) | Self::Time32(values) => Arc::new(values.finish()),
-            Self::Int64(values) | Self::Time64(values, _) | Self::Timestamp(values, _) => {
+            Self::Int32(values) | Self::Date(values) | Self::Time32 { values, .. } => {
+                Arc::new(values.finish())
+            }
+            Self::Int64(values) | Self::Time64 { values, .. } | Self::Timestamp(values, _) => {
                 Arc::new(values.finish())
             }
             Self::Float32(values) => Arc::new(values.finish()),
@@ -281,8 +290,12 @@ fn date(bytes: [u8; 4]) -> Result<i32, String> {
     since_2000.and_then(|days| days.checked_add(EPOCH_DAYS)).ok_or_else(infinite)
 }
 
-fn time(bytes: [u8; 8]) -> i64 {
-    i64::from_be_bytes(bytes).clamp(0, END_OF_DAY_US)
+fn time(value: Option<&[u8]>, is_copy: bool) -> Result<Option<i64>, String> {
+    let micros = fixed(value)?.map(i64::from_be_bytes);
+    if is_copy && micros > Some(END_OF_DAY_US) {
+        return Err("a copy would change `24:00`, which TIME lacks; declare the column STRING".to_owned());
+    }
+    Ok(micros.map(|micros| micros.clamp(0, END_OF_DAY_US)))
 }
 
 fn timestamp(bytes: [u8; 8], unit: TimeUnit) -> Result<i64, String> {
@@ -352,6 +365,13 @@ mod tests {
         assert_eq!(time(86_400_000_000).unwrap(), "23:59:59.999");
         let error = shown(&DataType::Date32, &i32::MIN.to_be_bytes()).unwrap_err();
         assert!(error.contains("column `c`") && error.contains("`infinity`"), "{error}");
+    }
+
+    #[test]
+    fn a_copy_refuses_the_end_of_the_day() {
+        let copied = |micros: i64| time(Some(micros.to_be_bytes().as_slice()), true);
+        assert_eq!(copied(END_OF_DAY_US), Ok(Some(END_OF_DAY_US)));
+        assert!(copied(END_OF_DAY_US + 1).unwrap_err().contains("`24:00`"));
     }
 
     #[test]

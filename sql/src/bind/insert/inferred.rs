@@ -33,7 +33,9 @@ pub(super) fn is_copy(query: &Query, target: &Table) -> bool {
         && from.joins.is_empty()
         && matches!(from.relation, TableFactor::Table { .. })
         && select.projection.iter().all(is_column)
-        && writable(target).iter().any(|(_, of, _)| matches!(of, SqlType::Decimal(38, _) | SqlType::Array(_)))
+        && writable(target)
+            .iter()
+            .any(|(_, of, _)| matches!(of, SqlType::Decimal(38, _) | SqlType::Array(_) | SqlType::Time(_)))
 }
 
 /// Tells the sink which columns get no value, and returns the table in which they may be NULL. They stay in
