@@ -102,3 +102,33 @@ pub async fn a_commit_whose_update_is_refused_resets_no_column(database: &dyn Da
     assert_contains(&error.to_lowercase(), &["noted_check"]);
     assert_eq!(database.run("SELECT note FROM shared_noted").await, "a");
 }
+
+pub async fn overwriting_a_view_changes_no_other_table(database: &dyn Database) {
+    create_users(database, "shared_viewed", "").await;
+    database.run("CREATE VIEW shared_view AS SELECT id AS k, v FROM shared_viewed WHERE id > 1").await;
+    let mut client = Deployment::Embedded(1).client().await;
+    let ddl = database.declare("t", "k BIGINT, v BIGINT", "shared_view", "");
+    rows(&mut client, &format!("{ddl} INSERT OVERWRITE t VALUES (4, 40)")).await;
+    database.run("INSERT INTO shared_viewed_orders VALUES (4)").await;
+    let error = failure(&mut client, "INSERT OVERWRITE t VALUES (5, 50)").await;
+    assert_contains(&error, &["foreign key", "shared_viewed_orders"]);
+    assert_eq!(database.run("SELECT id FROM shared_viewed_orders ORDER BY id").await, "1\n4");
+}
+
+pub async fn an_overwrite_updates_by_a_nullable_or_undeclared_key(database: &dyn Database) {
+    database
+        .run("CREATE TABLE shared_natural (id BIGINT PRIMARY KEY, v BIGINT UNIQUE, note VARCHAR(9))")
+        .await;
+    database.run("INSERT INTO shared_natural VALUES (1, 10, 'a')").await;
+    let mut client = Deployment::Embedded(1).client().await;
+    let script = format!(
+        "{} {} INSERT OVERWRITE keyless VALUES (1, 11); INSERT OVERWRITE t VALUES (2, 11)",
+        database.declare("keyless", "id BIGINT, v BIGINT", "shared_natural", ""),
+        database.declare("t", "id BIGINT, v BIGINT, PRIMARY KEY (v) NOT ENFORCED", "shared_natural", "")
+    );
+    rows(&mut client, &script).await;
+    assert_eq!(database.run("SELECT * FROM shared_natural").await, "2,11,a");
+    database.run("INSERT INTO shared_natural VALUES (3, NULL, 'b')").await;
+    rows(&mut client, "INSERT OVERWRITE t VALUES (2, 11)").await;
+    assert_eq!(database.run("SELECT id FROM shared_natural").await, "2");
+}

@@ -26,6 +26,7 @@ macro_rules! jdbc_tests {
             tables::names_that_need_quotes_stay_names
             writes::a_value_that_is_too_long_is_shown_with_its_row
             writes::a_number_that_is_too_large_is_not_stored_as_null
+            constraints::overwriting_a_view_changes_no_other_table
             writes::a_batch_job_writes_all_or_nothing
             writes::readers_see_an_overwrite_all_at_once
             commits::a_staging_table_that_is_dropped_early_fails_the_commit
@@ -41,6 +42,7 @@ macro_rules! jdbc_tests {
             constraints::a_commit_deletes_no_key_that_survives
             constraints::overwriting_and_truncating_change_no_other_table
             constraints::an_overwrite_keeps_the_keys_that_others_refer_to
+            constraints::an_overwrite_updates_by_a_nullable_or_undeclared_key
             constraints::an_overwrite_may_swap_unique_values
             constraints::a_commit_whose_update_is_refused_resets_no_column
             commits::a_repeated_commit_changes_nothing

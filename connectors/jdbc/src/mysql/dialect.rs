@@ -148,18 +148,27 @@ impl Dialect for MySql {
         Some("")
     }
 
-    fn find_references(&self, _table: &Table, name: &TableName, only_own: bool) -> String {
+    fn find_references(&self, table: &Table, name: &TableName, only_own: bool) -> String {
         let schema = name.schema.as_deref().map_or_else(|| "DATABASE()".to_owned(), string);
         let name = string(&name.name);
-        let is_own = format!("k.TABLE_SCHEMA = {schema} AND k.TABLE_NAME = {name}");
+        let is_table = |prefix: &str| match table.is_view && !only_own {
+            // MariaDB names the tables of a view only in its definition.
+            true => format!(
+                "LOCATE(CAST(CONCAT('`', {prefix}_SCHEMA, '`.`', {prefix}_NAME, '`') AS BINARY), \
+                 (SELECT CAST(VIEW_DEFINITION AS BINARY) FROM information_schema.VIEWS \
+                 WHERE TABLE_SCHEMA = {schema} AND TABLE_NAME = {name})) > 0"
+            ),
+            false => format!("{prefix}_SCHEMA = {schema} AND {prefix}_NAME = {name}"),
+        };
+        let is_own = is_table("k.TABLE");
+        let is_referred_to = is_table("k.REFERENCED_TABLE");
         let filter = if only_own { is_own.as_str() } else { "TRUE" };
         // Each key counts as cascading, since MariaDB shows its rule only to some users. Others fail anyway.
         format!(
             "SELECT TABLE_SCHEMA, TABLE_NAME, CONSTRAINT_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME, \
              @@foreign_key_checks + 0, {is_own} \
              FROM information_schema.KEY_COLUMN_USAGE AS k \
-             WHERE REFERENCED_TABLE_SCHEMA = {schema} AND REFERENCED_TABLE_NAME = {name} AND {filter} \
-             ORDER BY 1, 2, 3"
+             WHERE {is_referred_to} AND {filter} ORDER BY 1, 2, 3"
         )
     }
 

@@ -136,16 +136,27 @@ impl Dialect for Postgres {
         Some(", id bigserial")
     }
 
-    fn find_references(&self, table: &Table, _name: &TableName, _only_own: bool) -> String {
+    fn find_references(&self, table: &Table, _name: &TableName, only_own: bool) -> String {
+        // A delete also reaches partitions, inheriting tables and the tables of a view.
         // A partition's copy of its table's key is not local.
         format!(
-            "SELECT nspname, relname, conname, f.attname, p.attname,
+            "WITH RECURSIVE reached (id, is_child) AS (
+               SELECT {}::regclass::oid, false
+               UNION SELECT e.* FROM reached, LATERAL (
+                 SELECT inhrelid, true FROM pg_catalog.pg_inherits WHERE inhparent = id
+                 UNION ALL SELECT refobjid, false FROM pg_catalog.pg_rewrite AS r, pg_catalog.pg_depend
+                 WHERE ev_class = id AND ev_type = '1' AND classid = r.tableoid AND objid = r.oid
+                   AND refclassid = 'pg_catalog.pg_class'::regclass) AS e
+               WHERE NOT {only_own})
+             SELECT nspname, relname, conname, f.attname, p.attname,
                (confdeltype IN ('c', 'n', 'd') AND current_setting('session_replication_role') <> 'replica')::int,
-               (conrelid = confrelid)::int
+               (conrelid IN (SELECT id FROM reached))::int
              FROM pg_catalog.pg_constraint, unnest(conkey, confkey) AS k (referring, referred),
                pg_catalog.pg_class AS c, pg_catalog.pg_namespace AS n,
                pg_catalog.pg_attribute AS f, pg_catalog.pg_attribute AS p
-             WHERE confrelid = {}::regclass AND c.oid = conrelid AND n.oid = relnamespace
+             WHERE confrelid IN (SELECT id FROM reached)
+               AND (conislocal OR confrelid IN (SELECT id FROM reached WHERE NOT is_child))
+               AND c.oid = conrelid AND n.oid = relnamespace
                AND (conislocal OR conrelid NOT IN (SELECT inhrelid FROM pg_catalog.pg_inherits))
                AND f.attrelid = conrelid AND f.attnum = referring
                AND p.attrelid = confrelid AND p.attnum = referred

@@ -252,7 +252,8 @@ impl<'a> Commit<'a> {
         if overwrite.constraints.forbid_upserts(&target) {
             target.key.clear();
         }
-        let has_key = !sink.table.primary_key.is_empty() || overwrite.merge_target(&target).is_some();
+        let keyed = overwrite.merge_target(&target).await.map_err(failed)?;
+        let has_key = !sink.table.primary_key.is_empty() || keyed.is_some();
         let replace = async {
             if has_key {
                 overwrite.report_reset(&target, true).await?;
@@ -260,7 +261,7 @@ impl<'a> Commit<'a> {
             overwrite.delete_all().await?;
             self.insert(&target).await
         };
-        let Some(keyed) = overwrite.merge_target(&target) else { return replace.await.map_err(failed) };
+        let Some(keyed) = keyed else { return replace.await.map_err(failed) };
         let merge = async {
             self.connection.execute(&self.relation.dialect.lock(&keyed.table)).await?;
             // Deleting first frees unique values, but rows that stay may still refer to those that go.
@@ -271,6 +272,7 @@ impl<'a> Commit<'a> {
                 overwrite.delete_others(&keyed, &self.staged).await?;
                 self.apply(&keyed, Survivors::Update).await?;
             }
+            overwrite.refuse_duplicate_keys(&keyed).await?;
             if target.key.is_empty() { overwrite.refuse_merged_rows(&self.staged).await } else { Ok(()) }
         };
         self.with_fallback(Box::pin(merge), Box::pin(replace)).await.map_err(failed)

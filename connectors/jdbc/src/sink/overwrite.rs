@@ -31,17 +31,29 @@ impl<'a> Overwrite<'a> {
     }
 
     /// Returns `target` with the key to merge by, if deleting and inserting a row differs from updating it.
-    pub fn merge_target(&self, target: &Target) -> Option<Target> {
+    pub async fn merge_target(&self, target: &Target) -> DriverResult<Option<Target>> {
         let table = &self.relation.table;
         let is_referred_to = self.constraints.references.iter().any(|reference| !reference.is_from_itself);
         let mut target = target.clone();
-        if target.key.is_empty() && is_referred_to {
+        if target.key.is_empty() {
             let position = |name: &String| target.columns.iter().position(|it| it.column.name == *name);
-            target.key = table.primary_key.iter().map(position).collect::<Option<_>>()?;
+            target.key = table.primary_key.iter().map(position).collect::<Option<_>>().unwrap_or_default();
         }
-        let has_key = !target.key.is_empty() && target.key_columns().all(|key| !key.column.is_nullable);
         let differs = is_referred_to || target.columns.len() < table.columns.len();
-        (has_key && differs && !self.constraints.has_deferrable_key).then_some(target)
+        if target.key.is_empty() || !differs || self.constraints.has_deferrable_key {
+            return Ok(None);
+        }
+        // A row with NULL in its key cannot be deleted by that key.
+        let has_null = Vec::from_iter(
+            target
+                .key_columns()
+                .filter(|key| key.column.is_nullable)
+                .map(|key| format!("{} IS NULL", key.sql)),
+        )
+        .join(" OR ");
+        let can_merge = has_null.is_empty()
+            || self.count_if_allowed(&format!("{} WHERE {has_null}", table.sql)).await? == Some(0);
+        Ok(can_merge.then_some(target))
     }
 
     /// Deletes the rows whose keys are not staged.
@@ -51,7 +63,7 @@ impl<'a> Overwrite<'a> {
         let key = names(target.key_columns());
         let removed = removed_keys(target, staged);
         for reference in &self.constraints.references {
-            if !reference.cascades {
+            if !reference.cascades || self.relation.table.is_view {
                 continue;
             }
             let referring =
@@ -63,9 +75,10 @@ impl<'a> Overwrite<'a> {
             if reference.is_from_itself {
                 condition = format!("{condition} AND ({key}) NOT IN ({removed})");
             }
-            self.refuse_referring_rows(reference, &condition).await?;
+            let rows = self.count_if_allowed(&format!("{} WHERE {condition}", reference.table)).await?;
+            self.refuse_referring_rows(reference, rows)?;
         }
-        self.connection.execute(&dialect.delete_staged(target, &removed)).await?;
+        self.delete(vec![dialect.delete_staged(target, &removed)]).await?;
         self.refuse_rows_left(&format!("({removed}) r")).await
     }
 
@@ -78,13 +91,46 @@ impl<'a> Overwrite<'a> {
         Ok(())
     }
 
+    /// Fails if the merge left an old row beside its new one. No unique index covers the tables that inherit
+    /// from this one, and a view's table may have none.
+    pub async fn refuse_duplicate_keys(&self, target: &Target) -> DriverResult<()> {
+        let table = &self.relation.table;
+        let key = names(target.key_columns());
+        let duplicates = format!("(SELECT {key} FROM {} GROUP BY {key} HAVING COUNT(*) > 1) d", table.sql);
+        if (table.has_children || table.is_view) && self.count(&duplicates).await? > 0 {
+            return Err(refusal(
+                "the rows cannot be updated in place, because no unique index covers them all",
+            ));
+        }
+        Ok(())
+    }
+
     pub async fn delete_all(&self) -> DriverResult<()> {
         let table = &self.relation.table.sql;
-        self.refuse_cascade().await?;
-        for statement in self.relation.dialect.clear(table) {
+        if !self.relation.table.is_view {
+            self.refuse_cascade().await?;
+        }
+        self.delete(self.relation.dialect.clear(table)).await?;
+        self.refuse_rows_left(table).await
+    }
+
+    /// A view may hide rows and rename columns, so its cascades are found by counting before and after.
+    async fn delete(&self, statements: Vec<String>) -> DriverResult<()> {
+        let mut counts = Vec::new();
+        for reference in &self.constraints.references {
+            if self.relation.table.is_view && reference.cascades && !reference.is_from_itself {
+                counts.push((reference, self.count_referring_rows(reference).await?));
+            }
+        }
+        for statement in statements {
             self.connection.execute(&statement).await?;
         }
-        self.refuse_rows_left(table).await
+        for (reference, before) in counts {
+            let after = self.count_referring_rows(reference).await?;
+            let changed = before.zip(after).map(|(before, after)| before.saturating_sub(after));
+            self.refuse_referring_rows(reference, changed)?;
+        }
+        Ok(())
     }
 
     /// Fails if deleting all rows would change another table.
@@ -93,10 +139,7 @@ impl<'a> Overwrite<'a> {
             if !reference.cascades || reference.is_from_itself {
                 continue;
             }
-            let is_set =
-                |(name, _): &(String, String)| format!("{} IS NOT NULL", self.relation.dialect.quote(name));
-            let condition = Vec::from_iter(reference.columns.iter().map(is_set)).join(" AND ");
-            self.refuse_referring_rows(reference, &condition).await?;
+            self.refuse_referring_rows(reference, self.count_referring_rows(reference).await?)?;
         }
         Ok(())
     }
@@ -123,9 +166,16 @@ impl<'a> Overwrite<'a> {
         Ok(())
     }
 
-    async fn refuse_referring_rows(&self, reference: &Reference, condition: &str) -> DriverResult<()> {
+    async fn count_referring_rows(&self, reference: &Reference) -> DriverResult<Option<u64>> {
+        let is_set =
+            |(name, _): &(String, String)| format!("{} IS NOT NULL", self.relation.dialect.quote(name));
+        let condition = Vec::from_iter(reference.columns.iter().map(is_set)).join(" AND ");
+        self.count_if_allowed(&format!("{} WHERE {condition}", reference.table)).await
+    }
+
+    fn refuse_referring_rows(&self, reference: &Reference, rows: Option<u64>) -> DriverResult<()> {
         let table = &reference.table;
-        match self.count_if_allowed(&format!("{table} WHERE {condition}")).await? {
+        match rows {
             Some(0) => {}
             Some(rows) => self.found(&format!(
                 "table {table} refers by a foreign key to rows that would be deleted, in {rows} of its rows; delete \

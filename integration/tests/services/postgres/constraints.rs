@@ -49,3 +49,28 @@ async fn an_overwrite_needs_no_privilege_on_a_referring_table() {
     Deployment::Embedded(1).client().await.sql(&script).await.unwrap();
     assert_eq!(postgres.sql("SELECT k FROM referred").await.unwrap(), "2");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_leaves_no_old_row_in_an_inheriting_table() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE TABLE all_years (k int PRIMARY KEY, v int, note text);
+        CREATE TABLE one_year () INHERITS (all_years); INSERT INTO one_year VALUES (1, 1)";
+    postgres.sql(ddl).await.unwrap();
+    let script = table("all_years", "k INT, v INT, PRIMARY KEY (k) NOT ENFORCED", "")
+        + "INSERT OVERWRITE all_years VALUES (1, 2)";
+    Deployment::Embedded(1).client().await.sql(&script).await.unwrap();
+    assert_eq!(postgres.sql("SELECT v FROM all_years").await.unwrap(), "2");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_keeps_the_rows_that_refer_to_a_partition() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE TABLE rentals (k int PRIMARY KEY) PARTITION BY RANGE (k);
+        CREATE TABLE other_rentals PARTITION OF rentals DEFAULT; INSERT INTO rentals VALUES (1);
+        CREATE TABLE rental_fees (k int REFERENCES other_rentals ON DELETE CASCADE);
+        INSERT INTO rental_fees VALUES (1)";
+    postgres.sql(ddl).await.unwrap();
+    let script = table("rentals", "k INT", "") + "INSERT OVERWRITE rentals VALUES (1), (2)";
+    Deployment::Embedded(1).client().await.sql(&script).await.unwrap();
+    assert_eq!(postgres.sql("SELECT k FROM rental_fees").await.unwrap(), "1");
+}
