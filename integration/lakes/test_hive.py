@@ -199,7 +199,9 @@ class Reads(HiveTest):
         proxy = self.use_proxy()
         for _ in range(3):
             [(by_name,)] = self.sql(explain("t"))
-            self.assertEqual(words(by_name), words(by_path.replace("plain", "t")))
+            self.assertEqual(
+                words(by_name), words(by_path.replace("plain", "t").replace(" hive.", " proxied."))
+            )
         # Each statement has one look-up, and two scans that are planned at the same time.
         self.assertEqual(proxy.count(b"get_table_req"), 9)
         self.assertLessEqual(proxy.count(b"set_ugi"), 2)
@@ -594,9 +596,10 @@ class Streams(HiveTest):
         self.sql(f"""CREATE TABLE t (ts TIMESTAMP(3), h INT) PARTITIONED BY (h);
             CREATE TABLE seen (id INT) WITH ('sink.rolling-policy.rollover-interval' = '1 ms');
             {STREAMING} SET 'execution.checkpointing.dir' = '{self.folder.as_uri()}';
-            CREATE TEMPORARY TABLE timed (WATERMARK FOR ts AS ts) WITH ({FOLLOW}, 'scan.parallelism' = '4') LIKE t""")
+            CREATE TEMPORARY TABLE timed (ms AS CAST(ts AS TIMESTAMP(3)), WATERMARK FOR ms AS ms)
+            WITH ({FOLLOW}, 'scan.parallelism' = '4') LIKE t""")
         job = self.session.submit("""INSERT INTO seen SELECT MAX(h)
-            FROM TABLE(TUMBLE(TABLE timed, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end""")
+            FROM TABLE(TUMBLE(TABLE timed, DESCRIPTOR(ms), INTERVAL '1' HOUR)) GROUP BY window_start, window_end""")
         self.other = self.new_session()
         self.other.sql(f"{create_catalog('hive')} USE CATALOG hive; USE {self.db}")
         for first in (0, 8, 16):
