@@ -67,6 +67,9 @@ def rewritten(sql: str, rows: Sequence[Sequence[Any]]) -> str:
     sql = STRING_OR_QUOTED_NAME.sub(lambda found: found[0] if found[0][0] == "'" else found[0][1:-1], sql)
     # It also fails on a quoted table after a schema.
     sql = sql.replace('ALICE."', '"')
+    # Oracle checks a unique key at the end of a statement (Database Concepts, "States of Integrity Constraints").
+    if sql.startswith("CREATE TABLE"):
+        sql = re.sub(r" UNIQUE(?=[,)])", " UNIQUE DEFERRABLE", sql)
     # The tests of all databases create this type, which Oracle lacks.
     sql = sql.replace(" BIGINT", " NUMBER(18)")
     return sql.replace("SELECT num_rows FROM", "SELECT CAST(NULL AS NUMBER) FROM")
