@@ -22,8 +22,8 @@ pub const COMMITTED: &str = "_committed";
 /// An empty file beside a manifest, which says that another job has started from it.
 pub const CONTINUED: &str = "_continued";
 
-/// A file beside a manifest, with the id of the first job that has upserted rows from it.
-const UPSERTED_BY: &str = "_upserted-by";
+/// A file beside a manifest, with the id of the first job that has opened a sink from it.
+const RESTORED_BY: &str = "_restored-by";
 
 /// With a savepoint's id, the name of a file in its job's checkpoint directory that holds the savepoint's URL.
 const SAVEPOINT_LINK: &str = "_savepoint-";
@@ -100,9 +100,9 @@ pub async fn is_marked(file_systems: &FileSystems, url: &str, marker: &str) -> R
     Ok(file_system.status(&path).await?.is_some())
 }
 
-/// Records that `job` upserts rows from this state on. Returns whether no other job has done so.
-pub async fn claim_upserts(file_systems: &FileSystems, url: &str, job: JobId) -> Result<bool> {
-    let Location { file_system, path } = locate_marker(file_systems, url, UPSERTED_BY)?;
+/// Records that `job` writes rows from this state on. Returns whether no other job has done so.
+pub async fn claim_restore(file_systems: &FileSystems, url: &str, job: JobId) -> Result<bool> {
+    let Location { file_system, path } = locate_marker(file_systems, url, RESTORED_BY)?;
     let id = Bytes::from(job.to_string());
     match file_system.create_if_absent(&path, id.clone()).await {
         Err(Error::AlreadyExists { .. }) => Ok(file_system.read(&path).await? == id),
@@ -187,7 +187,7 @@ pub async fn dispose(file_systems: &FileSystems, url: &str) -> Result<()> {
     // Delete only what belongs to the savepoint. It may have been moved into a directory with other files.
     let Location { file_system, path } = file_systems.locate_state(folder_of(url))?;
     delete_files(file_systems, manifest.files().collect()).await?;
-    for name in [COMMITTED, CONTINUED, UPSERTED_BY, MANIFEST] {
+    for name in [COMMITTED, CONTINUED, RESTORED_BY, MANIFEST] {
         file_system.delete(&format!("{path}/{name}")).await?;
     }
     for folder in [format!("{path}/state"), path] {

@@ -104,6 +104,11 @@ impl Bucket {
         self.removed.iter().find(|(id, _)| *id == file).map(|(_, read)| *read)
     }
 
+    /// Returns whether an earlier release finished files, whose versions no listing has recorded yet.
+    pub fn lacks_versions(&self) -> bool {
+        self.done.values().any(|read| *read == FinishedFile::default())
+    }
+
     /// Returns a partly read file that was not removed, if there is one.
     pub fn partly_read(&self) -> Option<&PartlyReadFile> {
         self.partly_read.iter().find(|file| !file.was_removed)

@@ -6,7 +6,7 @@ use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::execution::TaskContext;
 use thalweg_connector_core::{
     ConnectorRegistry,
-    checkpoint_storage::claim_upserts,
+    checkpoint_storage::claim_restore,
     error::Result,
     guarantees::{Fencing, LossPolicy},
     source::Subtask,
@@ -40,6 +40,14 @@ impl Recovery {
         };
         let is_leased = connectors.sink_guarantees(sink).is_some_and(|sink| sink.fencing == Fencing::Lease);
         let upserts = matches!(connectors.sink_changes(sink), Ok(ChangelogMode::Upsert));
+        let keeps_rows = !matches!(sink.table.connector(), "blackhole" | "print");
+        let is_second_job = keeps_rows && is_second_job(task, restored, connectors).await;
+        if is_second_job && !(is_leased && upserts) {
+            LossPolicy::of(&sink.table).possible(
+                "another job has already started from the restored state, so rows that it wrote may be \
+                 written again; to avoid that, restore the newest checkpoint or savepoint of that job",
+            );
+        }
         if !(is_leased && upserts && is_updating(schema)) {
             return Ok(None);
         }
@@ -83,10 +91,7 @@ impl Recovery {
         if let Some((manifest, url)) = foreign.filter(|_| may_delete && subtask.index == 0) {
             let is_repaired =
                 manifest.stops_job || (!manifest.savepoint && log.is_some() && url.contains("/chk-"));
-            // A savepoint may be in a directory that is read-only.
-            let is_first =
-                claim_upserts(connectors.file_systems(), url, task.attempt.job).await.unwrap_or(true);
-            if !(is_repaired && is_first) {
+            if is_second_job || !is_repaired {
                 policy.possible(format!(
                     "another job may have written to it after the restored state, {FALSE_ROWS}"
                 ));
@@ -110,4 +115,18 @@ impl Recovery {
         }
         Ok(Some(Box::new(recovery)))
     }
+}
+
+/// Returns whether another job has started from the same state. Only a sink's first subtask finds out.
+async fn is_second_job(
+    task: &TaskDescriptor,
+    restored: Option<&Manifest>,
+    connectors: &ConnectorRegistry,
+) -> bool {
+    let job = task.attempt.job;
+    let is_foreign = restored.is_some_and(|manifest| manifest.job != job);
+    let url = task.checkpoints.as_ref().and_then(|checkpoints| checkpoints.restored.as_deref());
+    let Some(url) = url.filter(|_| is_foreign && task.attempt.subtask.index == 0) else { return false };
+    // A savepoint may be in a directory that is read-only.
+    !claim_restore(connectors.file_systems(), url, job).await.unwrap_or(true)
 }

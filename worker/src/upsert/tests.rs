@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 use thalweg_connector_core::{
-    checkpoint_storage::claim_upserts,
+    checkpoint_storage::claim_restore,
     error::Result,
     guarantees::LossPolicy,
     lease::Lease,
@@ -174,7 +174,7 @@ async fn a_second_job_from_one_savepoint_is_noticed() {
     let folder = tempfile::tempdir().unwrap();
     let url = format!("file://{}", folder.path().display());
     for (job, is_first) in [(1, true), (1, true), (2, false)] {
-        assert_eq!(claim_upserts(&FileSystems::default(), &url, JobId(job)).await.unwrap(), is_first);
+        assert_eq!(claim_restore(&FileSystems::default(), &url, JobId(job)).await.unwrap(), is_first);
     }
 }
 

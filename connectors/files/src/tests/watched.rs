@@ -308,6 +308,25 @@ async fn a_finished_file_may_be_modified_and_then_removed(storage: Storage) {
     assert_eq!(log.count("/f` was read, modified and then removed"), 1);
 }
 
+#[tokio::test]
+async fn finished_files_of_an_earlier_release_cause_one_warning() {
+    let log = WarningLog::start();
+    let folder = watched(Storage::Disk, &["a INT"], &[], "csv");
+    let mut positions = finished(&folder).await;
+    positions.retain(|split| split.position[2] > 0);
+    for split in &mut positions {
+        // Version 1, with the id of the bucket's first file.
+        split.position = [&[1, split.position[1], 1, 0, 0, 0][..], &split.position[6..14]].concat().into();
+    }
+    for _ in 0..2 {
+        let restored = std::mem::take(&mut positions);
+        for subtask in 0..2 {
+            positions.extend(open(&folder, (subtask, 2), 9, Some(&restored)).await.positions().unwrap());
+        }
+        assert_eq!(log.count("appended to them are not read"), 1);
+    }
+}
+
 #[test]
 fn an_interval_of_zero_is_refused() {
     let mut folder = watched(Storage::Disk, &["a INT"], &[], "csv");

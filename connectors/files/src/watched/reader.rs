@@ -96,8 +96,10 @@ pub async fn open_reader(
         Error::Internal("a streaming file reader needs `source.monitor-interval`".to_owned())
     })?;
     let mut buckets = BTreeMap::new();
+    let mut lacks_versions = false;
     for position in request.restored.into_iter().flatten() {
         let (number, bucket) = Bucket::decode(position)?;
+        lacks_versions |= bucket.lacks_versions();
         if is_own(number, request.subtask) {
             buckets.insert(number, bucket);
         }
@@ -122,6 +124,12 @@ pub async fn open_reader(
         failing_since: None,
         rewriting_since: None,
     };
+    if lacks_versions && request.subtask.index == 0 {
+        reader.policy.possible(
+            "the restored state is from an earlier release and lacks the sizes of the finished files, so rows \
+             that were appended to them are not read; deliver any such rows in a new file",
+        );
+    }
     // List at once, so that existing files hold back the watermark from the start in every subtask.
     let look = reader.files.look().await?;
     reader.apply(look)?;
