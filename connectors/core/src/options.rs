@@ -80,6 +80,7 @@ impl DeclaredOptions {
 
 /// Options that every connector accepts.
 pub const COMMON_OPTIONS: &[OptionSpec] = &[
+    option(watermark::IDLE_TIMEOUT, ValueType::Duration, "Stops waiting for a split that has no rows"),
     option(watermark::MAX_AHEAD, ValueType::Duration, "Ignores timestamps too far in the future"),
     option(watermark::ALIGNMENT_GROUP, ValueType::Text, "Names a group of aligned sources within the job"),
     option(watermark::ALIGNMENT_MAX_DRIFT, ValueType::Duration, "How far a source may lead its group"),

@@ -14,7 +14,7 @@ use thalweg_formats::{
 use thalweg_graph::{options::MemorySize, table::TableDescriptor};
 use thalweg_plan::connect::INFERRED_COLUMNS;
 
-use crate::partition_time::PartitionTime;
+use crate::partition_time::{PartitionTime, WATERMARK_ZONE};
 
 const CONNECTOR: &str = "filesystem";
 
@@ -33,6 +33,11 @@ pub const OPTIONS: &[OptionSpec] = &[
         ValueType::Duration,
         "The age at which rows are committed",
     ),
+    option(
+        "sink.rolling-policy.inactivity-interval",
+        ValueType::Duration,
+        "The time without rows after which a partition's rows are committed",
+    ),
     option("sink.rolling-policy.check-interval", ValueType::Duration, NO_EFFECT),
     option("sink.partition-commit.policy.kind", ValueType::Text, "Only `success-file` is supported"),
     option("sink.partition-commit.success-file.name", ValueType::Text, "Must start with `_` or `.`"),
@@ -42,6 +47,7 @@ pub const OPTIONS: &[OptionSpec] = &[
         "The clock by which a partition is complete",
     ),
     option("sink.partition-commit.delay", ValueType::Duration, "Added to the trigger's time"),
+    option(WATERMARK_ZONE, ValueType::Text, "The zone of the partition's time"),
     HIVE_SERDE,
     HIVE_ROW_TYPE,
     option("sink.shuffle-by-partition.enable", ValueType::Bool, NO_EFFECT),
@@ -58,6 +64,7 @@ pub const OPTIONS: &[OptionSpec] = &[
     option("scan.ignore-missing-path", ValueType::Bool, "Reads a path that does not exist as empty"),
     option("scan.dead-letter.path", ValueType::Text, "The directory for dead letters"),
     option("source.monitor-interval", ValueType::Duration, "How often to look for new files"),
+    option("source.report-statistics", ValueType::OneOf(&["NONE", "ALL"]), NO_EFFECT),
     refused("source.path.regex-pattern", "write a pattern such as `/data/*.csv` into `path`"),
     option(
         "partition.time-extractor.kind",
@@ -81,6 +88,8 @@ pub struct FilesystemOptions {
     pub target_file_bytes: u64,
     /// The age at which a streaming job commits rows even if they do not fill a file.
     pub rollover_interval: Duration,
+    /// The time without new rows after which it commits those of a partition.
+    pub inactivity_interval: Option<Duration>,
     /// How often to list the directory for new files. `None` makes the table bounded.
     pub monitor_interval: Option<Duration>,
     /// Whether a scan goes on after records and files that it cannot decode.
@@ -129,6 +138,7 @@ impl FilesystemOptions {
             rollover_interval: given
                 .value("sink.rolling-policy.rollover-interval")
                 .unwrap_or(ROLLOVER_INTERVAL),
+            inactivity_interval: given.value("sink.rolling-policy.inactivity-interval"),
             monitor_interval: monitor_interval(given)?,
             skips_malformed: malformed::is_tolerated(format, given),
             dead_letter_path: dead_letter_path(given)?,

@@ -9,9 +9,11 @@ use thalweg_connector_core::{
     options::TableOptions,
 };
 use thalweg_graph::table::TableDescriptor;
+use thalweg_plan::functions::zone::Zone;
 
 use crate::partition;
 
+pub const WATERMARK_ZONE: &str = "sink.partition-commit.watermark-time-zone";
 const PATTERN: &str = "partition.time-extractor.timestamp-pattern";
 const FORMATTER: &str = "partition.time-extractor.timestamp-formatter";
 
@@ -22,6 +24,7 @@ pub struct PartitionTime {
     pattern: Option<String>,
     /// A chrono format string. `None` accepts a SQL date or timestamp.
     format: Option<String>,
+    zone: Zone,
     keys: Vec<String>,
     default_name: String,
 }
@@ -44,11 +47,16 @@ impl PartitionTime {
             )));
         }
         let format = given.text(FORMATTER).map(chrono_format).transpose()?;
-        Ok(Self { pattern, format, keys, default_name: default_name.to_owned() })
+        let zone = given.text(WATERMARK_ZONE).unwrap_or("UTC");
+        let zone = Zone::named(zone).ok_or_else(|| {
+            Error::InvalidOption(format!(
+                "option `{WATERMARK_ZONE}` cannot be `{zone}`: expected a zone such as `Asia/Shanghai`"
+            ))
+        })?;
+        Ok(Self { pattern, format, zone, keys, default_name: default_name.to_owned() })
     }
 
-    /// Returns a partition's time in epoch milliseconds, read as UTC like row timestamps. Returns `None` if
-    /// any partition value is NULL.
+    /// Returns a partition's time in epoch milliseconds, or `None` if any partition value is NULL.
     pub fn of_folder(&self, folder: &str) -> Result<Option<i64>> {
         let file = format!("{folder}/file");
         let values = partition::values_in_path(&file, &self.keys, &self.default_name)?;
@@ -65,7 +73,7 @@ impl PartitionTime {
             }
         };
         match self.parse(&text) {
-            Some(time) => Ok(Some(time.and_utc().timestamp_millis())),
+            Some(time) => Ok(Some(self.zone.instant(time).and_utc().timestamp_millis())),
             None => Err(Error::Invalid(format!(
                 "the partition `{folder}` gives `{text}`, which is not a time like `2026-01-31 07:00:00` \
                  or `2026-01-31`; set `{PATTERN}` to a template such as `$day $hour:00:00`, and \
@@ -173,6 +181,9 @@ mod tests {
             time_of(&["at", "k"], &[], "at=2026-01-31 07%3A00%3A00/k=x").unwrap(),
             Some(DAY + 7 * HOUR)
         );
+        let zoned = |zone| time_of(&["day"], &[(WATERMARK_ZONE, zone)], "day=2026-01-31");
+        assert_eq!(zoned("Asia/Shanghai").unwrap(), Some(DAY - 8 * HOUR));
+        assert!(zoned("Shanghai").is_err());
         let pattern = [(PATTERN, "$day $hour:00:00")];
         assert_eq!(
             time_of(&["day", "hour"], &pattern, "day=2026-01-31/hour=7").unwrap(),

@@ -16,7 +16,7 @@ pub const KNOWN: &[OptionSpec] = &[
     option("properties.request.timeout.ms", ValueType::Number, "How long to wait for one response"),
     option("properties.default.api.timeout.ms", ValueType::Number, "How long to retry a call"),
     option("properties.metadata.max.age.ms", ValueType::Number, "How often to refresh metadata"),
-    option("properties.connections.max.idle.ms", ValueType::Number, "When to close an idle connection"),
+    option("properties.connections.max.idle.ms", ValueType::Text, "When to close an idle connection, or -1"),
     option("properties.client.id.prefix", ValueType::Text, "The client's name, unless `client.id` is set"),
     ignored("properties.client.dns.lookup"),
     ignored("properties.reconnect.backoff.ms"),
@@ -126,6 +126,11 @@ pub const KNOWN: &[OptionSpec] = &[
         ValueType::Number,
         "How often to look for new partitions",
     ),
+    option(
+        "properties.flink.partition-discovery.interval-millis",
+        ValueType::Number,
+        "The older name of `scan.topic-partition-discovery.interval`",
+    ),
     // Producer.
     option("properties.retries", ValueType::Number, "How often a batch is sent again"),
     ignored("properties.max.in.flight.requests.per.connection"),
@@ -141,7 +146,7 @@ pub const KNOWN: &[OptionSpec] = &[
     option("properties.linger.ms", ValueType::Number, "How long a batch waits for more records"),
     option(
         "properties.compression.type",
-        ValueType::OneOf(&["none", "gzip", "snappy", "lz4"]),
+        ValueType::OneOf(&["none", "gzip", "snappy", "lz4", "zstd"]),
         "The codec for batches",
     ),
     option(

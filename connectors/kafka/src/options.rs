@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use fancy_regex::Regex;
 use thalweg_connector_core::{
     error::{Error, Result},
-    options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option, refused},
+    options::{self, NO_EFFECT, OptionSpec, TableOptions, ValueType, option},
 };
 use thalweg_formats::options::SESSION_ZONE;
 use thalweg_graph::table::{TableDescriptor, nearest};
@@ -19,6 +19,7 @@ use crate::{
 /// The default value of `scan.topic-partition-discovery.interval`.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
+const GUARANTEES: &[&str] = &["none", "at-least-once", "exactly-once"];
 const STARTUP_MODES: &[&str] =
     &["earliest-offset", "latest-offset", "group-offsets", "timestamp", "specific-offsets"];
 const BOUNDED_MODES: &[&str] =
@@ -56,11 +57,7 @@ const COMMON: &[OptionSpec] = &[
     option("scan.dead-letter.topic", ValueType::Text, "The topic for dead letters"),
     option("scan.parallelism", ValueType::Number, NO_EFFECT),
     option("sink.parallelism", ValueType::Number, NO_EFFECT),
-    option(
-        "sink.delivery-guarantee",
-        ValueType::OneOf(&["none", "at-least-once", "exactly-once"]),
-        "How often a row may be written",
-    ),
+    option("sink.delivery-guarantee", ValueType::OneOf(GUARANTEES), "How often a row may be written"),
     option("sink.transactional-id-prefix", ValueType::Text, "Required for `exactly-once`"),
     option(
         "sink.restore.unknown-transactions",
@@ -81,7 +78,7 @@ const KAFKA: &[OptionSpec] = &[
         ValueType::OneOf(&["default", "fixed", "round-robin"]),
         "How records are spread over partitions",
     ),
-    refused("sink.semantic", "it is called `sink.delivery-guarantee`"),
+    option("sink.semantic", ValueType::OneOf(GUARANTEES), "The older name of `sink.delivery-guarantee`"),
 ];
 
 const UPSERT: &[OptionSpec] = &[
@@ -216,6 +213,8 @@ impl KafkaOptions {
         let properties = Properties::of(all)?;
         let key_fields = key_fields(table, options, key_format, is_upsert)?;
         let malformed = malformed(options, key_format, value_format)?;
+        // The older name wins, as in Flink.
+        let guarantee = options.text("sink.semantic").or(options.text("sink.delivery-guarantee"));
         let parsed = Self {
             connector,
             servers: options.required(connector, "properties.bootstrap.servers")?.to_owned(),
@@ -239,11 +238,12 @@ impl KafkaOptions {
                 options
                     .value("scan.topic-partition-discovery.interval")
                     .or(properties.duration("partition.discovery.interval.ms"))
+                    .or(properties.legacy_discovery_interval())
                     .unwrap_or(DISCOVERY_INTERVAL),
             )
             .filter(|interval| !interval.is_zero()),
             malformed,
-            guarantee: match options.text("sink.delivery-guarantee").unwrap_or_default() {
+            guarantee: match guarantee.unwrap_or_default() {
                 text if text.eq_ignore_ascii_case("none") => Guarantee::None,
                 text if text.eq_ignore_ascii_case("exactly-once") => Guarantee::ExactlyOnce,
                 _ => Guarantee::AtLeastOnce,
@@ -545,7 +545,8 @@ mod tests {
         refused(&[("scan.malformed-records", "dead-letter")], "`scan.dead-letter.topic`");
         refused(&[("topic", "a b")], "not the name of a topic");
         refused(&[("topic", ""), ("topic-pattern", "(")], "not a regular expression");
-        refused(&[("properties.compression.type", "zstd")], "expected one of");
+        refused(&[("properties.compression.type", "xz")], "expected one of");
+        refused(&[("properties.connections.max.idle.ms", "never")], "or -1");
         let offsets = [("scan.startup.mode", "specific-offsets"), ("scan.startup.specific-offsets", "0:1")];
         refused(&offsets, "partition:0,offset:42");
     }
@@ -556,6 +557,7 @@ mod tests {
             ("properties.max.poll.interval.ms", "1000"),
             ("properties.session.timeout.ms", "30000"),
             ("properties.retries", "3"),
+            ("properties.connections.max.idle.ms", "-1"),
         ];
         of("kafka", &java_client).unwrap();
         let buffer = [
@@ -564,6 +566,15 @@ mod tests {
             ("sink.buffer-flush.interval", "1 s"),
         ];
         of("upsert-kafka", &buffer).unwrap();
+    }
+
+    #[test]
+    fn older_names_are_honoured() {
+        let older =
+            [("sink.semantic", "none"), ("properties.flink.partition-discovery.interval-millis", "7")];
+        let options = of("kafka", &older).unwrap();
+        assert_eq!(options.guarantee, Guarantee::None);
+        assert_eq!(options.discovery_interval, Some(Duration::from_millis(7)));
     }
 
     #[test]

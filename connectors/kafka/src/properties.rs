@@ -13,6 +13,7 @@ use thalweg_graph::secret::is_sealed;
 
 use crate::{jaas, kerberos};
 
+const MAX_IDLE: &str = "connections.max.idle.ms";
 /// The default value of `properties.default.api.timeout.ms`.
 const API_TIMEOUT_MS: u64 = 60_000;
 /// The default `properties.transaction.timeout.ms`, equal to the brokers' default
@@ -45,6 +46,14 @@ impl Properties {
         };
         let properties = Self(options.iter().filter_map(own).collect());
         properties.login()?;
+        if let Some(idle) = properties.text(MAX_IDLE)
+            && idle.trim() != "-1"
+            && properties.number(MAX_IDLE).is_none()
+        {
+            return Err(Error::InvalidOption(format!(
+                "option `properties.{MAX_IDLE}` cannot be `{idle}`: expected milliseconds, or -1 for no limit"
+            )));
+        }
         Ok(properties)
     }
 
@@ -75,6 +84,16 @@ impl Properties {
     /// Returns how long to retry unavailable brokers (`default.api.timeout.ms`).
     pub fn api_timeout(&self) -> Duration {
         self.duration("default.api.timeout.ms").unwrap_or(Duration::from_millis(API_TIMEOUT_MS))
+    }
+
+    /// Returns `batch.size`. Kafka's 0 gives each record its own batch, and so does a limit of one byte.
+    pub fn batch_size(&self) -> Option<usize> {
+        self.bytes("batch.size").map(|bytes| bytes.max(1))
+    }
+
+    /// Returns the discovery interval of Flink's older consumer, for which 0 does not disable discovery.
+    pub fn legacy_discovery_interval(&self) -> Option<Duration> {
+        self.duration("flink.partition-discovery.interval-millis").filter(|interval| !interval.is_zero())
     }
 
     /// Returns how long to wait for one response.
@@ -135,8 +154,8 @@ impl Properties {
         if let Some(age) = self.duration("metadata.max.age.ms") {
             builder = builder.metadata_max_age(age);
         }
-        if let Some(idle) = self.duration("connections.max.idle.ms") {
-            builder = builder.connections_max_idle(Some(idle));
+        if self.text(MAX_IDLE).is_some() {
+            builder = builder.connections_max_idle(self.duration(MAX_IDLE));
         }
         builder
     }
@@ -259,15 +278,21 @@ impl Properties {
             "gzip" => Compression::Gzip,
             "snappy" => Compression::Snappy,
             "lz4" => Compression::Lz4,
+            "zstd" => Compression::Zstd,
             _ => Compression::None,
         }
     }
 
     /// Returns a builder of the client library's producer with these settings applied.
     pub fn producer(&self, kafka: &Kafka) -> ProducerBuilder {
-        let builder = kafka.producer().metrics_push(false).compression(self.compression());
+        // The library is built without a zstd encoder. The only records that it writes are dead letters.
+        let compression = match self.compression() {
+            Compression::Zstd => Compression::None,
+            other => other,
+        };
+        let builder = kafka.producer().metrics_push(false).compression(compression);
         let mut builder = builder.acks(self.acks()).idempotent(self.is_idempotent());
-        if let Some(bytes) = self.bytes("batch.size") {
+        if let Some(bytes) = self.batch_size() {
             builder = builder.batch_size(bytes);
         }
         if let Some(linger) = self.duration("linger.ms") {

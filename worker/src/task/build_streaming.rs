@@ -40,7 +40,7 @@ use thalweg_plan::{
     },
     stream::{
         ChainInput, OperatorKind, OperatorSpec, StreamFragment, TwoInputKind, WatermarkOptions,
-        changelog::with_weight,
+        changelog::with_weight, watermark::IDLE_TIMEOUT,
     },
 };
 use tokio::sync::{mpsc, watch};
@@ -353,7 +353,16 @@ impl InputOpener<'_> {
     ) -> Result<SourceInput, TaskError> {
         let rejected = |error: DataFusionError| TaskError::rejected(&error);
         let plan = codec::decode(plan, &self.context).map_err(rejected)?;
-        let idle: Duration = option(self.descriptor, &options::SOURCE_IDLE_TIMEOUT)?;
+        let mut idle: Duration = option(self.descriptor, &options::SOURCE_IDLE_TIMEOUT)?;
+        for_each_scan(&plan, &mut |scan| {
+            if let Scan::Connector(source) = scan
+                && let Some(text) = source.scan.table.options.get(IDLE_TIMEOUT)
+            {
+                idle = Duration::parse(text).unwrap_or(idle);
+            }
+            Ok(())
+        })
+        .map_err(rejected)?;
         let rate = option(self.descriptor, &options::SOURCE_RATE)?;
         let timing = Timing {
             idle_timeout: (!idle.is_zero()).then_some(idle),

@@ -99,6 +99,11 @@ impl PendingParts {
         Some((parts.iter().map(|part| part.bytes).sum(), since_ms))
     }
 
+    /// Returns when the first row of a partition's newest part arrived.
+    pub fn newest_start_ms(&self, partition: &str) -> Option<i64> {
+        self.parts.get(partition)?.iter().map(|part| part.since_ms).max()
+    }
+
     /// Removes and returns all parts of a partition.
     pub fn take(&mut self, partition: &str) -> Vec<Part> {
         self.parts.remove(partition).unwrap_or_default()

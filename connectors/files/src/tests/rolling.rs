@@ -133,6 +133,17 @@ async fn rows_of_many_checkpoints_become_one_file_of_each_partition(storage: Sto
     }
 }
 
+#[tokio::test]
+async fn an_inactive_partition_is_committed() {
+    let options = [("format", "json"), ("sink.rolling-policy.inactivity-interval", "0 s")];
+    let stream = Stream::new(Storage::Disk, &options);
+    let mut writer = stream.open(0, Vec::new()).await;
+    writer.write(rows(&[(1, "x")])).await.unwrap();
+    assert_eq!(writer.barrier(&barrier(1)).await.unwrap().committable, None);
+    stream.commit(writer.barrier(&barrier(2)).await.unwrap().committable).await;
+    assert_eq!(stream.visible().len(), 1);
+}
+
 async fn rows_are_committed_at_the_target_size_or_rollover_interval(storage: Storage) {
     let large = Stream::new(storage, &[("format", "json"), ("sink.rolling-policy.file-size", "40 b")]);
     let mut writer = large.open(0, Vec::new()).await;

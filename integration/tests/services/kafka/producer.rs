@@ -79,6 +79,7 @@ async fn records_arrive_with_any_settings() {
         &[("compression.type", "gzip")],
         &[("compression.type", "snappy")],
         &[("compression.type", "lz4")],
+        &[("compression.type", "zstd")],
         &[("acks", "1")],
         &[("max.request.size", "3000"), ("batch.size", "2000")],
         // A full buffer must not wait for its batches to linger.

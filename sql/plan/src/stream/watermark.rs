@@ -15,6 +15,8 @@ use datafusion::{
 use serde::{Deserialize, Serialize};
 use thalweg_graph::options::Value as _;
 
+/// Overrides `table.exec.source.idle-timeout` for one table.
+pub const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
 /// The option for [`WatermarkOptions::max_ahead_ms`].
 pub const MAX_AHEAD: &str = "scan.watermark.max-ahead";
 /// The option for [`WatermarkAlignment::group`].

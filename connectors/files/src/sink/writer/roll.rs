@@ -95,6 +95,14 @@ impl FilesystemWriter {
         if due != Due::LargeOrOld {
             return due == Due::All;
         }
+        if just_closed.is_none()
+            && let Some(interval) = self.target.options.inactivity_interval
+            && let Some(start_ms) =
+                self.rolling.as_ref().and_then(|rolling| rolling.newest_start_ms(partition))
+            && now_ms().saturating_sub(start_ms) >= interval.as_millis() as i64
+        {
+            return true;
+        }
         let kept = self.rolling.as_ref().and_then(|rolling| rolling.size_and_start(partition));
         let just_closed = just_closed.map(|just_closed| (just_closed.written.bytes, just_closed.since_ms));
         let extents = kept.into_iter().chain(just_closed);

@@ -19,6 +19,7 @@ const CHECKSUM_END: usize = 21;
 /// The most that a record takes besides its key, value and headers: six varints and a byte.
 const RECORD_OVERHEAD_MAX: usize = 36;
 const MAGIC: u8 = 2;
+const ZSTD: u8 = 4;
 const IS_TRANSACTIONAL: i16 = 1 << 4;
 
 /// A Kafka record. One without a value is a tombstone.
@@ -136,9 +137,7 @@ impl Batch {
         out.put_i32(stamp.sequence);
         out.put_i32(self.count);
         out.extend_from_slice(&self.records);
-        let checksum = crc32c(&out[CHECKSUM_END..]);
-        out[CHECKSUM_END - 4..CHECKSUM_END].copy_from_slice(&checksum.to_be_bytes());
-        out.into()
+        with_checksum(out)
     }
 
     /// Returns the records again, to put them into smaller batches.
@@ -162,7 +161,24 @@ impl Batch {
 
 /// Compresses an encoded batch. The library does so only for batches in its own form.
 pub fn compress(mut batch: Bytes, compression: Compression) -> Result<Bytes, KrafkaError> {
-    RecordBatch::decode(&mut batch)?.with_compression(compression).encode()
+    if compression != Compression::Zstd {
+        return RecordBatch::decode(&mut batch)?.with_compression(compression).encode();
+    }
+    // The library's own feature would add zstd's legacy decoders to the binary.
+    let records = zstd::bulk::compress(&batch[HEADER_BYTES..], zstd::DEFAULT_COMPRESSION_LEVEL)
+        .map_err(|error| KrafkaError::compression(error.to_string()))?;
+    let mut out = [&batch[..HEADER_BYTES], records.as_slice()].concat();
+    let bytes = (out.len() - LENGTH_END) as i32;
+    out[LENGTH_END - 4..LENGTH_END].copy_from_slice(&bytes.to_be_bytes());
+    // The codec is in the low byte of the attributes.
+    out[CHECKSUM_END + 1] |= ZSTD;
+    Ok(with_checksum(out))
+}
+
+fn with_checksum(mut batch: Vec<u8>) -> Bytes {
+    let checksum = crc32c(&batch[CHECKSUM_END..]);
+    batch[CHECKSUM_END - 4..CHECKSUM_END].copy_from_slice(&checksum.to_be_bytes());
+    batch.into()
 }
 
 fn length(part: Option<&[u8]>) -> i64 {
@@ -214,6 +230,10 @@ mod tests {
             theirs.attributes.is_transactional = is_transactional;
             let stamp = BatchSequence { producer_id: 5, epoch: 6, sequence: 7, is_transactional };
             prop_assert_eq!(ours.encode(stamp), theirs.encode().unwrap());
+            let mut compressed = compress(ours.encode(stamp), Compression::Zstd).unwrap();
+            let decoded = RecordBatch::decode(&mut compressed).unwrap();
+            prop_assert_eq!(decoded.attributes.compression, Compression::Zstd);
+            prop_assert_eq!(decoded.with_compression(Compression::None).encode().unwrap(), ours.encode(stamp));
         }
     }
 }

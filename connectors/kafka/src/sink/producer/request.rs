@@ -23,6 +23,8 @@ use crate::{sink::coordinator::coordinator, versions::call};
 
 /// The versions of `Produce` that have the first layout. Later ones add nothing that is used here.
 const PRODUCE: RangeInclusive<i16> = 3..=8;
+/// The first version that takes zstd (KIP-110).
+const PRODUCE_ZSTD: i16 = 7;
 /// The version that selects transaction protocol v2. It has the compact layout.
 const PRODUCE_V2: i16 = 12;
 /// The versions of `AddPartitionsToTxn` that are meant for clients.
@@ -115,6 +117,10 @@ impl Request {
         let version = version.ok_or_else(|| {
             KrafkaError::broker(ErrorCode::UnsupportedVersion, "the broker takes no known version of Produce")
         })?;
+        if version < PRODUCE_ZSTD && self.destination.settings.compression == Compression::Zstd {
+            let reason = "zstd needs Kafka 2.1; choose another `properties.compression.type`";
+            return Err(KrafkaError::broker(ErrorCode::UnsupportedVersion, reason));
+        }
         let encode = |buffer: &mut BytesMut| {
             self.encode(parcels, Fields { buffer, is_compact: version == PRODUCE_V2 });
             Ok(())

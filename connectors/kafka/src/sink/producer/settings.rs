@@ -48,7 +48,7 @@ impl Settings {
     pub fn of(properties: &Properties) -> Result<Self> {
         let duration =
             |name, default_ms| properties.duration(name).unwrap_or(Duration::from_millis(default_ms));
-        let batch_size = properties.bytes("batch.size");
+        let batch_size = properties.batch_size();
         let request_size = properties.bytes("max.request.size").unwrap_or(100 << 20);
         let request_bytes = request_size.saturating_sub(HEADER_BYTES);
         let acks = properties.acks();
@@ -79,8 +79,8 @@ impl Settings {
     }
 
     fn contradiction(&self) -> Option<&'static str> {
-        Some(if self.sticky_bytes == 0 || self.sticky_bytes > self.buffer_bytes {
-            "`properties.batch.size` is 0 or exceeds `properties.buffer.memory`; set it between the two"
+        Some(if self.sticky_bytes > self.buffer_bytes {
+            "`properties.batch.size` exceeds `properties.buffer.memory`; lower it"
         } else if self.request_bytes == 0 || self.sticky_bytes > self.request_bytes + HEADER_BYTES {
             "`properties.max.request.size` leaves no room for a batch; raise it, or lower \
              `properties.batch.size`"
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn contradictions_are_refused() {
         for options in [
-            &[("batch.size", "0")][..],
+            &[("batch.size", "40000000")][..],
             &[("buffer.memory", "100")],
             &[("max.request.size", "16000")],
             &[("linger.ms", "100000")],
@@ -147,6 +147,7 @@ mod tests {
             assert!(error.contains(&format!("`properties.{}`", options[0].0)), "{error}");
         }
         assert!(!Settings::with(&[("acks", "1")]).unwrap().is_idempotent);
+        assert_eq!(Settings::with(&[("batch.size", "0")]).unwrap().batch_bytes, 1);
     }
 
     #[test]
