@@ -302,3 +302,44 @@ fn the_first_insert_stores_the_properties_among_the_options() {
     let metadata = fs::read_to_string(site.path("lake/d/t/metadata/v2.metadata.json")).unwrap();
     assert_eq!(metadata.parse::<Value>().unwrap()["properties"][name], "7");
 }
+
+#[test]
+fn a_catalog_takes_flinks_options() {
+    let site = Site::new();
+    let catalog = |more: &str| {
+        format!(
+            "CREATE CATALOG l WITH ('type' = 'iceberg', 'warehouse' = '$SITE/lake', 'base-namespace' = 'x.y',
+             'catalog-impl' = 'org.apache.iceberg.hadoop.HadoopCatalog', 'table-default.a' = '1',
+             'table-default.b' = '1', 'table-override.c' = '1', {more}); USE CATALOG l;"
+        )
+    };
+    let script = "CREATE TABLE t (i INT) WITH ('b' = '2', 'c' = '2');
+        INSERT INTO t /*+ OPTIONS('branch' = 'main', 'sink.parallelism' = '2') */ VALUES (1)";
+    sql(&site, &(catalog("'hadoop.io.file.buffer.size' = '4096'") + script));
+    let metadata = fs::read_to_string(site.path("lake/x/y/default/t/metadata/v2.metadata.json")).unwrap();
+    let metadata: Value = metadata.parse().unwrap();
+    for (name, value) in [("a", "1"), ("b", "2"), ("c", "1")] {
+        assert_eq!(metadata["properties"][name], value);
+    }
+    assert_refused(&site, &catalog("'hadoop.fs.defaultFS' = 'file:///other'"), "HADOOP_CONF_DIR");
+    assert_refused(&site, &catalog("'catalog-type' = 'hadoop'"), "set only `catalog-type`");
+}
+
+#[test]
+fn a_table_has_its_own_idle_timeout() {
+    let site = Site::new();
+    site.write("a/rows", "2024-01-01 10:00:00\n2024-01-01 12:00:00\n");
+    site.write("b/rows", "2024-01-01 09:00:00\n");
+    let table = |name: &str, idle_ms: u32| {
+        format!(
+            "CREATE TABLE {name} (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'filesystem',
+             'path' = '$SITE/{name}', 'format' = 'csv', 'source.monitor-interval' = '100 ms',
+             'scan.watermark.idle-timeout' = '{idle_ms} ms');"
+        )
+    };
+    let query = "CREATE VIEW s AS SELECT ts FROM a UNION ALL SELECT ts FROM b;
+        SELECT window_start, COUNT(*) FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(ts), INTERVAL '1' HOUR))
+        GROUP BY window_start, window_end;";
+    site.write("script.sql", &format!("{}{}{query}", table("a", 0), table("b", 50)));
+    site.start("job", &RUN).wait_for_output("2024-01-01 10:00");
+}

@@ -15,6 +15,9 @@ use crate::{
 pub const OPTION: OptionSpec =
     option("hadoop-conf-dir", ValueType::Text, "Site files that agree with those of the process");
 
+/// Begins the options that name a Hadoop property. Iceberg's Flink catalog does not apply them either.
+pub const PROPERTY_PREFIX: &str = "hadoop.";
+
 /// The beginnings of the properties that decide where a path leads.
 const ADDRESSES: [&str; 5] = [
     "fs.defaultFS",
@@ -38,8 +41,7 @@ pub fn check(env: &Environment, given: TableOptions<'_>) -> Result<()> {
     let named = named.map_err(|error| Error::InvalidOption(format!("option `{}`: {error}", OPTION.name)))?;
     let own = env.file_systems.settings().hadoop_conf.to_conf();
     for (name, value) in named.iter() {
-        let is_address = ADDRESSES.iter().any(|start| name.starts_with(start)) && value != "file:///";
-        if is_address && own.get(name) != Some(value) {
+        if is_other_address(&own, name, value) {
             return Err(Error::InvalidOption(format!(
                 "`{dir}` has another `{name}` than the Hadoop configuration of the process; set \
                  HADOOP_CONF_DIR to that directory, or remove the option `{}`",
@@ -48,4 +50,24 @@ pub fn check(env: &Environment, given: TableOptions<'_>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Fails if an option `hadoop.*` gives a file system another address than the process does.
+pub fn check_properties(env: &Environment, given: TableOptions<'_>) -> Result<()> {
+    for (option, value) in given.0 {
+        let Some(name) = option.strip_prefix(PROPERTY_PREFIX) else { continue };
+        if is_other_address(&env.file_systems.settings().hadoop_conf.to_conf(), name, value) {
+            return Err(Error::InvalidOption(format!(
+                "option `{option}` differs from the Hadoop configuration of the process; set `{name}` in \
+                 the site files of HADOOP_CONF_DIR, or remove the option"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn is_other_address(own: &Conf, name: &str, value: &str) -> bool {
+    ADDRESSES.iter().any(|start| name.starts_with(start))
+        && value != "file:///"
+        && own.get(name) != Some(value)
 }

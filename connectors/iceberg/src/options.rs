@@ -11,6 +11,8 @@ use thalweg_connector_core::{
 use thalweg_formats::options::PARQUET_COMPRESSIONS;
 use thalweg_graph::table::TableDescriptor;
 
+use crate::spec::metadata::MAIN;
+
 pub const CONNECTOR: &str = "iceberg";
 pub const DATABASE: &str = "catalog-database";
 pub const TABLE: &str = "catalog-table";
@@ -25,6 +27,14 @@ const STARTS: [&str; 3] = ["start-snapshot-id", "start-tag", "start-snapshot-tim
 const ENDS: [&str; 2] = ["end-snapshot-id", "end-tag"];
 /// Begins the options that add a header to the requests to a REST catalog.
 pub const HEADER_PREFIX: &str = "header.";
+/// Begin the options of a catalog that become properties of its new tables.
+const DEFAULT_PREFIX: &str = "table-default.";
+const OVERRIDE_PREFIX: &str = "table-override.";
+pub const BASE_NAMESPACE: &str = "base-namespace";
+pub const HIVE_ENGINE: &str = "engine.hive.enabled";
+const HIVE_CLASS: &str = "org.apache.iceberg.hive.HiveCatalog";
+const HADOOP_CLASS: &str = "org.apache.iceberg.hadoop.HadoopCatalog";
+const REST_CLASS: &str = "org.apache.iceberg.rest.RESTCatalog";
 /// The options that select a snapshot other than the current one.
 const TIME_TRAVEL: [&str; 4] = ["snapshot-id", "as-of-timestamp", "branch", "tag"];
 
@@ -54,7 +64,8 @@ pub const CONNECTION_OPTIONS: &[OptionSpec] = &[
     option("clients", ValueType::Number, NO_EFFECT),
     option("io-impl", ValueType::Text, NO_EFFECT),
     option("property-version", ValueType::Number, NO_EFFECT),
-    refused("catalog-impl", "set `catalog-type` to `hive`, `hadoop` or `rest`; AWS Glue is a REST catalog"),
+    option("catalog-impl", ValueType::Text, "Instead of `catalog-type`: Iceberg's class for it"),
+    option(BASE_NAMESPACE, ValueType::Text, "The namespace above the databases of a Hadoop catalog"),
 ];
 
 const CATALOG_OPTIONS: &[OptionSpec] = &[
@@ -115,6 +126,8 @@ pub const TABLE_OPTIONS: &[OptionSpec] = &[
     option("commit.retry.num-retries", ValueType::Number, NEW_PROPERTY),
     option("history.expire.max-snapshot-age-ms", ValueType::Number, NEW_PROPERTY),
     option("history.expire.min-snapshots-to-keep", ValueType::Number, NEW_PROPERTY),
+    option(HIVE_ENGINE, ValueType::Bool, NEW_PROPERTY),
+    option("sink.parallelism", ValueType::Number, NO_EFFECT),
     option("flink.max-continuous-empty-commits", ValueType::Number, NO_EFFECT),
     option("case-sensitive", ValueType::Bool, NO_EFFECT),
     option("include-column-stats", ValueType::Bool, NO_EFFECT),
@@ -147,11 +160,12 @@ pub enum CatalogType {
 }
 
 impl CatalogType {
-    /// Reads `catalog-type`, whose default is `hive` as in Flink.
+    /// Reads `catalog-type` or `catalog-impl`. The default is `hive` as in Flink.
     pub fn of(given: TableOptions<'_>) -> Self {
-        match given.text("catalog-type").map(str::to_ascii_lowercase).as_deref() {
-            Some("hadoop") => Self::Hadoop,
-            Some("rest") => Self::Rest,
+        let name = given.text("catalog-type").map(str::to_ascii_lowercase);
+        match name.as_deref().or(given.text("catalog-impl")) {
+            Some("hadoop" | HADOOP_CLASS) => Self::Hadoop,
+            Some("rest" | REST_CLASS) => Self::Rest,
             _ => Self::Hive,
         }
     }
@@ -242,23 +256,49 @@ pub fn incremental_option(table: &TableDescriptor) -> Option<&'static str> {
 pub fn snapshot_option(table: &TableDescriptor) -> Option<&'static str> {
     TIME_TRAVEL
         .into_iter()
-        .find(|name| table.options.contains_key(*name))
+        .find(|name| table.options.get(*name).is_some_and(|value| *name != "branch" || value != MAIN))
         .or_else(|| incremental_option(table))
 }
 
 /// Returns whether an option becomes a property of the table that the first insert creates.
 pub fn is_property(option: &str) -> bool {
-    ["write.", "commit.", "history."].iter().any(|prefix| option.starts_with(prefix))
+    ["write.", "commit.", "history.", "engine."].iter().any(|prefix| option.starts_with(prefix))
+}
+
+/// Applies a catalog's `table-default.*` and `table-override.*` to the properties of a new table.
+pub fn add_catalog_properties(properties: &mut BTreeMap<String, String>, catalog: &BTreeMap<String, String>) {
+    for (option, value) in catalog {
+        if let Some(name) = option.strip_prefix(DEFAULT_PREFIX) {
+            properties.entry(name.to_owned()).or_insert_with(|| value.clone());
+        } else if let Some(name) = option.strip_prefix(OVERRIDE_PREFIX) {
+            properties.insert(name.to_owned(), value.clone());
+        }
+    }
 }
 
 fn check_options(options: &BTreeMap<String, String>, own: &[OptionSpec]) -> Result<()> {
     let mut named = options.clone();
-    named.retain(|name, _| !name.starts_with(HEADER_PREFIX));
+    let prefixes = [HEADER_PREFIX, DEFAULT_PREFIX, OVERRIDE_PREFIX, hadoop_conf_dir::PROPERTY_PREFIX];
+    named.retain(|name, _| !prefixes.iter().any(|prefix| name.starts_with(prefix)));
     options::check(CONNECTOR, &named, &[own, CONNECTION_OPTIONS].concat())
 }
 
 fn check_connection(env: &Environment, given: TableOptions<'_>) -> Result<()> {
     hadoop_conf_dir::check(env, given)?;
+    hadoop_conf_dir::check_properties(env, given)?;
+    if let Some(class) = given.text("catalog-impl")
+        && (given.contains_key("catalog-type") || ![HIVE_CLASS, HADOOP_CLASS, REST_CLASS].contains(&class))
+    {
+        return Err(Error::Unsupported(format!(
+            "option `catalog-impl` = `{class}` is not supported here: set only `catalog-type`, to `hive`, \
+             `hadoop` or `rest`; AWS Glue is a REST catalog"
+        )));
+    }
+    if given.contains_key(BASE_NAMESPACE) && CatalogType::of(given) != CatalogType::Hadoop {
+        return Err(Error::Unsupported(format!(
+            "option `{BASE_NAMESPACE}` is only for a Hadoop catalog; name the database in full, such as `a.b`"
+        )));
+    }
     match CatalogType::of(given) {
         CatalogType::Hadoop => env.check_path(given.required(CONNECTOR, "warehouse")?),
         CatalogType::Rest => given.required(CONNECTOR, "uri").map(drop),

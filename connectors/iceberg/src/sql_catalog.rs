@@ -16,7 +16,10 @@ use thalweg_plan::external_catalog::{
 use crate::{
     catalog::{self, Catalog},
     definition::{describe, new_table},
-    options::{CONNECTOR, CatalogType, DATABASE, TABLE, TableName, check_catalog, check_database_name},
+    options::{
+        CONNECTOR, CatalogType, DATABASE, TABLE, TableName, add_catalog_properties, check_catalog,
+        check_database_name,
+    },
     procedures::{self, PROCEDURES},
     storage::Storage,
     table::Table,
@@ -70,6 +73,10 @@ impl ExternalCatalog for SqlCatalog {
 
     async fn has_database(&self, database: &str) -> Result<bool, SqlError> {
         Ok(check_database_name(database).is_ok() && self.catalog.has_database(database).await?)
+    }
+
+    fn creates_database_with_table(&self, database: &str) -> bool {
+        database == "default" && CatalogType::of(TableOptions(&self.shared)) == CatalogType::Hadoop
     }
 
     async fn tables(&self, database: &str) -> Result<Vec<String>, SqlError> {
@@ -129,9 +136,11 @@ impl WritableCatalog for SqlCatalog {
     }
 
     async fn create_table(&self, table: &ExternalTable) -> Result<(), SqlError> {
+        let mut table = table.clone();
+        add_catalog_properties(&mut table.descriptor.options, &self.shared);
         let path = &table.descriptor.path;
         let (name, definition) =
-            (TableName::new(&path.database, &path.table)?, new_table(&Storage::of(&self.env), table)?);
+            (TableName::new(&path.database, &path.table)?, new_table(&Storage::of(&self.env), &table)?);
         created(self.catalog.create(&name, &definition).await?, format!("table `{path}`"))
     }
 

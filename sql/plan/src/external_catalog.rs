@@ -33,6 +33,11 @@ pub trait ExternalCatalog: Debug + Send + Sync {
         Ok(self.databases().await?.iter().any(|name| name == database))
     }
 
+    /// Returns whether a missing database is created along with its first table.
+    fn creates_database_with_table(&self, _database: &str) -> bool {
+        false
+    }
+
     /// Lists the names of a database's tables and views.
     async fn tables(&self, database: &str) -> Result<Vec<String>, SqlError>;
 

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::api::{Catalog, CommitStatus, TableVersion};
 use crate::{
-    options::{CONNECTOR, TableName},
+    options::{BASE_NAMESPACE, CONNECTOR, TableName, check_database_name},
     spec::{
         metadata::{Metadata, NewTable},
         update::{MetadataUpdate, NextVersion},
@@ -40,7 +40,13 @@ impl HadoopCatalog {
         // scheme.
         let warehouse =
             if warehouse.contains("://") { warehouse.to_owned() } else { storage.locate(warehouse)?.url() };
-        Ok(Self { storage, warehouse: warehouse.strip_suffix('/').unwrap_or(&warehouse).to_owned() })
+        let mut catalog =
+            Self { storage, warehouse: warehouse.strip_suffix('/').unwrap_or(&warehouse).to_owned() };
+        if let Some(namespace) = given.text(BASE_NAMESPACE) {
+            check_database_name(namespace)?;
+            catalog.warehouse = catalog.database_folder(namespace);
+        }
+        Ok(catalog)
     }
 
     fn database_folder(&self, database: &str) -> String {

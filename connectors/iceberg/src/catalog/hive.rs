@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::api::{Catalog, CommitStatus, TableVersion};
 use crate::{
-    options::TableName,
+    options::{HIVE_ENGINE, TableName},
     spec::{
         metadata::{Metadata, NewTable},
         schema::{Field, Nested, Primitive, Type},
@@ -278,7 +278,7 @@ fn new_table(name: &TableName, version: &TableVersion, owner: String) -> Table {
         type_name: hive_type(field),
         comment: field.doc.clone().unwrap_or_default(),
     };
-    let storage = StorageDescriptor {
+    let mut storage = StorageDescriptor {
         columns: metadata.current_schema().fields.iter().map(column).collect(),
         location: metadata.location.clone(),
         // Abstract classes, so that a Hive without Iceberg's library fails and does not read the directory.
@@ -290,6 +290,13 @@ fn new_table(name: &TableName, version: &TableVersion, owner: String) -> Table {
         },
         ..StorageDescriptor::default()
     };
+    if TableOptions(&metadata.properties).is_set(HIVE_ENGINE) {
+        let class = |role: &str| format!("org.apache.iceberg.mr.hive.HiveIceberg{role}");
+        parameters.insert("storage_handler".to_owned(), class("StorageHandler"));
+        storage.input_format = class("InputFormat");
+        storage.output_format = class("OutputFormat");
+        storage.serde.class = class("SerDe");
+    }
     let (database, name, kind) = (name.database.clone(), name.table.clone(), "EXTERNAL_TABLE".to_owned());
     Table { database, name, owner, kind, storage, parameters, ..Table::default() }
 }

@@ -33,7 +33,9 @@ use crate::{
     definition::new_table,
     manifest::entry::FileContent,
     operation::Operation,
-    options::{TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT, UPSERT_HINT, is_property},
+    options::{
+        TABLE_UUID, TARGET_FILE_BYTES, TableName, UPSERT, UPSERT_HINT, add_catalog_properties, is_property,
+    },
     position_deletes::PositionsByFile,
     spec::{
         schema::{Field, Schema},
@@ -142,6 +144,7 @@ async fn load_or_create(env: &Environment, descriptor: &TableDescriptor) -> Resu
         let (name, catalog) = (TableName::of(descriptor)?, catalog_of(env, descriptor)?);
         let mut definition = ExternalTable::new(descriptor.clone());
         definition.descriptor.options.retain(|option, _| is_property(option));
+        add_catalog_properties(&mut definition.descriptor.options, &descriptor.options);
         let definition = new_table(&Storage::of(env), &definition)?;
         catalog.check_writable()?;
         if !catalog.has_database(&name.database).await? {

@@ -127,6 +127,7 @@ impl Session {
                 SqlErrorCode::AlreadyExists,
                 format!("{} `{path}` exists already", kind(&entry)),
             )),
+            None if source.creates_database_with_table(&path.database) => Ok(()),
             None if source.has_database(&path.database).await? => Ok(()),
             None => Err(unknown_database(&*source, &path.catalog, &path.database).await),
         }
