@@ -319,3 +319,17 @@ fn a_run_that_was_open_in_the_copy_fails_and_pauses_its_schedule() {
     assert!(runs.contains("paused, because") && runs.contains("this run may have written"), "{runs}");
     assert!(site.stdout(&["list", "-a"]).contains("FAILED"));
 }
+
+#[test]
+fn the_second_job_from_one_checkpoint_warns() {
+    let site = Site::new();
+    site.write("copy.sql", COPY);
+    deliver(&site, "1.json", "1");
+    let retain = "-Dexecution.checkpointing.externalized-checkpoint-retention=RETAIN_ON_CANCELLATION";
+    let (original, job) = start_stream(&site, "original", &[retain, "-f", "copy.sql"]);
+    drop(original);
+    let restore = format!("-Dexecution.state-recovery.path={}", newest_checkpoint(&job).display());
+    let start = |name: &str| start_stream(&site, name, &[&restore, "-f", "copy.sql"]).0;
+    assert!(!start("first").output().contains("may be written again"));
+    start("second").wait_for_output("may be written again");
+}

@@ -41,7 +41,7 @@ pub fn check(env: &Environment, given: TableOptions<'_>) -> Result<()> {
     let named = named.map_err(|error| Error::InvalidOption(format!("option `{}`: {error}", OPTION.name)))?;
     let own = env.file_systems.settings().hadoop_conf.to_conf();
     for (name, value) in named.iter() {
-        if is_other_address(&own, name, value) {
+        if is_other_address(&own, name, &value) {
             return Err(Error::InvalidOption(format!(
                 "`{dir}` has another `{name}` than the Hadoop configuration of the process; set \
                  HADOOP_CONF_DIR to that directory, or remove the option `{}`",
@@ -69,5 +69,5 @@ pub fn check_properties(env: &Environment, given: TableOptions<'_>) -> Result<()
 fn is_other_address(own: &Conf, name: &str, value: &str) -> bool {
     ADDRESSES.iter().any(|start| name.starts_with(start))
         && value != "file:///"
-        && own.get(name) != Some(value)
+        && own.get(name).as_deref() != Some(value)
 }

@@ -75,12 +75,13 @@ async fn wait_for(description: &str, is_done: impl AsyncFn() -> bool) {
 #[tokio::test]
 async fn records_arrive_with_any_settings() {
     let topics = Kafka::shared().topics().await.unwrap();
-    let settings: [&[(&str, &str)]; 7] = [
+    let settings: [&[(&str, &str)]; 9] = [
         &[("compression.type", "gzip")],
         &[("compression.type", "snappy")],
         &[("compression.type", "lz4")],
         &[("compression.type", "zstd")],
         &[("acks", "1")],
+        &[("batch.size", "0"), ("connections.max.idle.ms", "-1")],
         &[("max.request.size", "3000"), ("batch.size", "2000")],
         // A full buffer must not wait for its batches to linger.
         &[("buffer.memory", "20000"), ("linger.ms", "80000")],
