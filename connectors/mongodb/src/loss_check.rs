@@ -27,6 +27,7 @@ pub struct LossCheck {
     pub is_certain: bool,
     is_copied: bool,
     is_written_back: bool,
+    keeps_symbols: bool,
     /// The number of columns, if they were inferred.
     inferred_columns: Option<usize>,
     has_warned: AtomicBool,
@@ -41,6 +42,9 @@ impl LossCheck {
             is_certain: given.is_set(IS_COPIED),
             is_copied: table.options.contains_key(IS_COPIED),
             is_written_back: given.is_set(IS_WRITTEN_BACK),
+            keeps_symbols: given
+                .text("mixed-types")
+                .is_some_and(|it| it.eq_ignore_ascii_case("extended-json")),
             inferred_columns: given.is_set(INFERRED_COLUMNS).then_some(table.columns.len()),
             has_warned: AtomicBool::new(false),
             has_missed_field: AtomicBool::new(false),
@@ -115,6 +119,7 @@ impl LossCheck {
         let stored = StoredType::of(value, of);
         let is_kept = match (value, of, stored) {
             (RawBsonRef::Timestamp(_), ..) => of.is_string(),
+            (RawBsonRef::Symbol(_), ..) => self.keeps_symbols,
             (RawBsonRef::Binary(binary), ..) if listed.is_some() && listed == stored => {
                 binary.bytes.len() == 16
             }

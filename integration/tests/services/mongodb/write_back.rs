@@ -62,6 +62,7 @@ async fn a_copy_keeps_every_value_or_fails() {
     for (later, advice) in [
         (doc! { "_id": "z", "extra": 1 }, "`infer.sample-size`"),
         (doc! { "_id": "y", "items": [{ "of": ID }] }, "`bson.string-fields`"),
+        (doc! { "_id": "x", "items": [{ "of": Bson::Symbol("a".into()) }] }, "`extended-json`"),
     ] {
         server.insert("sampled", [later]).await.unwrap();
         assert_contains(&failure(&mut client, copy).await, &[advice, "`on-data-loss`"]);
