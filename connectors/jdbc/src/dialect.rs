@@ -176,12 +176,22 @@ pub trait Dialect: Send + Sync {
         None
     }
 
+    /// Returns whether reading removes spaces at the end of a value that are no padding.
+    fn trims_stored_spaces(&self, _column: &Column) -> bool {
+        false
+    }
+
     // Constraints
 
     /// Returns the query for the columns of the foreign keys that refer to the table, sorted by key. A row has
     /// the key's schema, table and name, the referring and the referred column, 1 if a delete may cascade, and
     /// 1 if the key is the table's own. With `only_own`, other keys may be missing.
     fn find_references(&self, table: &Table, name: &TableName, only_own: bool) -> String;
+
+    /// Returns a query that gives 1 if `find_references` finds the tables behind this view. `None` if it never does.
+    fn find_whether_view_is_checked(&self, _name: &TableName) -> Option<String> {
+        None
+    }
 
     /// Returns whether foreign keys are checked after each row instead of each statement.
     fn checks_references_by_row(&self) -> bool {

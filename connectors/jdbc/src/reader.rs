@@ -35,6 +35,18 @@ impl Scan {
     pub async fn connect(&self, split: &[u8]) -> Result<(Box<dyn Connection>, Select)> {
         let (connection, relation) = Relation::open(&self.options, "read table").await?;
         let mut select = relation.select(&self.schema, &self.options)?;
+        // In a view, any expression over a `char(n)` has a type without a length.
+        if select.is_inferred
+            && !relation.table.is_view
+            && let Some(trimmed) =
+                select.columns.iter().find(|it| relation.dialect.trims_stored_spaces(&it.column))
+        {
+            self.options.loss.possible(format!(
+                "column `{}` is read without trailing spaces; to keep them, read `concat({})` in a view of the \
+                 database",
+                trimmed.column.name, trimmed.sql
+            ));
+        }
         let split = String::from_utf8_lossy(split);
         let mut conditions = split.split(SEPARATOR).map(str::to_owned);
         select.conditions.extend(conditions.next());

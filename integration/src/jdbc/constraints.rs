@@ -132,3 +132,15 @@ pub async fn an_overwrite_updates_by_a_nullable_or_undeclared_key(database: &dyn
     rows(&mut client, "INSERT OVERWRITE t VALUES (2, 11)").await;
     assert_eq!(database.run("SELECT id FROM shared_natural").await, "2");
 }
+
+pub async fn an_overwrite_sets_no_foreign_key_to_null(database: &dyn Database) {
+    let ddl = create_users(database, "shared_coded", "").await;
+    let reference = "FOREIGN KEY (v) REFERENCES shared_coded (v) ON UPDATE SET NULL";
+    database.run(&format!("CREATE TABLE shared_codes (v BIGINT, {reference})")).await;
+    database.run("INSERT INTO shared_codes VALUES (10)").await;
+    let mut client = Deployment::Embedded(1).client().await;
+    rows(&mut client, &format!("{ddl} INSERT OVERWRITE t VALUES (1, 10), (2, 21)")).await;
+    let error = failure(&mut client, "INSERT OVERWRITE t VALUES (1, 11)").await;
+    assert_contains(&error, &["set to NULL", "shared_codes"]);
+    assert_eq!(database.run("SELECT v FROM shared_codes").await, "10");
+}

@@ -92,3 +92,12 @@ pub(super) async fn submit(client: &mut Client, statement: &str) -> JobId {
         _ => panic!("`{statement}` started no job"),
     }
 }
+
+/// Runs a script that must succeed, and returns what the command prints besides rows.
+pub async fn warnings(script: &str) -> String {
+    let mut command = tokio::process::Command::from(crate::binary::binary().command());
+    let output = command.args(["sql", "-e", script]).kill_on_drop(true).output().await.unwrap();
+    let messages = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{messages}");
+    messages
+}

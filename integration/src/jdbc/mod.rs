@@ -10,7 +10,7 @@ pub mod constraints;
 pub mod commits;
 pub mod drill;
 
-pub use self::database::Database;
+pub use self::database::{Database, warnings};
 
 /// Declares the tests for the `&'static` [`Database`] that the expression returns. With `; any_case`, leaves
 /// out those that expect names in lower case.
@@ -27,6 +27,7 @@ macro_rules! jdbc_tests {
             writes::a_value_that_is_too_long_is_shown_with_its_row
             writes::a_number_that_is_too_large_is_not_stored_as_null
             constraints::overwriting_a_view_changes_no_other_table
+            constraints::an_overwrite_sets_no_foreign_key_to_null
             writes::a_batch_job_writes_all_or_nothing
             writes::readers_see_an_overwrite_all_at_once
             commits::a_staging_table_that_is_dropped_early_fails_the_commit

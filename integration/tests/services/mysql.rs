@@ -8,6 +8,7 @@ mod sink;
 mod mutation;
 mod login;
 mod site;
+mod warnings;
 
 use thalweg::Client;
 use thalweg_integration::{

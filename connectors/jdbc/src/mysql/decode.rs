@@ -300,7 +300,7 @@ fn instant(value: &Value, zero_dates: ZeroDates) -> Result<Option<i64>, Unreadab
 fn zero_date(zero_dates: ZeroDates) -> Result<Option<i64>, Unreadable> {
     match zero_dates {
         ZeroDates::Fail => Err(Unreadable::ZeroDate),
-        ZeroDates::Null => Ok(None),
+        ZeroDates::Null | ZeroDates::NullByDefault => Ok(None),
         ZeroDates::Round => Ok(Some(i64::from(1 - EPOCH_DAYS) * DAY_US)),
     }
 }

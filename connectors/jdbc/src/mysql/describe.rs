@@ -66,7 +66,8 @@ fn column(row: &[Option<String>], url: &Url) -> Column {
         (Type::Timestamp(_), None) => format!("{} NULL", column.type_name),
         (_, None) => column.type_name.clone(),
     };
-    column.is_nullable = cell(row, 3) == "YES" || stored.has_zero_date() && url.zero_dates == ZeroDates::Null;
+    column.is_nullable = cell(row, 3) == "YES"
+        || stored.has_zero_date() && matches!(url.zero_dates, ZeroDates::Null | ZeroDates::NullByDefault);
     let is_boolean = url.is_tinyint_boolean && column.type_name == "tinyint(1)";
     column.inferred = Some(if is_boolean { SqlType::Boolean } else { stored.inferred() }.to_arrow());
     column

@@ -152,12 +152,7 @@ impl Dialect for MySql {
         let schema = name.schema.as_deref().map_or_else(|| "DATABASE()".to_owned(), string);
         let name = string(&name.name);
         let is_table = |prefix: &str| match table.is_view && !only_own {
-            // MariaDB names the tables of a view only in its definition.
-            true => format!(
-                "LOCATE(CAST(CONCAT('`', {prefix}_SCHEMA, '`.`', {prefix}_NAME, '`') AS BINARY), \
-                 (SELECT CAST(VIEW_DEFINITION AS BINARY) FROM information_schema.VIEWS \
-                 WHERE TABLE_SCHEMA = {schema} AND TABLE_NAME = {name})) > 0"
-            ),
+            true => is_in_view(prefix, &schema, &name),
             false => format!("{prefix}_SCHEMA = {schema} AND {prefix}_NAME = {name}"),
         };
         let is_own = is_table("k.TABLE");
@@ -170,6 +165,13 @@ impl Dialect for MySql {
              FROM information_schema.KEY_COLUMN_USAGE AS k \
              WHERE {is_referred_to} AND {filter} ORDER BY 1, 2, 3"
         )
+    }
+
+    fn find_whether_view_is_checked(&self, name: &TableName) -> Option<String> {
+        let schema = name.schema.as_deref().map_or_else(|| "DATABASE()".to_owned(), string);
+        let is_named = is_in_view("t.TABLE", &schema, &string(&name.name));
+        // No table is found without `SHOW VIEW`, or without a privilege on that table.
+        Some(format!("SELECT MIN(TABLE_TYPE <> 'VIEW') FROM information_schema.TABLES AS t WHERE {is_named}"))
     }
 
     fn checks_references_by_row(&self) -> bool {
@@ -200,4 +202,14 @@ impl Dialect for MySql {
             ),
         })
     }
+}
+
+/// Returns the condition that a view reads the table in the columns `<prefix>_SCHEMA` and `<prefix>_NAME`.
+/// MariaDB names the tables of a view only in its definition.
+fn is_in_view(prefix: &str, schema: &str, view: &str) -> String {
+    format!(
+        "LOCATE(CAST(CONCAT('`', {prefix}_SCHEMA, '`.`', {prefix}_NAME, '`') AS BINARY), \
+         (SELECT CAST(VIEW_DEFINITION AS BINARY) FROM information_schema.VIEWS \
+         WHERE TABLE_SCHEMA = {schema} AND TABLE_NAME = {view})) > 0"
+    )
 }

@@ -9,6 +9,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use mysql_async::{Row, Value};
+use thalweg_connector_core::guarantees::warn;
 
 use super::{
     client::Client,
@@ -40,7 +41,9 @@ pub async fn scan(
         let batch = next_batch(&mut client, &select, zero_dates, reserved_rows, &mut progress).await?;
         Ok(batch.map(|batch| (batch, (client, select, progress))))
     };
-    Ok(stream::try_unfold((client, select, Progress::default()), next).boxed())
+    let warns_of_zero_date = select.is_inferred && zero_dates == ZeroDates::NullByDefault;
+    let progress = Progress { warns_of_zero_date, ..Progress::default() };
+    Ok(stream::try_unfold((client, select, progress), next).boxed())
 }
 
 /// Fetches the rows of all keys with one query, so that no row comes twice.
@@ -110,6 +113,8 @@ fn key_condition(key: &[Mapped], values: &[ArrayRef]) -> DriverResult<Option<Str
 struct Progress {
     rows: usize,
     has_ended: bool,
+    /// Cleared by the first warning.
+    warns_of_zero_date: bool,
 }
 
 /// Reads the next rows of the client's result. Returns `None` at its end.
@@ -130,12 +135,16 @@ async fn next_batch(
     let mut decoders: Vec<(Box<dyn Decoder>, bool)> =
         select.columns.iter().map(new_decoder).collect::<DriverResult<_>>()?;
     let (rows_before, mut rows, mut bytes) = (progress.rows, 0, 0);
+    let mut zero_date_column: Option<usize> = None;
     let take = |row: &Row| {
         rows += 1;
         for (position, (decoder, is_nullable)) in decoders.iter_mut().enumerate() {
             let value = row.as_ref(position).unwrap_or(&Value::NULL);
             let why = match decoder.push(value) {
                 Ok(is_valid) if is_valid || *is_nullable => {
+                    if !is_valid && !matches!(value, Value::NULL) {
+                        zero_date_column = Some(position);
+                    }
                     bytes += if let Value::Bytes(value) = value { value.len() } else { 0 };
                     continue;
                 }
@@ -148,6 +157,16 @@ async fn next_batch(
     };
     progress.has_ended = !client.read_rows(take).await?;
     progress.rows += rows;
+    if progress.warns_of_zero_date
+        && let Some(position) = zero_date_column
+    {
+        progress.warns_of_zero_date = false;
+        warn(&format!(
+            "table {}: column {} has the zero date 0000-00-00, which is read as NULL; declare the column \
+             STRING to keep it, or add `zeroDateTimeBehavior=CONVERT_TO_NULL` to `url`",
+            select.table.sql, select.columns[position].sql
+        ));
+    }
     let columns = decoders.iter_mut().map(|(decoder, _)| decoder.finish()).collect();
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     let batch = RecordBatch::try_new_with_options(Arc::clone(&select.schema), columns, &options);

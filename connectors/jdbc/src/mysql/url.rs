@@ -53,6 +53,8 @@ pub enum Encryption {
 pub enum ZeroDates {
     Fail,
     Null,
+    /// As NULL, although the URL does not ask for it.
+    NullByDefault,
     /// As `0001-01-01`.
     Round,
 }
@@ -86,7 +88,7 @@ impl Url {
             ("ROUND", ZeroDates::Round),
         ];
         // MariaDB's driver has no such parameter, and always reads NULL.
-        let default_zero_dates = if is_mariadb { ZeroDates::Null } else { ZeroDates::Fail };
+        let default_zero_dates = if is_mariadb { ZeroDates::NullByDefault } else { ZeroDates::Fail };
         let url = Self {
             hosts: hosts.split(',').map(host_and_port).collect::<Result<_>>()?,
             database: Some(decoded(&database.replace('+', "%2B"))).filter(|name| !name.is_empty()),

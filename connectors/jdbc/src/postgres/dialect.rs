@@ -56,6 +56,10 @@ impl Dialect for Postgres {
         true
     }
 
+    fn trims_stored_spaces(&self, column: &Column) -> bool {
+        matches!(column.definition.as_str(), "bpchar" | "bpchar[]")
+    }
+
     fn shares_snapshots(&self) -> bool {
         true
     }
@@ -163,6 +167,14 @@ impl Dialect for Postgres {
              ORDER BY 1, 2, 3",
             condition::string(&table.sql)
         )
+    }
+
+    fn find_whether_view_is_checked(&self, name: &TableName) -> Option<String> {
+        // The keys that refer to a foreign table are on another server.
+        Some(format!(
+            "SELECT 1 FROM pg_catalog.pg_class WHERE oid = {}::regclass AND relkind <> 'f'",
+            condition::string(&self.quote_table(name))
+        ))
     }
 
     fn find_unique_columns(&self, table: &Table) -> Option<String> {

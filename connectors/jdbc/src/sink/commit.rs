@@ -249,6 +249,7 @@ impl<'a> Commit<'a> {
             return self.insert(&target).await.map_err(failed);
         }
         let overwrite = self.overwrite().await?;
+        overwrite.warn_of_unchecked_view().await.map_err(failed)?;
         if overwrite.constraints.forbid_upserts(&target) {
             target.key.clear();
         }
@@ -266,11 +267,11 @@ impl<'a> Commit<'a> {
             self.connection.execute(&self.relation.dialect.lock(&keyed.table)).await?;
             // Deleting first frees unique values, but rows that stay may still refer to those that go.
             if overwrite.constraints.is_self_referencing() {
-                self.apply(&keyed, Survivors::Update).await?;
+                overwrite.update(&keyed, Box::pin(self.apply(&keyed, Survivors::Update))).await?;
                 overwrite.delete_others(&keyed, &self.staged).await?;
             } else {
                 overwrite.delete_others(&keyed, &self.staged).await?;
-                self.apply(&keyed, Survivors::Update).await?;
+                overwrite.update(&keyed, Box::pin(self.apply(&keyed, Survivors::Update))).await?;
             }
             overwrite.refuse_duplicate_keys(&keyed).await?;
             if target.key.is_empty() { overwrite.refuse_merged_rows(&self.staged).await } else { Ok(()) }

@@ -1,6 +1,7 @@
 //! Deletes the old rows of an overwrite or a `TRUNCATE TABLE` within its commit. It fails instead of changing
 //! another table, or leaving old rows.
 
+use futures::future::BoxFuture;
 use thalweg_connector_core::guarantees::LossPolicy;
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
 };
 use crate::{
     driver::{Connection, DriverError, DriverResult, ErrorKind},
-    relation::Relation,
+    relation::{Relation, table_name},
     schema::{Target, names},
 };
 
@@ -80,6 +81,57 @@ impl<'a> Overwrite<'a> {
         }
         self.delete(vec![dialect.delete_staged(target, &removed)]).await?;
         self.refuse_rows_left(&format!("({removed}) r")).await
+    }
+
+    /// Runs `update`, and fails if `ON UPDATE SET NULL` has changed another table. MariaDB hides that rule from
+    /// some users, so rows are counted before and after.
+    pub async fn update(&self, target: &Target, update: BoxFuture<'_, DriverResult<()>>) -> DriverResult<()> {
+        let mut counts = Vec::new();
+        for reference in &self.constraints.references {
+            let is_to_key = reference
+                .columns
+                .iter()
+                .all(|(_, name)| target.key_columns().any(|key| key.column.name == *name));
+            if !is_to_key && !reference.is_from_itself {
+                counts.push((reference, self.count_set_and_null(reference).await?));
+            }
+        }
+        update.await?;
+        for (reference, before) in counts {
+            match before.zip(self.count_set_and_null(reference).await?) {
+                // Another client's insert or delete moves only one of the counts.
+                Some(((set, null), (set_after, null_after))) if set_after < set && null_after > null => {
+                    self.found(&format!(
+                        "table {} refers to values that would change, and its foreign key would be set to NULL; \
+                         change those rows first",
+                        reference.table
+                    ))?;
+                }
+                Some(_) => {}
+                None => self.refuse_referring_rows(reference, None)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Warns if the table is a view behind which foreign keys cannot be found.
+    pub async fn warn_of_unchecked_view(&self) -> DriverResult<()> {
+        if !self.relation.table.is_view {
+            return Ok(());
+        }
+        let dialect = self.relation.dialect;
+        let name = table_name(dialect, &self.relation.written).0;
+        let answer = match dialect.find_whether_view_is_checked(&name) {
+            Some(query) => self.connection.query(&query).await?.concat().pop().flatten(),
+            None => None,
+        };
+        if answer.as_deref() != Some("1") {
+            self.loss.possible(
+                "the foreign keys behind this view or foreign table cannot be checked, and may delete or change \
+                 rows of other tables; overwrite the table behind it to have that checked",
+            );
+        }
+        Ok(())
     }
 
     /// Fails if rows were merged although the declared table has no key, so that they were to be inserted.
@@ -171,6 +223,14 @@ impl<'a> Overwrite<'a> {
             |(name, _): &(String, String)| format!("{} IS NOT NULL", self.relation.dialect.quote(name));
         let condition = Vec::from_iter(reference.columns.iter().map(is_set)).join(" AND ");
         self.count_if_allowed(&format!("{} WHERE {condition}", reference.table)).await
+    }
+
+    /// Counts the rows whose foreign key is set, and those in which it is NULL.
+    async fn count_set_and_null(&self, reference: &Reference) -> DriverResult<Option<(u64, u64)>> {
+        let is_null = |(name, _): &(String, String)| format!("{} IS NULL", self.relation.dialect.quote(name));
+        let condition = Vec::from_iter(reference.columns.iter().map(is_null)).join(" OR ");
+        let null = self.count_if_allowed(&format!("{} WHERE {condition}", reference.table)).await?;
+        Ok(self.count_referring_rows(reference).await?.zip(null))
     }
 
     fn refuse_referring_rows(&self, reference: &Reference, rows: Option<u64>) -> DriverResult<()> {

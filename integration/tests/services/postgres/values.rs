@@ -4,6 +4,7 @@ use thalweg::Client;
 use thalweg_integration::{
     deployment::Deployment,
     expect::{assert_contains, failure, text},
+    jdbc::warnings,
     postgres::Postgres,
 };
 
@@ -86,5 +87,15 @@ async fn a_lookup_key_that_its_column_cannot_hold_matches_nothing() {
              JOIN pg.shop.typed_keys FOR SYSTEM_TIME AS OF c.p AS k ON who = k.{column}"
         );
         assert_eq!(text(&client.sql(&lookup).await.unwrap()), key);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trimming_spaces_that_are_no_padding_warns() {
+    stored("CREATE TABLE spaced (a bpchar, b char(3)); INSERT INTO spaced VALUES ('a ', 'b')").await;
+    let ddl = table("spaced", "", "").replace("()", "");
+    for (column, warns) in [("a", true), ("b", false)] {
+        let messages = warnings(&format!("{ddl} SELECT {column} FROM spaced")).await;
+        assert_eq!(messages.contains("trailing spaces"), warns, "{messages}");
     }
 }
