@@ -25,6 +25,8 @@ use crate::{
     table::Table,
 };
 
+const DEFAULT_DATABASE: &str = "default";
+
 /// The databases and tables of one Iceberg catalog.
 pub struct SqlCatalog {
     env: Environment,
@@ -60,7 +62,9 @@ impl SqlCatalog {
 #[async_trait]
 impl ExternalCatalog for SqlCatalog {
     fn default_database(&self) -> Option<String> {
-        self.default_database.clone()
+        let implicit =
+            self.creates_database_with_table(DEFAULT_DATABASE).then(|| DEFAULT_DATABASE.to_owned());
+        self.default_database.clone().or(implicit)
     }
 
     fn ignores_case(&self) -> bool {
@@ -76,7 +80,7 @@ impl ExternalCatalog for SqlCatalog {
     }
 
     fn creates_database_with_table(&self, database: &str) -> bool {
-        database == "default" && CatalogType::of(TableOptions(&self.shared)) == CatalogType::Hadoop
+        database == DEFAULT_DATABASE && CatalogType::of(TableOptions(&self.shared)) == CatalogType::Hadoop
     }
 
     async fn tables(&self, database: &str) -> Result<Vec<String>, SqlError> {

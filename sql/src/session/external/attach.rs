@@ -33,6 +33,7 @@ impl Session {
     ) -> Result<(), SqlError> {
         let CreateCatalog { name, comment, options, .. } = create;
         if let Some(database) = source.default_database()
+            && !source.creates_database_with_table(&database)
             && !source.has_database(&database).await?
         {
             return Err(unknown_database(&*source, name.last(), &database).await);

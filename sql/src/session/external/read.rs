@@ -197,6 +197,9 @@ impl Session {
             return Ok(database);
         }
         if !source.has_database(name).await? {
+            if source.creates_database_with_table(name) {
+                return Ok(database);
+            }
             return Err(unknown_database(&*source, catalog, name).await);
         }
         if with_tables {
