@@ -16,11 +16,16 @@ use thalweg_plan::external_catalog::{
 use crate::{
     catalog::{self, Catalog},
     definition::{describe, new_table},
-    options::{CONNECTOR, CatalogType, DATABASE, TABLE, TableName, check_catalog, check_database_name},
+    options::{
+        CONNECTOR, CatalogType, DATABASE, TABLE, TableName, add_catalog_properties, check_catalog,
+        check_database_name,
+    },
     procedures::{self, PROCEDURES},
     storage::Storage,
     table::Table,
 };
+
+const DEFAULT_DATABASE: &str = "default";
 
 /// The databases and tables of one Iceberg catalog.
 pub struct SqlCatalog {
@@ -57,7 +62,9 @@ impl SqlCatalog {
 #[async_trait]
 impl ExternalCatalog for SqlCatalog {
     fn default_database(&self) -> Option<String> {
-        self.default_database.clone()
+        let implicit =
+            self.creates_database_with_table(DEFAULT_DATABASE).then(|| DEFAULT_DATABASE.to_owned());
+        self.default_database.clone().or(implicit)
     }
 
     fn ignores_case(&self) -> bool {
@@ -70,6 +77,10 @@ impl ExternalCatalog for SqlCatalog {
 
     async fn has_database(&self, database: &str) -> Result<bool, SqlError> {
         Ok(check_database_name(database).is_ok() && self.catalog.has_database(database).await?)
+    }
+
+    fn creates_database_with_table(&self, database: &str) -> bool {
+        database == DEFAULT_DATABASE && CatalogType::of(TableOptions(&self.shared)) == CatalogType::Hadoop
     }
 
     async fn tables(&self, database: &str) -> Result<Vec<String>, SqlError> {
@@ -129,9 +140,11 @@ impl WritableCatalog for SqlCatalog {
     }
 
     async fn create_table(&self, table: &ExternalTable) -> Result<(), SqlError> {
+        let mut table = table.clone();
+        add_catalog_properties(&mut table.descriptor.options, &self.shared);
         let path = &table.descriptor.path;
         let (name, definition) =
-            (TableName::new(&path.database, &path.table)?, new_table(&Storage::of(&self.env), table)?);
+            (TableName::new(&path.database, &path.table)?, new_table(&Storage::of(&self.env), &table)?);
         created(self.catalog.create(&name, &definition).await?, format!("table `{path}`"))
     }
 
