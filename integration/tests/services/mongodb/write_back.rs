@@ -3,6 +3,7 @@
 use mongodb::bson::{Binary, Bson, bson, doc, oid::ObjectId, spec::BinarySubtype};
 use thalweg_integration::{
     expect::{assert_contains, failure},
+    jdbc::warnings,
     mongodb::MongoDb,
 };
 
@@ -107,4 +108,14 @@ async fn a_copy_through_a_view_or_a_list_is_checked_too() {
     assert_eq!(server.documents("owned_copy").await.unwrap()[1].get("b"), Some(&Bson::ObjectId(owner)));
     let all = "INSERT INTO owned /*+ OPTIONS('collection' = 'owned_copy') */ SELECT * FROM v";
     assert_contains(&failure(&mut client, all).await, &["`extra`", "`on-data-loss`"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_to_a_field_of_another_bson_type_warns() {
+    let server = MongoDb::shared();
+    server.insert("of_text", [doc! { "_id": 1, "of": ID }]).await.unwrap();
+    server.insert("of_ids", [doc! { "_id": 2, "of": ObjectId::new() }]).await.unwrap();
+    let ddl = table("of_text", "", "") + &table("of_ids", "", "");
+    let messages = warnings(&format!("{ddl} INSERT INTO of_ids SELECT * FROM of_text")).await;
+    assert_contains(&messages, &["may change the BSON type of `of`"]);
 }

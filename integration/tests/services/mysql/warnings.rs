@@ -1,7 +1,7 @@
 //! Tests the warnings of values and rows that may be lost.
 
 use thalweg_integration::{
-    jdbc::warnings,
+    jdbc::{Database as _, warnings},
     mysql::{MySql, Product},
 };
 

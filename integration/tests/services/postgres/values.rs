@@ -99,3 +99,13 @@ async fn trimming_spaces_that_are_no_padding_warns() {
         assert_eq!(messages.contains("trailing spaces"), warns, "{messages}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_to_fewer_decimals_warns() {
+    stored("CREATE TABLE fine (a numeric(9, 4)); CREATE TABLE coarse (a numeric(9, 2))").await;
+    let ddl = (table("fine", "", "") + &table("coarse", "", "")).replace("()", "");
+    for (target, source, warns) in [("coarse", "fine", true), ("fine", "coarse", false)] {
+        let messages = warnings(&format!("{ddl} INSERT INTO {target} SELECT * FROM {source}")).await;
+        assert_eq!(messages.contains("may round"), warns, "{messages}");
+    }
+}

@@ -8,6 +8,7 @@ use datafusion::logical_expr::LogicalPlan;
 use thalweg_graph::table::{TableDescriptor, TablePath};
 use thalweg_plan::{
     connect::INFERRED_COLUMNS,
+    guarantees::warn,
     inferred_columns::{COPIES_CELLS, IS_COPIED, IS_WRITTEN_BACK, escaped_field},
 };
 
@@ -60,6 +61,7 @@ impl Binder<'_> {
         if !is_copy {
             return Ok(plan);
         }
+        warn_of_converted_fields(&source, &copied, options);
         copy_types(&source.options, &copied, target.is_none(), options);
         if copied.len() < selected.len() {
             return Ok(plan);
@@ -98,6 +100,29 @@ pub(super) fn mark_cell_sink(plan: &LogicalPlan, options: &mut Options) {
     if is_hbase(options) && Selection::of(plan).is_some_and(|it| it.source.options.contains_key(COPIES_CELLS))
     {
         options.insert(COPIES_CELLS.to_owned(), true.to_string());
+    }
+}
+
+/// Warns of the copied fields that the target lists with a BSON type, and the source does not.
+fn warn_of_converted_fields(source: &TableDescriptor, copied: &[(&str, &str)], target: &Options) {
+    let mut kept = Options::new();
+    copy_types(&source.options, copied, false, &mut kept);
+    for (option, paths) in target {
+        // MongoDB compares numbers by their values.
+        if !option.starts_with("bson.") || option == "bson.int32-fields" {
+            continue;
+        }
+        for path in paths.split(',').map(str::trim) {
+            let column = path.split('.').next().unwrap_or_default();
+            let is_kept = kept.get(option).is_some_and(|kept| kept.split(',').any(|it| it == path));
+            if !is_kept && copied.iter().any(|(_, to)| escaped_field(to) == column) {
+                warn(&format!(
+                    "the copy of table `{}` may change the BSON type of `{path}`; to keep it, remove the field \
+                     from the target's option `{option}`",
+                    source.path
+                ));
+            }
+        }
     }
 }
 

@@ -3,11 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use datafusion::logical_expr::LogicalPlan;
 use sqlparser::ast::{Expr, Query, SelectItem, SetExpr, TableFactor};
 use thalweg_graph::table::{TableDescriptor, TablePath};
-use thalweg_plan::{inferred_columns::UNLISTED, sql_type::SqlType};
+use thalweg_plan::{
+    guarantees::warn,
+    inferred_columns::{IS_COPIED, UNLISTED},
+    sql_type::SqlType,
+};
 
-use super::{Binder, ColumnSource, writable};
+use super::{Binder, ColumnSource, selection::Selection, writable};
 use crate::catalog::{ColumnKind, INFERRED_BASE, Table};
 
 impl Binder<'_> {
@@ -36,6 +41,41 @@ pub(super) fn is_copy(query: &Query, target: &Table) -> bool {
         && writable(target)
             .iter()
             .any(|(_, of, _)| matches!(of, SqlType::Decimal(38, _) | SqlType::Array(_) | SqlType::Time(_)))
+}
+
+/// Warns of each inferred column that is copied to one with fewer decimals.
+pub(super) fn warn_of_rounding(plan: &LogicalPlan, path: &TablePath, table: &Table, given: &[ColumnSource]) {
+    let Some(selection) = Selection::of(plan).filter(|it| it.source.options.contains_key(IS_COPIED)) else {
+        return;
+    };
+    for ((name, to, _), source) in writable(table).into_iter().zip(given) {
+        if let ColumnSource::Query(position) = source
+            && let Some(Some(selected)) = selection.columns.get(*position)
+            && let Some(column) = selection.source.columns.iter().find(|column| column.name == *selected)
+            && let Ok(from) = column.data_type.parse::<SqlType>()
+            && may_round(&from, &to)
+        {
+            warn(&format!(
+                "table `{path}`: column `{name}` is {to}, and may round the {from} that is copied to it; widen \
+                 the column, or write a CAST"
+            ));
+        }
+    }
+}
+
+fn may_round(from: &SqlType, to: &SqlType) -> bool {
+    use SqlType::*;
+    match (from, to) {
+        (Array(from), Array(to)) => may_round(&from.sql_type, &to.sql_type),
+        (Decimal(_, from), Decimal(_, to))
+        | (Time(from), Time(to))
+        | (Timestamp(from) | TimestampLtz(from), Timestamp(to) | TimestampLtz(to)) => from > to,
+        (Timestamp(_) | TimestampLtz(_), Date | Time(_))
+        | (Decimal(_, 1..) | Float | Double, TinyInt | SmallInt | Int | BigInt | Decimal(..))
+        | (Int | BigInt | Double | Decimal(7.., _), Float)
+        | (BigInt | Decimal(16.., _), Double) => true,
+        _ => false,
+    }
 }
 
 /// Tells the sink which columns get no value, and returns the table in which they may be NULL. They stay in

@@ -86,6 +86,9 @@ impl Binder<'_> {
         let plan = reader
             .bind_written_query(&insert.query, Some(filled.as_slice()), &mut descriptor.options)
             .await?;
+        if is_inferred {
+            inferred::warn_of_rounding(&plan, &path, &table, &given);
+        }
         if insert.overwrite {
             Box::pin(self.check_erased_columns(&table, &descriptor, &partition)).await.map_err(at)?;
         }
