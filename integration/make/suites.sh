@@ -61,7 +61,7 @@ drivers          | all      |  8 | drivers                        | | $engine $p
 sql-matrix       | all      | 12 | sql_matrix                     | | $engine $queries integration/src integration/tests/integration
 budget           | all      |  1 | budget                         | thalweg strip |
 manual           | all      | 25 | all_drivers services 2 manual:: | hive-metastore iceberg-rest minio azurite flume schema-registry hadoop hbase kafka mongodb mysql oracle postgres python-tools jq openssl strip javac | $harness $platforms $manual Makefile
-sink-kills       | all      | 45 | all_drivers services 1 sink_kills:: | hbase kafka minio mongodb mysql oracle postgres javac curl openssl |
+sink-kills       | all      | 35 | all_drivers services 1 sink_kills:: | hbase kafka minio mongodb mysql oracle postgres javac curl openssl |
 root             | all      |  2 | services 2 root::              | root hadoop ip | $harness
 kubernetes       | all      | 15 | services 2 kubernetes::        | root kubernetes curl jq openssl ip strip | $harness deploy/kubernetes $manual
 ssh              | all      |  2 | over_ssh                       | sshd | $engine bin conf

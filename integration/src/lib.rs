@@ -59,6 +59,7 @@ pub mod mesos;
 pub mod kubernetes;
 pub mod batch_drill;
 pub mod stream_drill;
+#[cfg(feature = "drivers")]
 pub mod upsert_drill;
 pub mod quorum_drill;
 pub mod schedule_drill;

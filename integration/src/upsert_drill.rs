@@ -1,9 +1,10 @@
 //! Kills workers and the leader while nine kinds of updating query write to upsert sinks with default options.
 //! Each table must end with the answer of the batch query.
 
-use std::{env, time::Duration};
+use std::{collections::BTreeMap, env, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use krafka::consumer::IsolationLevel;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use thalweg::{Client, Execution};
 use thalweg_graph::JobId;
@@ -14,6 +15,7 @@ use crate::{
     binary::binary,
     deployment::Deployment,
     expect::text,
+    kafka::Topics,
     processes::{Cluster, ClusterConfig},
     wait,
 };
@@ -60,8 +62,37 @@ pub struct Tables {
     pub ddl: String,
     /// The expression that makes the second column of `v`.
     pub written: &'static str,
-    /// The expression that reads the value back.
-    pub read: &'static str,
+    pub read: Read,
+}
+
+/// How the rows are read back.
+pub enum Read {
+    /// By a batch query, with this expression for the value.
+    Query(&'static str),
+    /// From topics of JSON, since a batch job cannot read a changelog.
+    Topics(Box<Topics>),
+}
+
+impl Read {
+    /// Returns the rows of table `name` in the order of their keys.
+    async fn rows(&self, batch: &mut Client, name: &str) -> Result<String> {
+        let topics = match self {
+            Self::Query(value) => {
+                return Ok(text(&batch.sql(&format!("SELECT k, {value} FROM {name} ORDER BY k")).await?));
+            }
+            Self::Topics(topics) => topics,
+        };
+        let fields = |json: &str| serde_json::from_str::<BTreeMap<String, i64>>(json);
+        let mut rows = BTreeMap::new();
+        for record in topics.read_all(name, IsolationLevel::ReadCommitted).await? {
+            let key = fields(record.key_str().context("a record has no key")?)?["k"];
+            match record.value_str() {
+                Some(value) => rows.insert(key, format!("{key},{}", fields(value)?["v"])),
+                None => rows.remove(&key),
+            };
+        }
+        Ok(Vec::from_iter(rows.into_values()).join("\n"))
+    }
 }
 
 impl Tables {
@@ -70,7 +101,7 @@ impl Tables {
         let columns = "k BIGINT, v BIGINT, PRIMARY KEY (k) NOT ENFORCED";
         let ddl =
             QUERIES.map(|(name, _)| format!("CREATE TABLE {name} ({columns}) WITH ({});", options(name)));
-        Self { ddl: ddl.concat(), written: "v", read: "v" }
+        Self { ddl: ddl.concat(), written: "v", read: Read::Query("v") }
     }
 }
 
@@ -141,7 +172,7 @@ async fn drill(cluster: &Cluster, tables: &Tables, kills: u64) -> Result<()> {
     timeout(wait::TIMEOUT, client.wait(second)).await??;
     for (name, query) in QUERIES {
         let expected = text(&batch.sql(&format!("SELECT k, v FROM ({query}) ORDER BY k")).await?);
-        let stored = text(&batch.sql(&format!("SELECT k, {read} FROM {name} ORDER BY k")).await?);
+        let stored = read.rows(&mut batch, name).await?;
         ensure!(stored == expected, "`{name}` has\n{stored}\ninstead of\n{expected}");
     }
     Ok(())
@@ -154,8 +185,7 @@ async fn submit(client: &mut Client, statement: &str) -> Result<JobId> {
     }
 }
 
-async fn wait_for_new_rows(batch: &mut Client, read: &str) -> Result<()> {
-    let query = format!("SELECT COALESCE(SUM({read}), 0) FROM upsert_totals");
-    let before: u64 = text(&batch.sql(&query).await?).parse()?;
-    wait::until("new rows", async || Ok(text(&batch.sql(&query).await?).parse::<u64>()? != before)).await
+async fn wait_for_new_rows(batch: &mut Client, read: &Read) -> Result<()> {
+    let before = read.rows(batch, "upsert_totals").await?;
+    wait::until("new rows", async || Ok(read.rows(batch, "upsert_totals").await? != before)).await
 }

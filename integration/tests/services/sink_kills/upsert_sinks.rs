@@ -8,7 +8,7 @@ use thalweg_integration::{
     mysql::{MySql, Product},
     oracle_db::OracleStandIn,
     postgres::Postgres,
-    upsert_drill::{QUERIES, Tables, run},
+    upsert_drill::{QUERIES, Read, Tables, run},
 };
 
 async fn jdbc(database: &dyn Database) {
@@ -58,7 +58,7 @@ async fn hbase_ends_with_the_batch_answer() {
         let columns = "k BIGINT, f ROW<v BIGINT>, PRIMARY KEY (k) NOT ENFORCED";
         ddl += &format!("CREATE TABLE {name} ({columns}) WITH ({});", hbase.options(name));
     }
-    run(Tables { ddl, written: "ROW(v)", read: "f.v" }).await.unwrap();
+    run(Tables { ddl, written: "ROW(v)", read: Read::Query("f.v") }).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -71,9 +71,9 @@ async fn upsert_kafka_ends_with_the_batch_answer() {
     let tables = Tables::flat(|name| {
         format!(
             "'connector' = 'upsert-kafka', 'topic' = '{name}', 'properties.bootstrap.servers' = '{}',
-             'key.format' = 'json', 'value.format' = 'json', 'scan.bounded.mode' = 'latest-offset'",
+             'key.format' = 'json', 'value.format' = 'json'",
             kafka.bootstrap
         )
     });
-    run(tables).await.unwrap();
+    run(Tables { read: Read::Topics(Box::new(topics)), ..tables }).await.unwrap();
 }
