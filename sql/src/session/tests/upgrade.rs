@@ -394,7 +394,7 @@ async fn a_corrected_query_keeps_the_plan_of_its_state() {
 #[tokio::test]
 async fn a_running_statement_is_not_refused() {
     for statement in [
-        "SELECT MAX(ABS(num) WITHIN GROUP (ORDER BY num)) FROM sales",
+        "SELECT MAX(ABS(num) FILTER (WHERE num > 0)) FROM sales",
         "SELECT SUM(3)(num) FROM sales",
         "SELECT COUNT(DISTINCT s.*) FROM sales s",
         "SELECT MAX(num) FROM sales WITH ORDINALITY",
