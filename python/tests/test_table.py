@@ -255,8 +255,11 @@ def test_like_sql(
     for table, sql in cases(embedded, embedded.from_path("orders"), embedded.from_path("customers")):
         written = embedded.sql_query(sql)
         assert str(written) == sql
-        assert job_graph(table.explain()) == job_graph(written.explain()), table
         assert sorted_rows(table) == sorted_rows(written) != [], table
+        # By default, only the Table API checks integers.
+        embedded.set("table.exec.checked-integers", "true")
+        assert job_graph(table.explain()) == job_graph(written.explain()), table
+        embedded.execute_sql("RESET 'table.exec.checked-integers'")
 
 
 def test_an_analysis_counts_rows(embedded: Connection) -> None:
