@@ -209,7 +209,7 @@ class AdbcTest(ClientTest):
             self.cursor.adbc_ingest("sales", pa.table({"n": [1], "m": [2**15]}), mode="append")
         with self.assertRaisesRegex(dbapi.Error, "a parameter has a value beyond"):
             self.cursor.executemany("INSERT INTO sales VALUES (?, ?)", [(2**31, 4)])
-        with self.assertRaisesRegex(dbapi.Error, "a table without rows"):
+        with self.assertRaisesRegex(dbapi.Error, "a frame without rows"):
             self.cursor.adbc_ingest("sales", pa.schema([("n", pa.int32())]).empty_table(), mode="append")
         self.assertEqual(self.rows("SELECT * FROM sales ORDER BY n"), [(1, 2), (3, 4)])
 
