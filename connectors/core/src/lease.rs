@@ -15,6 +15,7 @@ tokio::task_local! {
 pub struct Lease(Option<Arc<dyn Fn() -> bool + Send + Sync>>);
 
 impl Lease {
+    /// `is_held` is asked before each write.
     pub fn new(is_held: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(is_held)))
     }

@@ -20,6 +20,7 @@ impl Backoff {
         Self { delay: first, delay_max: max, jitter: 0.0, start: Instant::now(), timeout: Duration::MAX }
     }
 
+    /// Waits equally long before each retry.
     pub fn fixed(delay: Duration) -> Self {
         Self::new(delay, delay)
     }
@@ -39,14 +40,17 @@ impl Backoff {
         self.delay
     }
 
+    /// Returns the time since the start.
     pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 
+    /// Returns the time until the timeout.
     pub fn time_left(&self) -> Duration {
         self.timeout.saturating_sub(self.elapsed())
     }
 
+    /// True once the timeout has passed.
     pub fn is_expired(&self) -> bool {
         self.time_left().is_zero()
     }

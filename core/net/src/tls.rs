@@ -31,6 +31,7 @@ pub enum Trust {
     AuthorityAndHost,
 }
 
+/// Returns the cryptography of all TLS configurations.
 #[allow(deprecated, reason = "decision 0015 keeps `ring`")]
 pub fn provider() -> CryptoProvider {
     ring::default_provider()

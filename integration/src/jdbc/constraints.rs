@@ -25,6 +25,7 @@ async fn create_users(database: &dyn Database, name: &str, more: &str) -> String
     database.declare("t", COLUMNS, name, more)
 }
 
+/// Two rows swap their unique values through a third value.
 pub async fn changes_keep_their_order(database: &dyn Database) {
     for (name, guarantee) in [("shared_ordered", ""), ("shared_ordered_once", EXACTLY_ONCE)] {
         let ddl = create_users(database, name, guarantee).await;
@@ -34,6 +35,7 @@ pub async fn changes_keep_their_order(database: &dyn Database) {
     }
 }
 
+/// Deletes and writes one key in separate flushes, while another table refers to it.
 pub async fn a_commit_deletes_no_key_that_survives(database: &dyn Database) {
     let options = format!("{EXACTLY_ONCE}, 'sink.buffer-flush.max-rows' = '1'");
     let script = format!(
@@ -46,6 +48,7 @@ pub async fn a_commit_deletes_no_key_that_survives(database: &dyn Database) {
     assert_eq!(database.run("SELECT * FROM shared_survivors_orders").await, "1");
 }
 
+/// Removes a key to which another table refers with a cascade.
 pub async fn overwriting_and_truncating_change_no_other_table(database: &dyn Database) {
     let ddl = create_users(database, "shared_reloaded", "").await;
     let mut client = Deployment::Embedded(2).client().await;
@@ -77,6 +80,7 @@ pub async fn an_overwrite_keeps_the_keys_that_others_refer_to(database: &dyn Dat
     assert_eq!(database.run("SELECT * FROM shared_parent ORDER BY id").await, "1,10\n3,30");
 }
 
+/// Swaps two unique values, which no order of single updates can do.
 pub async fn an_overwrite_may_swap_unique_values(database: &dyn Database) {
     database
         .run("CREATE TABLE shared_swapped (id BIGINT PRIMARY KEY, v BIGINT UNIQUE, note VARCHAR(9))")
@@ -87,6 +91,7 @@ pub async fn an_overwrite_may_swap_unique_values(database: &dyn Database) {
     assert_eq!(database.run("SELECT v FROM shared_swapped ORDER BY id").await, "2\n1");
 }
 
+/// A check refuses the update, and would accept the row without its undeclared column.
 pub async fn a_commit_whose_update_is_refused_resets_no_column(database: &dyn Database) {
     let ddl = "CREATE TABLE shared_noted (id BIGINT PRIMARY KEY, v BIGINT, note VARCHAR(9),
         CONSTRAINT noted_check CHECK (v < 3 OR note IS NULL))";
@@ -103,6 +108,7 @@ pub async fn a_commit_whose_update_is_refused_resets_no_column(database: &dyn Da
     assert_eq!(database.run("SELECT note FROM shared_noted").await, "a");
 }
 
+/// The foreign key refers to the table behind the view.
 pub async fn overwriting_a_view_changes_no_other_table(database: &dyn Database) {
     create_users(database, "shared_viewed", "").await;
     database.run("CREATE VIEW shared_view AS SELECT id AS k, v FROM shared_viewed WHERE id > 1").await;
@@ -115,6 +121,7 @@ pub async fn overwriting_a_view_changes_no_other_table(database: &dyn Database) 
     assert_eq!(database.run("SELECT id FROM shared_viewed_orders ORDER BY id").await, "1\n4");
 }
 
+/// The declared key is not the primary key of the table, or there is none.
 pub async fn an_overwrite_updates_by_a_nullable_or_undeclared_key(database: &dyn Database) {
     database
         .run("CREATE TABLE shared_natural (id BIGINT PRIMARY KEY, v BIGINT UNIQUE, note VARCHAR(9))")
@@ -133,6 +140,7 @@ pub async fn an_overwrite_updates_by_a_nullable_or_undeclared_key(database: &dyn
     assert_eq!(database.run("SELECT id FROM shared_natural").await, "2");
 }
 
+/// Changes a unique value to which another table refers with `ON UPDATE SET NULL`.
 pub async fn an_overwrite_sets_no_foreign_key_to_null(database: &dyn Database) {
     let ddl = create_users(database, "shared_coded", "").await;
     let reference = "FOREIGN KEY (v) REFERENCES shared_coded (v) ON UPDATE SET NULL";

@@ -36,6 +36,7 @@ pub(super) const REPAIR_DELAY_MIN: Duration = Duration::from_secs(10);
 const REPAIR_BATCH_ROWS: usize = 8 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A subtask's log of changed keys, and their repair after a restart.
 pub struct Recovery {
     images: Images,
     log: UndoLog,

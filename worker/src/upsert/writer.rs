@@ -27,6 +27,7 @@ pub struct UpsertWriter {
 }
 
 impl UpsertWriter {
+    /// Wraps the connector's writer.
     pub async fn open(
         mut inner: Box<dyn SinkWriter>,
         lease: Lease,
@@ -39,6 +40,7 @@ impl UpsertWriter {
         Ok(Self { inner, lease, recovery, buffer: Vec::new(), buffer_bytes: 0 })
     }
 
+    /// Writes the rows, or buffers them until their keys are logged.
     pub async fn write(&mut self, batch: RecordBatch) -> Result<()> {
         if self.recovery.is_none() {
             self.lease.wait().await;
@@ -52,6 +54,7 @@ impl UpsertWriter {
         Ok(())
     }
 
+    /// True if rows wait for a flush.
     pub fn has_buffered_rows(&self) -> bool {
         !self.buffer.is_empty()
     }
@@ -79,6 +82,7 @@ impl UpsertWriter {
         self.inner.barrier(barrier).await
     }
 
+    /// Writes the remaining rows, and ends the connector's writer.
     pub async fn finish(mut self) -> Result<SinkOutcome> {
         self.flush().await?;
         if let Some(recovery) = &mut self.recovery {

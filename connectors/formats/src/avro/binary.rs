@@ -33,6 +33,7 @@ pub fn take<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], Malform
     input.split_off(..length).ok_or(TRUNCATED)
 }
 
+/// Removes the first `N` bytes from the input.
 pub fn take_array<const N: usize>(input: &mut &[u8]) -> Result<[u8; N], Malformed> {
     take(input, N)?.try_into().map_err(|_| TRUNCATED)
 }

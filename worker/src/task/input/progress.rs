@@ -55,6 +55,7 @@ pub struct FileCheck {
 }
 
 impl FileCheck {
+    /// Starts with the hash of no rows.
     pub fn new(digester: Digester, allows_loss: bool) -> Self {
         Self { digest: digester.empty, digester, allows_loss }
     }
@@ -88,10 +89,12 @@ impl FileCheck {
         Ok(Some(Self::new(Digester::new(&plan.schema(), &constants)?, allows_loss)))
     }
 
+    /// Resets the hash for the next split.
     pub fn start_split(&mut self) {
         self.digest = self.digester.empty;
     }
 
+    /// Adds rows to the split's hash.
     pub fn add(&mut self, batch: &RecordBatch) -> Result<()> {
         self.digest = self.digester.extend(self.digest, batch)?;
         Ok(())

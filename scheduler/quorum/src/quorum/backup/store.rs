@@ -38,8 +38,10 @@ pub trait BackupFolder: Debug + Send + Sync {
     /// Writes a file atomically and durably. Returns `false` if it exists.
     async fn create(&self, name: &str, bytes: Bytes) -> Result<bool, Failure>;
 
+    /// Deletes a file of the backup.
     async fn remove(&self, name: &str) -> Result<(), Failure>;
 
+    /// Encrypts a file's contents with the backup's key.
     fn encrypt(&self, plain: Vec<u8>) -> Result<Vec<u8>, Failure>;
 
     /// Returns `None` if no key fits.
