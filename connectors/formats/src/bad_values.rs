@@ -120,7 +120,7 @@ pub fn no_value(column: &str) -> String {
 
 /// Checks that records are UTF-8.
 pub fn utf8(bytes: &[u8]) -> Result<&str, String> {
-    std::str::from_utf8(bytes).map_err(|error| {
+    simdutf8::compat::from_utf8(bytes).map_err(|error| {
         format!("the text is not UTF-8: it has the byte {:#04x}", bytes[error.valid_up_to()])
     })
 }

@@ -3,10 +3,8 @@
 use std::{borrow::Cow, sync::Arc};
 
 use arrow::{
-    array::{
-        Array as _, ArrayRef, BinaryBuilder, BooleanBuilder, NullArray, NullBufferBuilder, PrimitiveArray,
-    },
-    buffer::NullBuffer,
+    array::{Array as _, ArrayRef, BinaryBuilder, BooleanBuilder, NullArray, PrimitiveArray},
+    buffer::{BooleanBuffer, NullBuffer},
     compute::{
         CastOptions, cast_with_options,
         kernels::cast_utils::{Parser, string_to_datetime, string_to_time_nanoseconds},
@@ -68,7 +66,7 @@ pub enum Cell {
 }
 
 /// Builds a column of a type that is not nested.
-pub trait ScalarBuilder {
+pub trait ScalarBuilder: Send {
     /// Appends the value that `text` spells. Returns `false` and appends nothing if it spells none.
     fn push(&mut self, text: &str) -> bool;
 
@@ -116,8 +114,8 @@ pub fn builder(data_type: &DataType, spelling: Spelling) -> Box<dyn ScalarBuilde
 /// `usual` is a shortcut: where it gives a value, `parse` gives the same.
 fn parsed<T: ArrowPrimitiveType>(
     data_type: &DataType,
-    usual: impl Fn(Text<'_>) -> Option<T::Native> + 'static,
-    parse: impl Fn(&str) -> Option<T::Native> + 'static,
+    usual: impl Fn(Text<'_>) -> Option<T::Native> + Send + 'static,
+    parse: impl Fn(&str) -> Option<T::Native> + Send + 'static,
 ) -> Box<dyn ScalarBuilder> {
     let data_type = data_type.clone();
     Box::new(Primitives::<T, _, _> { values: Vec::new(), nulls: Nulls::new(), data_type, usual, parse })
@@ -140,10 +138,15 @@ fn decimals(precision: u8, scale: i8) -> Box<dyn ScalarBuilder> {
 fn temporal<T: ArrowPrimitiveType<Native: TryFrom<i64>>>(
     data_type: &DataType,
     spelling: Spelling,
-    usual: impl Fn(Text<'_>) -> Option<T::Native> + 'static,
-    parse: impl Fn(&str) -> Option<T::Native> + 'static,
+    usual: impl Fn(Text<'_>) -> Option<T::Native> + Send + 'static,
+    parse: impl Fn(&str) -> Option<T::Native> + Send + 'static,
 ) -> Box<dyn ScalarBuilder> {
     let count = move |text: &str| spelling.numeric_times.then(|| Int64Type::parse(text)?.try_into().ok())?;
+    // Eight digits may also spell a date, as in `20240102`.
+    let is_count = move |text: Text<'_>| {
+        spelling.numeric_times && (text.exact().len() != 8 || T::DATA_TYPE != DataType::Date32)
+    };
+    let usual = move |text: Text<'_>| usual(text).or_else(|| is_count(text).then(|| text.integer())?);
     parsed::<T>(data_type, usual, move |text| parse(text).or_else(|| count(text)))
 }
 
@@ -192,21 +195,26 @@ fn boolean(text: &str) -> Option<bool> {
 }
 
 /// The NULLs of a column. The other values cost nothing here.
-struct Nulls(NullBufferBuilder);
+struct Nulls(Vec<u8>);
 
 impl Nulls {
     fn new() -> Self {
-        Self(NullBufferBuilder::new(0))
+        Self(Vec::new())
     }
 
+    #[inline]
     fn set(&mut self, row: usize) {
-        self.0.append_n_non_nulls(row - self.0.len());
-        self.0.append_null();
+        if row / 8 >= self.0.len() {
+            self.0.resize(row / 8 + 64, u8::MAX);
+        }
+        self.0[row / 8] &= !(1 << (row % 8));
     }
 
     fn finish(mut self, rows: usize) -> Option<NullBuffer> {
-        self.0.append_n_non_nulls(rows - self.0.len());
-        self.0.finish()
+        (!self.0.is_empty()).then(|| {
+            self.0.resize(rows.div_ceil(8), u8::MAX);
+            BooleanBuffer::new(self.0.into(), 0, rows).into()
+        })
     }
 }
 
@@ -221,8 +229,8 @@ struct Primitives<T: ArrowPrimitiveType, Usual, Parse> {
 impl<T, Usual, Parse> ScalarBuilder for Primitives<T, Usual, Parse>
 where
     T: ArrowPrimitiveType,
-    Usual: Fn(Text<'_>) -> Option<T::Native>,
-    Parse: Fn(&str) -> Option<T::Native>,
+    Usual: Fn(Text<'_>) -> Option<T::Native> + Send,
+    Parse: Fn(&str) -> Option<T::Native> + Send,
 {
     fn push(&mut self, text: &str) -> bool {
         self.extend(text, &[Cell::Text { start: 0, end: text.len() }]) == 1
@@ -242,6 +250,7 @@ where
 
     fn extend(&mut self, text: &str, cells: &[Cell]) -> usize {
         let before = self.values.len();
+        self.values.reserve(cells.len());
         for cell in cells {
             match *cell {
                 Cell::Text { start, end } => match (self.usual)(Text::within(text, start, end)) {
@@ -334,6 +343,7 @@ impl ScalarBuilder for Strings {
             return 0;
         }
         let before = self.values.len();
+        self.values.reserve(cells.len());
         for cell in cells {
             match *cell {
                 Cell::Text { start, end } => self.values.push(text, start, end),

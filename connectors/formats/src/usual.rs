@@ -171,7 +171,7 @@ impl<'a> Text<'a> {
     }
 
     #[inline(always)]
-    fn exact(self) -> &'a [u8] {
+    pub fn exact(self) -> &'a [u8] {
         &self.bytes[..self.length]
     }
 

@@ -31,6 +31,10 @@ impl Views {
         self.views.len()
     }
 
+    pub fn reserve(&mut self, strings: usize) {
+        self.views.reserve(strings);
+    }
+
     /// Appends `text[start..end]`.
     #[inline(always)]
     pub fn push(&mut self, text: &str, start: usize, end: usize) {

@@ -29,6 +29,7 @@ const HIVE_GREGORIAN: &str = "writer.proleptic";
 pub struct Header {
     /// The encoded header, with a record as its schema.
     pub amended: Bytes,
+    pub codec: String,
     /// If the schema is a union, the record's branch. Each row then has its branch as the first field.
     pub record_branch: Option<i64>,
     /// Whether early dates are [Julian](rebase), if the writer is known.
@@ -43,6 +44,8 @@ impl Header {
         let mut rest = bytes;
         let mut entries = take_metadata(&mut rest).ok()?;
         let text = |key: &str| str::from_utf8(entries.get(key.as_bytes())?).ok();
+        let codec =
+            entries.get(CODEC).map_or("null".into(), |name| String::from_utf8_lossy(name).into_owned());
         let has_zone = text("writer.time.zone").is_some();
         let is_julian = match (text(HIVE_GREGORIAN), text(SPARK_VERSION)) {
             (Some(is_gregorian), _) => Some(is_gregorian == "false"),
@@ -54,7 +57,7 @@ impl Header {
         let (record_branch, record) = record_of_union(entries.get(SCHEMA)?).unzip();
         entries.extend(record.as_ref().map(|record| (SCHEMA, record.as_bytes())));
         let amended = file_header(&entries, rest.get(..MARKER_BYTES)?).into();
-        Some(Self { amended, record_branch, is_julian, has_java_offsets })
+        Some(Self { amended, codec, record_branch, is_julian, has_java_offsets })
     }
 
     /// Returns the file's calendar. The table's fills in what the file does not state.
@@ -65,10 +68,14 @@ impl Header {
         }
     }
 
+    /// Returns the amended schema.
+    pub fn schema(&self) -> Option<&str> {
+        str::from_utf8(take_metadata(&mut &self.amended[..]).ok()?.get(SCHEMA)?).ok()
+    }
+
     /// Returns the names and field ids of the record's fields.
     pub fn stored_columns(&self) -> Option<Vec<StoredField>> {
-        let entries = take_metadata(&mut &self.amended[..]).ok()?;
-        let mut fields = stored_fields(&serde_json::from_slice(entries.get(SCHEMA)?).ok()?);
+        let mut fields = stored_fields(&serde_json::from_str(self.schema()?).ok()?);
         Some(fields.split_off(usize::from(self.record_branch.is_some())))
     }
 

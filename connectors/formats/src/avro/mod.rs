@@ -1,17 +1,31 @@
-//! Reads and writes Avro object container files.
+//! Reads and writes Avro object container files, and decodes the datums of files and records.
 //!
-//! Every block of a file ends with the file's sync marker. The blocks that have arrived are decoded behind a
-//! copy of the header, so that memory stays bounded and a truncated file is noticed.
+//! Every block of a file ends with the file's sync marker. The blocks are decoded as they arrive, so that memory
+//! stays bounded and a truncated file is noticed.
 
 pub mod binary;
+pub mod schema;
+pub mod rescale;
+pub mod datum;
+pub mod column;
+mod shortcut;
+pub mod plan;
+pub mod resolution;
+pub(crate) mod rows;
 mod calendar;
 mod header;
-mod columns;
+mod blocks;
+mod selection;
 mod mapping;
 mod lengths;
 mod write;
+#[cfg(test)]
+mod tests;
 
-use std::io::{BufRead, Cursor, Read as _};
+use std::{
+    io::{BufRead, Cursor, Read as _},
+    sync::Arc,
+};
 
 use arrow::{
     array::RecordBatch,
@@ -26,11 +40,11 @@ use futures::{
 use memchr::memmem;
 use thalweg_connector_core::error::{Cause, Error, Result};
 
+use self::{blocks::Blocks, header::Header, rows::RowReader, selection::FieldSelection};
 pub use self::{calendar::Calendar, write::AvroEncoder};
-use self::{columns::FieldSelection, header::Header};
 use crate::{
     blocks::{CHUNK_BYTES, HEAD_BYTES, TextRange},
-    schema::{self, StoredField},
+    schema::{StoredField, unfit, warn_missing},
 };
 
 /// A header that has not ended after this many bytes is corrupt.
@@ -38,7 +52,7 @@ const HEADER_BYTES_MAX: usize = 16 << 20;
 
 /// Reads the schema from the file's header.
 pub async fn read_schema(file: TextRange) -> Result<Schema> {
-    Ok(Schema::new(ContainerFile::open(&file.url, file.chunks(HEAD_BYTES)).await?.fields()?))
+    Ok(Schema::new(ContainerFile::open(&file.url, file.chunks(HEAD_BYTES)).await?.fields()))
 }
 
 /// Reads the names and field ids of the file's columns.
@@ -79,21 +93,37 @@ pub(crate) fn read_chunks(
         let container = ContainerFile::open(&url, chunks).await?;
         let (selection, calendar) = (container.select(&table, wanted)?, container.header.calendar(calendar));
         if !selection.missing.is_empty() {
-            schema::warn_missing(&url, &selection.missing);
+            warn_missing(&url, &selection.missing);
         }
         let projection = selection.projection.clone();
+        let reader = container.row_reader(&projection);
         let readers = stream::try_unfold(container, move |mut container| {
-            let builder =
-                ReaderBuilder::new().with_batch_size(batch_size).with_projection(projection.clone());
+            let reader = reader.clone();
+            let projection = projection.clone();
             async move {
                 let Some(blocks) = container.next_blocks().await? else { return Ok::<_, Error>(None) };
                 let url = container.url.clone();
-                let batches = stream::iter(container.reader(builder, blocks)?);
-                Ok(Some((batches.map_err(move |error| corrupt(&url, error.into())), container)))
+                let batches: Box<dyn Iterator<Item = Result<RecordBatch>> + Send> = match reader {
+                    Some(reader) => {
+                        let mut blocks =
+                            Some(Blocks::new(reader, container.header.clone(), blocks, batch_size));
+                        Box::new(std::iter::from_fn(move || {
+                            let batch = blocks.as_mut()?.next_batch().inspect_err(|_| blocks = None);
+                            batch.map_err(|reason| corrupt(&url, reason.into())).transpose()
+                        }))
+                    }
+                    None => {
+                        let builder =
+                            ReaderBuilder::new().with_batch_size(batch_size).with_projection(projection);
+                        let batches = container.reader(builder, blocks)?;
+                        Box::new(batches.map(move |batch| batch.map_err(|error| corrupt(&url, error.into()))))
+                    }
+                };
+                Ok(Some((stream::iter(batches), container)))
             }
         });
         let convert = move |batch: Result<RecordBatch>| {
-            selection.convert(&batch?, calendar).map_err(|error| schema::unfit(&url, &error))
+            selection.convert(&batch?, calendar).map_err(|error| unfit(&url, &error))
         };
         Ok::<_, Error>(readers.try_flatten().map(convert))
     };
@@ -105,6 +135,8 @@ struct ContainerFile {
     url: String,
     chunks: BoxStream<'static, Result<Bytes>>,
     header: Header,
+    /// The fields of the amended schema.
+    amended: Fields,
     buffer: BytesMut,
 }
 
@@ -123,17 +155,27 @@ impl ContainerFile {
         };
         let header = Header::parse(&buffer.split_to(header_bytes))
             .ok_or_else(|| corrupt(url, "its header is malformed".into()))?;
-        Ok(Self { url: url.to_owned(), chunks, header, buffer })
+        let mut file = Self { url: url.to_owned(), chunks, header, amended: Fields::empty(), buffer };
+        file.amended = file.reader(ReaderBuilder::new(), Bytes::new())?.schema().fields().clone();
+        Ok(file)
     }
 
     /// Returns the fields of the file's record.
-    fn fields(&self) -> Result<Fields> {
-        let amended = self.reader(ReaderBuilder::new(), Bytes::new())?.schema();
-        Ok(amended.fields()[usize::from(self.header.record_branch.is_some())..].into())
+    fn fields(&self) -> Fields {
+        self.amended[usize::from(self.header.record_branch.is_some())..].into()
+    }
+
+    /// Returns `None` for what is left to `arrow-avro`: unions of several types, UUIDs, decimals of over 38
+    /// digits, and arrays whose items take no bytes.
+    fn row_reader(&self, projection: &[usize]) -> Option<Arc<RowReader>> {
+        let schema = schema::Schema::parse(self.header.schema()?, &[])
+            .ok()
+            .filter(|schema| !schema.has_empty_items())?;
+        RowReader::new(schema, &self.amended, projection).ok().map(Arc::new)
     }
 
     fn select(&self, table: &Schema, wanted: SchemaRef) -> Result<FieldSelection> {
-        FieldSelection::of(&self.url, &self.header, &self.fields()?, table, wanted)
+        FieldSelection::of(&self.url, &self.header, &self.fields(), table, wanted)
     }
 
     fn reader(&self, builder: ReaderBuilder, blocks: Bytes) -> Result<Reader<impl BufRead + use<>>> {

@@ -2,10 +2,15 @@
 //!
 //! After an error the columns have different lengths, and must be dropped.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, mem::replace, sync::Arc};
 
 use arrow::{
-    array::{ArrayRef, ListArray, MapArray, NullBufferBuilder, OffsetBufferBuilder, StructArray},
+    array::{
+        ArrayRef, ListArray, MapArray, NullBufferBuilder, OffsetBufferBuilder, StructArray, UInt32Array,
+        new_null_array,
+    },
+    buffer::NullBuffer,
+    compute::take,
     datatypes::{DataType, FieldRef, Fields},
     error::ArrowError,
 };
@@ -13,6 +18,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     keys::{Keys, Named},
+    objects::{Found, Objects},
+    tape::Tape,
     value::{Kind, Token, Value},
 };
 use crate::{
@@ -29,57 +36,51 @@ pub struct Rules {
     pub fail_on_missing_field: bool,
 }
 
+/// The index of a malformed object, and the reason.
+type Fault = (usize, String);
+
 /// Builds the columns of a table, or the fields of a `ROW`.
 pub struct Row {
     columns: Vec<Column>,
-    pub keys: Keys,
+    keys: Keys,
     /// For each column, the place of its value in the current object.
     places: Vec<Option<usize>>,
 }
 
 impl Row {
-    /// Creates builders for the `read` ones of the `declared` fields. Messages put `prefix` before each name.
-    pub fn new(read: &Fields, declared: &Fields, prefix: &str, spelling: Spelling) -> Self {
+    /// Creates builders for `fields`. Messages put `prefix` before each name.
+    pub fn new(fields: &Fields, prefix: &str, spelling: Spelling) -> Self {
         let column = |field: &FieldRef| Column::new(field, &format!("{prefix}{}", field.name()), spelling);
         Self {
-            columns: read.iter().map(column).collect(),
-            keys: Keys::new(read, declared),
-            places: vec![None; read.len()],
+            columns: fields.iter().map(column).collect(),
+            keys: Keys::new(fields, fields),
+            places: vec![None; fields.len()],
         }
     }
 
-    pub fn width(&self) -> usize {
-        self.columns.len()
-    }
-
-    /// Appends objects column by column. `places` has each object's value for each column, as a place in
-    /// `tokens`, which point into `text`. `cells` is room to work in.
+    /// Appends objects column by column. `cells` is room to work in.
     pub fn extend(
         &mut self,
-        text: &str,
-        tokens: &[Token<'_>],
-        mut places: &[Option<usize>],
+        tape: &Tape<'_>,
+        objects: &Objects,
         cells: &mut Vec<Cell>,
         rules: &mut Rules,
-    ) -> Result<(), String> {
-        let (width, mut outcome) = (self.width(), Ok(()));
+    ) -> Result<(), Fault> {
+        let mut count = objects.count;
+        let mut outcome = Ok(());
         for (index, column) in self.columns.iter_mut().enumerate() {
-            let value = |object: &[Option<usize>]| object[index].map(|place| Value(&tokens[place..]));
-            column.find_cells(text, places.chunks_exact(width).map(value), cells, rules);
-            let mut row = column.extend(text, cells);
-            while row < cells.len() {
-                if let Err(reason) = column.push_field(value(&places[row * width..]), rules) {
-                    // The fault of the first object is reported, so the other columns stop before this one.
-                    (places, outcome) = (&places[..row * width], Err(reason));
-                    break;
-                }
-                row += 1 + column.extend(text, &cells[row + 1..]);
+            if count > 0
+                && let Err(fault) = column.extend(tape, objects, index, count, cells, rules)
+            {
+                // The fault of the first object is reported, so the other columns stop before this one.
+                count = fault.0;
+                outcome = Err(fault);
             }
         }
         outcome
     }
 
-    /// Appends a nested object. Of repeated keys, the last one counts.
+    /// Appends an object within an array or a map. Of repeated keys, the last one counts.
     fn push(&mut self, object: Value<'_>, rules: &mut Rules) -> Result<(), String> {
         for (position, (key, value)) in object.entries().enumerate() {
             match self.keys.find(position, &key.text()) {
@@ -95,8 +96,9 @@ impl Row {
         Ok(())
     }
 
-    pub fn finish(self) -> Result<Vec<ArrayRef>, ArrowError> {
-        self.columns.into_iter().map(Column::finish).collect()
+    /// Returns the columns, and starts empty ones.
+    pub fn finish(&mut self, spelling: Spelling) -> Result<Vec<ArrayRef>, ArrowError> {
+        self.columns.iter_mut().map(|column| column.finish(spelling)).collect()
     }
 }
 
@@ -111,6 +113,7 @@ struct Column {
 
 enum Values {
     Scalar(Box<dyn ScalarBuilder>),
+    /// The fields have no entries for NULL rows until the end, so that those cost little.
     Row(Fields, Row),
     Array(OffsetBufferBuilder<i32>, Box<Column>),
     Map(OffsetBufferBuilder<i32>, Box<Entries>),
@@ -121,7 +124,7 @@ impl Column {
         let inner = |field: &FieldRef| Column::new(field, path, spelling);
         let values = match field.data_type() {
             DataType::Struct(fields) => {
-                Values::Row(fields.clone(), Row::new(fields, fields, &format!("{path}."), spelling))
+                Values::Row(fields.clone(), Row::new(fields, &format!("{path}."), spelling))
             }
             DataType::List(element) => Values::Array(OffsetBufferBuilder::new(0), Box::new(inner(element))),
             DataType::Map(entries, _) => {
@@ -132,36 +135,84 @@ impl Column {
         Self { field: Arc::clone(field), path: path.to_owned(), values, nulls: NullBufferBuilder::new(0) }
     }
 
-    /// Fills `cells` with what a scalar builder may take of each value without the rules of [`push_scalar`].
-    fn find_cells<'a>(
-        &self,
-        whole: &str,
-        values: impl Iterator<Item = Option<Value<'a>>>,
+    /// Appends what the first `count` objects have for the column `index`.
+    fn extend(
+        &mut self,
+        tape: &Tape<'_>,
+        objects: &Objects,
+        index: usize,
+        count: usize,
         cells: &mut Vec<Cell>,
-        rules: &Rules,
-    ) {
-        let null = if self.field.is_nullable() { Cell::Null } else { Cell::Other };
-        let missing = if rules.fail_on_missing_field { Cell::Other } else { null };
-        let needs_quotes = self.field.data_type().is_temporal();
-        let cell = |value: Value<'_>| {
-            let Token { kind, text, .. } = value.0[0];
-            if kind == Kind::String || matches!(kind, Kind::Number | Kind::Boolean) && !needs_quotes {
-                let start = text.as_ptr().addr() - whole.as_ptr().addr();
-                return Cell::Text { start, end: start + text.len() };
+        rules: &mut Rules,
+    ) -> Result<(), Fault> {
+        let width = objects.nested.len();
+        let all = &objects.found[..];
+        let found = move |row: usize| &all[row * width + index];
+        let mut nested = Ok(());
+        match (&mut self.values, &objects.nested[index]) {
+            (Values::Row(_, row), Some(objects)) => nested = row.extend(tape, objects, cells, rules),
+            (Values::Scalar(_), _) => self.find_cells(tape, (0..count).map(found), cells, rules),
+            _ => {}
+        }
+        let mut nested_row = 0;
+        let mut row = 0;
+        loop {
+            if let Values::Scalar(values) = &mut self.values {
+                row += values.extend(tape.whole(), &cells[row..]);
             }
-            if kind == Kind::Null { null } else { Cell::Other }
-        };
-        cells.clear();
-        cells.extend(values.map(|value| value.map_or(missing, cell)));
-        if rules.bad_values.are_inferred {
-            inferred::mark_losses(self.field.data_type(), whole, cells);
+            if row == count {
+                return Ok(());
+            }
+            let pushed = match (*found(row), &nested) {
+                (Found::Missing, _) => self.push_field(None, rules),
+                (Found::Scalar { kind: Kind::Null, .. }, _) => self.push_null(),
+                (Found::Scalar { kind, start, end }, _) => {
+                    self.push(Value(&[Token { kind, size: 1, text: &tape.whole()[start..end] }]), rules)
+                }
+                (Found::Tokens(place), _) => self.push(Value(&tape.tokens[place..]), rules),
+                (Found::Row, Err((malformed, reason))) if *malformed == nested_row => Err(reason.clone()),
+                (Found::Row, _) => {
+                    nested_row += 1;
+                    self.nulls.append_non_null();
+                    Ok(())
+                }
+            };
+            pushed.map_err(|reason| (row, reason))?;
+            row += 1;
         }
     }
 
-    fn extend(&mut self, text: &str, cells: &[Cell]) -> usize {
-        match &mut self.values {
-            Values::Scalar(values) => values.extend(text, cells),
-            _ => 0,
+    /// Fills `cells` with what a scalar builder may take of each value without the rules of [`push_scalar`].
+    fn find_cells<'a>(
+        &self,
+        tape: &Tape<'_>,
+        values: impl Iterator<Item = &'a Found>,
+        cells: &mut Vec<Cell>,
+        rules: &Rules,
+    ) {
+        let whole = tape.whole();
+        let null = if self.field.is_nullable() { Cell::Null } else { Cell::Other };
+        let missing = if rules.fail_on_missing_field { Cell::Other } else { null };
+        let needs_quotes = self.field.data_type().is_temporal() && !rules.spelling.numeric_times;
+        let cell = move |kind, start, end| match kind {
+            Kind::Null => null,
+            _ if needs_quotes && kind != Kind::String => Cell::Other,
+            _ => Cell::Text { start, end },
+        };
+        cells.clear();
+        cells.extend(values.map(move |found| match *found {
+            Found::Scalar { kind, start, end } => cell(kind, start, end),
+            Found::Tokens(place) => match tape.tokens[place] {
+                Token { kind: Kind::Escaped | Kind::Array | Kind::Object, .. } => Cell::Other,
+                Token { kind, text, .. } => {
+                    let start = text.as_ptr().addr() - whole.as_ptr().addr();
+                    cell(kind, start, start + text.len())
+                }
+            },
+            Found::Missing | Found::Row => missing,
+        }));
+        if rules.bad_values.are_inferred {
+            inferred::mark_losses(self.field.data_type(), whole, cells);
         }
     }
 
@@ -197,43 +248,54 @@ impl Column {
         self.push_null()
     }
 
+    #[inline]
     fn push_null(&mut self) -> Result<(), String> {
-        self.pad();
+        match &mut self.values {
+            Values::Scalar(values) => values.push_null(),
+            Values::Row(..) => self.nulls.append_null(),
+            Values::Array(offsets, _) | Values::Map(offsets, _) => {
+                offsets.push_length(0);
+                self.nulls.append_null();
+            }
+        }
         if self.field.is_nullable() { Ok(()) } else { Err(no_value(&self.path)) }
     }
 
-    /// Appends NULL even to a `NOT NULL` column, as the fields of a NULL row need.
-    fn pad(&mut self) {
-        match &mut self.values {
-            Values::Scalar(values) => return values.push_null(),
-            Values::Row(_, row) => row.columns.iter_mut().for_each(Column::pad),
-            Values::Array(offsets, _) | Values::Map(offsets, _) => offsets.push_length(0),
-        }
-        self.nulls.append_null();
-    }
-
-    fn finish(mut self) -> Result<ArrayRef, ArrowError> {
-        let (rows, nulls) = (self.nulls.len(), self.nulls.finish());
-        Ok(match self.values {
-            Values::Scalar(values) => values.finish()?,
-            Values::Row(fields, row) => {
-                Arc::new(StructArray::try_new_with_length(fields, row.finish()?, nulls, rows)?)
+    fn finish(&mut self, spelling: Spelling) -> Result<ArrayRef, ArrowError> {
+        let rows = self.nulls.len();
+        let nulls = self.nulls.finish();
+        let finish = |offsets| replace(offsets, OffsetBufferBuilder::new(0)).finish();
+        Ok(match &mut self.values {
+            Values::Scalar(values) => {
+                replace(values, scalar::builder(self.field.data_type(), spelling)).finish()?
             }
-            Values::Array(offsets, elements) => Arc::new(ListArray::try_new(
-                Arc::clone(&elements.field),
-                offsets.finish(),
-                elements.finish()?,
-                nulls,
-            )?),
-            Values::Map(offsets, entries) => Arc::new(MapArray::try_new(
-                Arc::clone(&entries.field),
-                offsets.finish(),
-                entries.finish()?,
-                nulls,
-                false,
-            )?),
+            Values::Row(fields, row) => {
+                let columns = with_null_rows(row.finish(spelling)?, nulls.as_ref())?;
+                Arc::new(StructArray::try_new_with_length(fields.clone(), columns, nulls, rows)?)
+            }
+            Values::Array(offsets, elements) => {
+                let values = elements.finish(spelling)?;
+                Arc::new(ListArray::try_new(Arc::clone(&elements.field), finish(offsets), values, nulls)?)
+            }
+            Values::Map(offsets, entries) => {
+                let pairs = entries.finish(spelling)?;
+                Arc::new(MapArray::try_new(Arc::clone(&entries.field), finish(offsets), pairs, nulls, false)?)
+            }
         })
     }
+}
+
+/// Inserts a NULL into each field for each NULL row.
+fn with_null_rows(fields: Vec<ArrayRef>, nulls: Option<&NullBuffer>) -> Result<Vec<ArrayRef>, ArrowError> {
+    let Some(nulls) = nulls else { return Ok(fields) };
+    if nulls.null_count() == nulls.len() {
+        return Ok(fields.iter().map(|field| new_null_array(field.data_type(), nulls.len())).collect());
+    }
+    // For a NULL index beyond the end, Arrow writes zeros instead of another row's value.
+    let mut indices = vec![nulls.len() as u32; nulls.len()];
+    nulls.valid_indices().zip(0..).for_each(|(row, index)| indices[row] = index);
+    let indices = UInt32Array::new(indices.into(), Some(nulls.clone()));
+    fields.iter().map(|field| take(field, &indices, None)).collect()
 }
 
 fn push_scalar(
@@ -296,8 +358,8 @@ impl Entries {
         Ok(last.map_or(self.hashes.len(), |last| last.len()))
     }
 
-    fn finish(self) -> Result<StructArray, ArrowError> {
+    fn finish(&mut self, spelling: Spelling) -> Result<StructArray, ArrowError> {
         let fields = Fields::from([Arc::clone(&self.keys.field), Arc::clone(&self.values.field)]);
-        StructArray::try_new(fields, vec![self.keys.finish()?, self.values.finish()?], None)
+        StructArray::try_new(fields, vec![self.keys.finish(spelling)?, self.values.finish(spelling)?], None)
     }
 }

@@ -22,10 +22,18 @@ use crate::{
     blocks::BYTE_ORDER_MARK,
     inferred,
     options::LEGACY_ROWS,
-    records::{Framing, Quoting, joined},
-    scalar::Spelling,
+    records::{Framing, Quoting},
+    scalar::{Cell, Spelling},
     text::DecodeRecords,
 };
+
+/// The columns are extended after this much text, or at this many values, while both are still in the cache.
+const WINDOW_BYTES: usize = 16 << 10;
+const PENDING_MAX: usize = 2048;
+/// Wide rows still share the calls for each column.
+const WINDOW_ROWS_MIN: usize = 16;
+/// Follows the last record of a window, for the vector loads that reach beyond it.
+const PADDING: [u8; 40] = [b'\n'; _];
 
 /// The `json.*` options that apply to reading.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +55,6 @@ impl JsonOptions {
 }
 
 /// Decodes blocks of JSON objects into batches.
-#[derive(Debug)]
 pub struct JsonDecoder {
     rules: Rules,
     skips_malformed: bool,
@@ -55,6 +62,26 @@ pub struct JsonDecoder {
     /// All columns that the table expects in an object.
     declared: Fields,
     schema: SchemaRef,
+    /// Kept from batch to batch, unless one fails.
+    pub(super) builder: Option<BatchBuilder>,
+}
+
+/// The rows of the batch that is being decoded.
+pub(super) struct BatchBuilder {
+    pub objects: Objects,
+    columns: Row,
+    rows: usize,
+    cells: Vec<Cell>,
+}
+
+impl BatchBuilder {
+    /// Appends the pending objects to the columns, and empties the tape.
+    fn flush(&mut self, tape: &mut Tape<'_>, rules: &mut Rules) -> Result<(), String> {
+        let outcome = self.columns.extend(tape, &self.objects, &mut self.cells, rules);
+        self.objects.clear();
+        tape.tokens.clear();
+        outcome.map_err(|(_, reason)| reason)
+    }
 }
 
 impl JsonDecoder {
@@ -81,6 +108,7 @@ impl JsonDecoder {
             framing: Framing::Objects,
             declared: schema.fields().clone(),
             schema,
+            builder: None,
         }
     }
 
@@ -88,37 +116,69 @@ impl JsonDecoder {
     pub(crate) fn decode_each(
         &mut self,
         texts: &[&[u8]],
-        check: impl FnMut(&str, usize) -> Result<(), String>,
+        mut check: impl FnMut(&[u8], usize) -> Result<(), String>,
     ) -> Result<RecordBatch, String> {
-        let (bytes, ranges) = joined(texts.iter().map(|text| without_mark(text)));
-        self.decode_ranges(utf8(&bytes)?, &ranges, check)
+        let mut builder = self.start();
+        // Records are copied to a small window, so that none needs a check of UTF-8 or a short last load of
+        // its own.
+        let mut window = Vec::with_capacity(2 * WINDOW_BYTES);
+        let mut ranges = Vec::with_capacity(texts.len().min(PENDING_MAX));
+        for (index, text) in texts.iter().enumerate() {
+            let start = window.len();
+            window.extend_from_slice(without_mark(text));
+            ranges.push(start..window.len());
+            window.push(b'\n');
+            if window.len() >= WINDOW_BYTES && ranges.len() >= WINDOW_ROWS_MIN || index + 1 == texts.len() {
+                window.extend_from_slice(&PADDING);
+                self.append(&mut builder, utf8(&window)?, &ranges, &mut check)?;
+                window.clear();
+                ranges.clear();
+            }
+        }
+        self.finish(builder)
     }
 
-    fn decode_ranges(
+    fn start(&mut self) -> BatchBuilder {
+        self.builder.take().unwrap_or_else(|| BatchBuilder {
+            objects: Objects::new(self.schema.fields(), &self.declared, 1),
+            columns: Row::new(self.schema.fields(), "", self.rules.spelling),
+            rows: 0,
+            cells: Vec::new(),
+        })
+    }
+
+    fn append(
         &mut self,
+        builder: &mut BatchBuilder,
         whole: &str,
         texts: &[Range<usize>],
-        mut check: impl FnMut(&str, usize) -> Result<(), String>,
-    ) -> Result<RecordBatch, String> {
-        let mut objects =
-            Objects::new(Row::new(self.schema.fields(), &self.declared, "", self.rules.spelling));
-        let (mut tape, mut rows) = (Tape::new(whole), 0);
+        mut check: impl FnMut(&[u8], usize) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let mut tape = Tape::new(whole);
+        let mut flushed = 0;
         let parsed = texts.iter().try_for_each(|text| {
-            let before = rows;
+            let before = builder.rows;
             tape.read_objects(text.clone(), self.framing, |tape| {
-                rows += 1;
-                objects.read(tape, &mut self.rules)
+                let is_full =
+                    tape.position - flushed >= WINDOW_BYTES || builder.objects.found.len() >= PENDING_MAX;
+                if is_full && builder.objects.count >= WINDOW_ROWS_MIN || tape.tokens.len() >= PENDING_MAX {
+                    flushed = tape.position;
+                    builder.flush(tape, &mut self.rules)?;
+                }
+                builder.rows += 1;
+                builder.objects.read(tape, &mut self.rules.bad_values)
             })?;
-            check(&whole[text.clone()], rows - before)
+            check(&whole.as_bytes()[text.clone()], builder.rows - before)
         });
         // A bad value in a pending object lies before the place where parsing failed.
-        objects.flush(&mut tape, &mut self.rules).and(parsed)?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        objects
-            .finish()
-            .and_then(|columns| {
-                RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
-            })
+        builder.flush(&mut tape, &mut self.rules).and(parsed)
+    }
+
+    fn finish(&mut self, mut builder: BatchBuilder) -> Result<RecordBatch, String> {
+        let options = RecordBatchOptions::new().with_row_count(Some(std::mem::take(&mut builder.rows)));
+        let columns = builder.columns.finish(self.rules.spelling).map_err(|error| error.to_string())?;
+        self.builder = Some(builder);
+        RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)
             .map_err(|error| error.to_string())
     }
 }
@@ -147,7 +207,9 @@ impl DecodeRecords for JsonDecoder {
 
     fn decode(&mut self, block: &[u8]) -> Result<RecordBatch, String> {
         let text = utf8(without_mark(block))?;
-        self.decode_ranges(text, &[0..text.len()], |_, _| Ok(()))
+        let mut builder = self.start();
+        self.append(&mut builder, text, &[0..text.len()], |_, _| Ok(()))?;
+        self.finish(builder)
     }
 
     fn detect_framing(&mut self, head: &[u8]) -> Framing {

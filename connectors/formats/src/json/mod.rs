@@ -1,17 +1,20 @@
 //! JSON objects as rows, with fields matched to columns by name.
 //!
-//! The values of some objects are parsed onto a small, reused tape of tokens, and appended from there column by
-//! column.
+//! One pass over some objects finds each column's value, and the values are then appended column by column. Arrays,
+//! maps and unusual scalars go through a tape of tokens.
 
 mod value;
 mod tape;
 mod framing;
 mod keys;
-mod columns;
+mod prefixes;
 mod objects;
+mod columns;
 mod decode;
 mod infer;
 mod encode;
+#[cfg(test)]
+mod tests;
 
 pub use self::decode::{JsonDecoder, JsonOptions};
 pub(super) use self::{

@@ -22,7 +22,7 @@ pub struct Tape<'a> {
     whole: &'a str,
     /// The part of `whole` up to the end of the current text.
     text: &'a str,
-    position: usize,
+    pub position: usize,
     pub tokens: Vec<Token<'a>>,
 }
 
@@ -92,22 +92,19 @@ impl<'a> Tape<'a> {
         Ok(Some((key, start..self.position)))
     }
 
-    /// Consumes the first `length` bytes of `expected`, if the text goes on with them.
+    /// Returns where the current text ends.
+    pub fn end(&self) -> usize {
+        self.text.len()
+    }
+
+    /// Consumes `expected`, if the text goes on with it.
     #[inline(always)]
-    pub fn skip(&mut self, expected: &[u8], length: usize) -> bool {
-        let (mut done, end) = (0, self.position + length);
-        if end > self.text.len() {
-            return false;
+    pub fn skip(&mut self, expected: &[u8]) -> bool {
+        let is_next = self.text.as_bytes()[self.position..].starts_with(expected);
+        if is_next {
+            self.position += expected.len();
         }
-        while done < length {
-            let equal = self.lanes(self.position + done).equal_each(Lanes::of(&expected[done..]));
-            if done + (equal.trailing_ones() as usize) < length.min(done + Lanes::BYTES) {
-                return false;
-            }
-            done += Lanes::BYTES;
-        }
-        self.position = end;
-        true
+        is_next
     }
 
     /// Consumes a value within `level` arrays and objects, and appends its tokens.
@@ -246,7 +243,7 @@ impl<'a> Tape<'a> {
     }
 
     #[inline]
-    fn is_at(&mut self, wanted: u8) -> bool {
+    pub fn is_at(&mut self, wanted: u8) -> bool {
         matches!(self.peek(), Some(byte) if byte == wanted)
     }
 
@@ -271,6 +268,50 @@ impl<'a> Tape<'a> {
             None => TRUNCATED.to_owned(),
         }
     }
+}
+
+/// Returns the kind, the text and the end of the scalar at `start`. It leaves escapes, exponents and the last
+/// bytes to [`Tape::value`].
+#[inline(always)]
+pub fn plain_scalar(bytes: &[u8], start: usize) -> Option<(Kind, Range<usize>, usize)> {
+    const STEP: usize = 2 * Lanes::BYTES;
+    let head: &[u8; STEP + 2] = bytes.get(start..start + STEP + 2)?.first_chunk()?;
+    if head[0] == b'"' {
+        let mut end = start + 1;
+        let mut step = &head[1..=STEP];
+        loop {
+            let stops = |lanes: Lanes| u32::from(lanes.equal(b'"') | lanes.equal(b'\\'));
+            let stops = stops(Lanes::of(step)) | stops(Lanes::of(&step[Lanes::BYTES..])) << Lanes::BYTES;
+            if stops != 0 {
+                let length = stops.trailing_zeros() as usize;
+                end += length;
+                return (step[length] == b'"').then_some((Kind::String, start + 1..end, end + 1));
+            }
+            end += STEP;
+            step = bytes.get(end..end + STEP)?;
+        }
+    }
+    let (kind, length) = if head[0].is_ascii_digit() || head[0] == b'-' && head[1].is_ascii_digit() {
+        let digits = |from: usize| {
+            let lanes = Lanes::of(&head[from..]);
+            (lanes.between(b'0', b'9') | lanes.equal(b'.')).trailing_ones() as usize
+        };
+        let mut length = 1 + digits(1);
+        if length > Lanes::BYTES {
+            length += digits(1 + Lanes::BYTES);
+        }
+        if head[length] != b',' && head[length] != b'}' && head[length] > b' ' {
+            return None;
+        }
+        (Kind::Number, length)
+    } else if head.starts_with(b"null") {
+        (Kind::Null, 4)
+    } else if head.starts_with(b"true") | head.starts_with(b"false") {
+        (Kind::Boolean, 4 + usize::from(head[0] == b'f'))
+    } else {
+        return None;
+    };
+    Some((kind, start..start + length, start + length))
 }
 
 #[inline(always)]

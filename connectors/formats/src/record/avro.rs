@@ -11,25 +11,22 @@ use arrow::{
     datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef},
 };
 use arrow_avro::{
-    reader::{Decoder, ReaderBuilder},
-    schema::{AvroSchema, Fingerprint, FingerprintAlgorithm, SINGLE_OBJECT_MAGIC, SchemaStore},
+    reader::ReaderBuilder,
+    schema::{AvroSchema, SchemaStore},
     writer::{Encoder, WriterBuilder, format::AvroBinaryFormat},
 };
-use bytes::Bytes;
 use thalweg_connector_core::error::{Error, Result};
 
-use super::{DecodeRecords, Decoded, EncodeRecords, error_reason, project};
+use super::{DecodeRecords, Decoded, EncodeRecords, Encoded, error_reason, project};
+use crate::{
+    avro::{self, rows::RowReader},
+    schema::cast,
+};
 
 /// Decodes Avro datums into batches.
 pub struct AvroRecords {
-    schema: AvroSchema,
-    /// The single-object header (magic and schema fingerprint), which `arrow-avro` requires before each
-    /// datum.
-    prefix: Vec<u8>,
-    fingerprint: Fingerprint,
-    wanted: Vec<usize>,
+    reader: RowReader,
     rows: SchemaRef,
-    buffer: Vec<u8>,
 }
 
 /// Returns the columns with the types that `arrow-avro` reads and writes.
@@ -78,31 +75,18 @@ impl AvroRecords {
     /// Creates a decoder for records with the schema `file`, projected to the columns in `wanted`.
     pub fn new(file: &SchemaRef, wanted: &[usize]) -> Result<Self> {
         let schema = avro_schema(file)?;
-        let fingerprint = schema
-            .fingerprint(FingerprintAlgorithm::Rabin)
-            .map_err(|error| Error::Internal(error_reason(error)))?;
-        let Fingerprint::Rabin(number) = fingerprint else {
-            return Err(Error::Internal("expected a Rabin fingerprint".to_owned()));
-        };
-        let mut prefix = SINGLE_OBJECT_MAGIC.to_vec();
-        prefix.extend_from_slice(&number.to_le_bytes());
-        let rows = project(file, wanted)?;
-        let records = Self { schema, prefix, fingerprint, wanted: wanted.to_vec(), rows, buffer: Vec::new() };
-        records.decoder(1).map_err(Error::Unsupported)?;
-        Ok(records)
-    }
-
-    fn decoder(&self, batch_rows: usize) -> Result<Decoder, String> {
+        let unsupported = |error| Error::Unsupported(error_reason(error));
+        let parsed = avro::schema::Schema::parse(&schema.json_string, &[]).map_err(Error::Unsupported)?;
+        // The library tells which Arrow types correspond to what it writes.
         let mut store = SchemaStore::new();
-        store.register(self.schema.clone()).map_err(error_reason)?;
-        ReaderBuilder::new()
-            .with_batch_size(batch_rows)
-            // arrow-avro 59.3 loses NULLs in string views, so read plain strings and cast them later.
-            .with_utf8_view(false)
+        store.register(schema).map_err(unsupported)?;
+        let stored = ReaderBuilder::new()
             .with_writer_schema_store(store)
-            .with_active_fingerprint(self.fingerprint)
             .build_decoder()
-            .map_err(error_reason)
+            .map_err(unsupported)?
+            .schema();
+        let reader = RowReader::new(parsed, stored.fields(), wanted).map_err(Error::Unsupported)?;
+        Ok(Self { reader, rows: project(file, wanted)? })
     }
 }
 
@@ -115,30 +99,31 @@ impl DecodeRecords for AvroRecords {
         if records.is_empty() {
             return Ok(Decoded { rows: RecordBatch::new_empty(Arc::clone(&self.rows)), changes: None });
         }
-        let mut decoder = self.decoder(records.len())?;
-        for record in records {
-            self.buffer.clear();
-            self.buffer.extend_from_slice(&self.prefix);
-            self.buffer.extend_from_slice(record);
-            let read = decoder.decode(&self.buffer).map_err(error_reason)?;
-            // Unconsumed bytes mean that the datum is truncated or has trailing data.
-            if read < self.buffer.len() {
-                let length = record.len();
-                let read = read.saturating_sub(self.prefix.len());
-                return Err(format!(
-                    "only {read} of its {length} bytes match the table's columns (declare the columns in \
-                     the order of the writer's fields, with NOT NULL where a field is no union with null)"
-                ));
-            }
+        let mut rows = self.reader.start(records.len());
+        // Errors name the table's column, and not the numbered field.
+        for (column, field) in rows.children.iter_mut().zip(self.rows.fields()) {
+            column.path.clone_from(field.name());
         }
-        let rows = decoder.flush().map_err(error_reason)?.filter(|rows| rows.num_rows() == records.len());
-        let rows = rows.ok_or_else(|| "the record ends too early".to_owned())?;
-        let strict = CastOptions { safe: false, ..Default::default() };
-        let column = |(position, field): (&usize, &Arc<Field>)| {
-            cast_with_options(rows.column(*position), field.data_type(), &strict).map_err(error_reason)
-        };
-        let columns =
-            self.wanted.iter().zip(self.rows.fields()).map(column).collect::<Result<Vec<_>, _>>()?;
+        for record in records {
+            let mut rest = *record;
+            let reason = match self.reader.read(&mut rest, &mut rows) {
+                Ok(()) if rest.is_empty() => continue,
+                Ok(()) => format!(
+                    "only {} of its {} bytes match the table's columns",
+                    record.len() - rest.len(),
+                    record.len()
+                ),
+                Err(reason) => reason,
+            };
+            return Err(format!(
+                "{reason} (declare the columns in the order of the writer's fields, with NOT NULL where a \
+                 field is no union with null)"
+            ));
+        }
+        let rows = RowReader::finish(rows)?;
+        let columns = rows.columns().iter().zip(self.rows.fields());
+        let columns = columns.map(|(column, field)| cast(column, field.data_type()).map_err(error_reason));
+        let columns = columns.collect::<Result<Vec<_>, _>>()?;
         let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(records.len()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.rows), columns, &options);
         Ok(Decoded { rows: rows.map_err(error_reason)?, changes: None })
@@ -163,7 +148,7 @@ impl AvroRecordEncoder {
 }
 
 impl EncodeRecords for AvroRecordEncoder {
-    fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+    fn encode_all(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Encoded> {
         let strict = CastOptions { safe: false, ..Default::default() };
         let columns = rows.columns().iter().zip(self.columns.fields());
         let columns = columns.map(|(column, field)| cast_with_options(column, field.data_type(), &strict));

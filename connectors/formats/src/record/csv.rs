@@ -4,13 +4,12 @@ use arrow::{
     array::{Int64Array, RecordBatch},
     datatypes::SchemaRef,
 };
-use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
 };
 
-use super::{DecodeRecords, Decoded, EncodeRecords};
+use super::{DecodeRecords, Decoded, EncodeRecords, Encoded};
 use crate::{
     csv::{CsvDecoder, CsvOptions, CsvWriter, check_columns, check_writable},
     records::{Quoting, Scanner},
@@ -58,18 +57,11 @@ impl CsvRecordEncoder {
 }
 
 impl EncodeRecords for CsvRecordEncoder {
-    fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+    fn encode_all(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Encoded> {
         let mut text = Vec::new();
         self.writer.write(rows, &mut text).map_err(|error| Error::Rows(error.into()))?;
-        let text = Bytes::from(text);
-        let mut scanner = Scanner::new(self.quoting);
-        let mut records = Vec::with_capacity(rows.num_rows());
-        let mut start = 0;
-        for end in scanner.ends(&text) {
-            records.push(text.slice(start..end - 1));
-            start = end;
-        }
-        Ok(records)
+        let ends = Scanner::new(self.quoting).ends(&text).collect();
+        Ok(Encoded::of_lines(ends, text))
     }
 }
 
@@ -78,6 +70,7 @@ mod tests {
     use std::{collections::BTreeMap, sync::Arc};
 
     use arrow::datatypes::{DataType, Field, Schema};
+    use bytes::Bytes;
 
     use super::*;
 

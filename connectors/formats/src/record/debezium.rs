@@ -14,14 +14,13 @@ use arrow::{
     compute::{concat, take},
     datatypes::{DataType, Field, Fields, Schema, SchemaRef},
 };
-use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
 };
 
 use super::{
-    DecodeRecords, Decoded, EncodeRecords, RowChanges, error_reason,
+    DecodeRecords, Decoded, EncodeRecords, Encoded, RowChanges, error_reason,
     json::{JsonRecordEncoder, exactly_one},
     project,
 };
@@ -133,8 +132,11 @@ impl DecodeRecords for DebeziumRecords {
         let picked = pick(before, after, op.as_string::<i32>())?;
         let positions = UInt32Array::from(picked.positions);
         let columns = before.columns().iter().zip(after.columns());
-        let columns = columns
-            .map(|(before, after)| take(&concat(&[before.as_ref(), after.as_ref()])?, &positions, None));
+        let only_inserts = picked.changes.weights.iter().all(|weight| *weight > 0);
+        let columns = columns.map(|(before, after)| match only_inserts {
+            true => Ok(Arc::clone(after)),
+            false => take(&concat(&[before.as_ref(), after.as_ref()])?, &positions, None),
+        });
         let columns = columns.collect::<Result<Vec<_>, _>>().map_err(error_reason)?;
         let options = RecordBatchOptions::new().with_row_count(Some(positions.len()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.rows), columns, &options);
@@ -166,7 +168,7 @@ impl DebeziumEncoder {
 }
 
 impl EncodeRecords for DebeziumEncoder {
-    fn encode(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+    fn encode_all(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Encoded> {
         let failed = |error: arrow::error::ArrowError| Error::Rows(error.into());
         let weight = |row: usize| weights.map_or(1, |weights| weights.value(row));
         let repeated = |row: usize| std::iter::repeat_n(row as u32, weight(row).unsigned_abs() as usize);
@@ -186,7 +188,7 @@ impl EncodeRecords for DebeziumEncoder {
             Arc::clone(&self.envelope),
             vec![Arc::new(before), Arc::new(after), Arc::new(ops)],
         );
-        self.json.encode(&envelopes.map_err(failed)?, None)
+        self.json.encode_all(&envelopes.map_err(failed)?, None)
     }
 }
 

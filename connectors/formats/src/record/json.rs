@@ -4,13 +4,12 @@ use arrow::{
     array::{Int64Array, RecordBatch},
     datatypes::SchemaRef,
 };
-use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
 };
 
-use super::{DecodeRecords, Decoded, EncodeRecords, RowChanges};
+use super::{DecodeRecords, Decoded, EncodeRecords, Encoded, RowChanges};
 use crate::{
     bytes_text::BytesEncoding,
     json::{JsonDecoder, JsonWriter},
@@ -44,7 +43,11 @@ impl DecodeRecords for JsonRecords {
         let mut counts = Vec::with_capacity(records.len());
         let rows = self.0.decode_each(records, |text, objects| {
             counts.push(objects);
-            if text.trim_ascii_start().starts_with('[') { Ok(()) } else { exactly_one(objects) }
+            if objects == 1 || text.trim_ascii_start().starts_with(b"[") {
+                Ok(())
+            } else {
+                exactly_one(objects)
+            }
         })?;
         let changes = counts.iter().any(|count| *count != 1).then(|| RowChanges {
             origins: (0..)
@@ -74,18 +77,12 @@ impl JsonRecordEncoder {
 }
 
 impl EncodeRecords for JsonRecordEncoder {
-    fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+    fn encode_all(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Encoded> {
         let mut text = Vec::with_capacity(rows.num_rows() * 64);
         self.0.write(rows, &mut text).map_err(|error| Error::Rows(error.into()))?;
         // JSON escapes newlines inside strings, so every raw newline ends an object.
-        let text = Bytes::from(text);
-        let mut records = Vec::with_capacity(rows.num_rows());
-        let mut start = 0;
-        for end in memchr::memchr_iter(b'\n', &text) {
-            records.push(text.slice(start..end));
-            start = end + 1;
-        }
-        match records.len() == rows.num_rows() {
+        let records = Encoded::of_lines(memchr::memchr_iter(b'\n', &text).map(|end| end + 1).collect(), text);
+        match records.count() == rows.num_rows() {
             true => Ok(records),
             false => Err(Error::Internal("the JSON writer dropped rows".to_owned())),
         }

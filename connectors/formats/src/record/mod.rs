@@ -3,6 +3,7 @@
 //! A changelog format (`debezium-json`) may turn one record into several rows. Each has a weight: +1 for an
 //! insertion and -1 for a retraction.
 
+mod encoded;
 mod salvage;
 mod json;
 mod csv;
@@ -23,6 +24,7 @@ use thalweg_connector_core::{
 use thalweg_graph::table::nearest;
 
 pub use self::{
+    encoded::Encoded,
     json::JsonRecordEncoder,
     options::of as options_of,
     salvage::{Malformed, Salvaged, salvage},
@@ -98,7 +100,12 @@ pub trait DecodeRecords: Send {
 pub trait EncodeRecords: Send {
     /// Returns one record per row. A changelog format instead returns one record per unit of each row's
     /// weight.
-    fn encode(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Bytes>>;
+    fn encode_all(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Encoded>;
+
+    /// Like [`Self::encode_all`], for a caller that keeps single records.
+    fn encode(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+        self.encode_all(rows, weights).map(Encoded::split)
+    }
 }
 
 /// Creates a decoder for records with the schema `file`. `wanted` lists the indices of the columns to return,

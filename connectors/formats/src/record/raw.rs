@@ -12,13 +12,12 @@ use arrow::{
         SchemaRef, ToByteSlice,
     },
 };
-use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     options::TableOptions,
 };
 
-use super::{DecodeRecords, Decoded, EncodeRecords, project};
+use super::{DecodeRecords, Decoded, EncodeRecords, Encoded, project};
 use crate::schema::type_text;
 
 #[derive(Debug, Clone, Copy)]
@@ -145,18 +144,20 @@ impl RawRecordEncoder {
         Ok(Self { byte_order: ByteOrder::of(options) })
     }
 
-    fn numbers<T: ArrowPrimitiveType>(&self, column: &ArrayRef) -> Vec<Bytes> {
-        let number = |value: &T::Native| {
-            let mut bytes = value.to_byte_slice().to_vec();
-            self.byte_order.convert(&mut bytes);
-            Bytes::from(bytes)
-        };
-        column.as_primitive::<T>().values().iter().map(number).collect()
+    fn numbers<T: ArrowPrimitiveType>(&self, column: &ArrayRef) -> Encoded {
+        let mut records = Encoded::default();
+        for value in column.as_primitive::<T>().values() {
+            let start = records.bytes.len();
+            records.bytes.extend_from_slice(value.to_byte_slice());
+            self.byte_order.convert(&mut records.bytes[start..]);
+            records.end_record();
+        }
+        records
     }
 }
 
 impl EncodeRecords for RawRecordEncoder {
-    fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+    fn encode_all(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Encoded> {
         let column = rows.column(0);
         if column.null_count() > 0 {
             return Err(Error::Invalid(format!(
@@ -165,21 +166,9 @@ impl EncodeRecords for RawRecordEncoder {
             )));
         }
         Ok(match column.data_type() {
-            DataType::Utf8View => column
-                .as_string_view()
-                .iter()
-                .map(|text| Bytes::copy_from_slice(text.unwrap_or_default().as_bytes()))
-                .collect(),
-            DataType::Binary => column
-                .as_binary::<i32>()
-                .iter()
-                .map(|bytes| Bytes::copy_from_slice(bytes.unwrap_or_default()))
-                .collect(),
-            DataType::Boolean => {
-                let boolean =
-                    |boolean: Option<bool>| Bytes::from(vec![u8::from(boolean.unwrap_or_default())]);
-                column.as_boolean().iter().map(boolean).collect()
-            }
+            DataType::Utf8View => column.as_string_view().iter().map(Option::unwrap_or_default).collect(),
+            DataType::Binary => column.as_binary::<i32>().iter().map(Option::unwrap_or_default).collect(),
+            DataType::Boolean => column.as_boolean().values().iter().map(|value| [u8::from(value)]).collect(),
             DataType::Int8 => self.numbers::<Int8Type>(column),
             DataType::Int16 => self.numbers::<Int16Type>(column),
             DataType::Int32 => self.numbers::<Int32Type>(column),

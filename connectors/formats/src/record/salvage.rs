@@ -34,6 +34,10 @@ pub fn salvage(decoder: &mut dyn DecodeRecords, records: &[&[u8]]) -> Result<Sal
     let mut ranges = vec![0..records.len()];
     while let Some(range) = ranges.pop() {
         match decoder.decode(&records[range.clone()]) {
+            Ok(decoded) if range.len() == records.len() => {
+                let origins = decoded.changes.as_ref().map(|changes| changes.origins.clone());
+                return Ok(Salvaged { decoded: Some(decoded), origins, malformed });
+            }
             Ok(decoded) => parts.push((range, decoded)),
             Err(reason) if range.len() <= 1 => malformed.push(Malformed { record: range.start, reason }),
             Err(_) => {

@@ -9,16 +9,17 @@ use arrow::{
     array::{AsArray as _, RecordBatch, RecordBatchOptions},
     datatypes::{Field, FieldRef, Fields, Schema as ArrowSchema, SchemaRef},
 };
-use thalweg_formats::record::{DecodeRecords, Decoded};
-
-use super::{
-    binary::split_header,
-    column::Column,
-    options::NAME,
-    registry::Registry,
-    resolution::{Plan, Schemas, check_overlap},
-    schema::Schema,
+use thalweg_formats::{
+    avro::{
+        column::{Column, Precision},
+        plan::{Plan, Schemas},
+        resolution::check_overlap,
+        schema::Schema,
+    },
+    record::{DecodeRecords, Decoded},
 };
+
+use super::{header::split_header, options::NAME, registry::Registry};
 
 /// Decodes the keys or the values of a table. [`Registry::load`] must have seen the records first.
 pub struct ConfluentRecords {
@@ -51,7 +52,7 @@ impl DecodeRecords for ConfluentRecords {
     }
 
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, String> {
-        let mut row = Column::new(&self.row, String::new());
+        let mut row = Column::new(&self.row, String::new(), records.len());
         for record in records {
             let (id, mut datum) = split_header(record)?;
             let planned = match self.plans.entry(id) {
@@ -74,7 +75,7 @@ impl DecodeRecords for ConfluentRecords {
                 return Err(format!("it has {} bytes more than its schema {id} describes", datum.len()));
             }
         }
-        let columns = row.finish()?.as_struct().columns().to_vec();
+        let columns = row.finish(Precision::Checked)?.as_struct().columns().to_vec();
         let options = RecordBatchOptions::new().with_row_count(Some(records.len()));
         let rows = RecordBatch::try_new_with_options(Arc::clone(&self.rows), columns, &options);
         Ok(Decoded { rows: rows.map_err(|error| error.to_string())?, changes: None })

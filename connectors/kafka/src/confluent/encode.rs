@@ -7,22 +7,25 @@ use arrow::{
     buffer::OffsetBuffer,
     datatypes::{DataType, Decimal128Type, Fields, Float32Type, Float64Type, Int64Type, SchemaRef},
 };
-use bytes::Bytes;
 use thalweg_connector_core::error::{Error, Result};
 use thalweg_formats::{
-    avro::binary::{put_bytes, put_long},
-    record::EncodeRecords,
+    avro::{
+        binary::{put_bytes, put_long},
+        datum::encode_default,
+        rescale::Rescale,
+        resolution::by_name,
+        schema::{RecordField, Schema, Type, TypeId, field_path},
+    },
+    record::{EncodeRecords, Encoded},
     schema::{cast, type_text},
 };
 
 use super::{
-    binary::{MAGIC, encode_default},
     decode::fit_root,
-    mapping::{Rescale, derive_schema, field_path},
+    header::MAGIC,
+    mapping::derive_schema,
     options::{ConfluentOptions, NAME},
     registry::Registry,
-    resolution::by_name,
-    schema::{RecordField, Schema, Type, TypeId},
 };
 
 /// Appends the value of one row of an array.
@@ -78,7 +81,7 @@ struct ConfluentEncoder {
 }
 
 impl EncodeRecords for ConfluentEncoder {
-    fn encode(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Vec<Bytes>> {
+    fn encode_all(&mut self, rows: &RecordBatch, _weights: Option<&Int64Array>) -> Result<Encoded> {
         let failed =
             |reason| Error::Invalid(format!("cannot write a row to subject `{}`: {reason}", self.subject));
         // The batch's own names are those of the query, or have the key's prefix.
@@ -89,16 +92,14 @@ impl EncodeRecords for ConfluentEncoder {
         let row = StructArray::try_new_with_length(fields, rows.columns().to_vec(), None, rows.num_rows());
         let row: ArrayRef = Arc::new(row.map_err(|error| Error::Rows(error.into()))?);
         let put_row = put(&self.schema, self.schema.root, &row, "").map_err(failed)?;
-        let (mut output, mut ranges) = (Vec::new(), Vec::with_capacity(rows.num_rows()));
+        let mut records = Encoded::default();
         for row in 0..rows.num_rows() {
-            let start = output.len();
-            output.push(MAGIC);
-            output.extend(self.id.to_be_bytes());
-            put_row(row, &mut output).map_err(failed)?;
-            ranges.push(start..output.len());
+            records.bytes.push(MAGIC);
+            records.bytes.extend(self.id.to_be_bytes());
+            put_row(row, &mut records.bytes).map_err(failed)?;
+            records.end_record();
         }
-        let output = Bytes::from(output);
-        Ok(ranges.into_iter().map(|range| output.slice(range)).collect())
+        Ok(records)
     }
 }
 

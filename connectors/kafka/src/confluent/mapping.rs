@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Fields, TimeUnit};
 use serde_json::{Value, json};
-use thalweg_formats::schema::{children, type_text};
-
-use super::schema::{RecordField, Schema, Type, TypeId};
+use thalweg_formats::{
+    avro::schema::{RecordField, Schema, Type, TypeId, field_path},
+    schema::{children, type_text},
+};
 
 /// Flink's names are kept, so that its jobs and ours can write to one subject.
 const NAMESPACE: &str = "org.apache.flink.avro.generated";
@@ -74,11 +75,6 @@ fn is_avro_name(name: &str) -> bool {
         && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
 }
 
-/// Names a nested field in a message, as in `address.city`.
-pub fn field_path(parent: &str, name: &str) -> String {
-    if parent.is_empty() { name.to_owned() } else { format!("{parent}.{name}") }
-}
-
 /// Returns a column for each field of the schema's root record. All are nullable, because other versions of the
 /// schema may lack them.
 pub fn infer_columns(schema: &Schema) -> Vec<Field> {
@@ -128,37 +124,4 @@ fn sql_type(schema: &Schema, id: TypeId, outer: &mut Vec<TypeId>) -> Option<Data
     };
     outer.pop();
     Some(data_type)
-}
-
-/// Converts a number between two units of time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rescale {
-    multiplier: i64,
-    divisor: i64,
-}
-
-impl Rescale {
-    pub const NONE: Self = Self { multiplier: 1, divisor: 1 };
-
-    /// Converts from one unit to another.
-    pub fn between(from: TimeUnit, to: TimeUnit) -> Self {
-        let per_second = |unit| match unit {
-            TimeUnit::Second => 1,
-            TimeUnit::Millisecond => 1_000,
-            TimeUnit::Microsecond => 1_000_000,
-            TimeUnit::Nanosecond => 1_000_000_000_i64,
-        };
-        let (from, to) = (per_second(from), per_second(to));
-        Self { multiplier: (to / from).max(1), divisor: (from / to).max(1) }
-    }
-
-    /// Cuts off the digits beyond the new unit. Returns `None` on overflow.
-    #[inline]
-    pub fn apply(self, value: i64) -> Option<i64> {
-        if self.divisor == 1 {
-            value.checked_mul(self.multiplier)
-        } else {
-            Some(value.div_euclid(self.divisor))
-        }
-    }
 }

@@ -2,13 +2,10 @@
 //! schema, and one Avro datum.
 //!
 //! One topic holds records of many schemas, so each is decoded straight into the table's columns by a plan for
-//! its id. `arrow-avro` ends a batch at each change of schema, and cannot skip a field of a recursive type.
+//! its id.
 
-mod schema;
-mod binary;
+mod header;
 mod mapping;
-mod column;
-mod resolution;
 mod options;
 mod registry;
 mod decode;

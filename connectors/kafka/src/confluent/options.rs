@@ -7,9 +7,8 @@ use thalweg_connector_core::{
     error::{Error, Result},
     options::{OptionSpec, TableOptions, ValueType, option, refused},
 };
+use thalweg_formats::avro::schema::Schema;
 use thalweg_graph::secret::is_sealed;
-
-use super::schema::Schema;
 
 /// The value of the `format` option.
 pub const NAME: &str = "avro-confluent";

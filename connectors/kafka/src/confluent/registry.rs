@@ -15,6 +15,7 @@ use thalweg_connector_core::{
     error::{Error, Result},
     outage,
 };
+use thalweg_formats::avro::schema::Schema;
 use thalweg_net::{
     Backoff, KeyStore,
     error::root_cause,
@@ -23,10 +24,9 @@ use thalweg_net::{
 };
 
 use super::{
-    binary::split_header,
+    header::split_header,
     mapping::infer_columns,
     options::{ConfluentOptions, KEYSTORE, TRUSTSTORE},
-    schema::Schema,
 };
 use crate::error::KafkaError;
 

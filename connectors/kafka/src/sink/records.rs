@@ -12,7 +12,7 @@ use thalweg_formats::record::EncodeRecords;
 use thalweg_graph::table::SinkDescriptor;
 use thalweg_plan::stream::changelog::is_updating;
 
-use super::{producer::Record, written_metadata::WrittenMetadata};
+use super::{producer::Records, written_metadata::WrittenMetadata};
 use crate::{
     columns::{ColumnSource, RecordSchemas},
     options::KafkaOptions,
@@ -70,7 +70,7 @@ impl RecordEncoder {
     }
 
     /// Encodes a batch in row order. An updating batch has its weights in the last column.
-    pub fn encode(&mut self, rows: &RecordBatch) -> Result<Vec<Record>> {
+    pub fn encode(&mut self, rows: &RecordBatch) -> Result<Records> {
         let weights = match is_updating(&rows.schema()) {
             true => Some(rows.column(rows.num_columns() - 1).as_primitive::<Int64Type>().clone()),
             false => None,
@@ -82,19 +82,7 @@ impl RecordEncoder {
         }
     }
 
-    /// Returns a record for each row, with its key and metadata but no value.
-    fn tombstones(&mut self, rows: &RecordBatch) -> Result<Vec<Record>> {
-        let mut records = vec![Record::default(); rows.num_rows()];
-        if let Some((columns, encoder)) = &mut self.key {
-            for (record, key) in records.iter_mut().zip(encoder.encode(&project(rows, columns)?, None)?) {
-                record.key = Some(key);
-            }
-        }
-        self.metadata.apply(rows, &mut records)?;
-        Ok(records)
-    }
-
-    fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
+    fn rows(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Records> {
         if weights.is_some_and(|weights| weights.values().iter().any(|weight| *weight < 0)) {
             return Err(Error::Invalid(
                 "the query retracts rows, which connector `kafka` cannot write in this format; use \
@@ -106,34 +94,38 @@ impl RecordEncoder {
     }
 
     /// Returns a record for each row, or with `weights` for each unit of a row's weight.
-    fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
-        let mut records = self.tombstones(rows)?;
-        if let Some(weights) = weights {
-            let repeated = |(record, weight): (Record, &i64)| {
-                std::iter::repeat_n(record, weight.unsigned_abs() as usize)
-            };
-            records = records.into_iter().zip(weights.values()).flat_map(repeated).collect();
+    fn changes(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Records> {
+        let mut records = Records::default();
+        if let Some((columns, encoder)) = &mut self.key {
+            records.keys = Some(encoder.encode_all(&project(rows, columns)?, None)?);
         }
-        let values = self.value.1.encode(&project(rows, &self.value.0)?, weights)?;
-        for (record, value) in records.iter_mut().zip(values) {
-            record.value = Some(value);
+        self.metadata.apply(rows, &mut records)?;
+        records.values = self.value.1.encode_all(&project(rows, &self.value.0)?, weights)?;
+        records.selection = weights.map(|weights| {
+            let repeated = |row| std::iter::repeat_n(row, weights.value(row).unsigned_abs() as usize);
+            (0..weights.len()).flat_map(repeated).zip((0..).map(Some)).collect()
+        });
+        // Without this, an encoder that drops rows would pair keys with the values of other rows.
+        let expected = records.selection.as_ref().map_or(rows.num_rows(), Vec::len);
+        if records.values.count() != expected
+            || records.keys.as_ref().is_some_and(|keys| keys.count() != rows.num_rows())
+        {
+            return Err(Error::Internal("the format has not written one record for each row".to_owned()));
         }
         Ok(records)
     }
 
     /// Compacts an updating batch to one record per key: the new row, or a tombstone.
-    fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Vec<Record>> {
+    fn upserts(&mut self, rows: &RecordBatch, weights: Option<&Int64Array>) -> Result<Records> {
         let mut records = self.changes(rows, None)?;
         if weights.is_none() {
             return Ok(records);
         }
-        let keys: Vec<Option<&[u8]>> = records.iter().map(|record| record.key.as_deref()).collect();
-        let last = last_of_each_key(&keys, &records, weights);
-        let take = |(row, exists): (usize, bool)| {
-            let record = std::mem::take(&mut records[row]);
-            if exists { record } else { Record { value: None, ..record } }
-        };
-        Ok(last.into_iter().map(take).collect())
+        let keys: Vec<Option<&[u8]>> = records.iter().map(|record| record.key).collect();
+        let last = last_of_each_key(&keys, &Vec::from_iter(records.iter()), weights);
+        records.selection =
+            Some(last.into_iter().map(|(row, exists)| (row, exists.then_some(row))).collect());
+        Ok(records)
     }
 }
 

@@ -21,7 +21,7 @@ use thalweg_plan::{
     sql_type::SqlType,
 };
 
-use super::producer::Record;
+use super::producer::Records;
 use crate::metadata::Metadata;
 
 /// The positions of the metadata columns in the sink's rows.
@@ -62,8 +62,8 @@ impl WrittenMetadata {
             .collect()
     }
 
-    /// Sets the metadata of `records`, of which there is one for each row.
-    pub fn apply(&self, rows: &RecordBatch, records: &mut [Record]) -> Result<()> {
+    /// Sets the metadata of each row.
+    pub fn apply(&self, rows: &RecordBatch, records: &mut Records) -> Result<()> {
         if let Some(position) = self.timestamp {
             set_timestamps(rows.column(position), self.zone, records)?;
         }
@@ -71,26 +71,26 @@ impl WrittenMetadata {
     }
 }
 
-fn set_timestamps(column: &ArrayRef, zone: Zone, records: &mut [Record]) -> Result<()> {
+fn set_timestamps(column: &ArrayRef, zone: Zone, records: &mut Records) -> Result<()> {
     let mut times = cast(column, &DataType::Timestamp(TimeUnit::Millisecond, None))?;
     if matches!(column.data_type(), DataType::Timestamp(_, None)) {
         times =
             conversion::cast(&times, &SqlType::TimestampLtz(3).to_arrow(), &Session { zone, lenient: false })
                 .map_err(Error::Rows)?;
     }
-    for (record, time_ms) in records.iter_mut().zip(times.as_primitive::<TimestampMillisecondType>()) {
+    for time_ms in times.as_primitive::<TimestampMillisecondType>() {
         if let Some(early_ms) = time_ms.filter(|time_ms| *time_ms < 0) {
             return Err(Error::Invalid(format!(
                 "a Kafka record cannot have the timestamp {early_ms} ms, which is before 1970; write NULL to \
                  the metadata `timestamp` for the current time"
             )));
         }
-        record.timestamp_ms = time_ms;
+        records.timestamps_ms.push(time_ms);
     }
     Ok(())
 }
 
-fn set_headers(column: &ArrayRef, records: &mut [Record]) -> Result<()> {
+fn set_headers(column: &ArrayRef, records: &mut Records) -> Result<()> {
     let maps = column.as_map();
     let names = cast(maps.keys(), &DataType::Utf8)?;
     let names = names.as_string::<i32>();
@@ -101,8 +101,9 @@ fn set_headers(column: &ArrayRef, records: &mut [Record]) -> Result<()> {
         value: values.is_valid(entry).then(|| Bytes::copy_from_slice(values.value(entry))),
     };
     let offsets = maps.value_offsets();
-    for (row, record) in records.iter_mut().enumerate().filter(|(row, _)| maps.is_valid(*row)) {
-        record.headers = (offsets[row] as usize..offsets[row + 1] as usize).map(header).collect();
+    records.headers = vec![Vec::new(); maps.len()];
+    for row in (0..maps.len()).filter(|row| maps.is_valid(*row)) {
+        records.headers[row] = (offsets[row] as usize..offsets[row + 1] as usize).map(header).collect();
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 //! can. Only the rows that are left are looked up, and pages without any are not even decompressed.
 
 mod snappy_numbers;
-mod snappy;
+pub(crate) mod snappy;
 mod unpack;
 mod validity;
 mod hybrid;

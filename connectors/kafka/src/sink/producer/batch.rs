@@ -1,5 +1,7 @@
 //! Kafka's record batch (message format 2), built in one buffer.
 
+use std::io::{self, Write as _};
+
 use bytes::{BufMut as _, Bytes};
 use krafka::{
     __private::{
@@ -19,20 +21,22 @@ const CHECKSUM_END: usize = 21;
 /// The most that a record takes besides its key, value and headers: six varints and a byte.
 const RECORD_OVERHEAD_MAX: usize = 36;
 const MAGIC: u8 = 2;
-const ZSTD: u8 = 4;
+/// The magic number and the two versions with which Java's client begins Snappy's blocks, and their size.
+const SNAPPY_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
+const SNAPPY_BLOCK_BYTES: usize = 32 << 10;
 const IS_TRANSACTIONAL: i16 = 1 << 4;
 
 /// A Kafka record. One without a value is a tombstone.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Record {
-    pub key: Option<Bytes>,
-    pub value: Option<Bytes>,
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Record<'a> {
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
     /// `None` for the time at which the record is sent.
     pub timestamp_ms: Option<i64>,
-    pub headers: Vec<RecordHeader>,
+    pub headers: &'a [RecordHeader],
 }
 
-impl Record {
+impl Record<'_> {
     /// Returns the length of the key, the value and the encoded headers.
     pub fn bytes(&self) -> usize {
         let encoded = |part: Option<&[u8]>| varint_bytes(length(part)) + part.map_or(0, <[u8]>::len);
@@ -40,9 +44,7 @@ impl Record {
             .headers
             .iter()
             .map(|header| encoded(Some(&header.key[..])) + encoded(header.value.as_deref()));
-        headers.sum::<usize>()
-            + self.key.as_ref().map_or(0, Bytes::len)
-            + self.value.as_ref().map_or(0, Bytes::len)
+        headers.sum::<usize>() + self.key.map_or(0, <[u8]>::len) + self.value.map_or(0, <[u8]>::len)
     }
 }
 
@@ -90,27 +92,25 @@ impl Batch {
     }
 
     /// Returns whether the whole batch stays within `bytes_max` with one more record.
-    pub fn has_room(&self, record: &Record, bytes_max: usize) -> bool {
+    pub fn has_room(&self, record: &Record<'_>, bytes_max: usize) -> bool {
         HEADER_BYTES + self.bytes() + RECORD_OVERHEAD_MAX + record.bytes() <= bytes_max
     }
 
     /// Appends a record.
-    pub fn push(&mut self, record: &Record, epoch_ms: i64) {
+    pub fn push(&mut self, record: &Record<'_>, epoch_ms: i64) {
         let (delay_ms, offset) = (epoch_ms - self.first.epoch_ms, i64::from(self.count));
         let headers = record.headers.len() as i64;
-        let varints =
-            [delay_ms, offset, length(record.key.as_deref()), length(record.value.as_deref()), headers]
-                .map(varint_bytes);
+        let varints = [delay_ms, offset, length(record.key), length(record.value), headers].map(varint_bytes);
         let out = &mut self.records;
         // The attributes take one byte.
         put_long(out, (1 + varints.iter().sum::<usize>() + record.bytes()) as i64);
         out.push(0);
         put_long(out, delay_ms);
         put_long(out, offset);
-        put_part(record.key.as_deref(), out);
-        put_part(record.value.as_deref(), out);
+        put_part(record.key, out);
+        put_part(record.value, out);
         put_long(out, headers);
-        for header in &record.headers {
+        for header in record.headers {
             put_part(Some(&header.key[..]), out);
             put_part(header.value.as_deref(), out);
         }
@@ -140,39 +140,62 @@ impl Batch {
         with_checksum(out)
     }
 
-    /// Returns the records again, to put them into smaller batches.
-    pub fn into_records(self) -> Result<Vec<(Record, SendTime)>, KrafkaError> {
-        let decoded = RecordBatch::decode(&mut self.encode(BatchSequence::NONE))?;
-        let records = decoded.records.into_iter().map(|record| {
-            let arrival = SendTime { epoch_ms: self.first.epoch_ms + record.timestamp_delta, ..self.first };
-            (
-                Record {
-                    key: record.key,
-                    value: record.value,
-                    timestamp_ms: Some(arrival.epoch_ms),
-                    headers: record.headers,
-                },
-                arrival,
-            )
-        });
-        Ok(records.collect())
+    /// Calls `visit` with each record, to put them into smaller batches.
+    pub fn for_each_record(&self, mut visit: impl FnMut(&Record<'_>, SendTime)) -> Result<(), KrafkaError> {
+        for decoded in RecordBatch::decode(&mut self.encode(BatchSequence::NONE))?.records {
+            let arrival = SendTime { epoch_ms: self.first.epoch_ms + decoded.timestamp_delta, ..self.first };
+            let record = Record {
+                key: decoded.key.as_deref(),
+                value: decoded.value.as_deref(),
+                timestamp_ms: Some(arrival.epoch_ms),
+                headers: &decoded.headers,
+            };
+            visit(&record, arrival);
+        }
+        Ok(())
     }
 }
 
-/// Compresses an encoded batch. The library does so only for batches in its own form.
-pub fn compress(mut batch: Bytes, compression: Compression) -> Result<Bytes, KrafkaError> {
-    if compression != Compression::Zstd {
-        return RecordBatch::decode(&mut batch)?.with_compression(compression).encode();
-    }
-    // The library's own feature would add zstd's legacy decoders to the binary.
-    let records = zstd::bulk::compress(&batch[HEADER_BYTES..], zstd::DEFAULT_COMPRESSION_LEVEL)
-        .map_err(|error| KrafkaError::compression(error.to_string()))?;
+/// Compresses an encoded batch. The library would need an object for each record.
+pub fn compress(batch: Bytes, compression: Compression) -> Result<Bytes, KrafkaError> {
+    let plain = &batch[HEADER_BYTES..];
+    let (codec, records) = match compression {
+        Compression::Gzip => (1, gzip(plain)),
+        Compression::Snappy => (2, snappy(plain)),
+        Compression::Lz4 => (3, lz4(plain)),
+        Compression::Zstd => (4, zstd::bulk::compress(plain, zstd::DEFAULT_COMPRESSION_LEVEL)),
+        _ => return Ok(batch),
+    };
+    let records = records.map_err(|error| KrafkaError::compression(error.to_string()))?;
     let mut out = [&batch[..HEADER_BYTES], records.as_slice()].concat();
     let bytes = (out.len() - LENGTH_END) as i32;
     out[LENGTH_END - 4..LENGTH_END].copy_from_slice(&bytes.to_be_bytes());
     // The codec is in the low byte of the attributes.
-    out[CHECKSUM_END + 1] |= ZSTD;
+    out[CHECKSUM_END + 1] |= codec;
     Ok(with_checksum(out))
+}
+
+fn gzip(plain: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+    encoder.write_all(plain)?;
+    encoder.finish()
+}
+
+fn snappy(plain: &[u8]) -> io::Result<Vec<u8>> {
+    let mut out = SNAPPY_HEADER.to_vec();
+    let mut encoder = snap::raw::Encoder::new();
+    for block in plain.chunks(SNAPPY_BLOCK_BYTES) {
+        let block = encoder.compress_vec(block)?;
+        out.put_u32(block.len() as u32);
+        out.extend(block);
+    }
+    Ok(out)
+}
+
+fn lz4(plain: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = lz4_flex::frame::FrameEncoder::new(Vec::new());
+    encoder.write_all(plain)?;
+    Ok(encoder.finish()?)
 }
 
 fn with_checksum(mut batch: Vec<u8>) -> Bytes {
@@ -211,6 +234,7 @@ mod tests {
         fn a_batch_is_encoded_as_by_the_client_library(
             records in vec((part(), part(), vec(part(), 0..3), -100..100_000_i64), 1..80),
             is_transactional: bool,
+            codec in (1..=4_u8).prop_map(|codec| Compression::from_u8(codec).unwrap()),
         ) {
             let first = SendTime { epoch_ms: 1_700_000_000_000, instant: Instant::now() };
             let (mut ours, mut theirs) = (Batch::new(first, 0), RecordBatch::new());
@@ -223,16 +247,17 @@ mod tests {
                 theirs.add_record(record.with_timestamp_delta(delay_ms).with_offset_delta(offset));
                 theirs.last_offset_delta = offset;
                 theirs.max_timestamp = theirs.max_timestamp.max(first.epoch_ms + delay_ms);
-                ours.push(&Record { key, value, timestamp_ms: None, headers }, first.epoch_ms + delay_ms);
+                let record = Record { key: key.as_deref(), value: value.as_deref(), timestamp_ms: None, headers: &headers };
+                ours.push(&record, first.epoch_ms + delay_ms);
             }
             (theirs.producer_id, theirs.producer_epoch, theirs.base_sequence) = (5, 6, 7);
             theirs.partition_leader_epoch = -1;
             theirs.attributes.is_transactional = is_transactional;
             let stamp = BatchSequence { producer_id: 5, epoch: 6, sequence: 7, is_transactional };
             prop_assert_eq!(ours.encode(stamp), theirs.encode().unwrap());
-            let mut compressed = compress(ours.encode(stamp), Compression::Zstd).unwrap();
+            let mut compressed = compress(ours.encode(stamp), codec).unwrap();
             let decoded = RecordBatch::decode(&mut compressed).unwrap();
-            prop_assert_eq!(decoded.attributes.compression, Compression::Zstd);
+            prop_assert_eq!(decoded.attributes.compression, codec);
             prop_assert_eq!(decoded.with_compression(Compression::None).encode().unwrap(), ours.encode(stamp));
         }
     }

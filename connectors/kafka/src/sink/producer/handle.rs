@@ -11,9 +11,9 @@ use tokio::{
 };
 
 use super::{
-    batch::Record,
     identity::Identity,
     partitioner::Partitioner,
+    records::Records,
     request::Destination,
     sender::{Command, Sender},
 };
@@ -42,13 +42,13 @@ impl Producer {
 
     /// Hands records over for sending, and returns the length of their keys and values. Waits while the
     /// buffer is full.
-    pub async fn send(&self, records: Vec<Record>, partitioner: &mut Partitioner) -> Result<u64> {
+    pub async fn send(&self, records: Records, partitioner: &mut Partitioner) -> Result<u64> {
         let Destination { kafka, topic, settings, .. } = &*self.destination;
-        settings.check_record(records.iter().map(Record::bytes).max().unwrap_or(0))?;
-        let bytes: usize = records.iter().map(Record::bytes).sum();
+        settings.check_record(records.iter().map(|record| record.bytes()).max().unwrap_or(0))?;
+        let bytes: usize = records.iter().map(|record| record.bytes()).sum();
         let count = kafka_metadata(kafka).ensure_partition_count(topic, settings.block_timeout).await;
         let count = count.map_err(|error| self.error(error))?;
-        let partitions = records.iter().map(|record| partitioner.partition(record, count)).collect();
+        let partitions = records.iter().map(|record| partitioner.partition(&record, count)).collect();
         match timeout(settings.block_timeout, self.commands.send(Command::Send(records, partitions))).await {
             Ok(Ok(())) => Ok(bytes as u64),
             Ok(Err(_)) => Err(self.stopped()),

@@ -6,6 +6,7 @@
 
 mod settings;
 mod batch;
+mod records;
 mod partitioner;
 mod identity;
 mod request;
@@ -14,6 +15,6 @@ mod sender;
 mod handle;
 
 pub use self::{
-    batch::Record, handle::Producer, identity::Identity, partitioner::Partitioner, request::Destination,
+    handle::Producer, identity::Identity, partitioner::Partitioner, records::Records, request::Destination,
     settings::Settings,
 };

@@ -32,9 +32,9 @@ impl Partitioner {
     }
 
     /// Returns the partition of the next record, for a topic with `partitions` of them.
-    pub fn partition(&mut self, record: &Record, partitions: usize) -> usize {
+    pub fn partition(&mut self, record: &Record<'_>, partitions: usize) -> usize {
         let turn = self.turn;
-        match (self.kind, &record.key) {
+        match (self.kind, record.key) {
             (SinkPartitioner::Default, Some(key)) => {
                 return (murmur2(key) & 0x7fff_ffff) as usize % partitions;
             }
@@ -59,7 +59,7 @@ mod tests {
     fn records_without_a_key_rotate_in_batches() {
         let settings = Settings::with(&[("batch.size", "300")]).unwrap();
         let mut partitioner = Partitioner::new(SinkPartitioner::Default, 0, &settings);
-        let record = Record { value: Some(vec![0; 100].into()), ..Record::default() };
+        let record = Record { value: Some(&[0; 100]), ..Record::default() };
         let chosen: Vec<usize> = (0..12).map(|_| partitioner.partition(&record, 3)).collect();
         let expected: Vec<usize> = (0..12).map(|record| (chosen[0] + record / 3) % 3).collect();
         assert_eq!(chosen, expected);

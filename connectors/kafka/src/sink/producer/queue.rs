@@ -59,7 +59,7 @@ impl Queue {
     }
 
     /// Appends a record to the newest batch, or to a new one.
-    pub fn push(&mut self, record: &Record, arrival: SendTime) {
+    pub fn push(&mut self, record: &Record<'_>, arrival: SendTime) {
         let may_grow = self.batches.len() > 1 || self.head == Head::Unsent;
         let open =
             self.batches.back_mut().filter(|open| may_grow && open.has_room(record, self.batch_bytes_max));
@@ -143,9 +143,7 @@ impl Queue {
     fn halve(&mut self) -> Result<(), KrafkaError> {
         (self.batch_bytes_max, self.bytes, self.head) = (self.batches[0].bytes() / 2, 0, Head::Unsent);
         for batch in std::mem::take(&mut self.batches) {
-            for (record, arrival) in batch.into_records()? {
-                self.push(&record, arrival);
-            }
+            batch.for_each_record(|record, arrival| self.push(record, arrival))?;
         }
         Ok(())
     }
@@ -206,7 +204,7 @@ mod tests {
 
         fn push(&mut self, records: usize) {
             for _ in 0..records {
-                let record = Record { value: Some(vec![0; 100].into()), ..Record::default() };
+                let record = Record { value: Some(&[0; 100]), ..Record::default() };
                 self.queue.push(&record, SendTime { epoch_ms: 0, instant: self.start });
             }
         }

@@ -15,9 +15,10 @@ use tokio::{
 };
 
 use super::{
-    batch::{Record, SendTime},
+    batch::SendTime,
     identity::Identity,
     queue::Queue,
+    records::Records,
     request::{Destination, EncodedBatch, Outcome, PARCEL_OVERHEAD, Request},
 };
 use crate::sink::committable::SampleRecord;
@@ -25,7 +26,7 @@ use crate::sink::committable::SampleRecord;
 /// What a producer asks of its sender.
 pub enum Command {
     /// Records, and the partition of each.
-    Send(Vec<Record>, Vec<usize>),
+    Send(Records, Vec<usize>),
     /// Asks for an answer once all records are acknowledged, with the position of one of them.
     Flush(oneshot::Sender<Option<SampleRecord>>),
 }
@@ -123,7 +124,7 @@ impl Sender {
         let _ = done.send(sample);
     }
 
-    fn push(&mut self, records: &[Record], partitions: &[usize]) {
+    fn push(&mut self, records: &Records, partitions: &[usize]) {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let arrival = SendTime { epoch_ms: since_epoch.as_millis() as i64, instant: Instant::now() };
         for (record, &partition) in records.iter().zip(partitions) {
@@ -135,7 +136,7 @@ impl Sender {
                 ));
             }
             let epoch_ms = record.timestamp_ms.unwrap_or(arrival.epoch_ms);
-            self.queues[partition].push(record, SendTime { epoch_ms, ..arrival });
+            self.queues[partition].push(&record, SendTime { epoch_ms, ..arrival });
         }
         self.last_arrival = Some(Instant::now());
     }

@@ -1,62 +1,15 @@
-//! Schema resolution: plans how the values of a writer's schema are read into the table's columns, and reads them.
+//! Schema resolution: plans how the values of a writer's schema are read into the table's columns.
 
 use arrow::datatypes::{DataType, Field, Fields};
-use thalweg_formats::{
-    avro::binary::{take_array, take_items, take_long},
-    schema::{children, listed, match_fields, type_text},
-};
 
 use super::{
-    binary::{encode_default, skip, take_choice, take_sized},
-    column::Column,
-    mapping::{Rescale, field_path},
-    schema::{RecordField, Schema, Type, TypeId},
+    column::DURATION_BYTES,
+    datum::encode_default,
+    plan::{FieldDefault, FieldPlan, Plan},
+    rescale::Rescale,
+    schema::{RecordField, Schema, Type, TypeId, field_path},
 };
-
-/// How to read one value into a column.
-#[derive(Debug)]
-pub enum Plan {
-    Null,
-    Boolean,
-    Integer(Rescale),
-    IntegerAsFloat,
-    IntegerAsDecimal {
-        factor: i128,
-    },
-    Float,
-    Double,
-    Bytes {
-        size: Option<usize>,
-    },
-    Decimal {
-        size: Option<usize>,
-        factor: i128,
-    },
-    Enum(Vec<String>),
-    Array(Box<Plan>),
-    Map(Box<Plan>),
-    /// A branch that does not fit the column is an error only in the records that use it.
-    Union(Vec<Result<Plan, String>>),
-    Record {
-        written: Vec<FieldPlan>,
-        defaults: Vec<FieldDefault>,
-    },
-}
-
-/// What becomes of one of the writer's fields.
-#[derive(Debug)]
-pub enum FieldPlan {
-    Skip(TypeId),
-    Read { child: usize, plan: Plan },
-}
-
-/// Fills a field that the writer lacks, by reading its encoded default.
-#[derive(Debug)]
-pub struct FieldDefault {
-    child: usize,
-    plan: Plan,
-    encoded: Vec<u8>,
-}
+use crate::schema::{children, listed, match_fields, type_text};
 
 /// The type that the option `schema` gives a column. It adds defaults and aliases.
 pub type ReaderType<'a> = Option<(&'a Schema, TypeId)>;
@@ -83,7 +36,7 @@ impl Plan {
         };
         let factor = |digits: i8| 10_i128.pow(digits.unsigned_abs().into());
         Ok(match (&writer[id], field.data_type()) {
-            (Type::Null, _) if field.is_nullable() => Plan::Null,
+            (Type::Null, column) if field.is_nullable() || column.is_null() => Plan::Null,
             (Type::Null, _) if path.is_empty() => return Err("it is null instead of a record".to_owned()),
             (Type::Null, _) => return Err(format!("it has null for column `{path}`, which is NOT NULL")),
             (Type::Union(branches), _) => {
@@ -116,9 +69,9 @@ impl Plan {
             (Type::Float, Float32 | Float64) => Plan::Float,
             (Type::Double, Float64) => Plan::Double,
             (Type::String, Utf8View | Binary) => Plan::Bytes { size: None },
-            (Type::Bytes(size), Utf8View | Binary) | (Type::Decimal { size, .. }, Binary) => {
-                Plan::Bytes { size: *size }
-            }
+            (Type::Bytes(size), Utf8View | Binary | DataType::FixedSizeBinary(_))
+            | (Type::Bytes(size @ Some(DURATION_BYTES)), DataType::Interval(_))
+            | (Type::Decimal { size, .. }, Binary) => Plan::Bytes { size: *size },
             (Type::Decimal { size, scale: from, .. }, Decimal128(_, to)) if *from <= to.unsigned_abs() => {
                 Plan::Decimal { size: *size, factor: factor(to - *from as i8) }
             }
@@ -170,86 +123,10 @@ impl Plan {
                 }
             });
         }
-        Ok(Plan::Record { written: plans, defaults })
+        let written =
+            plans.into_iter().zip(written).map(|(plan, field)| (plan.shortcut(writer, field.type_id), plan));
+        Ok(Plan::Record { written: written.collect(), defaults })
     }
-
-    /// Removes one value from `input` and appends it to `column`.
-    pub fn read(&self, input: &mut &[u8], column: &mut Column, schemas: Schemas<'_>) -> Result<(), String> {
-        let overflow = |column: &Column| {
-            format!(
-                "its value for column `{}` does not fit {}",
-                column.path,
-                type_text(column.field.data_type())
-            )
-        };
-        match self {
-            Plan::Null => {
-                column.push_null();
-                return Ok(());
-            }
-            Plan::Union(branches) => {
-                return take_choice(input, branches)?
-                    .as_ref()
-                    .map_err(String::clone)?
-                    .read(input, column, schemas);
-            }
-            Plan::Boolean => column.integers.push(take_array::<1>(input)?[0].into()),
-            Plan::Integer(rescale) => {
-                let value = rescale.apply(take_long(input)?).ok_or_else(|| overflow(column))?;
-                column.integers.push(value);
-            }
-            Plan::IntegerAsFloat => column.floats.push(take_long(input)? as f64),
-            Plan::IntegerAsDecimal { factor } => {
-                let value =
-                    i128::from(take_long(input)?).checked_mul(*factor).ok_or_else(|| overflow(column))?;
-                column.decimals.push(value);
-            }
-            Plan::Float => column.floats.push(f32::from_le_bytes(take_array(input)?).into()),
-            Plan::Double => column.floats.push(f64::from_le_bytes(take_array(input)?)),
-            Plan::Bytes { size } => column.push_bytes(take_sized(input, *size)?)?,
-            Plan::Decimal { size, factor } => {
-                let value = unscaled(take_sized(input, *size)?).and_then(|value| value.checked_mul(*factor));
-                let value = value.ok_or_else(|| overflow(column))?;
-                column.decimals.push(value);
-            }
-            Plan::Enum(symbols) => column.push_bytes(take_choice(input, symbols)?.as_bytes())?,
-            Plan::Array(item) => {
-                take_items(input, |input| item.read(input, &mut column.children[0], schemas))?;
-                column.end_items()?;
-            }
-            Plan::Map(value) => {
-                take_items(input, |input| {
-                    Plan::Bytes { size: None }.read(input, &mut column.children[0], schemas)?;
-                    value.read(input, &mut column.children[1], schemas)
-                })?;
-                column.end_items()?;
-            }
-            Plan::Record { written, defaults } => {
-                for field in written {
-                    match field {
-                        FieldPlan::Skip(id) => skip(input, schemas.writer, *id, 0)?,
-                        FieldPlan::Read { child, plan } => {
-                            plan.read(input, &mut column.children[*child], schemas)?
-                        }
-                    }
-                }
-                for FieldDefault { child, plan, encoded } in defaults {
-                    let schemas = Schemas { writer: schemas.reader, ..schemas };
-                    plan.read(&mut &encoded[..], &mut column.children[*child], schemas)?;
-                }
-            }
-        }
-        column.nulls.append_non_null();
-        Ok(())
-    }
-}
-
-/// The schemas to which a plan refers for the fields that it skips.
-#[derive(Clone, Copy)]
-pub struct Schemas<'a> {
-    pub writer: &'a Schema,
-    /// The schema in which defaults are encoded.
-    pub reader: &'a Schema,
 }
 
 /// Fails if the writer's record has none of `columns`. Its rows would be all NULL, so it describes something else.
@@ -289,13 +166,4 @@ fn reader_fields(reader: ReaderType<'_>) -> &[RecordField] {
         Some(Type::Record(fields)) => fields,
         _ => &[],
     }
-}
-
-/// Reads a big-endian number in two's complement. Returns `None` if it needs more than 128 bits.
-fn unscaled(bytes: &[u8]) -> Option<i128> {
-    let sign = if bytes.first().is_some_and(|first| *first >= 0x80) { -1 } else { 0 };
-    bytes.iter().try_fold(sign, |value: i128, byte| {
-        let shifted = value << 8;
-        (shifted >> 8 == value).then_some(shifted | i128::from(*byte))
-    })
 }

@@ -93,6 +93,19 @@ impl Schema {
         }
     }
 
+    /// Returns whether the items of an array may take no bytes.
+    pub(super) fn has_empty_items(&self) -> bool {
+        // A record's fields mostly follow it. Any other counts as empty, which ends a recursion.
+        let mut is_empty = vec![true; self.types.len()];
+        for (id, own) in self.types.iter().enumerate().rev() {
+            is_empty[id] = match own {
+                Type::Record(fields) => fields.iter().all(|field| is_empty[field.type_id]),
+                other => matches!(other, Type::Null | Type::Bytes(Some(0))),
+            };
+        }
+        self.types.iter().any(|own| matches!(own, Type::Array(item) if is_empty[*item]))
+    }
+
     fn push(&mut self, added: Type) -> TypeId {
         self.types.push(added);
         self.types.len() - 1
@@ -196,6 +209,11 @@ impl Type {
         };
         name.to_owned()
     }
+}
+
+/// Names a nested field in a message, as in `address.city`.
+pub fn field_path(parent: &str, name: &str) -> String {
+    if parent.is_empty() { name.to_owned() } else { format!("{parent}.{name}") }
 }
 
 fn primitive(name: &str) -> Option<Type> {

@@ -1,28 +1,14 @@
-//! Confluent's header, and the parts of Avro's binary encoding that need a schema.
+//! The parts of Avro's binary encoding that need a schema.
 
 use serde_json::Value;
-use thalweg_formats::avro::binary::{
-    DecodeError, put_bytes, put_long, take, take_bytes, take_items, take_long,
+
+use super::{
+    binary::{DecodeError, put_bytes, put_long, take, take_bytes, take_items, take_long},
+    schema::{Schema, Type, TypeId},
 };
 
-use super::schema::{Schema, Type, TypeId};
-
-/// The first byte of every record.
-pub const MAGIC: u8 = 0;
 /// Limits the stack that a value of a recursive type takes.
 const DEPTH_MAX: usize = 256;
-
-/// Splits a record into the id of its schema and its datum.
-pub fn split_header(record: &[u8]) -> Result<(u32, &[u8]), String> {
-    match record {
-        [MAGIC, a, b, c, d, datum @ ..] => Ok((u32::from_be_bytes([*a, *b, *c, *d]), datum)),
-        [] | [MAGIC, ..] => Err(format!("its {} bytes are too few for the id of a schema", record.len())),
-        [other, ..] => Err(format!(
-            "it begins with the byte 0x{other:02x} instead of the magic byte 0x00, so it was not written \
-             through a schema registry"
-        )),
-    }
-}
 
 /// Removes a `fixed` of this size, or else a `string` or `bytes`.
 #[inline]

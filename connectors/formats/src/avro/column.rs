@@ -4,16 +4,30 @@ use std::sync::Arc;
 
 use arrow::{
     array::{
-        ArrayRef, BinaryArray, Decimal128Array, Float64Array, Int64Array, ListArray, MapArray,
-        NullBufferBuilder, StructArray,
+        ArrayRef, BinaryArray, Decimal128Array, Float64Array, Int64Array, IntervalMonthDayNanoArray,
+        ListArray, MapArray, NullArray, NullBufferBuilder, StringViewArray, StructArray,
     },
-    buffer::OffsetBuffer,
-    datatypes::{DataType, FieldRef},
+    buffer::{NullBuffer, OffsetBuffer},
+    datatypes::{DataType, FieldRef, IntervalMonthDayNano},
     error::ArrowError,
 };
-use thalweg_formats::schema::{cast, children, type_text};
 
-use super::mapping::field_path;
+use super::schema::field_path;
+use crate::{
+    schema::{cast, children, type_text},
+    views::Views,
+};
+
+/// The size of Avro's `duration`: months, days and milliseconds.
+pub(super) const DURATION_BYTES: usize = 12;
+
+/// Whether a decimal with more digits than its type is an error.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Precision {
+    Checked,
+    /// The type is the writer's own.
+    Trusted,
+}
 
 /// The values of a column or of a nested field. Its type decides which of the buffers are used.
 pub struct Column {
@@ -33,23 +47,31 @@ pub struct Column {
 }
 
 impl Column {
-    /// Creates an empty column.
-    pub fn new(field: &FieldRef, path: String) -> Self {
+    /// Creates an empty column with room for `rows` values.
+    pub fn new(field: &FieldRef, path: String, rows: usize) -> Self {
         let child = |child: &FieldRef| match field.data_type() {
-            DataType::Struct(_) => Self::new(child, field_path(&path, child.name())),
-            _ => Self::new(child, path.clone()),
+            DataType::Struct(_) => Self::new(child, field_path(&path, child.name()), rows),
+            _ => Self::new(child, path.clone(), rows),
         };
-        Self {
+        let mut column = Self {
             children: children(field.data_type()).iter().map(child).collect(),
             path,
             field: Arc::clone(field),
-            nulls: NullBufferBuilder::new(0),
+            nulls: NullBufferBuilder::new(rows),
             integers: Vec::new(),
             floats: Vec::new(),
             decimals: Vec::new(),
             bytes: Vec::new(),
             offsets: vec![0],
+        };
+        match field.data_type() {
+            DataType::Struct(_) => {}
+            other if has_offsets(other) => column.offsets.reserve(rows),
+            DataType::Float32 | DataType::Float64 => column.floats.reserve(rows),
+            DataType::Decimal128(..) => column.decimals.reserve(rows),
+            _ => column.integers.reserve(rows),
         }
+        column
     }
 
     /// Appends a string or bytes, without noting that the value is valid.
@@ -75,7 +97,7 @@ impl Column {
         self.nulls.append_null();
         match self.field.data_type() {
             DataType::Struct(_) => self.children.iter_mut().for_each(Self::push_null),
-            DataType::Utf8View | DataType::Binary | DataType::List(_) | DataType::Map(..) => {
+            other if has_offsets(other) => {
                 self.offsets.push(self.offsets[self.offsets.len() - 1]);
             }
             DataType::Float32 | DataType::Float64 => self.floats.push(0.0),
@@ -85,17 +107,22 @@ impl Column {
     }
 
     /// Builds the array. Fails if a value does not fit the column's type.
-    pub fn finish(mut self) -> Result<ArrayRef, String> {
-        let children = std::mem::take(&mut self.children).into_iter().map(Self::finish);
+    pub fn finish(mut self, precision: Precision) -> Result<ArrayRef, String> {
+        let children = std::mem::take(&mut self.children).into_iter().map(|child| child.finish(precision));
         let children = children.collect::<Result<_, _>>()?;
         let (path, field) = (std::mem::take(&mut self.path), Arc::clone(&self.field));
-        self.array(children).map_err(|_| match field.data_type() {
+        self.array(children, precision).map_err(|_| match field.data_type() {
             DataType::Utf8View => format!("its value for column `{path}` is not UTF-8"),
             other => format!("its value for column `{path}` does not fit {}", type_text(other)),
         })
     }
 
-    fn array(mut self, mut arrays: Vec<ArrayRef>) -> Result<ArrayRef, ArrowError> {
+    fn array(mut self, mut arrays: Vec<ArrayRef>, check: Precision) -> Result<ArrayRef, ArrowError> {
+        // Operators account for the capacity of a buffer.
+        self.integers.shrink_to_fit();
+        self.floats.shrink_to_fit();
+        self.decimals.shrink_to_fit();
+        self.offsets.shrink_to_fit();
         let (length, nulls) = (self.nulls.len(), self.nulls.finish());
         let (data_type, offsets) = (self.field.data_type(), OffsetBuffer::new(self.offsets.into()));
         let array: ArrayRef = match data_type {
@@ -109,7 +136,16 @@ impl Column {
                 let entries = StructArray::try_new(children(data_type).into(), arrays, None)?;
                 Arc::new(MapArray::try_new(Arc::clone(field), offsets, entries, nulls, *is_sorted)?)
             }
-            DataType::Utf8View | DataType::Binary => {
+            DataType::Null => Arc::new(NullArray::new(length)),
+            DataType::Utf8View => {
+                let strings = strings(&self.bytes, &offsets, nulls);
+                Arc::new(strings.ok_or_else(|| ArrowError::AvroError("a string is not UTF-8".to_owned()))?)
+            }
+            DataType::Interval(_) => {
+                let stored = BinaryArray::try_new(offsets, self.bytes.into(), nulls)?;
+                Arc::new(IntervalMonthDayNanoArray::from_iter(stored.iter().map(|bytes| duration(bytes?))))
+            }
+            DataType::Binary | DataType::FixedSizeBinary(_) => {
                 Arc::new(BinaryArray::try_new(offsets, self.bytes.into(), nulls)?)
             }
             DataType::Float32 | DataType::Float64 => {
@@ -118,7 +154,9 @@ impl Column {
             DataType::Decimal128(precision, scale) => {
                 let decimals = Decimal128Array::try_new(self.decimals.into(), nulls)?;
                 let decimals = decimals.with_precision_and_scale(*precision, *scale)?;
-                decimals.validate_decimal_precision(*precision)?;
+                if check == Precision::Checked {
+                    decimals.validate_decimal_precision(*precision)?;
+                }
                 Arc::new(decimals)
             }
             _ => Arc::new(Int64Array::try_new(self.integers.into(), nulls)?),
@@ -128,4 +166,28 @@ impl Column {
             _ => cast(&array, data_type),
         }
     }
+}
+
+fn has_offsets(data_type: &DataType) -> bool {
+    use DataType::{Binary, FixedSizeBinary, Interval, List, Map, Utf8View};
+    matches!(data_type, Utf8View | Binary | FixedSizeBinary(_) | Interval(_) | List(_) | Map(..))
+}
+
+fn strings(bytes: &[u8], offsets: &[i32], nulls: Option<NullBuffer>) -> Option<StringViewArray> {
+    let text = simdutf8::basic::from_utf8(bytes).ok()?;
+    let mut views = Views::default();
+    views.reserve(offsets.len() - 1);
+    for pair in offsets.windows(2) {
+        if !text.is_char_boundary(pair[1] as usize) {
+            return None;
+        }
+        views.push(text, pair[0] as usize, pair[1] as usize);
+    }
+    Some(views.finish(nulls))
+}
+
+fn duration(bytes: &[u8]) -> Option<IntervalMonthDayNano> {
+    let &[months, days, millis] = bytes.as_chunks().0 else { return None };
+    let nanos = i64::from(u32::from_le_bytes(millis)) * 1_000_000;
+    Some(IntervalMonthDayNano::new(i32::from_le_bytes(months), i32::from_le_bytes(days), nanos))
 }

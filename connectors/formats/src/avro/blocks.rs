@@ -1,0 +1,115 @@
+//! Decompresses the blocks of an Avro file, and decodes them into batches.
+
+use std::{io::Read, sync::Arc};
+
+use arrow::array::RecordBatch;
+use bytes::{Buf as _, Bytes};
+use flate2::{Decompress, FlushDecompress, Status};
+
+use super::{
+    binary::{MARKER_BYTES, take, take_bytes, take_long},
+    header::Header,
+    rows::RowReader,
+};
+use crate::parquet::decoding::snappy::{self, Content};
+
+/// The batches of some whole blocks.
+pub struct Blocks {
+    reader: Arc<RowReader>,
+    header: Header,
+    batch_rows: usize,
+    /// The blocks that are not open yet.
+    stored: Bytes,
+    /// What is left of the open block.
+    plain: Bytes,
+    rows_left: usize,
+    inflater: Option<Decompress>,
+}
+
+impl Blocks {
+    pub fn new(reader: Arc<RowReader>, header: Header, stored: Bytes, batch_rows: usize) -> Self {
+        Self { reader, header, batch_rows, stored, plain: Bytes::new(), rows_left: 0, inflater: None }
+    }
+
+    /// Returns the next batch, or `None` after the last.
+    pub fn next_batch(&mut self) -> Result<Option<RecordBatch>, String> {
+        if !self.has_rows()? {
+            return Ok(None);
+        }
+        let mut rows =
+            self.reader.start(self.batch_rows.min(self.rows_left.saturating_add(self.stored.len())));
+        let mut room = self.batch_rows;
+        while room > 0 && self.has_rows()? {
+            let count = room.min(self.rows_left);
+            let mut input = &self.plain[..];
+            for _ in 0..count {
+                self.reader.read(&mut input, &mut rows)?;
+            }
+            self.plain.advance(self.plain.len() - input.len());
+            self.rows_left -= count;
+            room -= count;
+        }
+        RowReader::finish(rows).map(Some)
+    }
+
+    /// Opens blocks until one has rows left.
+    fn has_rows(&mut self) -> Result<bool, String> {
+        while self.rows_left == 0 {
+            if !self.plain.is_empty() {
+                return Err("a block has more bytes than its rows take".to_owned());
+            }
+            if self.stored.is_empty() {
+                return Ok(false);
+            }
+            let mut rest = &self.stored[..];
+            self.rows_left = take_long(&mut rest)?.try_into().map_err(|_| "a block has a negative count")?;
+            let block = self.stored.slice_ref(take_bytes(&mut rest)?);
+            if take(&mut rest, MARKER_BYTES)? != self.header.marker() {
+                return Err("a block does not end with the sync marker".to_owned());
+            }
+            self.stored.advance(self.stored.len() - rest.len());
+            self.plain = self.decompress(block).ok_or("a compressed block is corrupt")?;
+            // Otherwise a count alone could give rows for ever.
+            if self.plain.is_empty() {
+                self.rows_left = 0;
+            }
+        }
+        Ok(true)
+    }
+
+    fn decompress(&mut self, block: Bytes) -> Option<Bytes> {
+        let plain = match self.header.codec.as_str() {
+            "null" => return Some(block),
+            "deflate" => inflate(self.inflater.get_or_insert_with(|| Decompress::new(false)), &block),
+            "snappy" => {
+                let (block, checksum) = block.split_last_chunk()?;
+                snappy::decompress(block, Content::Other)
+                    .filter(|plain| crc32fast::hash(plain).to_be_bytes() == *checksum)
+            }
+            "zstandard" => read_all(&mut zstd::Decoder::with_buffer(&block[..]).ok()?),
+            "bzip2" => read_all(&mut bzip2::bufread::BzDecoder::new(&block[..])),
+            "xz" => read_all(&mut liblzma::bufread::XzDecoder::new(&block[..])),
+            _ => None,
+        };
+        plain.map(Bytes::from)
+    }
+}
+
+fn inflate(inflater: &mut Decompress, block: &[u8]) -> Option<Vec<u8>> {
+    inflater.reset(false);
+    let mut plain = Vec::new();
+    loop {
+        plain.reserve(4 * block.len() + 1024);
+        let rest = &block[inflater.total_in() as usize..];
+        let status = inflater.decompress_vec(rest, &mut plain, FlushDecompress::None).ok()?;
+        if status == Status::StreamEnd || plain.len() < plain.capacity() {
+            // A stream that was flushed but not ended may still have all rows.
+            return (status == Status::StreamEnd || block.is_empty() || !plain.is_empty()).then_some(plain);
+        }
+    }
+}
+
+fn read_all(decoder: &mut dyn Read) -> Option<Vec<u8>> {
+    let mut plain = Vec::new();
+    decoder.read_to_end(&mut plain).ok().map(|_| plain)
+}

@@ -1,0 +1,82 @@
+//! Files that `arrow-avro` has written give the same rows, whichever fields are skipped.
+
+use arrow::{
+    array::{
+        ArrayRef, Decimal128Array, FixedSizeBinaryArray, Float64Array, Int64Array, IntervalMonthDayNanoArray,
+        StringArray,
+    },
+    datatypes::IntervalMonthDayNano,
+};
+use arrow_avro::{
+    compression::CompressionCodec,
+    writer::{WriterBuilder, format::AvroOcfFormat},
+};
+use futures::FutureExt as _;
+
+use super::*;
+use crate::schema::cast;
+
+/// Has numbers and strings of every encoded length.
+fn rows() -> RecordBatch {
+    let numbers = || {
+        (0..192).map(|row| {
+            [Some(i64::MAX), Some(i64::MIN + 0x1234_5678_9abc), None][row % 3].map(|n| n >> (row / 3))
+        })
+    };
+    let fixed = numbers().map(|n| n.map(i64::to_le_bytes));
+    let columns: [ArrayRef; 7] = [
+        Arc::new(Int64Array::from_iter(numbers())),
+        Arc::new(StringArray::from_iter(numbers().map(|n| Some("é".repeat(n?.leading_zeros() as usize))))),
+        Arc::new(Decimal128Array::from_iter(
+            numbers().map(|n| Some(i128::from(n?) * i128::from(n? / 2).abs())),
+        )),
+        Arc::new(Float64Array::from_iter(numbers().map(|n| Some(n? as f64)))),
+        Arc::new(FixedSizeBinaryArray::try_from_sparse_iter_with_size(fixed, 8).unwrap()),
+        Arc::new(IntervalMonthDayNanoArray::from_iter(
+            numbers().map(|n| n.and(Some(IntervalMonthDayNano::new(1, 2, 3_000_000)))),
+        )),
+        Arc::new(Int64Array::from_iter_values(0..192)),
+    ];
+    RecordBatch::try_from_iter(["a", "b", "c", "d", "e", "f", "g"].into_iter().zip(columns)).unwrap()
+}
+
+fn file(rows: &RecordBatch, codec: Option<CompressionCodec>) -> Vec<u8> {
+    let builder = WriterBuilder::new(rows.schema().as_ref().clone()).with_compression(codec);
+    let mut writer = builder.build::<_, AvroOcfFormat>(Vec::new()).unwrap();
+    writer.write_batches(&[&rows.slice(0, 100), &rows.slice(100, 92)]).unwrap();
+    writer.into_inner()
+}
+
+fn blocks(file: &[u8], wanted: &[usize]) -> Blocks {
+    let chunks = stream::iter([Ok(Bytes::copy_from_slice(file))]).boxed();
+    let file = ContainerFile::open("", chunks).now_or_never().unwrap().unwrap();
+    Blocks::new(file.row_reader(wanted).unwrap(), file.header, file.buffer.freeze(), 64)
+}
+
+#[test]
+fn each_field_is_read_alone_with_each_codec() {
+    use CompressionCodec::{Bzip2, Deflate, Snappy, Xz, ZStandard};
+    let rows = rows();
+    for codec in [None, Some(Deflate), Some(Snappy), Some(ZStandard), Some(Bzip2), Some(Xz)] {
+        let file = file(&rows, codec);
+        for (index, column) in rows.columns().iter().enumerate() {
+            let mut blocks = blocks(&file, &[index]);
+            for start in [0, 64, 128] {
+                let batch = blocks.next_batch().unwrap().unwrap();
+                assert_eq!(&cast(batch.column(0), column.data_type()).unwrap(), &column.slice(start, 64));
+            }
+            assert_eq!(blocks.next_batch(), Ok(None));
+        }
+    }
+}
+
+#[test]
+fn a_wrong_checksum_or_marker_is_noticed() {
+    for (from_end, reason) in [(1, "sync marker"), (17, "is corrupt")] {
+        let mut file = file(&rows(), Some(CompressionCodec::Snappy));
+        *file.iter_mut().nth_back(from_end - 1).unwrap() ^= 1;
+        let mut blocks = blocks(&file, &[0]);
+        blocks.next_batch().unwrap();
+        assert!(blocks.next_batch().unwrap_err().contains(reason));
+    }
+}

@@ -1,0 +1,88 @@
+//! Predicts the keys of objects.
+//!
+//! A key is usually followed by the same key as last time. So the text between two values is compared with the
+//! expected one, and only a key that differs is parsed and looked up.
+
+use datafusion::common::HashMap;
+use thalweg_plan::lanes::Lanes;
+
+use super::keys::Named;
+
+/// Beyond this many bytes all prefixes are forgotten, as some objects have data for keys.
+const BYTES_MAX: usize = 1 << 20;
+/// An index that no prefix has.
+pub const NONE: usize = usize::MAX;
+
+/// The text from the start of an object, or from the end of a value, to the next value: `,"name":`.
+pub struct Prefix {
+    /// The first bytes of `text`, and a bit for each lane behind its end.
+    head: [Lanes; 2],
+    padding: u32,
+    text: Box<[u8]>,
+    pub named: Named,
+    /// The prefix that last followed this one's value.
+    pub next: usize,
+}
+
+impl Prefix {
+    /// Returns the end of the prefix if it stands at `start`. It is not found in the last 32 bytes.
+    #[inline(always)]
+    pub fn end_in(&self, bytes: &[u8], start: usize) -> Option<usize> {
+        let head = bytes.get(start..start + 2 * Lanes::BYTES)?;
+        let low = Lanes::of(head).equal_each(self.head[0]);
+        let high = Lanes::of(&head[Lanes::BYTES..]).equal_each(self.head[1]);
+        let is_equal = u32::from(low) | u32::from(high) << Lanes::BYTES | self.padding == u32::MAX
+            && (self.padding != 0 || self.begins(&bytes[start..]));
+        is_equal.then_some(start + self.text.len())
+    }
+
+    #[cold]
+    fn begins(&self, bytes: &[u8]) -> bool {
+        bytes.starts_with(&self.text)
+    }
+}
+
+/// The prefixes that the objects of one row type had.
+#[derive(Default)]
+pub struct Prefixes {
+    pub all: Vec<Prefix>,
+    /// The prefix that the last object began with.
+    pub first: usize,
+    by_text: HashMap<Box<[u8]>, usize>,
+    bytes: usize,
+    /// The number of prefixes that were not the expected one.
+    #[cfg(test)]
+    pub misses: usize,
+}
+
+impl Prefixes {
+    /// Returns the index of `text`, and expects it after the prefix `last` from now on.
+    pub fn learn(&mut self, last: usize, text: &[u8], look_up: impl FnOnce() -> Named) -> usize {
+        #[cfg(test)]
+        {
+            self.misses += 1;
+        }
+        let index = self.by_text.get(text).copied().unwrap_or_else(|| {
+            self.all.push(Prefix {
+                head: [Lanes::of(text), Lanes::of(text.get(Lanes::BYTES..).unwrap_or_default())],
+                padding: (u64::MAX << text.len().min(2 * Lanes::BYTES)) as u32,
+                text: text.into(),
+                named: look_up(),
+                next: NONE,
+            });
+            self.bytes += size_of::<Prefix>() + 2 * text.len();
+            self.by_text.insert(text.into(), self.all.len() - 1);
+            self.all.len() - 1
+        });
+        *self.all.get_mut(last).map_or(&mut self.first, |last| &mut last.next) = index;
+        index
+    }
+
+    /// Bounds the memory. Must be called between objects.
+    #[inline]
+    pub fn trim(&mut self) {
+        if self.bytes > BYTES_MAX {
+            *self = Self::default();
+        }
+    }
+}

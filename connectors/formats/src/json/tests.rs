@@ -1,0 +1,71 @@
+//! The predicted keys change no answer, and spare the lookups.
+
+use std::sync::Arc;
+
+use arrow::{
+    array::AsArray as _,
+    datatypes::{DataType, Field, Schema},
+};
+use proptest::{collection::vec, prelude::*, sample::select};
+
+use super::{JsonDecoder, JsonOptions};
+
+fn decoder(field: Field, ignore_parse_errors: bool) -> JsonDecoder {
+    let options = JsonOptions { ignore_parse_errors, fail_on_missing_field: false };
+    JsonDecoder::new(options, Arc::new(Schema::new(vec![field])))
+}
+
+fn row(levels: usize) -> Field {
+    let integer = Field::new("i", DataType::Int64, true);
+    let fields =
+        [integer.clone(), Field::new("s", DataType::Utf8View, true), Field::new_list("l", integer, true)];
+    Field::new_struct("r", Vec::from_iter(fields.into_iter().chain(levels.checked_sub(1).map(row))), true)
+}
+
+fn value() -> impl Strategy<Value = String> {
+    let scalar = r#"null|true|false|-?[0-9]{1,3}(\.5|e1)?|[0-9]{15,35}|\[1?\]|"[aé]{0,40}(\\")?""#;
+    scalar.prop_recursive(4, 200, 4, |inner| {
+        let entry = (select(&["r", "r", "R", "i", "I", "s", "l", "other"][..]), " ?", inner);
+        let entry = entry.prop_map(|(key, space, value)| format!("\"{key}\":{space}{value}"));
+        vec(entry, 0..5).prop_map(|entries| format!("{{{}}}", entries.join(",")))
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+
+    /// The rows of an array are read from the tape, without any prediction.
+    #[test]
+    fn rows_are_read_as_within_an_array(values in vec(value(), 1..5), is_lenient: bool) {
+        let array = format!("{{\"r\":[{}]}}", values.join(","));
+        let mut model = decoder(Field::new_list("r", row(2), true), is_lenient);
+        let expected = model.decode_each(&[array.as_bytes()], |_, _| Ok(()));
+        let expected = expected.map(|batch| batch.column(0).as_list::<i32>().value(0));
+        let texts = Vec::from_iter(values.iter().map(|value| format!("{{\"r\":{value}}}")));
+        let mut decoder = decoder(row(2), is_lenient);
+        for _ in 0..2 {
+            let found = decoder.decode_each(&Vec::from_iter(texts.iter().map(String::as_bytes)), |_, _| Ok(()));
+            prop_assert_eq!(&found.map(|batch| Arc::clone(batch.column(0))), &expected);
+        }
+    }
+}
+
+const RECORD: &[u8] = b"{\"r\":{\"i\":\n1,\"s\":\"a\"},\"unread\":{\"x\":[\n1]}}";
+
+#[test]
+fn keys_in_the_same_order_are_looked_up_once_for_all_batches() {
+    let mut decoder = decoder(row(0), false);
+    for rows in [1, 50, 1000] {
+        assert_eq!(decoder.decode_each(&vec![RECORD; rows], |_, _| Ok(())).unwrap().num_rows(), rows);
+    }
+    let objects = decoder.builder.unwrap().objects;
+    assert_eq!([objects.prefixes.misses, objects.nested[0].as_ref().unwrap().prefixes.misses], [2, 2]);
+}
+
+#[test]
+fn a_record_does_not_go_on_in_the_next() {
+    let decode = |records: &[&[u8]]| decoder(row(0), false).decode_each(records, |_, _| Ok(())).unwrap_err();
+    for end in 1..RECORD.len() {
+        assert_eq!(decode(&[RECORD, &RECORD[..end], &RECORD[end + 1..]]), decode(&[&RECORD[..end]]));
+    }
+}
