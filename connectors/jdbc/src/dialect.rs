@@ -185,8 +185,8 @@ pub trait Dialect: Send + Sync {
 
     /// Returns the query for the columns of the foreign keys that refer to the table, sorted by key. A row has
     /// the key's schema, table and name, the referring and the referred column, 1 if a delete may cascade, and
-    /// 1 if the key is the table's own. For `ON UPDATE SET DEFAULT`, the condition that the referring column has
-    /// its default follows. With `only_own`, other keys may be missing.
+    /// 1 if the key is the table's own. PostgreSQL adds 1 if an update, and 1 if a delete, sets the key to NULL
+    /// or its default. With `only_own`, other keys may be missing.
     fn find_references(&self, table: &Table, name: &TableName, only_own: bool) -> String;
 
     /// Returns a query that gives 1 if `find_references` finds the tables behind this view. `None` if it never does.

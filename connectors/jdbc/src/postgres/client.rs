@@ -9,7 +9,7 @@ use std::{
     pin::pin,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -60,6 +60,8 @@ pub struct Session {
     pub server: Arc<Server>,
     /// Sets `currentSchema` for one transaction. Empty unless a pool has not passed it on at the login.
     pub local_settings: String,
+    /// Whether lookups are known to be allowed a `BEGIN`.
+    pub allows_transactions: AtomicBool,
     /// Held by the lookup that is sending. It is `true` while a transaction of pipelined lookups is open.
     pub pipeline: Mutex<bool>,
     /// The number of lookups that wait for `pipeline`.
@@ -105,6 +107,7 @@ impl Session {
             client,
             server,
             local_settings: String::new(),
+            allows_transactions: AtomicBool::new(false),
             pipeline: Mutex::default(),
             waiting_lookups: AtomicUsize::new(0),
             answers: AtomicUsize::new(0),

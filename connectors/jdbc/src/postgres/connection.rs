@@ -1,6 +1,9 @@
 //! Implements [`Driver`] and [`Connection`] for PostgreSQL.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+};
 
 use arrow::array::{ArrayRef, RecordBatch};
 use async_trait::async_trait;
@@ -93,7 +96,9 @@ impl Connection for Session {
 
     /// A pipeline needs transactions. PgBouncer in statement mode disconnects a client that begins one.
     async fn takes_concurrent_lookups(&self) -> bool {
-        self.run("BEGIN").await.is_ok() && self.rollback().await.is_ok()
+        let is_allowed = self.run("BEGIN").await.is_ok() && self.rollback().await.is_ok();
+        self.allows_transactions.store(is_allowed, Ordering::Relaxed);
+        is_allowed
     }
 
     async fn insert(&self, target: &Target, rows: &RecordBatch) -> DriverResult<u64> {

@@ -155,12 +155,7 @@ impl Dialect for Postgres {
              SELECT nspname, relname, conname, f.attname, p.attname,
                (confdeltype IN ('c', 'n', 'd') AND current_setting('session_replication_role') <> 'replica')::int,
                (conrelid IN (SELECT id FROM reached))::int,
-               (SELECT quote_ident(f.attname) || '::text = (SELECT ('
-                  || pg_get_expr(COALESCE(adbin, typdefaultbin), conrelid) || ')::'
-                  || format_type(f.atttypid, f.atttypmod) || '::text)'
-                FROM pg_catalog.pg_type AS t
-                  LEFT JOIN pg_catalog.pg_attrdef ON adrelid = conrelid AND adnum = referring
-                WHERE t.oid = f.atttypid AND confupdtype = 'd')
+               (confupdtype IN ('n', 'd'))::int, (confdeltype IN ('n', 'd'))::int
              FROM pg_catalog.pg_constraint, unnest(conkey, confkey) AS k (referring, referred),
                pg_catalog.pg_class AS c, pg_catalog.pg_namespace AS n,
                pg_catalog.pg_attribute AS f, pg_catalog.pg_attribute AS p

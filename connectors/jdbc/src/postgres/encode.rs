@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use arrow::{
     array::{Array, ArrayRef, ArrowPrimitiveType, AsArray as _, ListArray, RecordBatch, StringViewBuilder},
+    buffer::OffsetBuffer,
     compute::{CastOptions, cast_with_options},
     datatypes::{
-        DataType, Date32Type, Decimal128Type, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type,
-        Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
+        DataType, Date32Type, Decimal128Type, Field, Float32Type, Float64Type, Int16Type, Int32Type,
+        Int64Type, Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
     },
     error::ArrowError,
     util::display::{ArrayFormatter, FormatOptions},
@@ -83,6 +84,17 @@ impl ToSql for ArrayParameter {
     }
 
     to_sql_checked!();
+}
+
+/// Returns the text of the array that [`ArrayParameter`] encodes in binary.
+pub fn array_text(values: &ArrayRef) -> Result<String, ArrowError> {
+    let items = match values.as_list_opt::<i32>() {
+        Some(lists) => array_texts(lists)?,
+        None => Arc::clone(values),
+    };
+    let field = Arc::new(Field::new_list_field(items.data_type().clone(), true));
+    let list = ListArray::try_new(field, OffsetBuffer::from_lengths([items.len()]), items, None)?;
+    Ok(array_texts(&list)?.as_string_view().value(0).to_owned())
 }
 
 /// Writes each list as PostgreSQL's text of an array, such as `{"a",NULL}`.

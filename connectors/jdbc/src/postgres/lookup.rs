@@ -19,9 +19,10 @@ use futures::{TryStreamExt as _, future::join4};
 
 use super::{
     client::Session,
+    condition::string,
     decode::Decoder,
-    encode::ArrayParameter,
-    types::{cast_to, has_text_form, parameter, select_list, text_form},
+    encode::{ArrayParameter, array_text},
+    types::{cast_to, cast_to_array, has_text_form, select_list, text_form},
 };
 use crate::{
     driver::{DriverError, DriverResult, ErrorKind, Select},
@@ -36,11 +37,11 @@ pub async fn rows(
 ) -> DriverResult<Vec<RecordBatch>> {
     let values = key.iter().zip(values).map(|(mapped, values)| without_invalid(mapped, values));
     let values = values.collect::<DriverResult<Vec<_>>>()?;
-    let found = fetch(session, select, &query(select, key, false)?, &values).await;
+    let found = find(session, select, key, &values, false).await;
     // A key may be no value of its column's type. Comparing texts cannot fail, but uses no index.
     if found.as_ref().is_err_and(|error| error.kind == ErrorKind::Permanent) && key.iter().any(has_text_form)
     {
-        return fetch(session, select, &query(select, key, true)?, &values).await;
+        return find(session, select, key, &values, true).await;
     }
     found
 }
@@ -53,6 +54,62 @@ fn without_invalid(mapped: &Mapped, values: &ArrayRef) -> DriverResult<ArrayRef>
         text.contains('\0') || is_uuid && uuid::Uuid::try_parse(text).is_err()
     });
     nullif(texts, &invalid).map_err(|error| DriverError::new(ErrorKind::Permanent, error.to_string()))
+}
+
+async fn find(
+    session: &Session,
+    select: &Select,
+    key: &[Mapped],
+    values: &[ArrayRef],
+    compares_text: bool,
+) -> DriverResult<Vec<RecordBatch>> {
+    if session.local_settings.is_empty() || session.allows_transactions.load(Ordering::Relaxed) {
+        let parameters = Vec::from_iter((1..=key.len()).map(|number| format!("${number}")));
+        return fetch(session, select, &query(select, key, &parameters, compares_text)?, values).await;
+    }
+    let literals = values
+        .iter()
+        .map(|values| array_text(values).map(|text| string(&text)))
+        .collect::<Result<Vec<_>, _>>();
+    let literals = literals.map_err(|error| DriverError::new(ErrorKind::Permanent, error.to_string()))?;
+    fetch_with_settings(session, select, &query(select, key, &literals, compares_text)?).await
+}
+
+/// Without a `BEGIN`, only a simple query shares its transaction with the settings. It has no parameters and
+/// returns text, so the rows are asked for in hexadecimal.
+async fn fetch_with_settings(
+    session: &Session,
+    select: &Select,
+    sql: &str,
+) -> DriverResult<Vec<RecordBatch>> {
+    let sql = format!("SELECT pg_catalog.encode(pg_catalog.record_send(ROW(r.*)), 'hex') FROM ({sql}) AS r");
+    let records = session.rows(&sql).await?;
+    let mut decoder = Decoder::new(&select.schema, false)?;
+    let mut batches = Vec::new();
+    for record in records.iter().flatten().flatten() {
+        let malformed = || DriverError::new(ErrorKind::Permanent, "the server has sent a malformed row");
+        decoder.push_copied(&copy_row(record).ok_or_else(malformed)?)?;
+        if decoder.is_full(select.batch_rows) {
+            batches.extend(decoder.finish()?);
+        }
+    }
+    batches.extend(decoder.finish()?);
+    Ok(batches)
+}
+
+/// Converts a binary record to a row of `COPY`, which has a shorter count and no type before each value.
+fn copy_row(hexadecimal: &str) -> Option<Vec<u8>> {
+    let byte = |at: usize| u8::from_str_radix(hexadecimal.get(at..at + 2)?, 16).ok();
+    let record: Vec<u8> = (0..hexadecimal.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+    let (count, mut rest) = record.split_first_chunk::<4>()?;
+    let mut row = count[2..].to_vec();
+    while let Some((_type, field)) = rest.split_first_chunk::<4>() {
+        let length = i32::from_be_bytes(*field.first_chunk()?).max(0) as usize;
+        let (value, next) = field.split_at_checked(4 + length)?;
+        row.extend_from_slice(value);
+        rest = next;
+    }
+    Some(row)
 }
 
 /// It is not cancel safe: a lookup is cancelled only when its task ends, which closes the session.
@@ -109,12 +166,12 @@ async fn decoded(
 
 /// A single-column key uses `= ANY($1)`, for which PostgreSQL picks an index regardless of statistics. A
 /// composite key uses `IN`, so that two spellings of one value find their row once.
-fn query(select: &Select, key: &[Mapped], compares_text: bool) -> DriverResult<String> {
+fn query(select: &Select, key: &[Mapped], arrays: &[String], compares_text: bool) -> DriverResult<String> {
     let start = format!("SELECT {} FROM {}", select_list(&select.columns)?, select.table.sql);
     let mut columns = Vec::new();
     let mut values = Vec::new();
-    for (number, mapped) in (1..).zip(key) {
-        let array = parameter(number, mapped.field.data_type())?;
+    for (array, mapped) in arrays.iter().zip(key) {
+        let array = cast_to_array(array, mapped.field.data_type())?;
         let (column, cast) = match compares_text && has_text_form(mapped) {
             true => (text_form(mapped), String::new()),
             false => (mapped.sql.clone(), cast_to(mapped)),

@@ -159,8 +159,13 @@ pub fn qualified_type(column: &Column) -> String {
 /// Returns the expression of parameter `number`, which holds the values of a column. PostgreSQL has no arrays
 /// of arrays, so lists travel as text.
 pub fn parameter(number: usize, data_type: &DataType) -> DriverResult<String> {
+    cast_to_array(&format!("${number}"), data_type)
+}
+
+/// Casts a parameter or a literal that holds the values of a column.
+pub fn cast_to_array(values: &str, data_type: &DataType) -> DriverResult<String> {
     let element = if data_type.is_nested() { "text".to_owned() } else { wire_name(data_type)? };
-    Ok(format!("${number}::{element}[]"))
+    Ok(format!("{values}::{element}[]"))
 }
 
 #[cfg(test)]

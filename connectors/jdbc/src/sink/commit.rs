@@ -267,11 +267,15 @@ impl<'a> Commit<'a> {
             self.connection.execute(&self.relation.dialect.lock(&keyed.table)).await?;
             // Deleting first frees unique values, but rows that stay may still refer to those that go.
             if overwrite.constraints.is_self_referencing() {
-                overwrite.update(&keyed, Box::pin(self.apply(&keyed, UpsertMethod::Update))).await?;
+                overwrite
+                    .update(&keyed, &self.staged, Box::pin(self.apply(&keyed, UpsertMethod::Update)))
+                    .await?;
                 overwrite.delete_others(&keyed, &self.staged).await?;
             } else {
                 overwrite.delete_others(&keyed, &self.staged).await?;
-                overwrite.update(&keyed, Box::pin(self.apply(&keyed, UpsertMethod::Update))).await?;
+                overwrite
+                    .update(&keyed, &self.staged, Box::pin(self.apply(&keyed, UpsertMethod::Update)))
+                    .await?;
             }
             overwrite.refuse_duplicate_keys(&keyed).await?;
             if target.key.is_empty() { overwrite.refuse_merged_rows(&self.staged).await } else { Ok(()) }

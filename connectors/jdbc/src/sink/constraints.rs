@@ -18,8 +18,10 @@ pub struct ForeignKey {
     /// Whether a delete changes the referring rows instead of failing.
     pub cascades: bool,
     pub is_from_itself: bool,
-    /// For `ON UPDATE SET DEFAULT` without a NULL default, the conditions that each column has its default.
-    pub default_conditions: Option<Vec<String>>,
+    /// Whether it has `ON UPDATE SET NULL` or `SET DEFAULT`. Only known of PostgreSQL.
+    pub resets_on_update: bool,
+    /// The same for `ON DELETE`.
+    pub resets_on_delete: bool,
 }
 
 #[derive(Default)]
@@ -56,7 +58,8 @@ impl Constraints {
                 columns: key.iter().map(|row| (cell(row, 3), cell(row, 4))).collect(),
                 cascades: cell(&key[0], 5) == "1",
                 is_from_itself: cell(&key[0], 6) == "1",
-                default_conditions: key.iter().map(|row| row.get(7).cloned().flatten()).collect(),
+                resets_on_update: cell(&key[0], 7) == "1",
+                resets_on_delete: cell(&key[0], 8) == "1",
             });
         }
         Ok(found)

@@ -5,6 +5,7 @@
 
 mod constraints;
 mod staging;
+mod reset_keys;
 mod overwrite;
 mod writer;
 mod commit_log;

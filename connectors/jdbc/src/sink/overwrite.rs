@@ -6,6 +6,7 @@ use thalweg_connector_core::guarantees::LossPolicy;
 
 use super::{
     constraints::{Constraints, ForeignKey},
+    reset_keys::{self, SelfReference},
     staging::Staged,
 };
 use crate::{
@@ -13,6 +14,8 @@ use crate::{
     relation::{Relation, table_name},
     schema::{Target, names},
 };
+
+type Row = Vec<Option<String>>;
 
 pub struct Overwrite<'a> {
     connection: &'a dyn Connection,
@@ -83,17 +86,31 @@ impl<'a> Overwrite<'a> {
         self.refuse_rows_left(&format!("({removed}) r")).await
     }
 
-    /// Runs `update`, and fails if `ON UPDATE SET NULL` or `SET DEFAULT` has changed another table. MariaDB
-    /// hides the rule from some users, so rows are counted before and after.
-    pub async fn update(&self, target: &Target, update: BoxFuture<'_, DriverResult<()>>) -> DriverResult<()> {
+    /// Runs `update`, and fails if `ON UPDATE SET NULL` or `SET DEFAULT` has changed another table or a written
+    /// value. MariaDB hides the rule from some users, so there rows are counted before and after.
+    pub async fn update(
+        &self,
+        target: &Target,
+        staged: &[&Staged],
+        update: BoxFuture<'_, DriverResult<()>>,
+    ) -> DriverResult<()> {
         let mut counts = Vec::new();
+        let mut checksums = Vec::new();
+        let mut wrong_rows = Vec::new();
         for reference in &self.constraints.references {
             let is_to_key = reference
                 .columns
                 .iter()
                 .all(|(_, name)| target.key_columns().any(|key| key.column.name == *name));
-            if !is_to_key && !reference.is_from_itself {
-                counts.push((reference, self.count_set_and_reset(reference).await?));
+            match (reference.is_from_itself, reference.resets_on_update) {
+                _ if is_to_key => {}
+                (false, false) => counts.push((reference, self.count_set_and_reset(reference).await?)),
+                (false, true) => checksums.push((reference, self.checksum(reference).await?)),
+                (true, true) if !self.relation.table.is_view => {
+                    let rows = self.check_self_reference(reference, target, staged).await?;
+                    wrong_rows.extend(rows.map(|rows| (reference, rows)));
+                }
+                (true, _) => {}
             }
         }
         update.await?;
@@ -101,17 +118,73 @@ impl<'a> Overwrite<'a> {
             match before.zip(self.count_set_and_reset(reference).await?) {
                 // Another client's insert or delete moves only one of the counts.
                 Some(((set, reset), (set_after, reset_after))) if set_after < set && reset_after > reset => {
-                    self.found(&format!(
-                        "table {} refers to values that would change, and its foreign key would be set to NULL \
-                         or its default; change those rows first",
-                        reference.table
-                    ))?;
+                    self.found_reset(reference)?;
                 }
                 Some(_) => {}
                 None => self.refuse_referring_rows(reference, None)?,
             }
         }
+        for (reference, rows) in wrong_rows {
+            match self.count_if_allowed(&rows).await? {
+                Some(1..) => self.found_reset(reference)?,
+                rows => self.refuse_referring_rows(reference, rows)?,
+            }
+        }
+        self.refuse_resets(checksums).await
+    }
+
+    /// Returns the rows that must not exist after the update. A reset of a foreign key that is not written only
+    /// gets a warning, because deleting and inserting the rows instead would reset it in all of them.
+    async fn check_self_reference(
+        &self,
+        reference: &ForeignKey,
+        target: &Target,
+        staged: &[&Staged],
+    ) -> DriverResult<Option<String>> {
+        let Some(rows) = SelfReference::new(self.relation.dialect, reference, target, staged) else {
+            return Ok(None);
+        };
+        if self.count_if_allowed(&rows.changed_values).await? == Some(0) {
+            return Ok(None);
+        }
+        if rows.wrong_rows.is_none() && self.count_if_allowed(&rows.referring_rows).await? != Some(0) {
+            self.loss.possible(
+                "its foreign key to itself is set to NULL or its default where the referred value changes; write \
+                 the columns of that key too",
+            );
+        }
+        Ok(rows.wrong_rows)
+    }
+
+    async fn checksum(&self, reference: &ForeignKey) -> DriverResult<Option<Row>> {
+        self.row_if_allowed(&reset_keys::checksum(self.relation.dialect, reference)).await
+    }
+
+    /// Fails if this transaction has changed a foreign key since its checksum was taken.
+    async fn refuse_resets(&self, checksums: Vec<(&ForeignKey, Option<Row>)>) -> DriverResult<()> {
+        for (reference, before) in checksums {
+            let after = self.checksum(reference).await?;
+            let (Some([sum, updates]), Some([sum_after, updates_after])) =
+                (before.as_deref(), after.as_deref())
+            else {
+                self.refuse_referring_rows(reference, None)?;
+                continue;
+            };
+            // The checksum of an empty table is NULL.
+            let has_changed = sum.is_some() && sum_after.is_some() && sum != sum_after;
+            if has_changed && (updates.is_none() || updates != updates_after) {
+                self.found_reset(reference)?;
+            }
+        }
         Ok(())
+    }
+
+    fn found_reset(&self, reference: &ForeignKey) -> DriverResult<()> {
+        self.found(&format!(
+            "table {} refers to values that would change, and its foreign key would be set to NULL or its \
+             default; change those rows first",
+            reference.table
+        ))
     }
 
     /// Warns if the table is a view behind which foreign keys cannot be found.
@@ -125,10 +198,12 @@ impl<'a> Overwrite<'a> {
             Some(query) => self.connection.query(&query).await?.concat().pop().flatten(),
             None => None,
         };
-        if answer.as_deref() != Some("1") {
+        let resets_itself =
+            |key: &ForeignKey| key.is_from_itself && (key.resets_on_update || key.resets_on_delete);
+        if answer.as_deref() != Some("1") || self.constraints.references.iter().any(resets_itself) {
             self.loss.possible(
                 "the foreign keys behind this view or foreign table cannot be checked, and may delete or change \
-                 rows of other tables; overwrite the table behind it to have that checked",
+                 other rows; overwrite the table behind it to have that checked",
             );
         }
         Ok(())
@@ -169,9 +244,13 @@ impl<'a> Overwrite<'a> {
     /// A view may hide rows and rename columns, so its cascades are found by counting before and after.
     async fn delete(&self, statements: Vec<String>) -> DriverResult<()> {
         let mut counts = Vec::new();
+        let mut checksums = Vec::new();
         for reference in &self.constraints.references {
             if self.relation.table.is_view && reference.cascades && !reference.is_from_itself {
                 counts.push((reference, self.count_referring_rows(reference).await?));
+                if reference.resets_on_delete {
+                    checksums.push((reference, self.checksum(reference).await?));
+                }
             }
         }
         for statement in statements {
@@ -182,7 +261,7 @@ impl<'a> Overwrite<'a> {
             let changed = before.zip(after).map(|(before, after)| before.saturating_sub(after));
             self.refuse_referring_rows(reference, changed)?;
         }
-        Ok(())
+        self.refuse_resets(checksums).await
     }
 
     /// Fails if deleting all rows would change another table.
@@ -225,12 +304,10 @@ impl<'a> Overwrite<'a> {
         self.count_if_allowed(&format!("{} WHERE {condition}", reference.table)).await
     }
 
-    /// Counts the rows whose foreign key is set, and those in which it is NULL or the default that it is reset to.
+    /// Counts the rows whose foreign key is set, and those in which it is NULL.
     async fn count_set_and_reset(&self, reference: &ForeignKey) -> DriverResult<Option<(u64, u64)>> {
         let is_null = |(name, _): &(String, String)| format!("{} IS NULL", self.relation.dialect.quote(name));
-        let mut conditions = Vec::from_iter(reference.columns.iter().map(is_null));
-        conditions.extend(reference.default_conditions.as_ref().map(|all| all.join(" AND ")));
-        let is_reset = conditions.join(" OR ");
+        let is_reset = Vec::from_iter(reference.columns.iter().map(is_null)).join(" OR ");
         let reset = self.count_if_allowed(&format!("{} WHERE {is_reset}", reference.table)).await?;
         let set = self.count_if_allowed(&format!("{} WHERE NOT ({is_reset})", reference.table)).await?;
         Ok(set.zip(reset))
@@ -255,14 +332,18 @@ impl<'a> Overwrite<'a> {
         self.loss.found(what).map_err(|error| refusal(&error.to_string()))
     }
 
-    /// Returns `None` if the user may not read the rows. A check must not need a privilege that the write does not.
     async fn count_if_allowed(&self, rows: &str) -> DriverResult<Option<u64>> {
+        Ok(self.row_if_allowed(&format!("SELECT COUNT(*) FROM {rows}")).await?.as_deref().map(parse_count))
+    }
+
+    /// Returns `None` if the user may not read the rows. A check must not need a privilege that the write does not.
+    async fn row_if_allowed(&self, query: &str) -> DriverResult<Option<Row>> {
         self.connection.execute("SAVEPOINT thalweg_check").await?;
-        match self.count(rows).await {
+        match self.connection.query(query).await {
             Err(error) if matches!(error.kind, ErrorKind::Denied | ErrorKind::NoTable) => {
                 self.connection.execute("ROLLBACK TO SAVEPOINT thalweg_check").await.map(|_| None)
             }
-            counted => counted.map(Some),
+            rows => Ok(Some(rows?.concat())),
         }
     }
 
@@ -286,7 +367,7 @@ impl<'a> Overwrite<'a> {
 
     async fn count(&self, rows: &str) -> DriverResult<u64> {
         let found = self.connection.query(&format!("SELECT COUNT(*) FROM {rows}")).await?.concat();
-        Ok(found.iter().flatten().filter_map(|count| count.parse::<u64>().ok()).sum())
+        Ok(parse_count(&found))
     }
 }
 
@@ -302,6 +383,10 @@ fn removed_keys(target: &Target, staged: &[&Staged]) -> String {
     );
     let key = Vec::from_iter((0..target.key.len()).map(|number| format!("c{number}"))).join(", ");
     format!("SELECT {key} FROM ({}) k GROUP BY {key} HAVING MAX(is_new) = 0", keys.join(" UNION ALL "))
+}
+
+fn parse_count(row: &[Option<String>]) -> u64 {
+    row.iter().flatten().filter_map(|count| count.parse::<u64>().ok()).sum()
 }
 
 fn refusal(message: &str) -> DriverError {

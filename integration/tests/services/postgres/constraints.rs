@@ -91,3 +91,38 @@ async fn an_overwrite_sets_no_foreign_key_to_its_default() {
     assert_contains(&error, &["its default", "graded"]);
     assert_eq!(postgres.sql("SELECT reset FROM graded").await.unwrap(), "10");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_finds_a_volatile_default_also_behind_a_view() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE TABLE desks (k int PRIMARY KEY, v int UNIQUE); CREATE VIEW last_desks AS SELECT * FROM desks WHERE k > 9;
+        CREATE TABLE clerks (v serial REFERENCES desks (v) ON UPDATE SET DEFAULT ON DELETE SET DEFAULT);
+        INSERT INTO desks SELECT n, n FROM generate_series(1, 10) AS n; INSERT INTO clerks VALUES (10)";
+    postgres.sql(ddl).await.unwrap();
+    let mut client = Deployment::Embedded(1).client().await;
+    client.sql(&["desks", "last_desks"].map(|name| table(name, "k INT, v INT", "")).concat()).await.unwrap();
+    for statement in [
+        "INSERT OVERWRITE desks SELECT k, IF(k = 10, 11, v) FROM desks",
+        "INSERT OVERWRITE last_desks VALUES (12, 12)",
+    ] {
+        assert_contains(&failure(&mut client, statement).await, &["its default", "clerks"]);
+        assert_eq!(postgres.sql("SELECT v FROM clerks").await.unwrap(), "10");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_reports_the_reset_of_a_key_within_its_table() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE TABLE mentors (k int PRIMARY KEY, v int UNIQUE, note text,
+            mentor int REFERENCES mentors (v) ON UPDATE SET NULL);
+        INSERT INTO mentors (k, v, mentor) VALUES (1, 10, 10), (2, 20, 10)";
+    postgres.sql(ddl).await.unwrap();
+    let mut client = Deployment::Embedded(1).client().await;
+    client.sql(&table("mentors", "k INT, v INT, mentor INT", "")).await.unwrap();
+    client.sql("INSERT OVERWRITE mentors VALUES (1, 11, 11), (2, 20, 11)").await.unwrap();
+    let error = failure(&mut client, "INSERT OVERWRITE mentors VALUES (1, 12, 12), (2, 20, 11)").await;
+    assert_contains(&error, &["set to NULL", "mentors"]);
+    assert_eq!(postgres.sql("SELECT SUM(mentor) FROM mentors").await.unwrap(), "22");
+    let script = table("mentors", "k INT, v INT", "") + "INSERT OVERWRITE mentors VALUES (1, 13), (2, 20)";
+    assert_contains(&thalweg_integration::jdbc::warnings(&script).await, &["foreign key to itself"]);
+}

@@ -18,9 +18,12 @@ async fn nothing_outlasts_a_transaction() {
     let port = free_port();
     // The reset makes each transaction start as on another server connection, whose names are taken.
     let taken = "DO $$BEGIN EXECUTE 'DEALLOCATE ALL'; RESET ALL; EXECUTE 'PREPARE s0 AS SELECT'; END$$";
-    for (mode, reset) in
-        [("transaction", "DISCARD ALL"), ("transaction", taken), ("statement", "DISCARD ALL")]
-    {
+    for (mode, reset, is_qualified) in [
+        ("transaction", "DISCARD ALL", false),
+        ("transaction", taken, false),
+        ("statement", "DISCARD ALL", false),
+        ("statement", "DISCARD ALL", true),
+    ] {
         let settings = format!(
             "[databases]\nshop = host={} user=alice password=alice-secret\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
              listen_port = {port}\nunix_socket_dir =\nauth_type = any\npool_mode = {mode}\n\
@@ -40,11 +43,9 @@ async fn nothing_outlasts_a_transaction() {
 
         let tables = ["keyed", "appended"].map(|name| table(name, "", "").replace("()", "")).concat();
         let tables = tables.replace(&postgres.server, &address);
-        let tables = match mode {
-            "statement" => {
-                tables.replace("'keyed'", "'pooled.keyed'").replace("'appended'", "'pooled.appended'")
-            }
-            _ => tables.replace("/shop'", "/shop?currentSchema=pooled'"),
+        let tables = match is_qualified {
+            true => tables.replace("'keyed'", "'pooled.keyed'").replace("'appended'", "'pooled.appended'"),
+            false => tables.replace("/shop'", "/shop?currentSchema=pooled'"),
         };
         let script = format!(
             "{tables} {} INSERT INTO keyed SELECT n, 'a' FROM numbers; INSERT OVERWRITE appended SELECT n FROM keyed;
