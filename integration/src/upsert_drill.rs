@@ -107,6 +107,15 @@ impl SinkTables {
 
 /// Makes 30 kills, or as many as `THALWEG_KILLS` says. Each hits all queries.
 pub async fn run(tables: SinkTables) -> Result<()> {
+    run_on_cluster(tables, true).await
+}
+
+/// Like [`run`], without a checkpoint directory or interval. It spares the leader, which has the undo logs.
+pub async fn run_without_checkpoints(tables: SinkTables) -> Result<()> {
+    run_on_cluster(tables, false).await
+}
+
+async fn run_on_cluster(tables: SinkTables, takes_checkpoints: bool) -> Result<()> {
     let kills = env::var("THALWEG_KILLS").map_or(Ok(KILLS), |kills| kills.parse())?;
     let folder = tempfile::tempdir()?;
     let url = format!("file://{}", folder.path().display());
@@ -123,11 +132,15 @@ pub async fn run(tables: SinkTables) -> Result<()> {
     ];
     let mut config = ClusterConfig { members: 1, ..ClusterConfig::new(binary(), WORKERS, 1) };
     config.options.0.extend(options.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    if !takes_checkpoints {
+        config.options.0.remove("execution.checkpointing.interval");
+        config.options.0.remove("execution.checkpointing.dir");
+    }
     let cluster = Cluster::start(config).await?;
-    drill(&cluster, &tables, kills).await.with_context(|| cluster.logs())
+    drill(&cluster, &tables, kills, takes_checkpoints).await.with_context(|| cluster.logs())
 }
 
-async fn drill(cluster: &Cluster, tables: &SinkTables, kills: u64) -> Result<()> {
+async fn drill(cluster: &Cluster, tables: &SinkTables, kills: u64, takes_checkpoints: bool) -> Result<()> {
     let SinkTables { ddl, written, read } = tables;
     let count = (kills + 2) * ROWS_PER_KILL;
     let ddl = format!(
@@ -152,7 +165,7 @@ async fn drill(cluster: &Cluster, tables: &SinkTables, kills: u64) -> Result<()>
     for _ in 0..kills {
         wait_for_new_rows(&mut batch, read).await?;
         sleep(Duration::from_millis(random.random_range(0..1_000))).await;
-        if random.random_ratio(1, 5) {
+        if takes_checkpoints && random.random_ratio(1, 5) {
             cluster.restart_job_manager().await?;
         } else {
             let worker = random.random_range(0..WORKERS);

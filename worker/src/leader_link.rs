@@ -439,7 +439,9 @@ async fn handle_command(
             }
         }
         ToWorker::Impersonate => tasks.impersonate(),
-        ToWorker::Token { request, sealed } => tasks.token_arrived(request, sealed),
+        ToWorker::Token { request, .. } | ToWorker::UndoLog { request, .. } => {
+            tasks.leader.answered(request, command);
+        }
         ToWorker::ReadLog { request, job } => {
             let log = tasks.log_about(job);
             // If the queue is full, the leader reports this worker as silent.

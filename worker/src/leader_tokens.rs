@@ -1,89 +1,49 @@
 //! Asks the leading JobManager for the delegation tokens of impersonated users, over the worker's session.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
-use thalweg_graph::{Failure, FailureKind};
+use thalweg_graph::FailureKind;
 use thalweg_hadoop::{
     impersonation::{TokenRequest, TokenSource},
     rpc::sasl::Fault,
     token::Token,
 };
-use thalweg_rpc::{ToLeader, cipher::Cipher};
-use tokio::{sync::oneshot, time::timeout};
+use thalweg_rpc::{ToLeader, ToWorker, cipher::Cipher};
+use tokio::time::timeout;
 
 use crate::leader::Leader;
 
 /// Outlasts a leader change, and the leader's own retries.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
-type Answer = Result<Bytes, Failure>;
-
 /// A worker's source of tokens. It keeps none, because only the leader knows whether one is still valid.
 #[derive(Debug)]
 pub struct LeaderTokens {
     leader: Arc<Leader>,
     cipher: Option<Cipher>,
-    requests_made: AtomicU64,
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
 }
 
 impl LeaderTokens {
     pub fn new(leader: Arc<Leader>, cipher: Option<Cipher>) -> Self {
-        Self { leader, cipher, requests_made: AtomicU64::new(0), waiting: Mutex::default() }
-    }
-
-    /// Passes the leader's answer to whoever still waits for it.
-    pub fn answered(&self, request: u64, answer: Answer) {
-        if let Some(reply) = self.waiting.lock().remove(&request) {
-            let _ = reply.send(answer);
-        }
-    }
-
-    /// Has the unanswered requests sent again, once a new session has begun.
-    pub fn repeat_requests(&self) {
-        self.waiting.lock().clear();
-    }
-
-    async fn ask(&self, wanted: TokenRequest<'_>) -> Answer {
-        loop {
-            let request = self.requests_made.fetch_add(1, Ordering::Relaxed);
-            let (reply, answer) = oneshot::channel();
-            self.waiting.lock().insert(request, reply);
-            let message = ToLeader::RequestToken {
-                request,
-                user: wanted.user.to_owned(),
-                kind: wanted.kind.to_owned(),
-                service: wanted.service.to_owned(),
-            };
-            if let Some(session) = self.leader.session() {
-                // After a closed session, the next one repeats the request.
-                let _ = session.send(message).await;
-            }
-            if let Ok(answer) = answer.await {
-                return answer;
-            }
-        }
+        Self { leader, cipher }
     }
 }
 
 impl TokenSource for LeaderTokens {
     fn token<'a>(&'a self, request: TokenRequest<'a>) -> BoxFuture<'a, Result<Token, Fault>> {
         Box::pin(async move {
-            let answer = timeout(ANSWER_TIMEOUT, self.ask(request)).await.map_err(|_| {
-                Fault::Io(io::ErrorKind::TimedOut, "the JobManager has sent no delegation token".to_owned())
-            })?;
-            let sealed = answer.map_err(|failure| match failure.kind {
+            let asking = self.leader.ask(|id| ToLeader::RequestToken {
+                request: id,
+                user: request.user.to_owned(),
+                kind: request.kind.to_owned(),
+                service: request.service.to_owned(),
+            });
+            let Ok(ToWorker::Token { sealed, .. }) = timeout(ANSWER_TIMEOUT, asking).await else {
+                let message = "the JobManager has sent no delegation token".to_owned();
+                return Err(Fault::Io(io::ErrorKind::TimedOut, message));
+            };
+            let sealed = sealed.map_err(|failure| match failure.kind {
                 FailureKind::Unreachable => Fault::Io(io::ErrorKind::Other, failure.message),
                 _ => Fault::Authentication(failure.message),
             })?;
@@ -115,10 +75,10 @@ mod tests {
 
             let (session, mut sent) = mpsc::channel(1);
             leader.connect(session);
-            tokens.repeat_requests();
             assert!(futures::poll!(&mut asking).is_pending());
             let Ok(ToLeader::RequestToken { request, .. }) = sent.try_recv() else { panic!("no request") };
-            tokens.answered(request, Ok(cipher.close(sealed_for, &token.to_url_string())));
+            let sealed = Ok(cipher.close(sealed_for, &token.to_url_string()));
+            leader.answered(request, ToWorker::Token { request, sealed });
             assert_eq!(asking.await.ok().as_ref(), expected);
         }
     }

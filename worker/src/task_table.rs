@@ -11,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use datafusion::{
     execution::{TaskContext, runtime_env::RuntimeEnv},
     prelude::SessionContext,
@@ -151,7 +150,6 @@ impl TaskTable {
         state.impersonates = false;
         state.cached_context = None;
         self.leader.connect(leader);
-        self.tokens.repeat_requests();
         state.attempts.ended_since(registered)
     }
 
@@ -159,11 +157,6 @@ impl TaskTable {
     pub fn impersonate(&self) {
         self.connectors.impersonate(self.tokens.clone());
         self.state.lock().impersonates = true;
-    }
-
-    /// Passes on the leader's answer to a request for a delegation token.
-    pub fn token_arrived(&self, request: u64, sealed: Result<Bytes, Failure>) {
-        self.tokens.answered(request, sealed);
     }
 
     /// Returns the final states of all ended attempts, for a registration.

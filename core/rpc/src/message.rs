@@ -97,6 +97,36 @@ pub enum ToLeader {
     PolledWatermark { attempt: Attempt, highest_ms: Option<i64>, polled_ms: Option<i64> },
     /// The log lines in which tasks have warned of their results. The leader keeps them when the worker ends.
     Warnings { lines: String },
+    /// Uses the undo log of an upsert sink whose job has no checkpoint directory. `sink` is the hash of its uid.
+    /// The leader replies with [`ToWorker::UndoLog`].
+    UndoLog { request: u64, job: JobId, sink: u64, operation: UndoLogOperation },
+}
+
+/// The limit on one job's undo logs in the leader's memory, with the names of their files.
+pub const UNDO_LOG_BYTES_MAX: usize = 32 << 20;
+
+/// An operation on the files of an undo log. Each may be repeated in a new session.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UndoLogOperation {
+    /// Returns the names of all files.
+    List,
+    /// Returns the contents of a file.
+    Read { name: String },
+    /// Stores a file unless it exists. If there is no room, the job's logs become incomplete instead.
+    Create { name: String, contents: Bytes },
+    /// Deletes those of the files that exist.
+    Delete { names: Vec<String> },
+}
+
+/// The result of an [`UndoLogOperation`].
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct UndoLogResponse {
+    /// The result of `List`.
+    pub names: Vec<String>,
+    /// The result of `Read`. Empty if the file is missing.
+    pub contents: Bytes,
+    /// False if a file of the job did not fit, or may have been lost with an earlier leader.
+    pub is_complete: bool,
 }
 
 /// The events about one job in the part of a process's log that it keeps in memory.
@@ -235,6 +265,11 @@ pub enum ToWorker {
         attempt: Attempt,
         highest_ms: Option<i64>,
         polled_ms: Option<i64>,
+    },
+    /// Answers [`ToLeader::UndoLog`].
+    UndoLog {
+        request: u64,
+        response: UndoLogResponse,
     },
 }
 

@@ -164,9 +164,6 @@ impl TaskTable {
     /// Simulated tasks have no Hadoop user.
     pub fn impersonate(&self) {}
 
-    /// Simulated tasks ask for no tokens.
-    pub fn token_arrived(&self, _: u64, _: impl Sized) {}
-
     /// Is called only under a backup's lease.
     pub fn cancel_writers(&self) {
         unreachable!("simulated clusters have no online backup");

@@ -150,6 +150,7 @@ impl StreamingParts<'_> {
             manifest.as_ref(),
             &connectors,
             &context,
+            &self.leader,
         )
         .await?;
         let checkpointing = Checkpointing::new(

@@ -239,6 +239,13 @@ impl UpsertRecovery {
     }
 
     async fn warn_of_gap(&self) -> Result<()> {
+        if self.may_delete && self.log.storage.has_lost_files().await? {
+            self.policy.possible(format!(
+                "the undo log did not fit in the JobManager's memory or was lost with a leader, {FALSE_ROWS}, \
+                 and set `execution.checkpointing.interval` and `execution.checkpointing.dir`"
+            ));
+            return Ok(());
+        }
         let mut has_gap = self.log.has_gap().await?;
         if let Some(inherited) = &self.inherited {
             has_gap |= inherited.has_gap().await?;

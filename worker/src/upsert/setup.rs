@@ -20,10 +20,12 @@ use thalweg_plan::{
 
 use super::{
     images::ImageExtractor,
+    log_storage::LogStorage,
     recovery::{FALSE_ROWS, REPAIR_DELAY_MIN, UpsertRecovery},
     stable_keys::stable_columns,
     undo_log::UndoLog,
 };
+use crate::leader::Leader;
 
 impl UpsertRecovery {
     /// Returns `None` unless the task writes the changelog `schema` straight into a table with a key.
@@ -34,6 +36,7 @@ impl UpsertRecovery {
         restored: Option<&Manifest>,
         connectors: &ConnectorRegistry,
         context: &TaskContext,
+        leader: &Arc<Leader>,
     ) -> Result<Option<Box<Self>>> {
         let (VertexOutput::Sink(sink), Some(uid)) = (task.output.as_ref(), &fragment.sink) else {
             return Ok(None);
@@ -69,19 +72,23 @@ impl UpsertRecovery {
         let interval: Duration = task.options.get(&options::CHECKPOINT_INTERVAL).unwrap_or_default();
         let Some(checkpoints) = &task.checkpoints else { return Ok(None) };
         let replay = Replay::of(&task.options);
-        let open =
-            |folder: &str, checkpoint: u64| UndoLog::new(connectors.file_systems(), folder, uid, checkpoint);
+        let open = |folder: &str| LogStorage::directory(connectors.file_systems(), folder, uid);
         let own = restored.filter(|manifest| manifest.job == task.attempt.job);
         let foreign = restored.filter(|_| own.is_none()).zip(checkpoints.restored.as_deref());
         let restore_point = own.map_or(0, |manifest| manifest.checkpoint.0);
-        let log = match (interval.is_zero(), replay) {
+        let storage = match (interval.is_zero(), replay) {
+            (true, Replay::Bounded) if checkpoints.folder.is_empty() => {
+                Some(LogStorage::leader(Arc::clone(leader), task.attempt, uid))
+            }
             _ if checkpoints.folder.is_empty() => None,
-            (false, _) => Some(open(&checkpoints.folder, restore_point)?),
-            (true, Replay::Bounded) => open(&checkpoints.folder, restore_point).ok(),
+            (false, _) => Some(open(&checkpoints.folder)?),
+            (true, Replay::Bounded) => open(&checkpoints.folder).ok(),
             // The repair would delete every key whose rows the sources no longer have.
             (true, _) => None,
         };
-        let is_logging = log.is_some() && (restored.is_some() || replay != Replay::OnlyFromCheckpoint);
+        // Subtasks wait for the mark that an inherited log is applied, so it must outlast a leader.
+        let inherits = matches!(storage, Some(LogStorage::Directory(_)));
+        let is_logging = storage.is_some() && (restored.is_some() || replay != Replay::OnlyFromCheckpoint);
         if may_delete && task.attempt.number > 0 && !is_logging {
             policy.possible(format!(
                 "the job has restarted without a checkpoint, {FALSE_ROWS}, and check that \
@@ -90,14 +97,14 @@ impl UpsertRecovery {
         }
         if let Some((manifest, url)) = foreign.filter(|_| may_delete && subtask.index == 0) {
             let is_repaired =
-                manifest.stops_job || (!manifest.savepoint && log.is_some() && url.contains("/chk-"));
+                manifest.stops_job || (!manifest.savepoint && inherits && url.contains("/chk-"));
             if is_second_job || !is_repaired {
                 policy.possible(format!(
                     "another job may have written to it after the restored state, {FALSE_ROWS}"
                 ));
             }
         }
-        let Some(log) = log else { return Ok(None) };
+        let Some(log) = storage.map(|storage| UndoLog::new(storage, restore_point)) else { return Ok(None) };
         let not_null = columns.filter(|at| table.is_not_null(schema.field(*at).name())).collect();
         let images = ImageExtractor { schema: Arc::clone(schema), key, not_null };
         let mut recovery = Self::new(images, log, subtask, task.attempt.number, policy);
@@ -108,10 +115,10 @@ impl UpsertRecovery {
             Replay::Bounded => Duration::MAX,
             _ => REPAIR_DELAY_MIN.max(interval.saturating_mul(2)),
         };
-        if let Some((manifest, url)) = foreign.filter(|(manifest, _)| !manifest.savepoint)
+        if let Some((manifest, url)) = foreign.filter(|(manifest, _)| inherits && !manifest.savepoint)
             && let Some((folder, _)) = url.rsplit_once("/chk-")
         {
-            recovery.inherited = Some(open(folder, manifest.checkpoint.0)?);
+            recovery.inherited = Some(UndoLog::new(open(folder)?, manifest.checkpoint.0));
         }
         Ok(Some(Box::new(recovery)))
     }

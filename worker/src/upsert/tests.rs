@@ -25,7 +25,9 @@ use thalweg_graph::{
 };
 use thalweg_plan::stream::changelog::with_weight;
 
-use super::{UpsertRecovery, UpsertWriter, images::ImageExtractor, undo_log::UndoLog};
+use super::{
+    UpsertRecovery, UpsertWriter, images::ImageExtractor, log_storage::LogStorage, undo_log::UndoLog,
+};
 
 #[derive(Clone, Default)]
 struct MemoryTable(Arc<Mutex<BTreeMap<i64, i64>>>);
@@ -76,7 +78,7 @@ impl Job {
 
     fn log(&self, job: &str, checkpoint: u64) -> UndoLog {
         let folder = format!("file://{}/{job}", self.folder.path().display());
-        UndoLog::new(&FileSystems::default(), &folder, "sink", checkpoint).unwrap()
+        UndoLog::new(LogStorage::directory(&FileSystems::default(), &folder, "sink").unwrap(), checkpoint)
     }
 
     async fn open(&self, recovery: UpsertRecovery) -> UpsertWriter {

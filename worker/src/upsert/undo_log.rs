@@ -1,4 +1,4 @@
-//! The files of a sink's undo log, in `undo-v1-<hash of the sink's uid>` within the job's checkpoint directory.
+//! The files of a sink's undo log.
 //!
 //! A file is one block of images in the format of state files. Its name is
 //! `<checkpoint>-<sequence>-<subtask>-<parallelism>-<writer>`, and the rows were written after that checkpoint.
@@ -10,11 +10,10 @@ use bytes::Bytes;
 use thalweg_connector_core::{
     error::{Error, Result},
     source::Subtask,
-    storage::{Location, file_name, registry::FileSystems},
 };
 use thalweg_graph::checkpoint::StoredChunk;
-use xxhash_rust::xxh3::xxh3_64;
 
+use super::log_storage::LogStorage;
 use crate::state::{StateChunk, file};
 
 /// An empty file which says that the log of the restored job has been applied.
@@ -28,34 +27,29 @@ pub struct LogFile {
     pub checkpoint: u64,
     sequence: u64,
     pub subtask: Subtask,
-    location: Location,
+    storage: Arc<LogStorage>,
+    name: String,
 }
 
 impl LogFile {
     /// Returns `None` if the file is damaged, or has the columns of another query.
     pub async fn read(&self, schema: &SchemaRef) -> Result<Option<RecordBatch>> {
-        let block = self.location.file_system.read(&self.location.path).await?;
+        let block = self.storage.read(&self.name).await?;
         let bytes = block.len() as u64;
-        let stored = StoredChunk {
-            table: 0,
-            file: self.location.url(),
-            offset: 0,
-            bytes,
-            rows: 0,
-            key_groups: (0, 0),
-        };
+        let stored =
+            StoredChunk { table: 0, file: self.name.clone(), offset: 0, bytes, rows: 0, key_groups: (0, 0) };
         let chunk = file::decode(&stored, block).ok();
         Ok(chunk
             .and_then(|chunk| RecordBatch::try_new(Arc::clone(schema), chunk.rows.columns().to_vec()).ok()))
     }
 
     pub async fn delete(&self) -> Result<()> {
-        self.location.file_system.delete_files(std::slice::from_ref(&self.location.path)).await
+        self.storage.delete(vec![self.name.clone()]).await
     }
 }
 
 pub struct UndoLog {
-    folder: Location,
+    pub storage: Arc<LogStorage>,
     /// The checkpoint that was restored, or whose barrier came last.
     pub checkpoint: u64,
     sequence: u64,
@@ -66,21 +60,19 @@ pub struct UndoLog {
 }
 
 impl UndoLog {
-    pub fn new(file_systems: &FileSystems, job_folder: &str, uid: &str, checkpoint: u64) -> Result<Self> {
-        let folder =
-            file_systems.locate_state(&format!("{job_folder}/undo-v1-{:x}", xxh3_64(uid.as_bytes())))?;
-        Ok(Self { folder, checkpoint, sequence: 0, files: Vec::new(), gap: None })
+    pub fn new(storage: LogStorage, checkpoint: u64) -> Self {
+        Self { storage: Arc::new(storage), checkpoint, sequence: 0, files: Vec::new(), gap: None }
     }
 
     /// Lists the files of all subtasks. Those of one writer are in the order in which it wrote them.
     pub async fn list(&self) -> Result<Vec<LogFile>> {
-        let names = self.names().await?;
+        let names = self.storage.names().await?;
         let mut files: Vec<_> = names.iter().filter_map(|name| self.parse(name)).collect();
         files.sort_by_key(|file| (file.checkpoint, file.sequence));
         Ok(files)
     }
 
-    /// Stores images durably. `writer` tells the attempts of a subtask apart.
+    /// Stores images. `writer` tells the attempts of a subtask apart.
     pub async fn append(&mut self, images: RecordBatch, subtask: Subtask, writer: &str) -> Result<()> {
         let key_groups = vec![0; images.num_rows()];
         let block = file::encode(&StateChunk::new(0, images, key_groups), None)
@@ -89,13 +81,15 @@ impl UndoLog {
             "{}-{}-{}-{}-{writer}",
             self.checkpoint, self.sequence, subtask.index, subtask.parallelism
         );
-        let location = self.locate(&name);
-        match location.file_system.create_if_absent(&location.path, block).await {
-            // The answer to an earlier try was lost.
-            Err(Error::AlreadyExists { .. }) => {}
-            outcome => outcome?,
-        }
-        self.files.push(LogFile { checkpoint: self.checkpoint, sequence: self.sequence, subtask, location });
+        self.storage.create(&name, block).await?;
+        let storage = Arc::clone(&self.storage);
+        self.files.push(LogFile {
+            checkpoint: self.checkpoint,
+            sequence: self.sequence,
+            subtask,
+            storage,
+            name,
+        });
         self.sequence += 1;
         Ok(())
     }
@@ -105,8 +99,8 @@ impl UndoLog {
         let obsolete: Vec<_> = self.files.extract_if(.., |file| file.checkpoint < completed).collect();
         let Some(newest) = obsolete.iter().map(|file| file.checkpoint).max() else { return Ok(()) };
         self.mark_gap(newest, subtask).await?;
-        let paths: Vec<_> = obsolete.into_iter().map(|file| file.location.path).collect();
-        self.folder.file_system.delete_files(&paths).await
+        let names = obsolete.into_iter().map(|file| file.name).collect();
+        self.storage.delete(names).await
     }
 
     /// Records that a restore of `checkpoint`, or of an older one, cannot be repaired.
@@ -114,35 +108,24 @@ impl UndoLog {
         if self.gap >= Some(checkpoint) {
             return Ok(());
         }
-        let Location { file_system, path } = &self.folder;
-        let marker = |checkpoint: u64| format!("{path}/{GAP}{checkpoint}-{}", subtask.index);
-        match file_system.create_if_absent(&marker(checkpoint), Bytes::new()).await {
-            Err(Error::AlreadyExists { .. }) => {}
-            outcome => outcome?,
-        }
+        let marker = |checkpoint: u64| format!("{GAP}{checkpoint}-{}", subtask.index);
+        self.storage.create(&marker(checkpoint), Bytes::new()).await?;
         let Some(older) = self.gap.replace(checkpoint) else { return Ok(()) };
-        file_system.delete_files(&[marker(older)]).await
+        self.storage.delete(vec![marker(older)]).await
     }
 
     /// Returns whether the log lacks rows from after the restored checkpoint.
     pub async fn has_gap(&self) -> Result<bool> {
         let gap = |name: &str| name.strip_prefix(GAP)?.split('-').next()?.parse::<u64>().ok();
-        Ok(self.names().await?.iter().any(|name| gap(name) >= Some(self.checkpoint)))
+        Ok(self.storage.names().await?.iter().any(|name| gap(name) >= Some(self.checkpoint)))
     }
 
     pub async fn mark_applied(&self) -> Result<()> {
-        self.folder.file_system.create(&self.locate(APPLIED).path).await?.close().await
+        self.storage.create(APPLIED, Bytes::new()).await
     }
 
     pub async fn is_marked_applied(&self) -> Result<bool> {
-        Ok(self.folder.file_system.status(&self.locate(APPLIED).path).await?.is_some())
-    }
-
-    async fn names(&self) -> Result<Vec<String>> {
-        match self.folder.file_system.list(&self.folder.path).await {
-            Err(Error::NotFound { .. }) => Ok(Vec::new()),
-            entries => Ok(entries?.iter().map(|entry| file_name(&entry.path).to_owned()).collect()),
-        }
+        Ok(self.storage.names().await?.iter().any(|name| name == APPLIED))
     }
 
     fn parse(&self, name: &str) -> Option<LogFile> {
@@ -151,14 +134,8 @@ impl UndoLog {
             checkpoint: parts.next()?.parse().ok()?,
             sequence: parts.next()?.parse().ok()?,
             subtask: Subtask { index: parts.next()?.parse().ok()?, parallelism: parts.next()?.parse().ok()? },
-            location: self.locate(name),
+            storage: Arc::clone(&self.storage),
+            name: name.to_owned(),
         })
-    }
-
-    fn locate(&self, name: &str) -> Location {
-        Location {
-            file_system: Arc::clone(&self.folder.file_system),
-            path: format!("{}/{name}", self.folder.path),
-        }
     }
 }

@@ -13,7 +13,9 @@ use thalweg_graph::{
     task::{CheckpointFolder, SplitProgress},
 };
 
-use crate::message::{Registration, RunningTask, TaskUpdate, ToLeader, ToWorker};
+use crate::message::{
+    Registration, RunningTask, TaskUpdate, ToLeader, ToWorker, UndoLogOperation, UndoLogResponse,
+};
 
 fn attempt() -> Attempt {
     Attempt { job: JobId(7), subtask: SubtaskId { vertex: VertexId(1), index: 2 }, number: 300 }
@@ -57,6 +59,15 @@ fn to_leader() -> Vec<ToLeader> {
         ToLeader::Task { attempt: attempt(), update: failed },
         ToLeader::Snapshot { attempt: attempt(), checkpoint: CheckpointId(5), snapshot: Err(lost) },
         ToLeader::ResultChunk { attempt: attempt(), bytes: Bytes::from_static(b"rows") },
+        ToLeader::UndoLog {
+            request: 1,
+            job: JobId(7),
+            sink: 2,
+            operation: UndoLogOperation::Create {
+                name: "0-0".to_owned(),
+                contents: Bytes::from_static(b"rows"),
+            },
+        },
         ToLeader::Goodbye { reason: "told to".to_owned() },
     ]
 }
@@ -102,6 +113,7 @@ fn to_worker() -> Vec<ToWorker> {
         ToWorker::Checkpoint { term: Term(3), attempts: vec![attempt()], barrier },
         ToWorker::Heartbeat,
         ToWorker::ReleasePartitions { term: Term(3), partitions: vec![partition()] },
+        ToWorker::UndoLog { request: 1, response: UndoLogResponse::default() },
         ToWorker::Stop { reason: "over".to_owned() },
     ]
 }

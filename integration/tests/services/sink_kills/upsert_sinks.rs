@@ -8,21 +8,30 @@ use thalweg_integration::{
     mysql::{MySql, Product},
     oracle_db::OracleStandIn,
     postgres::Postgres,
-    upsert_drill::{QUERIES, SinkTables, TableReader, run},
+    upsert_drill::{QUERIES, SinkTables, TableReader, run, run_without_checkpoints},
 };
 
 async fn jdbc(database: &dyn Database) {
+    run(jdbc_tables(database).await).await.unwrap();
+}
+
+async fn jdbc_tables(database: &dyn Database) -> SinkTables {
     for (name, _) in QUERIES {
         database.sql(&format!("CREATE TABLE {name} (k BIGINT PRIMARY KEY, v BIGINT)")).await.unwrap();
     }
-    let tables = SinkTables::flat(|name| {
+    SinkTables::flat(|name| {
         format!(
             "'connector' = 'jdbc', 'url' = '{}/shop', 'table-name' = '{name}', 'username' = 'alice',
              'password' = 'alice-secret'",
             database.base_url()
         )
-    });
-    run(tables).await.unwrap();
+    })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn postgres_ends_with_the_batch_answer_without_a_checkpoint_directory() {
+    let postgres = Postgres::start().unwrap();
+    run_without_checkpoints(jdbc_tables(&postgres).await).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

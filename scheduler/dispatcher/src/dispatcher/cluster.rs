@@ -8,6 +8,7 @@
 //! A follower holds only the replicated state. `cluster/leadership.rs` shows how it becomes the leader.
 
 mod timers;
+mod undo_logs;
 mod failed_checkpoints;
 mod late_manifests;
 mod impersonation;
@@ -55,6 +56,7 @@ pub(super) use self::containers::ToSystem;
 use self::{
     autoscaling::Autoscalers, containers::Containers, departures::Departures,
     failed_checkpoints::FailedCheckpoints, late_manifests::LateManifests, leadership::Role, timers::Timers,
+    undo_logs::UndoLogs,
 };
 use super::Error;
 
@@ -177,6 +179,7 @@ pub struct Cluster {
     impersonates: bool,
     containers: Containers,
     departures: Departures,
+    undo_logs: UndoLogs,
     effects: Vec<Effect>,
 }
 
@@ -209,6 +212,7 @@ impl Cluster {
             impersonates: false,
             containers: Containers::default(),
             departures: Departures::default(),
+            undo_logs: UndoLogs::default(),
             effects: Vec::new(),
         }
     }
@@ -412,6 +416,7 @@ impl Cluster {
         self.expect_rows(&graph);
         self.start_autoscaler(&graph);
         self.resources.introduce(job, settings.class.clone());
+        self.undo_logs.job_submitted(job);
         let master = JobMaster::new(graph, JobEpoch::default(), settings, now);
         self.masters.insert(job, master.with_stored(self.stored_graph(job)));
         self.await_backup(job);
@@ -477,6 +482,7 @@ impl Cluster {
         self.bound_failed_checkpoints(job);
         self.plans.remove(&job);
         self.masters.remove(&job);
+        self.undo_logs.job_ended(job);
         self.autoscalers.by_job.remove(&job);
         self.timers.set(job, None);
         let record = self.state.job(job).and_then(|record| record.end.clone());

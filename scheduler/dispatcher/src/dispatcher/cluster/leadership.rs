@@ -142,6 +142,7 @@ impl Cluster {
         self.role = Role::Follower;
         self.leave_fleet();
         self.masters.clear();
+        self.undo_logs = Default::default();
         self.autoscalers.by_job.clear();
         self.due_queue = DueQueue::default();
         self.poller.clear();

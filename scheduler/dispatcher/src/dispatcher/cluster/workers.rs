@@ -167,6 +167,13 @@ impl Cluster {
                 let event = Event::SourceTime { attempt, group, watermark_ms, max_drift_ms };
                 self.dispatch_event(attempt.job, event, now);
             }
+            ToLeader::UndoLog { request, job, sink, operation } => {
+                let response = match self.masters.contains_key(&job) {
+                    true => self.undo_logs.apply(job, sink, operation),
+                    false => Default::default(),
+                };
+                self.send(worker, ToWorker::UndoLog { request, response });
+            }
             // The gateway handles result rows and log lines itself, and a session registers only once.
             ToLeader::ResultChunk { .. }
             | ToLeader::Log { .. }
