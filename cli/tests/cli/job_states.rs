@@ -390,6 +390,8 @@ fn a_late_job_names_the_input_that_it_waits_for() {
     assert!(explained.contains("2026-01-01 12:00:00") && !explained.contains("none yet"), "{explained}");
     deliver(site, "later/2.csv", "2,2026-01-01 11:00:00\n");
     assert_has(&cluster.finding(&later, "late-rows"), &["1 row "]);
+    let warnings = || cluster.get(&format!("/jobs/{later}/warnings")).to_string();
+    wait_until("the warning", warnings, |warnings| warnings.contains("dropped late rows"));
 }
 
 /// Returns a job that divides by the numbers in the directory `input`, and takes checkpoints on request.

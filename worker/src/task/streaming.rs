@@ -11,7 +11,7 @@ use std::{
 };
 
 use datafusion::{error::DataFusionError, execution::TaskContext, physical_plan::ExecutionPlan};
-use thalweg_connector_core::sink::StreamSink;
+use thalweg_connector_core::{guarantees, sink::StreamSink};
 use thalweg_graph::{
     EdgeId,
     checkpoint::{AfterBarrier, Barrier, SourceState},
@@ -262,6 +262,12 @@ impl StreamingTask {
             return;
         }
         counters.records_late.raise_to(late);
+        if self.late_told.is_none() && self.late.is_none() {
+            guarantees::warn(
+                "the job has dropped late rows, which arrived behind the watermark; allow a longer watermark delay \
+                 or idle timeout, or keep them with `table.exec.late-rows.table`",
+            );
+        }
         if self.late_told.is_none_or(|warned| warned.elapsed() >= LATE_WARNING_INTERVAL) {
             self.late_told = Some(Instant::now());
             let watermark_ms = counters.event_time.get().0;
