@@ -90,6 +90,13 @@ struct Job {
     leftovers: Leftovers,
 }
 
+impl Drop for Job {
+    fn drop(&mut self) {
+        // Otherwise a compute thread might drop them last, and a process that exits does not wait for those.
+        self.functions.close();
+    }
+}
+
 impl Task for TaskAttempt {
     fn descriptor(&self) -> &TaskDescriptor {
         &self.descriptor
@@ -400,6 +407,17 @@ impl TaskTable {
         if tokio::time::timeout(timeout, self.tracker.wait()).await.is_err() {
             tracing::warn!("tasks did not stop within {} s", timeout.as_secs());
         }
+    }
+
+    /// Cancels all tasks, and closes their jobs' functions on this thread.
+    pub(crate) fn close(&self) {
+        let mut state = self.state.lock();
+        let jobs = std::mem::take(&mut state.jobs);
+        for job in jobs.keys() {
+            state.attempts.forget(*job);
+        }
+        drop(state);
+        drop(jobs);
     }
 
     /// Describes the running tasks for a registration.

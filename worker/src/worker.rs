@@ -125,7 +125,7 @@ impl Worker {
                 config.memory_bytes,
             );
             let ending = ShutdownSignals::default();
-            let resources = (server, compute, tmp_dirs);
+            let resources = (CloseGuard(Arc::clone(&tasks)), server, compute, tmp_dirs);
             let running = tokio::spawn({
                 let tasks = Arc::clone(&tasks);
                 let ending = ending.clone();
@@ -207,6 +207,15 @@ impl Worker {
 impl Drop for Worker {
     fn drop(&mut self) {
         self.ending.stop.cancel();
+    }
+}
+
+/// Closes the task table even if the runtime shuts down before the worker has stopped, as when a command exits.
+struct CloseGuard(Arc<TaskTable>);
+
+impl Drop for CloseGuard {
+    fn drop(&mut self) {
+        self.0.close();
     }
 }
 

@@ -1,6 +1,6 @@
 //! The running instances of a job's functions on one worker. The job's tasks share them.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, mem, sync::Arc, time::Duration};
 
 use arrow::{
     array::{ArrayRef, RecordBatch, RecordBatchOptions},
@@ -8,7 +8,7 @@ use arrow::{
     datatypes::{DataType, Field, Schema},
 };
 use datafusion::error::{DataFusionError, Result};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use thalweg_connector_core::user_code::UserCode;
 use thalweg_graph::{
     Failure, Options,
@@ -26,11 +26,16 @@ use crate::{
 const STRICT: CastOptions<'static> =
     CastOptions { safe: false, format_options: arrow::util::display::FormatOptions::new() };
 
+/// How long `close` waits for the calls of cancelled tasks. A linked function cannot be interrupted.
+const CALLS_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The functions that a job has called. Dropping this ends their processes.
 pub struct JobFunctions {
     options: Arc<Options>,
     user_code: Arc<UserCode>,
     pools: Mutex<Vec<Arc<Pool>>>,
+    /// Each call holds it for reading.
+    is_closed: RwLock<bool>,
 }
 
 /// The instances of one overload.
@@ -56,7 +61,19 @@ pub struct Callable {
 impl JobFunctions {
     /// Starts nothing yet.
     pub fn new(options: Arc<Options>, user_code: Arc<UserCode>) -> Arc<Self> {
-        Arc::new(Self { options, user_code, pools: Mutex::default() })
+        Arc::new(Self { options, user_code, pools: Mutex::default(), is_closed: RwLock::default() })
+    }
+
+    /// Ends all instances on this thread, even if the plans of ended or cancelled tasks still refer to them.
+    pub fn close(&self) {
+        if let Some(mut is_closed) = self.is_closed.try_write_for(CALLS_TIMEOUT) {
+            *is_closed = true;
+        }
+        let pools = self.pools.lock().clone();
+        for pool in pools {
+            let instances = mem::take(&mut *pool.idle.lock());
+            drop(instances);
+        }
     }
 
     pub(crate) fn callable(
@@ -162,6 +179,10 @@ impl Callable {
         work: impl FnOnce(&mut dyn Instance) -> Result<T, Error>,
     ) -> Result<T> {
         let call = || {
+            let is_closed = self.job.is_closed.read();
+            if *is_closed {
+                return Err(self.failure("cannot be called", Error::invalid("its job has ended")));
+            }
             let idle = self.pool.idle.lock().pop();
             let mut instance = match idle {
                 Some(instance) => instance,
