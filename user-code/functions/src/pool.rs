@@ -240,3 +240,40 @@ impl fmt::Debug for Callable {
         f.write_str(&self.pool.function.name)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use thalweg_connector_core::Environment;
+    use thalweg_graph::function::{Code, Kind, Signature};
+
+    use super::*;
+
+    struct Counted {
+        _alive: Arc<()>,
+    }
+
+    impl Instance for Counted {}
+
+    #[test]
+    fn closing_ends_an_instance_to_which_a_plan_still_refers() {
+        let job = JobFunctions::new(Arc::default(), Environment::default().user_code);
+        let code = Code { language: Language::Java, identifier: "F".to_owned(), resources: Vec::new() };
+        let signatures =
+            vec![Signature { parameters: Vec::new(), is_variadic: false, result: "INT".to_owned() }];
+        let description = Description {
+            kind: Kind::Scalar,
+            signatures,
+            is_deterministic: true,
+            can_merge: false,
+            can_retract: false,
+        };
+        let function = ExternalFunction::new("f".to_owned(), code, description).unwrap();
+        let is_cancelled: IsCancelled = Arc::new(|| false);
+        let callable = job.callable(&function, &[], &is_cancelled).unwrap();
+        let alive = Arc::new(());
+        callable.pool.idle.lock().push(Box::new(Counted { _alive: Arc::clone(&alive) }));
+        job.close();
+        assert_eq!(Arc::strong_count(&alive), 1);
+        assert!(callable.run(None, |_| Ok(())).unwrap_err().to_string().contains("its job has ended"));
+    }
+}

@@ -11,7 +11,8 @@ use crate::{
 /// has updated in its table. Other clients change only the first. The second is NULL if it is not tracked.
 pub fn checksum(dialect: &dyn Dialect, reference: &ForeignKey) -> String {
     format!(
-        "SELECT SUM(checksum), SUM(pg_stat_get_xact_tuples_updated(id)) FILTER (WHERE current_setting('track_counts')::bool)
+        "SELECT SUM(checksum),
+           SUM(pg_stat_get_xact_tuples_updated(id)) FILTER (WHERE current_setting('track_counts')::bool)
          FROM (SELECT tableoid, SUM(hashtext(ROW({})::text)) FROM {} GROUP BY 1) AS t (id, checksum)",
         referring_columns(dialect, reference),
         reference.table

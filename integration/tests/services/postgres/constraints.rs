@@ -95,7 +95,8 @@ async fn an_overwrite_sets_no_foreign_key_to_its_default() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_overwrite_finds_a_volatile_default_also_behind_a_view() {
     let postgres = Postgres::shared();
-    let ddl = "CREATE TABLE desks (k int PRIMARY KEY, v int UNIQUE); CREATE VIEW last_desks AS SELECT * FROM desks WHERE k > 9;
+    let ddl = "CREATE TABLE desks (k int PRIMARY KEY, v int UNIQUE);
+        CREATE VIEW last_desks AS SELECT * FROM desks WHERE k > 9;
         CREATE TABLE clerks (v serial REFERENCES desks (v) ON UPDATE SET DEFAULT ON DELETE SET DEFAULT);
         INSERT INTO desks SELECT n, n FROM generate_series(1, 10) AS n; INSERT INTO clerks VALUES (10)";
     postgres.sql(ddl).await.unwrap();
