@@ -23,7 +23,7 @@ bench: bins peers ## Prints every benchmark, and at the end the goals; JSON goes
 	$(MAKE) --no-print-directory bench-goals PROFILE=$(PROFILE)
 
 PEERS_PYTHON := "$(PEERS)/bin/python" -B
-GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench warehouse skew $(if $(NEXMARK),flink) kafka tables hdfs s3 databases state programs ml graphs gateway lakes
+GOALS := etl functions python-functions tpch tpch-memory tpcds h2o clickbench warehouse skew $(if $(NEXMARK),flink) streams kafka tables hdfs s3 databases state programs ml graphs gateway lakes
 
 .PHONY: bench-goals
 bench-goals: bins peers ## Runs the benchmarks that have a goal, and prints the goals beside the other engines.
@@ -101,6 +101,11 @@ bench-tpch-memory: bins peers ## Runs TPC-H at scale factor 10 in 512 MB, beside
 .PHONY: bench-flink
 bench-flink: bins peers ## Runs the public Nexmark suite, installed in NEXMARK=FOLDER, beside Flink (ARGS=--help).
 	$(PEERS_PYTHON) integration/benchmarks/scripts/nexmark.py "$(THALWEG)" --suite "$(NEXMARK)" $(ARGS)
+
+.PHONY: bench-streams
+bench-streams: bins ## Runs Nexmark's queries on a real Kafka beside Flink, at full speed and in real time (ARGS=--help).
+	$(call venv,$(THALWEG_CACHE)/stream-clients,-r integration/benchmarks/scripts/stream-requirements.txt)
+	"$(THALWEG_CACHE)/stream-clients/bin/python" -B integration/benchmarks/scripts/streams.py "$(THALWEG)" $(ARGS)
 
 .PHONY: bench-kafka
 bench-kafka: bins peers ## Writes JSON to a real Kafka, beside Flink (ARGS=--help).
