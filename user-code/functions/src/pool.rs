@@ -243,7 +243,7 @@ impl fmt::Debug for Callable {
 
 #[cfg(test)]
 mod tests {
-    use thalweg_connector_core::Environment;
+    use thalweg_connector_core::{ConnectorsConfig, Environment};
     use thalweg_graph::function::{Code, Kind, Signature};
 
     use super::*;
@@ -256,7 +256,8 @@ mod tests {
 
     #[test]
     fn closing_ends_an_instance_to_which_a_plan_still_refers() {
-        let job = JobFunctions::new(Arc::default(), Environment::default().user_code);
+        let environment = Environment::new(ConnectorsConfig::default()).unwrap();
+        let job = JobFunctions::new(Arc::default(), environment.user_code);
         let code = Code { language: Language::Java, identifier: "F".to_owned(), resources: Vec::new() };
         let signatures =
             vec![Signature { parameters: Vec::new(), is_variadic: false, result: "INT".to_owned() }];
