@@ -155,8 +155,17 @@ impl Dialect for Postgres {
              SELECT nspname, relname, conname, f.attname, p.attname,
                (confdeltype IN ('c', 'n', 'd') AND current_setting('session_replication_role') <> 'replica')::int,
                (conrelid IN (SELECT id FROM reached))::int,
-               (confupdtype IN ('n', 'd'))::int, (confdeltype IN ('n', 'd'))::int
-             FROM pg_catalog.pg_constraint, unnest(conkey, confkey) AS k (referring, referred),
+               (confupdtype IN ('n', 'd'))::int, (confdeltype IN ('n', 'd'))::int,
+               (confupdtype IN ('n', 'd') AND conrelid IN (SELECT id FROM reached)
+                  AND (row_to_json(p) ->> 'attgenerated' <> ''
+                    OR confrelid IN (SELECT tgrelid FROM pg_catalog.pg_trigger WHERE NOT tgisinternal))
+                OR confupdtype = 'c' AND EXISTS (
+                  WITH RECURSIVE chain (id, columns, action) AS (
+                    SELECT o.conrelid, o.conkey, o.confupdtype
+                    UNION SELECT l.conrelid, l.conkey, l.confupdtype FROM chain, pg_catalog.pg_constraint AS l
+                    WHERE action = 'c' AND l.confrelid = id AND l.confkey && columns)
+                  SELECT FROM chain WHERE action IN ('n', 'd')))::int
+             FROM pg_catalog.pg_constraint AS o, unnest(conkey, confkey) AS k (referring, referred),
                pg_catalog.pg_class AS c, pg_catalog.pg_namespace AS n,
                pg_catalog.pg_attribute AS f, pg_catalog.pg_attribute AS p
              WHERE confrelid IN (SELECT id FROM reached)

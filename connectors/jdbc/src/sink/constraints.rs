@@ -22,6 +22,8 @@ pub struct ForeignKey {
     pub resets_on_update: bool,
     /// The same for `ON DELETE`.
     pub resets_on_delete: bool,
+    /// Whether an update can reset a key through a cascade, a trigger or a generated column.
+    pub resets_indirectly: bool,
 }
 
 #[derive(Default)]
@@ -60,6 +62,7 @@ impl Constraints {
                 is_from_itself: cell(&key[0], 6) == "1",
                 resets_on_update: cell(&key[0], 7) == "1",
                 resets_on_delete: cell(&key[0], 8) == "1",
+                resets_indirectly: key.iter().any(|row| cell(row, 9) == "1"),
             });
         }
         Ok(found)

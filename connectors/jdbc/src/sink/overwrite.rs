@@ -102,6 +102,13 @@ impl<'a> Overwrite<'a> {
                 .columns
                 .iter()
                 .all(|(_, name)| target.key_columns().any(|key| key.column.name == *name));
+            if reference.resets_indirectly && !is_to_key {
+                self.loss.possible(&format!(
+                    "table {} refers to values that may change, and a foreign key may then be set to NULL or its \
+                     default through a cascade, a trigger or a generated column; check those rows",
+                    reference.table
+                ));
+            }
             match (reference.is_from_itself, reference.resets_on_update) {
                 _ if is_to_key => {}
                 (false, false) => counts.push((reference, self.count_set_and_reset(reference).await?)),

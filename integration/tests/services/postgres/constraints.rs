@@ -127,3 +127,19 @@ async fn an_overwrite_reports_the_reset_of_a_key_within_its_table() {
     let script = table("mentors", "k INT, v INT", "") + "INSERT OVERWRITE mentors VALUES (1, 13), (2, 20)";
     assert_contains(&thalweg_integration::jdbc::warnings(&script).await, &["foreign key to itself"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_overwrite_warns_of_indirect_resets() {
+    let postgres = Postgres::shared();
+    let ddl = "CREATE TABLE sites (k int PRIMARY KEY, v int UNIQUE);
+        CREATE TABLE halls (v int UNIQUE REFERENCES sites (v) ON UPDATE CASCADE);
+        CREATE TABLE racks (v int REFERENCES halls (v) ON UPDATE SET NULL);
+        CREATE TABLE twins (k int PRIMARY KEY, v int, w int GENERATED ALWAYS AS (2 * v) STORED UNIQUE,
+            twin int REFERENCES twins (w) ON UPDATE SET NULL);
+        INSERT INTO sites VALUES (1, 1); INSERT INTO twins (k, v) VALUES (1, 1)";
+    postgres.sql(ddl).await.unwrap();
+    for name in ["sites", "twins"] {
+        let script = format!("{} INSERT OVERWRITE {name} VALUES (1, 2)", table(name, "k INT, v INT", ""));
+        assert_contains(&thalweg_integration::jdbc::warnings(&script).await, &["through a cascade"]);
+    }
+}
