@@ -74,7 +74,29 @@ impl Panes {
     /// Returns the ends of all windows that contain the pane, in ascending order. A pane in a gap between
     /// windows has none.
     pub fn window_ends(&self, pane_start_ms: i64) -> impl Iterator<Item = i64> + use<> {
-        let (first, last, step) = match self.shape {
+        let (first, last, step) = self.end_range(pane_start_ms);
+        (0..).map(move |n| first + n * step).take_while(move |end| *end <= last)
+    }
+
+    /// Returns the first of the pane's [window ends](Self::window_ends) that is later than `time_ms`.
+    pub fn window_end_after(&self, pane_start_ms: i64, time_ms: i64) -> Option<i64> {
+        let (first, last, step) = self.end_range(pane_start_ms);
+        (first <= last && time_ms < last)
+            .then(|| if time_ms < first { first } else { time_ms + step - (time_ms - first) % step })
+    }
+
+    /// Returns the most windows that contain one row.
+    pub fn windows_per_row(&self) -> i64 {
+        match self.shape {
+            WindowShape::Tumble { .. } => 1,
+            WindowShape::Hop { slide_ms, size_ms } => (size_ms - 1) / slide_ms + 1,
+            WindowShape::Cumulate { step_ms, max_size_ms } => max_size_ms / step_ms,
+        }
+    }
+
+    /// Returns the first and the last end of the pane's windows, and the distance between two ends.
+    fn end_range(&self, pane_start_ms: i64) -> (i64, i64, i64) {
+        match self.shape {
             WindowShape::Tumble { size_ms } => (pane_start_ms + size_ms, pane_start_ms + size_ms, size_ms),
             WindowShape::Hop { slide_ms, size_ms } => {
                 let last_start = self.floor(pane_start_ms, slide_ms);
@@ -86,8 +108,7 @@ impl Panes {
             WindowShape::Cumulate { step_ms, max_size_ms } => {
                 (pane_start_ms + step_ms, self.floor(pane_start_ms, max_size_ms) + max_size_ms, step_ms)
             }
-        };
-        (0..).map(move |n| first + n * step).take_while(move |end| *end <= last)
+        }
     }
 
     /// Returns the end of the last window that contains the pane, if any does.

@@ -13,6 +13,9 @@ use thalweg_plan::panes::{Panes, WindowBound};
 use super::traits::{Next, Operator};
 use crate::evaluate::times::times;
 
+/// After this many output rows, the next input row waits until the task has sent them.
+const STEP_ROWS: usize = 64 << 10;
+
 /// Emits each row once for every window that contains it, with that window's bounds appended. Rows with a
 /// NULL time are dropped.
 pub struct AssignWindows {
@@ -23,14 +26,38 @@ pub struct AssignWindows {
     pub bounds: Vec<WindowBound>,
     /// The output schema: the input columns, then `bounds`.
     pub schema: SchemaRef,
+    /// The input rows that have not been emitted yet.
+    pub pending: Option<RecordBatch>,
 }
 
 impl Operator for AssignWindows {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
+        self.pending = Some(batch);
+        self.emit_more(next)
+    }
+
+    fn has_more(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// Emits the rows that an earlier operator has flushed for this barrier.
+    fn before_barrier(&mut self, next: &mut Next<'_>) -> Result<()> {
+        while self.has_more() {
+            self.emit_more(next)?;
+        }
+        Ok(())
+    }
+
+    fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
+        let Some(batch) = self.pending.take() else { return Ok(()) };
         let times = times(batch.column(self.time))?;
         let mut rows = Vec::with_capacity(batch.num_rows());
         let mut ends = Vec::with_capacity(batch.num_rows());
         for row in (0..batch.num_rows()).filter(|row| times.is_valid(*row)) {
+            if rows.len() >= STEP_ROWS {
+                self.pending = Some(batch.slice(row, batch.num_rows() - row));
+                break;
+            }
             let time = times.value(row);
             for end in self.windows.window_ends(self.windows.pane_start(time)) {
                 rows.push(row as u32);
@@ -43,7 +70,7 @@ impl Operator for AssignWindows {
         for (bound, field) in self.bounds.iter().zip(fields) {
             columns.push(border_column(&self.windows, *bound, &ends, field.data_type()));
         }
-        next.rows(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
+        next.rows_in_parts(&RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 }
 

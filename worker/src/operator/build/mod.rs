@@ -259,6 +259,7 @@ impl BuildContext<'_> {
                     windows: *windows,
                     bounds: bounds.clone(),
                     schema: Arc::clone(&schema),
+                    pending: None,
                 };
                 (Box::new(operator), schema)
             }

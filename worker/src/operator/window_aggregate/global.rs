@@ -5,13 +5,13 @@
 //! merges its panes when it fires. Windows that end at or before `progress.fired_ms` have fired.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     ops::{Range, RangeInclusive},
     sync::Arc,
 };
 
 use arrow::{
-    array::{ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions},
+    array::{Array as _, ArrayRef, AsArray as _, RecordBatch, RecordBatchOptions},
     datatypes::{Int64Type, SchemaRef},
 };
 use datafusion::{
@@ -25,7 +25,8 @@ use super::{
     kernel::{Kernel, by_pane},
     merging::Merging,
     pane::{Pane, states_of},
-    table::{InputKind, Table},
+    sliding::SlidingWindow,
+    table::{InputKind, Results, Table},
 };
 use crate::{
     evaluate::times::times,
@@ -43,36 +44,35 @@ use crate::{
     watermark::Watermark,
 };
 
-/// Maximum rows per output batch.
+/// After this many rows, the next window waits until the task has sent them.
 const BATCH_ROWS: usize = 8192;
 
 /// A single-phase window aggregation, or the global phase of a two-phase one.
 pub struct WindowAggregate {
     pub(super) kernel: Kernel,
-    windows: Panes,
+    pub(super) windows: Panes,
     /// Index of the event-time column; `None` if the input consists of partial aggregates.
     time: Option<usize>,
     output: Vec<OutputColumn>,
     schema: SchemaRef,
     pub(super) panes: BTreeMap<i64, Pane>,
+    /// The memory that `panes` use.
+    pub(super) pane_bytes: usize,
     /// The earliest end of a non-empty window that has not fired.
-    next_end_ms: i64,
+    pub(super) next_end_ms: i64,
     progress: Progress,
-    key_groups: u16,
-    memory: MemoryReservation,
+    pub(super) key_groups: u16,
+    pub(super) memory: MemoryReservation,
     /// Spilled partial aggregates. A spilled pane keeps an entry in `panes`, which may be empty.
     pub(super) spilled: Option<SortedRuns>,
     pub(super) merging: Merging,
-    due: Option<DueWindows>,
-}
-
-/// The windows that a watermark has completed but that have not been emitted yet.
-struct DueWindows {
-    /// Forwarded after the last window.
-    watermark: Watermark,
-    ends: BTreeSet<i64>,
-    /// If the first window was spilled, the key hash ranges that remain to be emitted.
-    hashes: Vec<RangeInclusive<u64>>,
+    pub(super) sliding: Option<SlidingWindow>,
+    /// Windows that start earlier get no `sliding`.
+    pub(super) slides_from_ms: i64,
+    /// The watermark whose windows are being emitted.
+    due: Option<Watermark>,
+    /// The key hash ranges of a spilled window that remain to be emitted.
+    pub(super) unread_hashes: Vec<RangeInclusive<u64>>,
 }
 
 impl WindowAggregate {
@@ -100,7 +100,11 @@ impl WindowAggregate {
             memory,
             spilled: None,
             merging: Merging::default(),
+            pane_bytes: 0,
+            sliding: None,
+            slides_from_ms: i64::MIN,
             due: None,
+            unread_hashes: Vec::new(),
         }
     }
 
@@ -115,20 +119,15 @@ impl WindowAggregate {
     fn accumulate(&mut self, batch: RecordBatch) -> Result<()> {
         let (parts, kind) = match self.time {
             Some(time) => {
-                let times = times(batch.column(time))?.clone();
-                let pane_of = |row: usize| {
-                    let valid = arrow::array::Array::is_valid(&times, row);
-                    valid.then(|| self.windows.pane_start(times.value(row)))
-                };
-                (by_pane(batch, pane_of)?, InputKind::Rows)
+                let times = times(batch.column(time))?;
+                (by_pane(&batch, times.values(), times.nulls(), &self.windows)?, InputKind::Rows)
             }
             None => {
                 let panes = batch.column(self.kernel.pane_column()).as_primitive_opt::<Int64Type>();
                 let panes = panes.ok_or_else(|| {
                     DataFusionError::Internal("partial aggregates have no pane column".to_owned())
                 })?;
-                let panes = panes.clone();
-                (by_pane(batch, |row| Some(panes.value(row)))?, InputKind::States)
+                (by_pane(&batch, panes.values(), None, &self.windows)?, InputKind::States)
             }
         };
         for (start, rows) in parts {
@@ -137,39 +136,49 @@ impl WindowAggregate {
         self.reserve_or_spill()
     }
 
-    fn bytes(&self) -> usize {
-        self.panes.values().map(Pane::bytes).sum()
+    fn sliding_bytes(&self) -> usize {
+        self.sliding.as_ref().map_or(0, SlidingWindow::bytes)
     }
 
-    /// Resizes the memory reservation to fit the panes, spilling first if necessary.
+    /// Resizes the memory reservation. If necessary, it first spills the panes, and then stops sliding.
     fn reserve_or_spill(&mut self) -> Result<()> {
-        let bytes = self.bytes();
-        match &self.spilled {
-            // `takes` reserves the memory if the budget and the pool allow it.
-            Some(spilled) if !spilled.disk().takes(&self.memory, bytes, 0) => {
-                self.spill_panes(i64::MIN..i64::MAX)?;
-                self.merge_some(bytes)
-            }
-            _ => self.memory.try_resize(bytes),
+        let bytes = self.pane_bytes;
+        let sliding_bytes = self.sliding_bytes();
+        // `takes` reserves the memory if the budget and the pool allow it.
+        if self
+            .spilled
+            .as_ref()
+            .is_some_and(|spilled| !spilled.disk().takes(&self.memory, bytes, sliding_bytes))
+        {
+            self.spill_panes(i64::MIN..i64::MAX)?;
+            self.merge_some(bytes)?;
         }
+        if sliding_bytes > 0 {
+            if self.memory.try_resize(self.pane_bytes + sliding_bytes).is_ok() {
+                return Ok(());
+            }
+            self.stop_sliding();
+        }
+        self.memory.try_resize(self.pane_bytes)
     }
 
     /// Spills the panes that start within `times`.
-    fn spill_panes(&mut self, times: Range<i64>) -> Result<()> {
+    pub(super) fn spill_panes(&mut self, times: Range<i64>) -> Result<()> {
         let Some(spilled) = &mut self.spilled else { return Ok(()) };
         let panes = self.panes.range_mut(times).filter(|(_, pane)| pane.bytes() > 0);
         let mut panes = panes.peekable();
         if panes.peek().is_some() {
             let kernel = &self.kernel;
             spilled.spill(panes.map(|(start, pane)| {
+                self.pane_bytes -= pane.bytes();
                 Ok(vec![states_of(std::mem::take(pane).into_table(kernel)?, *start, kernel.state_schema())?])
             }))?;
         }
-        self.memory.try_resize(self.bytes())
+        Ok(())
     }
 
     fn add(&mut self, start: i64, rows: &RecordBatch, kind: InputKind) -> Result<()> {
-        let open = self.windows.window_ends(start).find(|end| *end > self.progress.fired_ms);
+        let open = self.windows.window_end_after(start, self.progress.fired_ms);
         let Some(first_open) = open else {
             // No open window contains the pane. Its rows are late, unless it belongs to no window at all.
             return match (self.windows.last_window_end(start), self.time) {
@@ -186,85 +195,44 @@ impl WindowAggregate {
             InputKind::Rows => self.kernel.rows(rows)?,
             InputKind::States => self.kernel.states(rows),
         };
-        self.panes.entry(start).or_default().add(&self.kernel, &input, kind)
-    }
-
-    /// Returns the ends, up to `until_ms`, of the non-empty windows that have not fired.
-    fn ends_until(&self, until_ms: i64) -> BTreeSet<i64> {
-        if self.next_end_ms > until_ms {
-            return BTreeSet::new();
+        if let Some(sliding) = self.sliding.as_mut().filter(|sliding| sliding.has_passed(start)) {
+            let mut table = Table::new(&self.kernel)?;
+            table.add(&input, kind)?;
+            sliding.add_late(start, &states_of(table, start, self.kernel.state_schema())?)?;
         }
-        let ends = self.panes.keys().flat_map(|start| self.windows.window_ends(*start));
-        ends.filter(|end| *end > self.progress.fired_ms && *end <= until_ms).collect()
+        let pane = self.panes.entry(start).or_default();
+        self.pane_bytes -= pane.bytes();
+        pane.add(&self.kernel, &input, kind)?;
+        self.pane_bytes += pane.bytes();
+        Ok(())
     }
 
-    /// Records that all windows up to `until_ms` have fired, and drops the panes that no later window needs.
-    fn mark_fired(&mut self, until_ms: i64) {
-        self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
-        let (windows, fired_until) = (self.windows, self.progress.fired_ms);
-        let is_needed = |start: i64| windows.last_window_end(start).is_some_and(|end| end > fired_until);
-        self.panes.retain(|start, _| is_needed(*start));
+    /// Records that the window that ends at `end` has fired, and drops what no later window needs.
+    fn mark_fired(&mut self, end: i64) {
+        self.progress.fired_ms = end;
+        let windows = self.windows;
+        let is_needed = |start: i64| windows.last_window_end(start).is_some_and(|last| last > end);
+        while let Some(first) = self.panes.first_entry().filter(|first| !is_needed(*first.key())) {
+            self.pane_bytes -= first.remove().bytes();
+        }
         self.spilled.iter_mut().for_each(|spilled| spilled.retain(is_needed));
         self.merging.retain(is_needed);
         self.find_next_end();
+        self.sliding.take_if(|sliding| !sliding.serves(self.next_end_ms));
     }
 
     fn find_next_end(&mut self) {
-        let open = |start: &i64| self.windows.window_ends(*start).find(|end| *end > self.progress.fired_ms);
-        self.next_end_ms = self.panes.keys().filter_map(open).min().unwrap_or(i64::MAX);
+        let open = |start: &i64| self.windows.window_end_after(*start, self.progress.fired_ms);
+        self.next_end_ms = self.panes.keys().find_map(open).unwrap_or(i64::MAX);
     }
 
-    /// Merges the panes of the window that ends at `end`. A sole pane that no later window needs is moved
-    /// instead of copied.
-    fn merge_window(&mut self, end: i64) -> Result<Table> {
-        let start = self.windows.window_start(end);
-        let mut panes = self.panes.range_mut(start..end);
-        let (first, more) = (panes.next().map(|(start, _)| *start), panes.next().is_some());
-        if let Some(only) = first
-            && !more
-            && self.windows.last_window_end(only) == Some(end)
-            && let Some(pane) = self.panes.remove(&only)
-        {
-            return pane.into_table(&self.kernel);
-        }
-        let mut table = Table::new(&self.kernel)?;
-        for (start, pane) in self.panes.range_mut(start..end) {
-            pane.merge_into(&mut table, &self.kernel, *start, self.key_groups)?;
-        }
-        Ok(table)
-    }
-
-    /// If part of a window is on disk, spills the rest and returns key hash ranges that each fit into memory.
-    /// Otherwise returns no ranges.
-    fn spilled_hash_ranges(&mut self, end: i64) -> Result<Vec<RangeInclusive<u64>>> {
-        let times = self.windows.window_start(end)..end;
-        if self.spilled.as_ref().is_none_or(|spilled| spilled.hash_ranges(&times).is_empty()) {
-            return Ok(Vec::new());
-        }
-        self.spill_panes(times.clone())?;
-        Ok(self.spilled.as_ref().map_or_else(Vec::new, |spilled| spilled.hash_ranges(&times)))
-    }
-
-    /// Reads and merges one hash range of a spilled window.
-    fn read_spilled_range(&mut self, end: i64, hashes: RangeInclusive<u64>) -> Result<Table> {
-        let mut table = Table::new(&self.kernel)?;
-        if let Some(spilled) = &self.spilled {
-            for states in spilled.read(&(self.windows.window_start(end)..end), hashes) {
-                table.add(&self.kernel.states(&states?), InputKind::States)?;
-            }
-        }
-        self.memory.resize(self.bytes() + table.bytes());
-        Ok(table)
-    }
-
-    fn emit(&self, end: i64, table: Table, next: &mut Next<'_>) -> Result<()> {
-        let rows = table.len();
-        let (keys, results) = table.into_results()?;
+    fn emit(&self, end: i64, results: Results, next: &mut Next<'_>) -> Result<()> {
+        let Results { keys, aggregates, rows } = results;
         let ends = vec![end; rows];
         let column = |(output, field): (&OutputColumn, &Arc<arrow::datatypes::Field>)| -> Option<ArrayRef> {
             match output {
                 OutputColumn::Key(at) => keys.get(*at as usize).cloned(),
-                OutputColumn::Aggregate(at) => results.get(*at as usize).cloned(),
+                OutputColumn::Aggregate(at) => aggregates.get(*at as usize).cloned(),
                 OutputColumn::Bound(bound) => {
                     Some(border_column(&self.windows, *bound, &ends, field.data_type()))
                 }
@@ -276,10 +244,7 @@ impl WindowAggregate {
             columns.ok_or_else(|| DataFusionError::Internal("a window lacks a column".to_owned()))?;
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
-        for offset in (0..rows).step_by(BATCH_ROWS) {
-            next.rows(batch.slice(offset, BATCH_ROWS.min(rows - offset)))?;
-        }
-        Ok(())
+        next.rows_in_parts(&batch)
     }
 }
 
@@ -289,12 +254,14 @@ impl Operator for WindowAggregate {
     }
 
     fn handle_memory_pressure(&mut self) -> Result<()> {
+        if self.sliding_bytes() > self.sliding_bytes_max() {
+            self.stop_sliding();
+        }
         self.reserve_or_spill()
     }
 
     fn handle_watermark(&mut self, watermark: Watermark, next: &mut Next<'_>) -> Result<()> {
-        let ends = self.ends_until(watermark.open_from_ms());
-        self.due = Some(DueWindows { watermark, ends, hashes: Vec::new() });
+        self.due = Some(watermark);
         self.emit_more(next)
     }
 
@@ -303,31 +270,29 @@ impl Operator for WindowAggregate {
     }
 
     fn emit_more(&mut self, next: &mut Next<'_>) -> Result<()> {
-        let Some(mut due) = self.due.take() else { return Ok(()) };
-        while let Some(end) = due.ends.first().copied() {
-            if due.hashes.is_empty() {
-                due.hashes = self.spilled_hash_ranges(end)?;
+        let Some(watermark) = self.due else { return Ok(()) };
+        let until_ms = watermark.open_from_ms();
+        let mut rows = 0;
+        while self.next_end_ms <= until_ms && self.next_end_ms != i64::MAX {
+            if rows >= BATCH_ROWS {
+                return Ok(());
             }
-            let part = due.hashes.pop();
-            if due.hashes.is_empty() {
-                due.ends.pop_first();
+            let end = self.next_end_ms;
+            let results = self.next_results(end)?;
+            rows += results.rows;
+            self.emit(end, results, next)?;
+            if !self.unread_hashes.is_empty() {
+                return Ok(());
             }
-            let Some(hashes) = part else {
-                let table = self.merge_window(end)?;
-                self.emit(end, table, next)?;
-                continue;
-            };
-            let table = self.read_spilled_range(end, hashes)?;
-            self.emit(end, table, next)?;
-            self.due = Some(due);
-            return Ok(());
+            self.mark_fired(end);
+            self.reserve_or_spill()?;
         }
-        self.mark_fired(due.watermark.open_from_ms());
-        self.memory.try_resize(self.bytes())?;
-        if due.watermark == Watermark::END {
+        self.due = None;
+        self.progress.fired_ms = self.progress.fired_ms.max(until_ms);
+        if watermark == Watermark::END {
             self.progress.log_late_rows();
         }
-        next.watermark(due.watermark)
+        next.watermark(watermark)
     }
 
     fn set_late_output(&mut self, to: LateRows) {
@@ -345,6 +310,7 @@ impl Operator for WindowAggregate {
             let parts = pane.freeze(&self.kernel, *start, self.key_groups)?;
             parts.iter().for_each(|part| snapshot.chunk(part));
         }
+        self.pane_bytes = self.panes.values().map(Pane::bytes).sum();
         snapshot.value = Some(encode_value(&self.progress));
         Ok(snapshot)
     }
@@ -371,7 +337,8 @@ impl Operator for WindowAggregate {
                 .map(|spilled| spilled.adopt(&chunk))
                 .transpose()?;
             if is_adopted != Some(true) {
-                pane.restore(chunk);
+                self.pane_bytes += chunk.bytes();
+                pane.push(chunk);
             }
         }
         self.find_next_end();

@@ -2,11 +2,12 @@
 //!
 //! A pane (Flink's slice) is a time span that no window boundary divides, identified by its start.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use arrow::{
-    array::{Array as _, ArrayRef, AsArray as _, BooleanArray, RecordBatch},
-    compute::{filter_record_batch, prep_null_mask_filter},
+    array::{Array as _, ArrayRef, AsArray as _, BooleanArray, RecordBatch, UInt32Array},
+    buffer::NullBuffer,
+    compute::{prep_null_mask_filter, take_record_batch},
     datatypes::{DataType, Field, Schema, SchemaRef},
 };
 use datafusion::{
@@ -18,7 +19,9 @@ use datafusion::{
         aggregates::{AggregateExec, AggregateMode, aggregate_expressions},
     },
 };
-use thalweg_plan::short_circuit::short_circuit;
+use thalweg_plan::{panes::Panes, short_circuit::short_circuit};
+
+use super::distinct::Distinct;
 
 /// The grouping keys, aggregate functions and `FILTER` clauses of an aggregation. It holds no state.
 pub struct Kernel {
@@ -82,6 +85,29 @@ impl Kernel {
         })
     }
 
+    /// Returns a kernel with only the aggregates at `positions`, and its columns in this one's partial aggregates.
+    pub(super) fn with_only(&self, positions: &[usize]) -> Result<(Self, Vec<usize>)> {
+        let states = positions.iter().flat_map(|at| self.state_columns(*at));
+        let columns: Vec<usize> = (0..=self.pane_column()).chain(states).collect();
+        let kernel = Self {
+            row_schema: Arc::clone(&self.row_schema),
+            keys: self.keys.clone(),
+            key_schema: Arc::clone(&self.key_schema),
+            functions: positions.iter().map(|at| Arc::clone(&self.functions[*at])).collect(),
+            arguments: positions.iter().map(|at| self.arguments[*at].clone()).collect(),
+            filters: positions.iter().map(|at| self.filters[*at].clone()).collect(),
+            state_widths: positions.iter().map(|at| self.state_widths[*at]).collect(),
+            state_schema: Arc::new(self.state_schema.project(&columns)?),
+        };
+        Ok((kernel, columns))
+    }
+
+    /// Returns the columns of the aggregate at index `at` in partial aggregates.
+    pub fn state_columns(&self, at: usize) -> Range<usize> {
+        let first = self.pane_column() + 1 + self.state_widths[..at].iter().sum::<usize>();
+        first..first + self.state_widths[at]
+    }
+
     /// Returns the aggregate functions, in plan order.
     pub fn functions(&self) -> &[Arc<AggregateFunctionExpr>] {
         &self.functions
@@ -119,6 +145,11 @@ impl Kernel {
         self.functions.iter().map(accumulator).collect()
     }
 
+    /// Evaluates the keys on a batch of input rows.
+    pub fn keys_of(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+        self.keys.iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows())).collect()
+    }
+
     /// Evaluates the keys, arguments and filters on a batch of input rows.
     pub fn rows(&self, batch: &RecordBatch) -> Result<Input> {
         let rows = batch.num_rows();
@@ -129,7 +160,7 @@ impl Kernel {
             .iter()
             .map(|filter| filter.as_ref().map(|expr| is_true(&evaluate(expr)?)).transpose());
         Ok(Input {
-            keys: self.keys.iter().map(evaluate).collect::<Result<_>>()?,
+            keys: self.keys_of(batch)?,
             values: values.collect::<Result<_>>()?,
             filters: filters.collect::<Result<_>>()?,
             rows,
@@ -160,6 +191,9 @@ fn is_true(values: &ArrayRef) -> Result<BooleanArray> {
 }
 
 fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
+    if let Some(distinct) = Distinct::of(function)? {
+        return Ok(Box::new(distinct));
+    }
     if function.groups_accumulator_supported() {
         return function.create_groups_accumulator();
     }
@@ -167,28 +201,35 @@ fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAc
     Ok(Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())))
 }
 
-/// Splits a batch by pane, in ascending order of pane start. Skips rows for which `pane_of` returns `None`.
+/// Splits a batch by pane, in ascending order of pane start. Skips rows whose time is NULL.
 pub fn by_pane(
-    batch: RecordBatch,
-    pane_of: impl Fn(usize) -> Option<i64>,
+    batch: &RecordBatch,
+    times: &[i64],
+    nulls: Option<&NullBuffer>,
+    windows: &Panes,
 ) -> Result<Vec<(i64, RecordBatch)>> {
-    let panes: Vec<Option<i64>> = (0..batch.num_rows()).map(pane_of).collect();
-    let mut distinct: Vec<i64> = Vec::new();
-    for pane in panes.iter().flatten() {
-        // Consecutive rows are usually in the same pane, so check the last one first.
-        if distinct.last() != Some(pane) && !distinct.contains(pane) {
-            distinct.push(*pane);
-        }
-    }
-    if let [only] = distinct[..]
-        && panes.iter().all(Option::is_some)
+    let Some(first) = times.first() else { return Ok(Vec::new()) };
+    let pane_ms = windows.pane_ms() as u64;
+    let is_within = |start: i64, time: i64| (time.wrapping_sub(start) as u64) < pane_ms;
+    let mut start = windows.pane_start(*first);
+    // Without an early exit, the loop is vectorized.
+    if times
+        .iter()
+        .fold(nulls.is_none_or(|nulls| nulls.null_count() == 0), |all, time| all & is_within(start, *time))
     {
-        return Ok(vec![(only, batch)]);
+        return Ok(vec![(start, batch.clone())]);
     }
-    distinct.sort_unstable();
-    let part = |pane: i64| {
-        let mask: BooleanArray = panes.iter().map(|at| Some(*at == Some(pane))).collect();
-        Ok((pane, filter_record_batch(&batch, &mask)?))
+    let mut rows = Vec::with_capacity(times.len());
+    for row in (0..times.len()).filter(|row| nulls.is_none_or(|nulls| nulls.is_valid(*row))) {
+        if !is_within(start, times[row]) {
+            start = windows.pane_start(times[row]);
+        }
+        rows.push((start, row as u32));
+    }
+    rows.sort_by_key(|(start, _)| *start);
+    let part = |rows: &[(i64, u32)]| {
+        let indices = UInt32Array::from_iter_values(rows.iter().map(|(_, row)| *row));
+        Ok((rows[0].0, take_record_batch(batch, &indices)?))
     };
-    distinct.into_iter().map(part).collect()
+    rows.chunk_by(|a, b| a.0 == b.0).map(part).collect()
 }

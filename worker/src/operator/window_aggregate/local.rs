@@ -2,7 +2,7 @@
 //!
 //! A pane (Flink's slice) is a time span that no window boundary divides, identified by its start.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map::Entry};
 
 use arrow::{
     array::{Array as _, RecordBatch},
@@ -25,6 +25,8 @@ use crate::{
 /// All panes are flushed early above this total number of keys. Pre-aggregation stops paying off once its
 /// tables outgrow the CPU caches.
 const KEYS_MAX: usize = 256 << 10;
+/// The same limit for a few keys with large aggregates, which only the global phase can spill.
+const BYTES_MAX: usize = 32 << 20;
 
 /// The local phase of a window aggregation. It drops no late rows, because only the global phase sees the
 /// combined watermark.
@@ -34,6 +36,9 @@ pub struct LocalWindowAggregate {
     time: usize,
     schema: SchemaRef,
     panes: BTreeMap<i64, Table>,
+    /// The keys and the memory of all `panes`.
+    keys: usize,
+    bytes: usize,
     memory: MemoryReservation,
 }
 
@@ -47,11 +52,13 @@ impl LocalWindowAggregate {
         schema: SchemaRef,
         memory: MemoryReservation,
     ) -> Self {
-        Self { kernel, windows, time, schema, panes: BTreeMap::new(), memory }
+        Self { kernel, windows, time, schema, panes: BTreeMap::new(), keys: 0, bytes: 0, memory }
     }
 
-    fn emit_pane(&self, start: i64, table: Table, next: &mut Next<'_>) -> Result<()> {
-        next.rows(states_of(table, start, &self.schema)?)
+    fn emit_pane(&mut self, start: i64, table: Table, next: &mut Next<'_>) -> Result<()> {
+        self.keys -= table.len();
+        self.bytes -= table.bytes();
+        next.rows_in_parts(&states_of(table, start, &self.schema)?)
     }
 
     fn flush(&mut self, next: &mut Next<'_>) -> Result<()> {
@@ -64,19 +71,21 @@ impl LocalWindowAggregate {
 
 impl Operator for LocalWindowAggregate {
     fn process_batch(&mut self, batch: RecordBatch, next: &mut Next<'_>) -> Result<()> {
-        let times = times(batch.column(self.time))?.clone();
-        let pane_of = |row: usize| times.is_valid(row).then(|| self.windows.pane_start(times.value(row)));
-        for (start, rows) in by_pane(batch, pane_of)? {
-            let input = self.kernel.rows(&rows)?;
+        let times = times(batch.column(self.time))?;
+        for (start, rows) in by_pane(&batch, times.values(), times.nulls(), &self.windows)? {
             let table = match self.panes.entry(start) {
-                std::collections::btree_map::Entry::Occupied(entry) => entry.into_mut(),
-                std::collections::btree_map::Entry::Vacant(entry) => entry.insert(Table::new(&self.kernel)?),
+                Entry::Occupied(entry) => {
+                    self.keys -= entry.get().len();
+                    self.bytes -= entry.get().bytes();
+                    entry.into_mut()
+                }
+                Entry::Vacant(entry) => entry.insert(Table::new(&self.kernel)?),
             };
-            table.add(&input, InputKind::Rows)?;
+            table.add(&self.kernel.rows(&rows)?, InputKind::Rows)?;
+            self.keys += table.len();
+            self.bytes += table.bytes();
         }
-        let keys: usize = self.panes.values().map(Table::len).sum();
-        let bytes = self.panes.values().map(Table::bytes).sum();
-        if keys > KEYS_MAX || self.memory.try_resize(bytes).is_err() {
+        if self.keys > KEYS_MAX || self.bytes > BYTES_MAX || self.memory.try_resize(self.bytes).is_err() {
             self.flush(next)?;
             self.memory.free();
         }

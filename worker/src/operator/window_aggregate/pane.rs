@@ -17,8 +17,10 @@ use super::{
 };
 use crate::state::{StateChunk, key_group::key_groups};
 
-/// A pane's chunks are merged into one when there would be more than this.
-const PARTS_MAX: usize = 8;
+/// A chunk is merged with all later ones when they are this many, and this many times its size. A checkpoint
+/// thus stores a large chunk again only after a multiple of it has been added.
+const LATER_CHUNKS_MIN: usize = 7;
+const LATER_SIZE_FACTOR: usize = 2;
 
 /// A live hash table for new input, plus the partial aggregates drained from earlier tables.
 #[derive(Default)]
@@ -26,9 +28,15 @@ pub struct Pane {
     live: Option<Table>,
     /// The drained partial aggregates. A key can appear in several chunks.
     frozen: Vec<Arc<StateChunk>>,
+    frozen_bytes: usize,
 }
 
 impl Pane {
+    /// Creates a pane with the state of `table`.
+    pub fn of(table: Table) -> Self {
+        Self { live: Some(table).filter(|table| table.len() > 0), ..Self::default() }
+    }
+
     /// Adds rows or partial aggregates to the live table.
     pub fn add(&mut self, kernel: &Kernel, input: &Input, kind: InputKind) -> Result<()> {
         let live = match &mut self.live {
@@ -38,21 +46,24 @@ impl Pane {
         live.add(input, kind)
     }
 
-    /// Adds a restored chunk of partial aggregates.
-    pub fn restore(&mut self, chunk: Arc<StateChunk>) {
+    /// Adds a chunk of partial aggregates.
+    pub fn push(&mut self, chunk: Arc<StateChunk>) {
+        self.frozen_bytes += chunk.bytes();
         self.frozen.push(chunk);
     }
 
     /// Drains the live table and returns the pane's whole state as immutable chunks.
     pub fn freeze(&mut self, kernel: &Kernel, start: i64, groups: u16) -> Result<&[Arc<StateChunk>]> {
-        if self.frozen.len() >= PARTS_MAX {
-            self.live = Some(self.merge_oldest_first(kernel)?);
+        if self.live.is_some()
+            && let Some(first) = self.first_to_merge()
+        {
+            self.live = Some(self.merge_from(first, kernel)?);
         }
         if let Some(live) = self.live.take() {
             let rows = states_of(live, start, kernel.state_schema())?;
             let keys = &rows.columns()[..kernel.pane_column()];
             let key_groups = key_groups(keys, rows.num_rows(), groups)?;
-            self.frozen.push(StateChunk::new(0, rows, key_groups));
+            self.push(StateChunk::new(0, rows, key_groups));
         }
         Ok(&self.frozen)
     }
@@ -60,7 +71,7 @@ impl Pane {
     /// Consumes the pane and merges its state into one table.
     pub fn into_table(mut self, kernel: &Kernel) -> Result<Table> {
         if !self.frozen.is_empty() && kernel.depends_on_order() {
-            return self.merge_oldest_first(kernel);
+            return self.merge_from(0, kernel);
         }
         let mut table = match self.live.take() {
             Some(live) => live,
@@ -70,12 +81,21 @@ impl Pane {
         Ok(table)
     }
 
-    /// Moves the pane's state into a new table.
-    fn merge_oldest_first(&mut self, kernel: &Kernel) -> Result<Table> {
+    fn first_to_merge(&self) -> Option<usize> {
+        let mut later_bytes = self.frozen_bytes;
+        self.frozen[..self.frozen.len().saturating_sub(LATER_CHUNKS_MIN)].iter().position(|chunk| {
+            later_bytes -= chunk.bytes();
+            later_bytes >= LATER_SIZE_FACTOR * chunk.bytes()
+        })
+    }
+
+    /// Moves the chunks from index `first` on, and then the live table, into a new table.
+    fn merge_from(&mut self, first: usize, kernel: &Kernel) -> Result<Table> {
         let mut whole = Table::new(kernel)?;
-        self.frozen
-            .drain(..)
-            .try_for_each(|part| whole.add(&kernel.states(&part.rows), InputKind::States))?;
+        for chunk in self.frozen.drain(first..) {
+            self.frozen_bytes -= chunk.bytes();
+            whole.add(&kernel.states(&chunk.rows), InputKind::States)?;
+        }
         if let Some(live) = self.live.take() {
             // Merging ignores the pane's start.
             whole.add(&kernel.states(&states_of(live, 0, kernel.state_schema())?), InputKind::States)?;
@@ -91,8 +111,7 @@ impl Pane {
 
     /// Returns the memory used, in bytes.
     pub fn bytes(&self) -> usize {
-        let frozen: usize = self.frozen.iter().map(|part| part.bytes()).sum();
-        self.live.as_ref().map_or(0, Table::bytes) + frozen
+        self.live.as_ref().map_or(0, Table::bytes) + self.frozen_bytes
     }
 }
 

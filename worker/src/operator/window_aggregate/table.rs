@@ -24,6 +24,13 @@ pub struct Table {
     keyless_groups: usize,
 }
 
+/// The result of each group of a window.
+pub struct Results {
+    pub keys: Vec<ArrayRef>,
+    pub aggregates: Vec<ArrayRef>,
+    pub rows: usize,
+}
+
 /// The kind of data in an input batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InputKind {
@@ -88,10 +95,11 @@ impl Table {
     }
 
     /// Returns the key columns and one result column per aggregate.
-    pub fn into_results(mut self) -> Result<(Vec<ArrayRef>, Vec<ArrayRef>)> {
-        let results = self.accumulators.iter_mut().map(|accumulator| accumulator.evaluate(EmitTo::All));
-        let results = results.collect::<Result<_>>()?;
-        Ok((self.keys()?, results))
+    pub fn into_results(mut self) -> Result<Results> {
+        let rows = self.len();
+        let aggregates = self.accumulators.iter_mut().map(|accumulator| accumulator.evaluate(EmitTo::All));
+        let aggregates = aggregates.collect::<Result<_>>()?;
+        Ok(Results { keys: self.keys()?, aggregates, rows })
     }
 
     fn keys(&mut self) -> Result<Vec<ArrayRef>> {
